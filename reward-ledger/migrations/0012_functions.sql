@@ -143,6 +143,18 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION ledger_set_name(ledger_name text, OUT changed ledger_number)
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(changed), 0)).schema || ', pg_temp', true);
+BEGIN
+    PERFORM reward_receipt_text('name', ledger_name, 1, 128), reward_lock_settings();
+    INSERT INTO reward_setting AS s VALUES ('name', ledger_name)
+    ON CONFLICT (name) DO UPDATE SET value = excluded.value WHERE s.value <> excluded.value;
+    changed := FOUND::integer;
+END
+$$;
+
 CREATE OR REPLACE FUNCTION reward_fold_event(event text) RETURNS text
 LANGUAGE plpgsql IMMUTABLE AS $$
 DECLARE
@@ -421,7 +433,7 @@ CREATE OR REPLACE FUNCTION reward_lock_named_player(resource text) RETURNS void
 LANGUAGE plpgsql AS $$
 DECLARE
     unused pg_catalog.text;
-    place  integer := strpos(':' || resource, ':player-');
+    place  integer := strpos(':' || translate(resource, '-_/.', '::::'), ':player:');
     player bigint;
 BEGIN
     IF place = 0 THEN
@@ -802,7 +814,7 @@ LANGUAGE sql IMMUTABLE AS $$
     SELECT ROW(id, coalesce(r.player_text, r.player_id::text), r.event, r.item, r.amount)::ledger_entry
 $$;
 
-CREATE OR REPLACE FUNCTION reward_call_wallet(wallet text, entries ledger_entry[], path text, OUT balances bigint[])
+CREATE OR REPLACE FUNCTION reward_call_wallet(wallet text, entries ledger_entry[], path text, deferred text, OUT balances bigint[])
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     -- The name may come from an imported file, so it is quoted again.
@@ -813,6 +825,16 @@ BEGIN
     EXECUTE call INTO balances USING entries;
     IF array_position(balances, NULL) IS NOT NULL THEN
         RAISE 'it returned null instead of the new balance' USING ERRCODE = 'null_value_not_allowed';
+    ELSIF deferred = 'settle' THEN
+        SET CONSTRAINTS ALL IMMEDIATE;
+        SET CONSTRAINTS ALL DEFERRED;
+    ELSIF deferred = 'probe' THEN
+        BEGIN
+            SET CONSTRAINTS ALL IMMEDIATE;
+            RAISE SQLSTATE 'FN0OK';
+        EXCEPTION WHEN SQLSTATE 'FN0OK' THEN
+            NULL;
+        END;
     END IF;
 EXCEPTION
     WHEN lock_not_available OR transaction_rollback OR insufficient_resources OR operator_intervention OR system_error THEN
@@ -831,7 +853,7 @@ BEGIN
     IF cardinality(entries) > 0 THEN
         PERFORM set_config(name, NULL, true)
         FROM unnest('{enable_seqscan,enable_bitmapscan,enable_hashjoin,enable_mergejoin,jit,plan_cache_mode}'::text[]) name;
-        PERFORM reward_call_wallet(wallet, entries, path);
+        PERFORM reward_call_wallet(wallet, entries, path, CASE WHEN path IS NULL THEN 'settle' END);
     END IF;
 END
 $$;
@@ -903,6 +925,9 @@ BEGIN
     ELSIF closed > 0 THEN
         PERFORM reward_outbox_mark_credited(ids) WHERE pending = 'skip';
         PERFORM reward_credit_outbox(ids, path);
+        IF EXISTS (SELECT FROM reward_outbox WHERE claim_id = ANY (ids) AND state = 'dead') THEN
+            RAISE WARNING 'some rows could not be credited, and became dead letters; see reward-ledger outbox list';
+        END IF;
     END IF;
     unused := set_config('search_path', path, true);
 END
@@ -1311,7 +1336,7 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION reward_grant(requests jsonb, path text,
+CREATE OR REPLACE FUNCTION reward_grant(requests jsonb, path text, deferred text,
     OUT outcomes text[], OUT claim_ids bigint[], OUT balances jsonb[], OUT delivery text)
 LANGUAGE plpgsql AS $$
 DECLARE
@@ -1323,7 +1348,7 @@ BEGIN
     claim_ids := granted.claim_ids;
     delivery := reward_delivery(granted.wallet);
     IF granted.wallet IS NOT NULL AND granted.owners IS NOT NULL THEN
-        amounts := reward_call_wallet(granted.wallet, granted.entries, path);
+        amounts := reward_call_wallet(granted.wallet, granted.entries, path, deferred);
         FOR entry IN 1 .. cardinality(amounts) LOOP
             place := granted.owners[entry];
             balances[place] := coalesce(balances[place], '{}') || jsonb_build_object((granted.entries[entry]).item, amounts[entry]::text);
@@ -1347,7 +1372,7 @@ BEGIN
     END IF;
     granted := reward_grant(jsonb_build_array(jsonb_build_object(
         'player', player, 'event', event, 'items', items, 'resource', resource, 'token', token, 'unfenced', unfenced,
-        'source_key', source_key, 'source_once', source_once, 'metadata', metadata, 'allow_random_look', allow_random_look)), path);
+        'source_key', source_key, 'source_once', source_once, 'metadata', metadata, 'allow_random_look', allow_random_look)), path, NULL);
     outcome := granted.outcomes[1];
     claim_id := granted.claim_ids[1];
     delivery := CASE outcome WHEN 'applied' THEN granted.delivery END;
@@ -1392,7 +1417,7 @@ BEGIN
         groups := groups[2:];
         size := jsonb_array_length(requests);
         BEGIN
-            granted := reward_grant(requests, path);
+            granted := reward_grant(requests, path, 'settle');
             outcome := NULL;
         EXCEPTION
             WHEN lock_not_available OR deadlock_detected THEN
@@ -1502,6 +1527,24 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_void_source(source_key text, reason text, credited boolean) RETURNS SETOF bigint
+LANGUAGE plpgsql AS $$
+DECLARE
+    now_ms bigint;
+BEGIN
+    PERFORM reward_check_source_key(source_key), reward_receipt_text('reason', reason, 1, 256);
+    PERFORM reward_begin(true), reward_check_numbering();
+    -- A transaction that holds the player's fence may need the key next, so a known player is locked first.
+    PERFORM reward_lock_subject(player_id::text) FROM reward_claim WHERE redeemed_source = source_key;
+    PERFORM reward_lock_subject(source_key);
+    PERFORM reward_lock_subject(player_id::text) FROM reward_claim WHERE redeemed_source = source_key;
+    now_ms := reward_now_ms();
+    INSERT INTO reward_void (player_id, event_key, player_text, reward_event_id, at_ms, reason)
+    VALUES (0, 'source_key ' || source_key, '', '', now_ms, reason) ON CONFLICT DO NOTHING;
+    RETURN QUERY SELECT reward_reverse(ARRAY(SELECT reward_claims_of_source(source_key)), reason, now_ms, credited);
+END
+$$;
+
 CREATE OR REPLACE FUNCTION ledger_internal_void(by_source boolean, subject text, event text, reason text,
     OUT wallet text, OUT entries ledger_entry[], OUT held ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
@@ -1513,11 +1556,14 @@ BEGIN
     wallet := reward_wallet();
     -- The reversals are written as open rows, and closed below.
     unused := set_config('reward.credits_wallet', 'on', true);
+    -- Older calls may have granted an incomplete id, which must remain voidable.
     IF by_source THEN
-        unused := reward_check_complete('source key', subject, true, NULL);
+        PERFORM reward_check_complete('source key', subject, true, NULL)
+        WHERE NOT EXISTS (SELECT FROM reward_claim WHERE redeemed_source = subject);
         ids := ARRAY(SELECT reward_void_source(subject, reason, false));
     ELSE
-        unused := reward_check_complete('event id', event, true, NULL);
+        PERFORM reward_check_complete('event id', event, true, NULL)
+        FROM reward_player(subject) p WHERE NOT EXISTS (SELECT FROM reward_claim_of(p.key, event));
         ids := ARRAY(SELECT reward_void_event(subject, event, reason, false));
     END IF;
     unused := set_config('reward.credits_wallet', '', true);
@@ -1545,6 +1591,8 @@ CREATE OR REPLACE FUNCTION reward_refund(by_source boolean, subject text, event 
 LANGUAGE plpgsql SET lock_timeout = 0 AS $$
 DECLARE
     unused pg_catalog.text := set_config('lock_timeout', greatest(1, 1000 * date_part('epoch', wait))::integer::text, true);
+    -- The caller's own earlier writes may not satisfy their deferred constraints yet.
+    checks pg_catalog.text := CASE WHEN txid_current_if_assigned() IS NULL THEN 'probe' END;
     voided pg_catalog.record := ledger_internal_void(by_source, subject, event, reason);
 BEGIN
     reversals := cardinality(voided.entries) + voided.held;
@@ -1553,7 +1601,7 @@ BEGIN
         EXIT WHEN voided.wallet IS NULL;
         BEGIN
             balances := coalesce(balances, '{}') || jsonb_build_object(
-                (voided.entries[place]).item, (reward_call_wallet(voided.wallet, voided.entries[place:place], path))[1]::text);
+                (voided.entries[place]).item, (reward_call_wallet(voided.wallet, voided.entries[place:place], path, checks))[1]::text);
         EXCEPTION WHEN SQLSTATE 'FN008' THEN
             problem := SQLERRM;
             PERFORM ledger_internal_hold((voided.entries[place]).id, problem);
@@ -1609,10 +1657,10 @@ DECLARE
     granted   record;
 BEGIN
     unused := reward_check_import();
-    unused := reward_check_complete('event id', event, true, NULL);
     SELECT * INTO granted FROM reward_claim_spelled(parsed.key, event, canonical) c
     WHERE reward_player_canonical(coalesce(c.player_text, c.player_id::text)) = reward_player_canonical(player::text);
     IF NOT FOUND THEN
+        unused := reward_check_complete('event id', event, true, NULL);
         SELECT 'voided', v.reason INTO status, reason FROM reward_void v WHERE v.player_id = parsed.key AND v.event_key = canonical;
         IF FOUND THEN
             RETURN NEXT;
@@ -1632,6 +1680,457 @@ BEGIN
     metadata := reward_receipt_metadata(granted.receipt);
     granted_at_ms := granted.recorded_at_ms;
     RETURN NEXT;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_lock_order(key text) RETURNS void
+LANGUAGE sql AS $$
+    SELECT pg_advisory_xact_lock_shared(x'72657764'::int, hashtext(key COLLATE "C"));
+    SELECT pg_advisory_xact_lock(x'7265776f'::int, hashtext(reward_ledger_lock() || ':' || key COLLATE "C"))
+$$;
+
+CREATE OR REPLACE FUNCTION reward_idempotency_key(key text, currency text, amount bigint) RETURNS text
+LANGUAGE sql STABLE AS $$
+    SELECT encode(substr(sha256(convert_to(parts::text, 'UTF8')), 1, 16), 'hex')::uuid::text
+    FROM jsonb_build_array(current_database(), current_schema(), (SELECT value FROM reward_setting WHERE name = 'name'),
+        reward_next_attempt_id(key), currency, amount) parts
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_start(name text, token bigint, order_text text, currency text, amount bigint, attempt text,
+    OUT outcome text, OUT p payment_attempt)
+LANGUAGE plpgsql AS $$
+DECLARE
+    key       pg_catalog.text;
+    seen      bigint;
+    differing pg_catalog.text;
+BEGIN
+    IF (octet_length(order_text) <= 128 AND order_text ~ '^[ -~]+$') IS NOT true THEN
+        RAISE 'the order id must be 1 to 128 printable ASCII characters' USING ERRCODE = '23514',
+            HINT = 'Pay an order whose id is in another script with POST /v1/payments.';
+    ELSIF amount IS NULL OR amount < 1 THEN
+        RAISE 'the amount must be 1 or more, not %', amount USING ERRCODE = '23514';
+    END IF;
+    key := reward_order_key(order_text);
+    seen := reward_fence_enter(name, token);
+    PERFORM reward_lock_order(key), reward_check_order_keys();
+    -- A contradicted attempt may have been charged, so no other is adopted in its place.
+    IF attempt IS NULL AND NOT EXISTS (SELECT FROM payment_attempt a WHERE order_key = key AND reward_payment_is_contradicted(a)) THEN
+        SELECT attempt_id INTO attempt FROM payment_attempt WHERE order_key = key AND status <> 'failed' ORDER BY started_at_ms, attempt_id;
+    END IF;
+    attempt := coalesce(attempt, reward_idempotency_key(key, currency, amount));
+    PERFORM reward_receipt_text('currency', currency, 0, 128), reward_receipt_text('attempt id', attempt, 1, 128);
+
+    SELECT * INTO p FROM payment_attempt WHERE attempt_id = attempt;
+    differing := concat_ws(', ',
+        CASE WHEN p.order_key <> key THEN 'order_id' END, CASE WHEN p.resource <> convert_to(name, 'UTF8') THEN 'resource' END,
+        CASE WHEN p.currency <> currency THEN 'currency' END, CASE WHEN p.amount <> amount THEN 'amount' END);
+    IF differing <> '' THEN
+        RAISE 'the payment attempt % was started with a different %', attempt, differing USING ERRCODE = 'FN003', CONSTRAINT = 'attempt_id';
+    END IF;
+    PERFORM reward_check_token(name, token, seen);
+    IF p.attempt_id IS NOT NULL THEN
+        UPDATE payment_attempt SET fencing_token = token WHERE attempt_id = attempt AND fencing_token < token;
+        outcome := 'existing';
+        RETURN;
+    END IF;
+
+    SELECT * INTO p FROM payment_attempt a WHERE order_key = key AND (status <> 'failed' OR reward_payment_is_contradicted(a))
+    ORDER BY reward_payment_is_contradicted(a) DESC, started_at_ms, attempt_id LIMIT 1;
+    IF FOUND THEN
+        outcome := CASE WHEN reward_payment_is_contradicted(p) THEN 'contradicted' ELSE 'blocked' END;
+    ELSIF (SELECT count(*) FROM payment_attempt WHERE order_key = key) >= 100 THEN
+        outcome := 'too_many';
+    ELSE
+        INSERT INTO payment_attempt (attempt_id, order_id, order_key, resource, fencing_token, currency, amount, started_at_ms, status, active_key)
+        VALUES (attempt, order_text, key, convert_to(name, 'UTF8'), token, currency, amount, reward_now_ms(), 'READY', 'active')
+        ON CONFLICT (attempt_id) DO NOTHING RETURNING * INTO p;
+        IF NOT FOUND THEN
+            RAISE 'the payment attempt % was started with a different order_id', attempt USING ERRCODE = 'FN003', CONSTRAINT = 'attempt_id';
+        END IF;
+        outcome := 'started';
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_report(name text, token bigint, attempt text, result text, message text,
+    OUT outcome text, OUT changed boolean, OUT p payment_attempt)
+LANGUAGE plpgsql AS $$
+DECLARE
+    seen bigint;
+BEGIN
+    IF result IS NULL OR result NOT IN ('approved', 'failed', 'unknown') THEN
+        RAISE 'the result must be approved, failed or unknown, not %', quote_nullable(left(result, 80)) USING ERRCODE = '23514';
+    END IF;
+    PERFORM reward_check_token(name, token, NULL), reward_begin(true), reward_check_import(), reward_check_order_keys();
+    SELECT * INTO p FROM payment_attempt WHERE attempt_id = attempt AND resource = convert_to(name, 'UTF8');
+    IF NOT FOUND THEN
+        RAISE 'no payment attempt % was started under %', left(attempt, 128), left(name, 1024)
+            USING ERRCODE = 'FN003', CONSTRAINT = 'attempt_id';
+    END IF;
+    seen := reward_fence_raise(p.resource, 0);
+    PERFORM reward_lock_order(p.order_key);
+    IF token > seen THEN
+        PERFORM reward_fence_raise(p.resource, token);
+        UPDATE payment_attempt SET fencing_token = token WHERE attempt_id = attempt AND fencing_token < token;
+    END IF;
+    SELECT * INTO p FROM payment_attempt WHERE attempt_id = attempt;
+    message := reward_note(message);
+    changed := false;
+    -- Only an operator resolves a charge of another amount.
+    IF p.charged_amount IS NOT NULL AND p.status IN ('READY', 'unknown') THEN
+        result := 'unknown';
+    END IF;
+    IF result = 'unknown' AND message = '' THEN
+        message := coalesce(p.note, '');
+    END IF;
+
+    IF token >= seen AND p.status IN ('READY', 'unknown') THEN
+        changed := p.status <> result;
+        -- An approval confirms that of a stale worker.
+        UPDATE payment_attempt SET contradicted_at_ms = NULL, contradicted_by_token = NULL, contradicted_by_reason = NULL,
+            contradiction_note = NULL, settled_at_ms = NULL, settled_reason = NULL
+        WHERE attempt_id = attempt AND result = 'approved' AND contradicted_at_ms IS NOT NULL;
+        UPDATE payment_attempt SET status = result, active_key = CASE WHEN result <> 'failed' THEN 'active' END,
+            found_at_ms = reward_now_ms(), found_by_token = token, found_by_reason = NULL, note = message
+        WHERE attempt_id = attempt RETURNING * INTO p;
+    -- An approval is evidence of a charge, even from a stale worker. A retry does not reopen a settled contradiction.
+    ELSIF result <> p.status AND (result = 'approved' OR (result = 'failed' AND token >= seen))
+        AND (p.contradicted_by_token, p.contradiction_note) IS DISTINCT FROM (token, message) THEN
+        UPDATE payment_attempt SET contradicted_at_ms = reward_now_ms(), contradicted_by_token = token, contradicted_by_reason = NULL,
+            contradiction_note = message, settled_at_ms = NULL, settled_reason = NULL
+        WHERE attempt_id = attempt RETURNING * INTO p;
+    END IF;
+    outcome := CASE WHEN token < seen THEN 'stale' WHEN p.status = result THEN 'recorded' ELSE 'final' END;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_order_of_kind(kind text, id text) RETURNS text
+LANGUAGE plpgsql IMMUTABLE AS $$
+BEGIN
+    IF kind !~ '^[a-z][a-z0-9_-]{0,31}$' THEN
+        RAISE 'the kind of order must be a lower-case letter and up to 31 more letters, digits, - or _' USING ERRCODE = '23514';
+    ELSIF (btrim(id) <> '') IS NOT true THEN
+        RAISE 'the order id must be 1 to 128 printable ASCII characters' USING ERRCODE = '23514';
+    END IF;
+    RETURN coalesce(kind || ':' || reward_order_key(id), id);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_state(p payment_attempt) RETURNS text
+LANGUAGE sql AS $$
+    SELECT CASE
+        WHEN reward_payment_is_contradicted(p) THEN 'contradicted'
+        WHEN p.status = 'approved' AND p.recording = 'due' THEN 'unrecorded'
+        WHEN p.status = 'approved' AND p.recording = 'closed' THEN 'closed'
+        WHEN p.status IN ('approved', 'failed') THEN p.status
+        WHEN p.charged_amount IS NOT NULL THEN 'mismatched'
+        WHEN p.pending THEN 'pending'
+        WHEN p.resend_until_ms <= reward_now_ms() THEN 'expired'
+        ELSE 'unknown' END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_json(p payment_attempt) RETURNS jsonb
+LANGUAGE plpgsql AS $$
+DECLARE
+    resource pg_catalog.text;
+BEGIN
+    BEGIN
+        resource := convert_from(p.resource, 'UTF8');
+    EXCEPTION WHEN data_exception THEN
+        -- The library accepts lease names that are not text.
+        resource := NULL;
+    END;
+    RETURN jsonb_build_object('attempt_id', p.attempt_id, 'order_id', coalesce(p.order_in_kind, p.order_id),
+        'kind', CASE WHEN p.order_in_kind IS NOT NULL THEN split_part(p.order_id, ':', 1) END,
+        'currency', p.currency, 'amount', p.amount::text, 'state', reward_payment_state(p), 'resource', resource,
+        'gateway', p.gateway, 'reference', p.reference, 'data', p.data, 'note', coalesce(p.note, ''),
+        'age_ms', greatest(reward_now_ms() - p.started_at_ms, 0));
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_request(request jsonb, OUT c reward_payment_call)
+LANGUAGE plpgsql AS $$
+DECLARE
+    problem pg_catalog.text;
+BEGIN
+    c := jsonb_populate_record(c, request);
+    SELECT 'unknown field ' || left(field, 80) INTO problem FROM jsonb_object_keys(request) field WHERE to_jsonb(c) -> field IS NULL;
+    problem := CASE
+        WHEN (c.intent IN ('pay', 'notify', 'cancel', 'finish')) IS NOT true THEN 'intent must be pay, notify, cancel or finish'
+        WHEN c.result NOT IN ('approved', 'failed', 'pending', 'unknown', 'absent') THEN
+            'result must be approved, failed, pending, unknown or absent'
+        WHEN c.result IS NOT NULL AND c.attempt_id IS NULL THEN 'a result needs the id of its attempt'
+        WHEN c.gateway !~ '^[a-z][a-z0-9_-]{0,31}$' THEN
+            'the name of the gateway must be a lower-case letter and up to 31 more letters, digits, - or _'
+        WHEN octet_length(c.data) > 1024 THEN 'data must have at most 1024 bytes'
+        WHEN c.key_lifetime_ms < 0 THEN 'the lifetime of a key must not be negative'
+        ELSE problem END;
+    IF problem IS NOT NULL THEN
+        RAISE 'invalid payment request: %', problem USING ERRCODE = '23514';
+    END IF;
+    c.reference := nullif(reward_note(c.reference), '');
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_find(name text, token bigint, c reward_payment_call, OUT outcome text, OUT p payment_attempt)
+LANGUAGE plpgsql AS $$
+DECLARE
+    id    pg_catalog.text := reward_order_of_kind(c.kind, c.order_id);
+    key   pg_catalog.text := reward_order_key(id);
+    start pg_catalog.record;
+    seen  bigint;
+BEGIN
+    IF c.intent = 'pay' AND c.attempt_id IS NULL AND c.amount IS NOT NULL THEN
+        start := reward_payment_start(name, token, id, c.currency, c.amount, NULL);
+        outcome := start.outcome;
+        p := start.p;
+    ELSE
+        seen := reward_fence_enter(name, token);
+        PERFORM reward_check_token(name, token, seen) WHERE c.result IS NULL;
+        PERFORM reward_lock_order(key), reward_check_order_keys();
+        SELECT * INTO p FROM payment_attempt a
+        WHERE order_key = key AND attempt_id = coalesce(c.attempt_id, attempt_id)
+            AND (c.attempt_id IS NOT NULL OR c.intent = 'notify' OR status <> 'failed' OR reward_payment_is_contradicted(a))
+        ORDER BY (reference = c.reference) IS true DESC, status <> 'failed' DESC, started_at_ms DESC LIMIT 1;
+        outcome := CASE WHEN FOUND THEN 'existing' ELSE 'skipped' END;
+    END IF;
+    IF outcome = 'existing' AND (p.order_in_kind IS NULL) <> (c.kind IS NULL) THEN
+        RAISE 'the payment attempt % was started with a different kind', p.attempt_id USING ERRCODE = 'FN003', CONSTRAINT = 'attempt_id';
+    ELSIF outcome = 'existing' AND reward_payment_state(p) NOT IN ('approved', 'closed')
+        AND (p.gateway <> coalesce(c.gateway, '') OR p.resource <> convert_to(name, 'UTF8')) THEN
+        outcome := 'foreign';
+    ELSIF p.status IN ('READY', 'unknown') AND c.result IS NULL THEN
+        -- The last tenth of a key's lifetime is left for a request that is in flight.
+        UPDATE payment_attempt SET recording = coalesce(recording, 'due'),
+            resend_until_ms = least(resend_until_ms, started_at_ms + c.key_lifetime_ms / 10 * 9)
+        WHERE attempt_id = p.attempt_id RETURNING * INTO p;
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_reply(name text, token bigint, c reward_payment_call, INOUT p payment_attempt,
+    OUT stale boolean, OUT changed boolean)
+LANGUAGE plpgsql AS $$
+DECLARE
+    result pg_catalog.text := CASE WHEN c.result IN ('pending', 'absent') THEN 'unknown' ELSE c.result END;
+    report pg_catalog.record;
+BEGIN
+    IF result = 'approved' AND c.charged_amount NOT IN (p.amount, coalesce(p.charged_amount, p.amount)) THEN
+        UPDATE payment_attempt SET charged_amount = c.charged_amount WHERE attempt_id = p.attempt_id;
+        c.note := format('the gateway charged %s instead of %s', c.charged_amount, p.amount);
+        -- It contradicts an approval as well as a failure.
+        result := CASE p.status WHEN 'approved' THEN 'failed' ELSE result END;
+    ELSIF c.intent = 'notify' AND p.settled_at_ms IS NOT NULL THEN
+        -- A webhook is repeated under a new token, and must not reopen what an operator has settled.
+        result := 'unknown';
+    END IF;
+    report := reward_payment_report(name, token, p.attempt_id, result, c.note);
+    stale := report.outcome = 'stale';
+    changed := report.changed;
+    UPDATE payment_attempt SET
+        reference = CASE WHEN changed THEN coalesce(c.reference, reference) ELSE coalesce(reference, c.reference) END,
+        recording = coalesce(recording, CASE WHEN changed THEN 'due' END),
+        pending = CASE WHEN stale OR c.result = 'unknown' THEN pending ELSE c.result = 'pending' AND status = 'unknown' END
+    WHERE attempt_id = p.attempt_id RETURNING * INTO p;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_predates_checkout(at_ms bigint) RETURNS boolean
+LANGUAGE sql STABLE AS $$ SELECT to_timestamp(at_ms / 1000.0) <= applied_at FROM reward_migration WHERE version = 11 $$;
+
+CREATE OR REPLACE FUNCTION reward_payment_untracked_step(c reward_payment_call, p payment_attempt) RETURNS text
+LANGUAGE sql AS $$
+    SELECT CASE
+        WHEN c.gateway IS NOT NULL THEN CASE WHEN p.found_by_reason IS NOT NULL AND c.amount = p.amount THEN 'record' ELSE 'done' END
+        -- A program that names no gateway may call ledger_payment_report itself, and leave the recording to `pay`.
+        WHEN p.found_by_reason IS NOT NULL OR NOT reward_predates_checkout(p.found_at_ms) THEN 'record_if_awaited'
+        ELSE 'done' END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_next(c reward_payment_call, p payment_attempt, changed boolean, OUT step text, OUT outcome text)
+LANGUAGE plpgsql AS $$
+DECLARE
+    replaces boolean := c.intent = 'pay' AND c.amount IS NOT NULL AND c.data <> p.data;
+BEGIN
+    step := 'done';
+    outcome := reward_payment_state(p);
+    IF outcome IN ('contradicted', 'mismatched', 'closed') THEN
+        RETURN;
+    ELSIF outcome = 'unrecorded' THEN
+        step := 'record';
+    ELSIF outcome = 'approved' THEN
+        step := CASE WHEN p.recording IS NULL THEN reward_payment_untracked_step(c, p) ELSE 'done' END;
+    ELSIF c.intent = 'notify' AND c.result IS NULL THEN
+        step := 'look_up';
+    ELSIF outcome = 'failed' THEN
+        step := CASE WHEN NOT changed THEN 'done' WHEN replaces THEN 'replace' ELSE 'decline' END;
+    ELSIF EXISTS (SELECT FROM payment_attempt a WHERE order_key = p.order_key AND reward_payment_is_contradicted(a)) THEN
+        outcome := 'contradicted';
+    ELSIF c.result IS NULL THEN
+        step := 'look_up';
+    ELSIF outcome = 'pending' AND (replaces OR c.intent = 'cancel') AND c.after <> 'cancel' THEN
+        step := 'cancel';
+    ELSIF outcome = 'unknown' AND c.result = 'absent' AND p.reference IS NULL AND c.intent IN ('pay', 'finish')
+        AND (c.currency, c.amount) = (p.currency, p.amount)
+        -- An attempt without a gateway may be another one's. Before gateways had names, the lease's name told them apart.
+        AND (p.gateway IS NOT DISTINCT FROM c.gateway OR reward_predates_checkout(p.started_at_ms)) THEN
+        step := 'charge';
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_step(name text, token bigint, c reward_payment_call,
+    OUT step text, OUT outcome text, OUT p payment_attempt)
+LANGUAGE plpgsql AS $$
+DECLARE
+    attempt pg_catalog.record := reward_payment_find(name, token, c);
+    reply   pg_catalog.record;
+    changed boolean := false;
+BEGIN
+    p := attempt.p;
+    outcome := attempt.outcome;
+    step := CASE outcome WHEN 'started' THEN 'charge' ELSE 'done' END;
+    IF outcome = 'existing' THEN
+        -- A stale worker's approval proves the charge.
+        IF p.status IN ('READY', 'unknown') AND p.contradicted_at_ms IS NOT NULL AND coalesce(c.result, 'absent') = 'absent' THEN
+            c.result := 'approved';
+            c.note := p.contradiction_note;
+            c.reference := NULL;
+        END IF;
+        IF c.result IS NOT NULL THEN
+            reply := reward_payment_reply(name, token, c, p);
+            p := reply.p;
+            changed := reply.changed;
+            IF reply.stale THEN
+                outcome := 'stale';
+                RETURN;
+            END IF;
+        END IF;
+        SELECT * INTO step, outcome FROM reward_payment_next(c, p, changed);
+    END IF;
+
+    IF step = 'charge' THEN
+        outcome := 'unknown';
+        UPDATE payment_attempt SET gateway = c.gateway, data = coalesce(data, c.data),
+            order_in_kind = coalesce(order_in_kind, CASE WHEN c.kind IS NOT NULL THEN c.order_id END)
+        WHERE attempt_id = p.attempt_id RETURNING * INTO p;
+    ELSIF step IN ('record', 'record_if_awaited') THEN
+        UPDATE payment_attempt SET recording = CASE WHEN c.record_failed THEN 'due' ELSE 'done' END
+        WHERE attempt_id = p.attempt_id RETURNING * INTO p;
+        step := CASE WHEN c.record_failed THEN 'done' ELSE step END;
+        outcome := reward_payment_state(p);
+    ELSIF step = 'look_up' AND c.attempt_id IS NOT NULL THEN
+        -- A webhook's reference is stored only when the gateway confirms it.
+        p.reference := coalesce(p.reference, c.reference);
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_payment_step(resource text, token bigint, request jsonb,
+    OUT step text, OUT outcome text, OUT payment jsonb, OUT started_at_ms ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+BEGIN
+    SELECT s.step, s.outcome, CASE WHEN (p).attempt_id IS NOT NULL THEN reward_payment_json(p) END, (p).started_at_ms
+    INTO step, outcome, payment, started_at_ms
+    FROM reward_payment_step(resource, token, reward_payment_request(request)) s;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_order_payments(order_id text, kind text DEFAULT NULL)
+RETURNS TABLE (payment jsonb, started_at_ms ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+    key    pg_catalog.text := reward_order_key(reward_order_of_kind(kind, order_id));
+BEGIN
+    PERFORM reward_check_order_keys();
+    RETURN QUERY SELECT reward_payment_json(p), p.started_at_ms::ledger_number FROM payment_attempt p
+    WHERE p.order_key = key ORDER BY p.started_at_ms, p.attempt_id;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_open_payments(older_than interval DEFAULT '5 minutes')
+RETURNS TABLE (payment jsonb, started_at_ms ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+    before bigint := reward_now_ms() - 1000 * date_part('epoch', older_than);
+BEGIN
+    IF older_than IS NULL THEN
+        RAISE 'older_than must not be null' USING ERRCODE = '23514';
+    END IF;
+    RETURN QUERY SELECT reward_payment_json(p), p.started_at_ms::ledger_number FROM payment_attempt p
+    WHERE p.started_at_ms <= before AND p.attempt_id = ANY (ARRAY(
+        SELECT attempt_id FROM payment_attempt WHERE status IN ('READY', 'unknown')
+        UNION ALL SELECT attempt_id FROM payment_attempt_unrecorded))
+    ORDER BY p.started_at_ms, p.attempt_id;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_payment_close(attempt text, reason text, OUT closed ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '5s' AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(closed), 0)).schema || ', pg_temp', true);
+BEGIN
+    IF btrim(reward_note(reason)) = '' THEN
+        RAISE 'closing a payment attempt needs a reason' USING ERRCODE = '23514';
+    END IF;
+    PERFORM reward_begin(true), reward_check_import();
+    PERFORM reward_lock_order(order_key) FROM payment_attempt WHERE attempt_id = attempt::text;
+    UPDATE payment_attempt p SET recording = 'closed', closed_reason = reward_note(reason)
+    WHERE attempt_id = attempt::text AND reward_payment_state(p) = 'unrecorded';
+    closed := FOUND::integer;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_refuse_unrecorded(p payment_attempt) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF reward_payment_state(p) IN ('unrecorded', 'closed') THEN
+        RAISE 'this call cannot record the payment attempt %; use pay or notify of version 0.4, or ledger_payment_step',
+            p.attempt_id USING ERRCODE = 'FN003', CONSTRAINT = 'attempt_id';
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_payment_start(resource text, token bigint, order_id text, currency text, amount bigint,
+    attempt text DEFAULT NULL,
+    OUT outcome text, OUT attempt_id text, OUT status text, OUT note text, OUT contradicted boolean, OUT stale_approval text,
+    OUT started_at_ms ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+    start  record := reward_payment_start(resource, token, order_id::text, currency, amount, attempt);
+    p      record := start.p;
+BEGIN
+    IF start.outcome = 'existing' AND p.gateway IS NOT NULL AND p.status IN ('READY', 'unknown') THEN
+        RAISE 'the payment attempt % was started with a different gateway', p.attempt_id USING ERRCODE = 'FN003', CONSTRAINT = 'attempt_id';
+    END IF;
+    PERFORM reward_payment_refuse_unrecorded(start.p) WHERE start.outcome = 'existing';
+    SELECT start.outcome, p.attempt_id, lower(p.status COLLATE "C"), p.note, reward_payment_is_contradicted(start.p),
+        CASE WHEN p.status IN ('READY', 'unknown') THEN p.contradiction_note END, p.started_at_ms
+    INTO outcome, attempt_id, status, note, contradicted, stale_approval, started_at_ms;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_payment_report(resource text, token bigint, attempt text, result text, note text DEFAULT '',
+    OUT outcome text, OUT status text, OUT changed boolean, OUT contradicted boolean, OUT started_at_ms ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+BEGIN
+    SELECT s.outcome, lower((p).status COLLATE "C"), s.changed, reward_payment_is_contradicted(p), (p).started_at_ms
+    INTO outcome, status, changed, contradicted, started_at_ms
+    FROM reward_payment_report(resource, token, attempt::text, result, note) s;
+    IF changed AND status = 'approved' THEN
+        -- The caller records it in this transaction.
+        UPDATE payment_attempt SET recording = NULL WHERE attempt_id = attempt::text AND recording = 'due' AND gateway IS NULL;
+    END IF;
+    IF outcome <> 'stale' THEN
+        PERFORM reward_payment_refuse_unrecorded(p) FROM payment_attempt p WHERE attempt_id = attempt::text;
+    END IF;
 END
 $$;
 
@@ -1705,6 +2204,16 @@ BEGIN
         WHERE pronamespace = quote_ident(current_schema())::regnamespace AND oid <> ALL (existing) AND NOT prosecdef
     LOOP
         EXECUTE format('GRANT EXECUTE ON FUNCTION %s TO PUBLIC', routine);
+    END LOOP;
+
+    -- A role that could pay can still do so after its client is upgraded.
+    FOR routine, grantee IN
+        SELECT DISTINCT p.oid, CASE acl.grantee WHEN 0 THEN 'PUBLIC' ELSE acl.grantee::regrole::text END
+        FROM reward_public_functions() f JOIN pg_proc p ON p.oid = f, pg_proc report, aclexplode(report.proacl) acl
+        WHERE p.oid <> ALL (existing) AND p.proname IN ('ledger_payment_step', 'ledger_open_payments')
+            AND report.oid = 'ledger_payment_report(text, bigint, text, text, text)'::regprocedure
+    LOOP
+        EXECUTE format('GRANT EXECUTE ON FUNCTION %s TO %s', routine, grantee);
     END LOOP;
 END
 $$;

@@ -94,11 +94,16 @@ CREATE OR REPLACE FUNCTION ledger_payment_start(resource text, token bigint, ord
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+    start  record := reward_payment_start(resource, token, order_id::text, currency, amount, attempt);
+    p      record := start.p;
 BEGIN
-    SELECT s.outcome, (p).attempt_id, lower((p).status COLLATE "C"), (p).note, reward_payment_is_contradicted(p),
-        CASE WHEN (p).status IN ('READY', 'unknown') THEN (p).contradiction_note END, (p).started_at_ms
-    INTO outcome, attempt_id, status, note, contradicted, stale_approval, started_at_ms
-    FROM reward_payment_start(resource, token, order_id::text, currency, amount, attempt) s;
+    IF start.outcome = 'existing' AND p.gateway IS NOT NULL AND p.status IN ('READY', 'unknown') THEN
+        RAISE 'the payment attempt % was started with a different gateway', p.attempt_id USING ERRCODE = 'FN003', CONSTRAINT = 'attempt_id';
+    END IF;
+    PERFORM reward_payment_refuse_unrecorded(start.p) WHERE start.outcome = 'existing';
+    SELECT start.outcome, p.attempt_id, lower(p.status COLLATE "C"), p.note, reward_payment_is_contradicted(start.p),
+        CASE WHEN p.status IN ('READY', 'unknown') THEN p.contradiction_note END, p.started_at_ms
+    INTO outcome, attempt_id, status, note, contradicted, stale_approval, started_at_ms;
 END
 $$;
 
@@ -111,6 +116,13 @@ BEGIN
     SELECT s.outcome, lower((p).status COLLATE "C"), s.changed, reward_payment_is_contradicted(p), (p).started_at_ms
     INTO outcome, status, changed, contradicted, started_at_ms
     FROM reward_payment_report(resource, token, attempt::text, result, note) s;
+    IF changed AND status = 'approved' THEN
+        -- The caller records it in this transaction.
+        UPDATE payment_attempt SET recording = NULL WHERE attempt_id = attempt::text AND recording = 'due' AND gateway IS NULL;
+    END IF;
+    IF outcome <> 'stale' THEN
+        PERFORM reward_payment_refuse_unrecorded(p) FROM payment_attempt p WHERE attempt_id = attempt::text;
+    END IF;
 END
 $$;
 

@@ -15,9 +15,12 @@ BEGIN
 END
 $$;
 
--- Locks an order until the commit.
+-- Locks an order of this ledger until the commit. A 0.2.0 service takes only the first lock, exclusively.
 CREATE OR REPLACE FUNCTION reward_lock_order(key text) RETURNS void
-LANGUAGE sql AS $$ SELECT pg_advisory_xact_lock(x'72657764'::int, hashtext(key COLLATE "C")) $$;
+LANGUAGE sql AS $$
+    SELECT pg_advisory_xact_lock_shared(x'72657764'::int, hashtext(key COLLATE "C"));
+    SELECT pg_advisory_xact_lock(x'7265776f'::int, hashtext(reward_ledger_lock() || ':' || key COLLATE "C"))
+$$;
 
 -- Only the service can compute the key of every order id.
 CREATE OR REPLACE FUNCTION reward_check_order_keys() RETURNS void
@@ -51,13 +54,21 @@ BEGIN
 END
 $$;
 
--- The id is a gateway's idempotency key. It differs between ledgers, but an attempt that a rollback or a restore has erased
--- gets the same id again.
+-- Identifies an order's next attempt within a ledger and its copies.
 CREATE OR REPLACE FUNCTION reward_next_attempt_id(key text) RETURNS text
 LANGUAGE sql STABLE AS $$
     SELECT encode(substr(sha256(timestamptz_send(installed) || int8send(attempts) || convert_to(key, 'UTF8')), 1, 16), 'hex')::uuid::text
     FROM (SELECT min(applied_at) FROM reward_migration) AS ledger (installed),
         (SELECT count(*) FROM payment_attempt WHERE order_key = key) AS earlier (attempts)
+$$;
+
+-- The id is a gateway's idempotency key. An attempt that a failover or a restore has erased gets the same id again, so it
+-- depends on names, and not on the server. A copy of the ledger differs in one of the names.
+CREATE OR REPLACE FUNCTION reward_idempotency_key(key text, currency text, amount bigint) RETURNS text
+LANGUAGE sql STABLE AS $$
+    SELECT encode(substr(sha256(convert_to(parts::text, 'UTF8')), 1, 16), 'hex')::uuid::text
+    FROM jsonb_build_array(current_database(), current_schema(), (SELECT value FROM reward_setting WHERE name = 'name'),
+        reward_next_attempt_id(key), currency, amount) parts
 $$;
 
 -- Returns the attempt that the outcome concerns. Without an attempt id, it adopts the order's active attempt, if there is one.
@@ -82,7 +93,7 @@ BEGIN
     IF attempt IS NULL AND NOT EXISTS (SELECT FROM payment_attempt a WHERE order_key = key AND reward_payment_is_contradicted(a)) THEN
         SELECT attempt_id INTO attempt FROM payment_attempt WHERE order_key = key AND status <> 'failed' ORDER BY started_at_ms, attempt_id;
     END IF;
-    attempt := coalesce(attempt, reward_next_attempt_id(key));
+    attempt := coalesce(attempt, reward_idempotency_key(key, currency, amount));
     PERFORM reward_receipt_text('currency', currency, 0, 128), reward_receipt_text('attempt id', attempt, 1, 128);
 
     SELECT * INTO p FROM payment_attempt WHERE attempt_id = attempt;
@@ -142,6 +153,13 @@ BEGIN
     SELECT * INTO p FROM payment_attempt WHERE attempt_id = attempt;
     message := reward_note(message);
     changed := false;
+    -- Only an operator resolves a charge of another amount.
+    IF p.charged_amount IS NOT NULL AND p.status IN ('READY', 'unknown') THEN
+        result := 'unknown';
+    END IF;
+    IF result = 'unknown' AND message = '' THEN
+        message := coalesce(p.note, '');
+    END IF;
 
     IF token >= seen AND p.status IN ('READY', 'unknown') THEN
         changed := p.status <> result;

@@ -50,3 +50,16 @@ BEGIN
     INSERT INTO reward_setting VALUES ('player_id_type', id_type) ON CONFLICT (name) DO UPDATE SET value = excluded.value;
 END
 $$;
+
+-- The name tells the idempotency keys of a copy from the original's. `changed` is 1, or 0 if the ledger had this name.
+CREATE OR REPLACE FUNCTION ledger_set_name(ledger_name text, OUT changed ledger_number)
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(changed), 0)).schema || ', pg_temp', true);
+BEGIN
+    PERFORM reward_receipt_text('name', ledger_name, 1, 128), reward_lock_settings();
+    INSERT INTO reward_setting AS s VALUES ('name', ledger_name)
+    ON CONFLICT (name) DO UPDATE SET value = excluded.value WHERE s.value <> excluded.value;
+    changed := FOUND::integer;
+END
+$$;

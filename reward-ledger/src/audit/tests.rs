@@ -458,6 +458,7 @@ async fn two_active_payments_of_an_order_are_found() {
             let attempt = AttemptId::new(attempt).unwrap();
             let row = PaymentRow {
                 contradiction: None,
+                details: None,
                 order: "order-1".to_owned(),
                 resource: b"lock".to_vec(),
                 token: 1,

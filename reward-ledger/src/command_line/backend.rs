@@ -17,7 +17,8 @@ use crate::store::{
     Amended, ClaimRecord, Cursor, Deliveries, OutboxQuery, PaymentQuery, Payments, Pruned, Records,
 };
 use crate::types::{
-    AttemptId, Bundle, Claim, ClaimId, Delivery, FenceState, PlayerId, PlayerIdType, Reason, Settings,
+    AttemptId, Bundle, Claim, ClaimId, Delivery, FenceState, OrderId, PaymentAttempt, PlayerId, PlayerIdType,
+    Reason, Settings,
 };
 
 pub(super) enum Backend {
@@ -229,6 +230,12 @@ impl Backend {
             attempts: page.objects("attempts")?,
             next: page.get::<Option<json::Attempt>>("next")?.map(|it| it.0),
         })
+    }
+
+    pub(super) async fn order_payments(&self, order: &OrderId) -> Result<Vec<PaymentAttempt>, Failure> {
+        let remote = remote!(self, ledger => ledger.payments(order).await?);
+        let request = remote.get(&["payments", order.as_str()], &json!({}));
+        Ok(remote.ask(request).await?.objects("attempts")?)
     }
 
     pub(super) async fn fence(&self, resource: &str) -> Result<Option<FenceState>, Failure> {

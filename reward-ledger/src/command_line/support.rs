@@ -15,7 +15,7 @@ use crate::json;
 use crate::ledger::ClaimFilter;
 use crate::payout::Payer as _;
 use crate::store::PaymentQuery;
-use crate::types::{Item, PaymentAttempt, UnixMillis};
+use crate::types::{Item, OrderId, PaymentAttempt, UnixMillis};
 
 #[derive(Args)]
 pub(super) struct Filter {
@@ -102,26 +102,40 @@ pub(super) async fn totals(args: TotalsArgs, common: &Common) -> Result<Ended, F
 
 #[derive(Args)]
 pub(super) struct PaymentsArgs {
-    /// Only attempts with this status; unresolved lists the ready and unknown ones, oldest first
-    #[arg(long, value_parser = ["ready", "unknown", "approved", "failed", "unresolved"])]
+    /// Only attempts with this status; unresolved lists the ready and unknown ones, oldest first, and unrecorded
+    /// those that are charged but not recorded
+    #[arg(long, value_parser = ["ready", "unknown", "approved", "failed", "unresolved", "unrecorded"])]
     status: Option<String>,
     /// Only attempts that were started at least this long ago, such as 15m
     #[arg(long, value_name = "AGE", value_parser = humantime::parse_duration)]
     older_than: Option<Duration>,
+    /// Only attempts of this order, in any spelling
+    #[arg(long, value_name = "ID")]
+    order: Option<String>,
+    /// The order's kind, if it has one
+    #[arg(long, requires = "order")]
+    kind: Option<String>,
 }
 
 pub(super) async fn payments(args: PaymentsArgs, common: &Common) -> Result<Ended, Failure> {
     let query = PaymentQuery::named(args.status.as_deref());
+    let order = match (args.order.map(OrderId::new).transpose()?, args.kind) {
+        (Some(order), Some(kind)) => Some(order.of_kind(&kind)?),
+        (order, _) => order,
+    };
     let ledger = common.open(Intent::Read).await?;
     let now = SystemClock.now();
     let is_old = |it: &PaymentAttempt| args.older_than.is_none_or(|age| it.started_at <= now.before(age));
     let mut unresolved = Vec::new();
     each_page(async |after| {
-        let page = ledger.payments(query, after).await?;
+        let page = match &order {
+            Some(order) => query.page(ledger.order_payments(order).await?, usize::MAX),
+            None => ledger.payments(query, after).await?,
+        };
         for attempt in page.attempts.into_iter().filter(is_old) {
             match query == PaymentQuery::Unresolved {
                 true => unresolved.push(attempt),
-                false => common.say(&describe(&attempt), json::PaymentAttempt::from(&attempt))?,
+                false => common.say(&describe(&attempt, now), json::PaymentAttempt::from(&attempt))?,
             }
         }
         Ok(page.next)
@@ -130,19 +144,27 @@ pub(super) async fn payments(args: PaymentsArgs, common: &Common) -> Result<Ende
     unresolved.sort_by_key(|attempt| attempt.started_at);
     for attempt in &unresolved {
         let age = humantime::format_duration(Duration::from_secs(now.seconds_since(attempt.started_at)));
-        let words = format!("{}, started {age} ago", describe(attempt));
+        let words = format!("{}, started {age} ago", describe(attempt, now));
         common.say(&words, json::PaymentAttempt::from(attempt))?;
     }
     Ok(Ended::Done)
 }
 
-fn describe(it: &PaymentAttempt) -> String {
-    format!(
-        "{}: {} {} for order {}; {}",
-        it.attempt,
-        it.amount,
-        it.currency,
-        it.order,
-        it.status.name()
-    )
+fn describe(it: &PaymentAttempt, now: UnixMillis) -> String {
+    let state = it
+        .details
+        .unless_empty()
+        .map_or(it.status.name(), |_| it.state(now));
+    let mut parts = vec![format!(
+        "{}: {} {} for order {}; {state}",
+        it.attempt, it.amount, it.currency, it.order
+    )];
+    parts.extend(it.details.gateway.iter().map(|name| format!("gateway {name}")));
+    parts.extend(it.details.reference.iter().map(|id| format!("reference {id}")));
+    parts.extend(
+        it.details
+            .charged_amount
+            .map(|amount| format!("charged {amount}")),
+    );
+    parts.join(", ")
 }

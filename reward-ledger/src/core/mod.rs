@@ -11,6 +11,7 @@ mod delivery_tests;
 mod model_tests;
 mod outcome;
 pub(crate) mod payment;
+mod payment_reply;
 #[cfg(test)]
 mod payment_tests;
 pub(crate) mod reversal;

@@ -2,10 +2,11 @@
 
 use lease_core::FenceToken;
 
+use super::payment_reply::Reply;
 use crate::limits::PAYMENT_ATTEMPTS_MAX;
 use crate::types::{
     AttemptId, Contradiction, Finding, FoundBy, Note, PaymentAttempt, PaymentResult, PaymentStart,
-    PaymentStatus, Reason, UnixMillis,
+    PaymentStatus, Reason, Recording, UnixMillis,
 };
 
 /// What the start of an attempt rests on, as one transaction read it.
@@ -52,6 +53,8 @@ pub enum PaymentOutcome {
     },
     /// The attempt id was used with different values in these fields.
     Conflict(Vec<PaymentField>),
+    /// The attempt is unresolved, and the gateway may have forgotten its key. Look it up, but do not resend the charge.
+    Expired(PaymentAttempt),
 }
 
 /// A field in which two payments disagree.
@@ -66,6 +69,10 @@ pub enum PaymentField {
     Currency,
     /// The amount.
     Amount,
+    /// The kind of order.
+    Kind,
+    /// The gateway.
+    Gateway,
 }
 
 impl PaymentField {
@@ -77,6 +84,8 @@ impl PaymentField {
             Self::Resource => "resource",
             Self::Currency => "currency",
             Self::Amount => "amount",
+            Self::Kind => "kind",
+            Self::Gateway => "gateway",
         }
     }
 }
@@ -92,7 +101,7 @@ pub(crate) struct PaymentDecision<O> {
 }
 
 impl<O> PaymentDecision<O> {
-    const fn answer(outcome: O) -> Self {
+    pub(super) const fn answer(outcome: O) -> Self {
         Self {
             outcome,
             write: None,
@@ -143,8 +152,16 @@ pub(crate) fn start(
             started_at: at,
             status: PaymentStatus::Ready,
             contradiction: None,
+            details: Box::new(start.details(at)),
         };
         (PaymentOutcome::Started(started.clone()), Some(started))
+    };
+    let outcome = if let PaymentOutcome::Existing(attempt) = &outcome
+        && attempt.is_expired(at)
+    {
+        PaymentOutcome::Expired(attempt.clone())
+    } else {
+        outcome
     };
     PaymentDecision {
         outcome,
@@ -154,6 +171,12 @@ pub(crate) fn start(
 }
 
 fn differences(same: &PaymentAttempt, start: &PaymentStart) -> Vec<PaymentField> {
+    let gateway = start.gateway.as_ref().map(|(name, _)| name);
+    let is_foreign = same
+        .details
+        .gateway
+        .as_ref()
+        .is_some_and(|it| Some(it) != gateway);
     [
         (
             same.order.canonical() != start.order.canonical(),
@@ -165,6 +188,14 @@ fn differences(same: &PaymentAttempt, start: &PaymentStart) -> Vec<PaymentField>
         ),
         (same.currency != start.currency, PaymentField::Currency),
         (same.amount != start.amount, PaymentField::Amount),
+        (
+            same.details.order_in_kind.is_some() != start.order_in_kind.is_some(),
+            PaymentField::Kind,
+        ),
+        (
+            is_foreign && (same.is_unresolved() || same.is_unrecorded()),
+            PaymentField::Gateway,
+        ),
     ]
     .into_iter()
     .filter_map(|(differs, field)| differs.then_some(field))
@@ -187,6 +218,7 @@ pub struct PaymentReport {
     pub(crate) result: PaymentResult,
     pub(crate) witness: PaymentWitness,
     pub(crate) note: Note,
+    pub(super) reply: Reply,
 }
 
 impl PaymentReport {
@@ -198,6 +230,7 @@ impl PaymentReport {
             result,
             witness: PaymentWitness::Worker(token),
             note,
+            reply: Reply::NONE,
         }
     }
 
@@ -212,6 +245,7 @@ impl PaymentReport {
             },
             witness: PaymentWitness::Person(reason),
             note: Note::default(),
+            reply: Reply::NONE,
         }
     }
 }
@@ -262,6 +296,10 @@ pub(crate) fn report(
     let Some(same) = same else {
         return PaymentDecision::answer(ReportOutcome::NotFound);
     };
+    if report.reply.recording == Some(Recording::Closed) {
+        return report.close(same);
+    }
+    let report = &report.qualified(same);
     let mut raise = None;
     let by = match &report.witness {
         PaymentWitness::Worker(presented) => {
@@ -273,6 +311,7 @@ pub(crate) fn report(
                     let finding = Finding::new(at, FoundBy::Worker(presented), report.note.clone());
                     review(&mut attempt, report.result, finding);
                 }
+                report.add_evidence(&mut attempt);
                 return PaymentDecision {
                     write: (attempt != *same).then(|| attempt.clone()),
                     outcome: ReportOutcome::Stale {
@@ -302,6 +341,7 @@ pub(crate) fn report(
         (PaymentStatus::Approved(_) | PaymentStatus::Failed(_), PaymentResult::Unknown) => {}
         (PaymentStatus::Approved(_) | PaymentStatus::Failed(_), result) => review(&mut next, result, finding),
     }
+    report.add_details(same, &mut next);
     if let Some(active) = active.filter(|_| next.is_active() && !same.is_active()) {
         return PaymentDecision::answer(ReportOutcome::Blocked(active.clone()));
     }

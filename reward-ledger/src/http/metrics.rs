@@ -213,9 +213,19 @@ pub(super) async fn metrics(state: State) -> Response {
             help,
             standing.payments_unresolved,
         );
-        let help = "Seconds since the oldest unresolved payment attempt was started; 0 if there is none.";
+        let help =
+            "Seconds since the oldest unresolved payment attempt that is not pending was started, or 0.";
         let age = now.seconds_since(standing.payments_oldest.unwrap_or(now));
         out.gauge("reward_ledger_payments_oldest_age_seconds", help, age);
+        let help = "Seconds since the oldest pending payment attempt was started, or 0.";
+        let age = now.seconds_since(standing.payments_oldest_pending.unwrap_or(now));
+        out.gauge("reward_ledger_payments_pending_age_seconds", help, age);
+        let help = "Payment attempts that are charged but not recorded.";
+        out.gauge(
+            "reward_ledger_payments_unrecorded",
+            help,
+            standing.payments_unrecorded,
+        );
     }
     let expiry = state.tls.as_ref().and_then(lease_tls::Server::expires_at);
     let text = out.into_text() + &lease_tls::expiry_metric(expiry, None);

@@ -231,6 +231,7 @@ static API: LazyLock<Api> = LazyLock::new(|| {
         .routes(routes!(outbox::prune))
         .routes(routes!(payments::find))
         .routes(routes!(payments::judge))
+        .routes(routes!(payments::close))
         .layer(from_fn(request::in_time))
         .split_for_parts();
     let (slow, guarded) = OpenApiRouter::with_openapi(guarded)

@@ -149,6 +149,7 @@ fn links(operation: &Value) -> Option<Value> {
             "attempts": link("listPayments", &json!({ "order_id": field("order_id") })),
             "report": link("reportPayment", &attempt),
             "judgement": link("judgePayment", &attempt),
+            "close": link("closePayment", &attempt),
         })),
         _ => None,
     }

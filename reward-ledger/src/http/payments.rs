@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use axum::http::StatusCode;
+use lease_core::Fence;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use utoipa::{IntoParams, ToSchema};
@@ -13,7 +14,7 @@ use super::{Reply, State};
 use crate::core::{Judgement, PaymentOutcome, PaymentReport, ReportOutcome};
 use crate::json;
 use crate::store::PaymentQuery;
-use crate::types::{Note, OrderId, PaymentAttempt, PaymentResult, PaymentStart};
+use crate::types::{InvalidField, Note, OrderId, PaymentAttempt, PaymentResult, PaymentStart};
 
 // Without the fence, which `Fields::fence` reads and `openapi::fenced` describes.
 #[derive(Deserialize, ToSchema)]
@@ -23,6 +24,43 @@ struct PaymentRequest {
     attempt_id: json::Attempt,
     currency: Option<json::Item>,
     amount: json::Amount,
+    /// Separates the order from others with the same id; the other routes then name it KIND:ID, as the response does
+    #[schema(pattern = "^[a-z][a-z0-9_-]{0,31}$")]
+    kind: Option<String>,
+    gateway: Option<PaymentGateway>,
+    /// Up to 1,024 bytes that are stored with a new attempt
+    data: Option<String>,
+}
+
+/// With a gateway, an approval is listed as unrecorded until a report says recorded
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct PaymentGateway {
+    #[schema(pattern = "^[a-z][a-z0-9_-]{0,31}$")]
+    name: String,
+    key_lifetime_ms: json::Count,
+}
+
+impl PaymentRequest {
+    fn start(self, fence: Fence) -> Result<PaymentStart, json::BadField> {
+        let bad =
+            |field: &'static str| move |error: InvalidField| json::BadField::new(field, error.to_string());
+        let currency = self.currency.unwrap_or_default().0;
+        let mut start = PaymentStart::new(self.order_id.0, self.attempt_id.0, fence, currency, self.amount.0);
+        if let Some(kind) = self.kind {
+            start = start.with_kind(&kind).map_err(bad("kind"))?;
+        }
+        if let Some(gateway) = self.gateway {
+            let lifetime = Duration::from_millis(gateway.key_lifetime_ms.0);
+            start = start
+                .with_gateway(&gateway.name, lifetime)
+                .map_err(bad("gateway"))?;
+        }
+        if let Some(data) = self.data {
+            start = start.with_data(&data).map_err(bad("data"))?;
+        }
+        Ok(start)
+    }
 }
 
 /// Start a payment attempt, unless another attempt of the order is active or contradicted
@@ -34,12 +72,14 @@ struct PaymentRequest {
 pub(super) async fn start(state: State, Json(mut body): Json) -> Reply {
     let (request, fence): (PaymentRequest, _) = (body.part()?, body.fence()?);
     body.end()?;
-    let (order, attempt) = (request.order_id.0, request.attempt_id.0);
-    let currency = request.currency.unwrap_or_default().0;
-    let start = PaymentStart::new(order, attempt, fence, currency, request.amount.0);
-    match state.ledger.start_payment(start).await? {
+    match state.ledger.start_payment(request.start(fence)?).await? {
         PaymentOutcome::Started(attempt) => answer(StatusCode::CREATED, json::PaymentAttempt::from(&attempt)),
         PaymentOutcome::Existing(attempt) => ok(json::PaymentAttempt::from(&attempt)),
+        PaymentOutcome::Expired(attempt) => Err(refused(
+            "payment-expired",
+            "the gateway may have forgotten this attempt's key; look it up and report the result, but do not resend the charge",
+            &attempt,
+        )),
         PaymentOutcome::Blocked(attempt) => Err(refused(
             "order-has-active-attempt",
             "another attempt of this order is active",
@@ -117,7 +157,7 @@ struct PaymentParams {
 
 /// List payment attempts by status and age
 ///
-/// The status unresolved selects both ready and unknown attempts.
+/// The status unresolved selects both ready and unknown attempts, and unrecorded those that are charged but not recorded.
 #[utoipa::path(get, path = "/v1/payments", operation_id = "findPayments", params(PaymentParams), responses(
     (status = 200, description = "A page of attempts, possibly empty; pass next as after until it is null", body = json::PaymentPage),
 ))]
@@ -125,9 +165,11 @@ pub(super) async fn find(state: State, Params(params): Params) -> Reply {
     let params: PaymentParams = params.read()?;
     let query = PaymentQuery::named(params.status.as_deref());
     if query.status() != params.status.as_deref() {
-        return Err(
-            json::BadField::new("status", "must be ready, unknown, approved, failed or unresolved").into(),
-        );
+        return Err(json::BadField::new(
+            "status",
+            "must be ready, unknown, approved, failed, unresolved or unrecorded",
+        )
+        .into());
     }
     let (after, rows_max) = (params.after.map(|id| id.0), params.limit.unwrap_or_default().0);
     let mut found = state.ledger.find_payments(query, after, rows_max).await?;
@@ -153,6 +195,12 @@ struct ReportRequest {
     fence_token: json::Token,
     /// The gateway's reference or message, truncated to 256 bytes
     note: Option<String>,
+    /// The gateway's own id, truncated to 256 bytes
+    reference: Option<String>,
+    /// The amount that an approval has charged
+    amount: Option<json::Amount>,
+    /// Whether your own write for the approval has committed
+    recorded: Option<bool>,
 }
 
 #[derive(Deserialize, ToSchema)]
@@ -161,6 +209,7 @@ enum Reported {
     Approved,
     Failed,
     Unknown,
+    Pending,
 }
 
 /// Report the gateway's result
@@ -174,10 +223,20 @@ pub(super) async fn report(state: State, Path(path): Path, Json(body): Json) -> 
     let result = match request.result {
         Reported::Approved => PaymentResult::Approved,
         Reported::Failed => PaymentResult::Failed,
-        Reported::Unknown => PaymentResult::Unknown,
+        Reported::Unknown | Reported::Pending => PaymentResult::Unknown,
     };
     let note = Note::new(request.note.unwrap_or_default());
-    let report = PaymentReport::of_worker(path.attempt_id.0, result, request.fence_token.0, note);
+    let mut report = PaymentReport::of_worker(path.attempt_id.0, result, request.fence_token.0, note)
+        .with_reference(&request.reference.unwrap_or_default());
+    if matches!(request.result, Reported::Pending) {
+        report = report.pending();
+    }
+    if let Some(amount) = request.amount {
+        report = report.with_amount(amount.0);
+    }
+    if request.recorded == Some(true) {
+        report = report.recorded();
+    }
     note_result(&state, &path.order_id.0, report).await
 }
 
@@ -205,12 +264,41 @@ pub(super) async fn judge(state: State, Path(path): Path, Json(body): Json) -> R
     note_result(&state, &path.order_id.0, report).await
 }
 
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct ClosingRequest {
+    reason: json::Reason,
+}
+
+/// Give up recording a charge, as after its refund
+#[utoipa::path(
+    post, path = "/v1/payments/{order_id}/{attempt_id}/close", operation_id = "closePayment",
+    params(AttemptPath), request_body = ClosingRequest,
+    responses((status = 200, description = "The attempt", body = json::PaymentAttempt), (status = 404), (status = 409)),
+)]
+pub(super) async fn close(state: State, Path(path): Path, Json(body): Json) -> Reply {
+    let (path, request): (AttemptPath, ClosingRequest) = (path.read()?, body.read()?);
+    let report = PaymentReport::closing(path.attempt_id.0, request.reason.0);
+    note_result(&state, &path.order_id.0, report).await
+}
+
 async fn note_result(state: &State, order: &OrderId, report: PaymentReport) -> Reply {
     let attempts = state.ledger.payments(order).await?;
     if !attempts.iter().any(|attempt| attempt.attempt == report.attempt) {
         return Err(Problem::not_found("payment attempt of this order"));
     }
     match state.ledger.report_payment(report).await? {
+        ReportOutcome::Recorded(attempt)
+            if attempt.is_unresolved() && attempt.details.charged_amount.is_some() =>
+        {
+            let detail = "the gateway charged another amount; resolve the attempt with a judgement";
+            Err(refused("payment-mismatched", detail, &attempt))
+        }
+        ReportOutcome::Final(attempt) if attempt.is_unresolved() => Err(refused(
+            "payment-unresolved",
+            "only an approved attempt can be closed",
+            &attempt,
+        )),
         ReportOutcome::Recorded(attempt) => ok(json::PaymentAttempt::from(&attempt)),
         ReportOutcome::NotFound => Err(Problem::not_found("payment attempt")),
         ReportOutcome::Stale {

@@ -4,11 +4,13 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::fields::{BadField, Fields, REQUIRED, lease_name};
+use super::shapes::PaymentDetails;
 use super::{
     Amount, Attempt, Fence, FinalResult, Finding, Item, Millis, PaymentAttempt, Player, Progress, Raw,
     Receipt, ReceiptHex, Resource, ResourceHex, Reversal, SourceVoid, StoredEvent, Token, Void,
 };
 use crate::store::{Archived, ArchivedAnswer, ArchivedAttempt, ArchivedClaim, ArchivedGrant, Shown};
+use crate::types::payment_details::{check_data, check_name};
 use crate::types::{
     self, ClaimBody, ClaimField, Contradiction, DeliveryProgress, DeliveryState, Doubt, FenceReset,
     FenceState, FoundBy, Note, PaymentStatus, PublisherId, Reason,
@@ -243,6 +245,8 @@ pub(super) fn payment(row: PaymentAttempt) -> Result<types::PaymentAttempt, BadF
             settled: row.settled.map(|settled| (settled.at_ms.0, settled.reason.0)),
         }))
     });
+    let details = row.details.map(payment_details).transpose();
+    let details = details.map_err(|error| BadField::new("details", error.to_string()))?;
     Ok(types::PaymentAttempt {
         order: row.order_id.0,
         attempt: row.attempt_id.0,
@@ -254,6 +258,28 @@ pub(super) fn payment(row: PaymentAttempt) -> Result<types::PaymentAttempt, BadF
             .transpose()
             .map_err(|bad| bad.within("contradiction"))?,
         status,
+        details: Box::new(details.unwrap_or_default()),
+    })
+}
+
+fn payment_details(row: PaymentDetails) -> Result<types::PaymentDetails, crate::error::Cause> {
+    row.order_in_kind.as_ref().map(types::OrderId::new).transpose()?;
+    row.gateway
+        .as_ref()
+        .map(|name| check_name("gateway", name))
+        .transpose()?;
+    row.data.as_deref().map(check_data).transpose()?;
+    let note = |text| Note::new(text).to_string();
+    Ok(types::PaymentDetails {
+        order_in_kind: row.order_in_kind,
+        gateway: row.gateway,
+        reference: row.reference.map(note),
+        data: row.data,
+        pending: row.pending,
+        resend_until_ms: row.resend_until_ms.map(|it| it.parse()).transpose()?,
+        charged_amount: row.charged_amount.map(|it| it.parse()).transpose()?,
+        recording: row.recording.map(|it| it.parse()).transpose()?,
+        closed_reason: row.closed_reason.map(note),
     })
 }
 

@@ -151,6 +151,24 @@ objects! {
         finding: Option<Finding> = attempt.status.finding().map(Into::into),
         contradiction: Option<Contradiction> =
             attempt.contradiction.as_deref().map(|it| (it, &attempt.status).into()),
+        details?: PaymentDetails = attempt.details.unless_empty().map(Into::into),
+    }
+
+    #[derive(Deserialize)]
+    struct PaymentDetails from details: &types::PaymentDetails {
+        /// For an order of a named kind, its id without the kind
+        order_in_kind?: String = details.order_in_kind.clone(),
+        gateway?: String = details.gateway.clone(),
+        reference?: String = details.reference.clone(),
+        data?: String = details.data.clone(),
+        /// While the status is unknown, whether the gateway has yet to decide
+        pending: bool = details.pending,
+        resend_until_ms?: String = details.resend_until_ms.map(|it| it.to_string()),
+        /// The amount of an approval, if it differs
+        charged_amount?: String = details.charged_amount.map(|it| it.to_string()),
+        /// The application's write for an approval: due, done or closed
+        recording?: String = details.recording.map(|it| it.name().to_owned()),
+        closed_reason?: String = details.closed_reason.clone(),
     }
 
     /// A worker's report, with its token, or an operator's judgement, with its reason
@@ -280,7 +298,14 @@ fn delivery_outcomes() -> ObjectBuilder {
 }
 
 pub(crate) fn payment_filters() -> ObjectBuilder {
-    one_of(["ready", "unknown", "approved", "failed", "unresolved"])
+    one_of([
+        "ready",
+        "unknown",
+        "approved",
+        "failed",
+        "unresolved",
+        "unrecorded",
+    ])
 }
 
 fn payment_statuses() -> ObjectBuilder {

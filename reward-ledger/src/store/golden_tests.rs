@@ -142,7 +142,11 @@ fn every_payment_attempt_is_stored_as_it_was() {
         report: finding(FoundByRow::Worker { token: 102 }),
         settled: Some((12, "refunded".to_owned())),
     };
-    record("payment-contradicted-v2", &payment(failed, Some(contradiction)));
+    let mut row = payment(failed, Some(contradiction));
+    matches_golden("payment-contradicted-v2", &row.encode().unwrap());
+    assert_eq!(codec::decode::<PaymentRow>(&row.encode().unwrap()).unwrap(), row);
+    row.details = Some(crate::testing::strategies::payment_details());
+    record("payment-details-v3", &row);
 }
 
 fn payment(status: PaymentStatusRow, contradiction: Option<ContradictionRow>) -> PaymentRow {
@@ -155,6 +159,7 @@ fn payment(status: PaymentStatusRow, contradiction: Option<ContradictionRow>) ->
         started_at_ms: 10,
         status,
         contradiction,
+        details: None,
     }
 }
 

@@ -24,7 +24,7 @@
 //! | `s` | first spelling of an event, unless it is canonical | player, canonical event |
 //! | `u` | redeemed source key | source key |
 //! | `y` | void | player, canonical event; or 0, `source_key`, a space, source key |
-//! | `k` | payment attempt that is ready or unknown | attempt id |
+//! | `k` | payment attempt that is ready, unknown or unrecorded | attempt id |
 //!
 //! Numbers are 8 bytes, big-endian. Players are their keys, with the sign bit turned, so that they sort as numbers.
 

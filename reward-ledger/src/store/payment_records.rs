@@ -3,11 +3,11 @@
 use lease_core::{Fence, FenceToken, LeaseName};
 use serde::{Deserialize, Serialize};
 
-use super::codec::Record;
+use super::codec::{self, CodecError, Record};
 use super::records::InvalidRow;
 use crate::types::{
-    Amount, AttemptId, Contradiction, Finding, FoundBy, Item, Note, OrderId, PaymentAttempt, PaymentStatus,
-    Reason, UnixMillis,
+    Amount, AttemptId, Contradiction, Finding, FoundBy, Item, Note, OrderId, PaymentAttempt, PaymentDetails,
+    PaymentStatus, Reason, UnixMillis,
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,6 +20,7 @@ pub(crate) struct PaymentRow {
     pub(crate) started_at_ms: u64,
     pub(crate) status: PaymentStatusRow,
     pub(crate) contradiction: Option<ContradictionRow>,
+    pub(crate) details: Option<PaymentDetails>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,15 +52,28 @@ pub(crate) enum FoundByRow {
 }
 
 impl Record for PaymentRow {
-    const VERSION: u8 = 2;
+    const VERSION: u8 = 3;
 
-    /// Version 1 lacks the last field. A zero byte encodes `None`.
+    /// Each version added one last field. A zero byte encodes `None`.
     fn upgrade(version: u8, body: &[u8]) -> Option<Vec<u8>> {
-        (version == 1).then(|| [body, &[0]].concat())
+        match version {
+            1 => Some([body, &[0, 0]].concat()),
+            2 => Some([body, &[0]].concat()),
+            _ => None,
+        }
     }
 }
 
 impl PaymentRow {
+    /// A row without details keeps version 2, which older programs read.
+    pub(crate) fn encode(&self) -> Result<Vec<u8>, CodecError> {
+        let bytes = codec::encode(self)?;
+        Ok(match (&self.details, bytes.as_slice()) {
+            (None, [_, body @ .., _]) => [&[2], body].concat(),
+            _ => bytes,
+        })
+    }
+
     pub(crate) fn of(attempt: &PaymentAttempt) -> Self {
         Self {
             order: attempt.order.as_str().to_owned(),
@@ -75,6 +89,7 @@ impl PaymentRow {
                 PaymentStatus::Failed(finding) => PaymentStatusRow::Failed(FindingRow::of(finding)),
             },
             contradiction: attempt.contradiction.as_deref().map(ContradictionRow::of),
+            details: attempt.details.unless_empty().cloned(),
         }
     }
 
@@ -100,6 +115,7 @@ impl PaymentRow {
                 .as_ref()
                 .map(ContradictionRow::contradiction)
                 .transpose()?,
+            details: Box::new(self.details.clone().unwrap_or_default()),
         })
     }
 }

@@ -162,8 +162,12 @@ pub struct Standing {
     pub payments_contradicted: u64,
     /// Payment attempts that are ready or unknown.
     pub payments_unresolved: u64,
-    /// When the oldest of those was started.
+    /// When the oldest of those was started, apart from the pending ones.
     pub payments_oldest: Option<UnixMillis>,
+    /// When the oldest pending one was started.
+    pub payments_oldest_pending: Option<UnixMillis>,
+    /// Payment attempts that are charged but not recorded.
+    pub payments_unrecorded: u64,
 }
 
 /// Selects claims.
@@ -243,6 +247,8 @@ pub enum PaymentQuery {
     Failed,
     /// Ready or unknown.
     Unresolved,
+    /// Charged but not recorded.
+    Unrecorded,
 }
 
 impl PaymentQuery {
@@ -255,6 +261,7 @@ impl PaymentQuery {
             Self::Approved => Some("approved"),
             Self::Failed => Some("failed"),
             Self::Unresolved => Some("unresolved"),
+            Self::Unrecorded => Some("unrecorded"),
         }
     }
 
@@ -267,6 +274,7 @@ impl PaymentQuery {
             Self::Approved,
             Self::Failed,
             Self::Unresolved,
+            Self::Unrecorded,
         ]
         .into_iter();
         queries

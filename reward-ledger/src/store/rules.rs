@@ -146,12 +146,13 @@ impl PaymentView {
 
 impl PaymentQuery {
     /// The matches among the attempts that were read, at most `rows_max` of them.
-    pub(super) fn page(self, mut attempts: Vec<PaymentAttempt>, rows_max: usize) -> Payments {
+    pub(crate) fn page(self, mut attempts: Vec<PaymentAttempt>, rows_max: usize) -> Payments {
         let last = attempts.last().filter(|_| attempts.len() == rows_max);
         let next = last.map(|last| last.attempt.clone());
         attempts.retain(|attempt| match self {
             Self::All => true,
             Self::Unresolved => attempt.is_unresolved(),
+            Self::Unrecorded => attempt.is_unrecorded(),
             Self::Ready | Self::Unknown | Self::Approved | Self::Failed => {
                 self.status() == Some(attempt.status.name())
             }

@@ -101,7 +101,7 @@ pub(crate) enum Index {
     ByOrder(String, AttemptId),
     /// A payment attempt with an unsettled contradiction.
     Contradicted(AttemptId),
-    /// A payment attempt that is ready or unknown.
+    /// A payment attempt that is ready, unknown or unrecorded.
     Unresolved(AttemptId),
 }
 

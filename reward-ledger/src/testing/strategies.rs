@@ -8,8 +8,8 @@ use crate::event_id::RewardEventId;
 use crate::store::{Archived, ArchivedAnswer, ArchivedAttempt, ArchivedClaim, ArchivedGrant, Shown};
 use crate::types::{
     Amount, AttemptId, Authority, Claim, ClaimBody, ClaimField, ClaimId, DeliveryProgress, DeliveryState,
-    Doubt, FenceReset, FenceState, Finding, FoundBy, Item, Note, OrderId, PaymentAttempt, PaymentStatus,
-    PlayerId, PublisherId, Reason, Receipt, Reversal, UnixMillis,
+    Doubt, FenceReset, FenceState, Finding, FoundBy, Item, Note, OrderId, PaymentAttempt, PaymentDetails,
+    PaymentStatus, PlayerId, PublisherId, Reason, Receipt, Recording, Reversal, UnixMillis,
 };
 
 pub(crate) fn archived() -> impl Strategy<Value = Archived> {
@@ -197,6 +197,24 @@ fn payment() -> impl Strategy<Value = PaymentAttempt> {
             started_at,
             status,
             contradiction,
+            details: Box::new(match amount.get() % 2 {
+                0 => payment_details(),
+                _ => PaymentDetails::default(),
+            }),
         },
     )
+}
+
+pub(crate) fn payment_details() -> PaymentDetails {
+    PaymentDetails {
+        order_in_kind: Some("7".into()),
+        gateway: Some("stripe".into()),
+        reference: Some("pi_1".into()),
+        data: Some("pm_1".into()),
+        pending: true,
+        resend_until_ms: Some(100),
+        charged_amount: Some(9),
+        recording: Some(Recording::Closed),
+        closed_reason: Some("refunded".into()),
+    }
 }

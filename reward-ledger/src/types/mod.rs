@@ -12,6 +12,7 @@ mod invalid;
 mod order_id;
 mod partition;
 mod payment;
+pub(crate) mod payment_details;
 mod player_id;
 mod player_id_type;
 mod receipt;
@@ -40,6 +41,7 @@ pub use partition::Partition;
 pub use payment::{
     Contradiction, Finding, FoundBy, PaymentAttempt, PaymentResult, PaymentStart, PaymentStatus,
 };
+pub use payment_details::{PaymentDetails, Recording};
 pub use player_id::PlayerId;
 pub(crate) use player_id::is_hex_id;
 pub use player_id_type::PlayerIdType;

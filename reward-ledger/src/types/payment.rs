@@ -1,6 +1,8 @@
+use std::time::Duration;
+
 use lease_core::{Fence, FenceToken};
 
-use super::{Amount, AttemptId, Item, Note, OrderId, Reason, UnixMillis};
+use super::{Amount, AttemptId, Item, Note, OrderId, PaymentDetails, Reason, UnixMillis};
 
 /// An attempt to charge for an order. An order has at most one active attempt.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -23,6 +25,8 @@ pub struct PaymentAttempt {
     /// The latest report that contradicted the final status, if any. While the attempt is ready or unknown, this is an
     /// approval under a stale token, which becomes a contradiction if the attempt fails.
     pub contradiction: Option<Box<Contradiction>>,
+    /// The gateway, its reference, and whether the approval has been recorded.
+    pub details: Box<PaymentDetails>,
 }
 
 /// A report that disagrees with an attempt's final status: `failed` for an approved attempt, or the reverse.
@@ -137,6 +141,10 @@ pub struct PaymentStart {
     pub(crate) fence: Fence,
     pub(crate) currency: Item,
     pub(crate) amount: Amount,
+    pub(crate) order_in_kind: Option<String>,
+    /// Its name, and the lifetime of its idempotency keys.
+    pub(crate) gateway: Option<(String, Duration)>,
+    pub(crate) data: Option<String>,
 }
 
 impl PaymentStart {
@@ -155,6 +163,9 @@ impl PaymentStart {
             fence,
             currency,
             amount,
+            order_in_kind: None,
+            gateway: None,
+            data: None,
         }
     }
 }

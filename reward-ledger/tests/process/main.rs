@@ -11,6 +11,7 @@ mod archive;
 mod arguments;
 mod audits;
 mod bulk;
+mod checkout;
 mod contradictions;
 mod environment;
 mod frameworks;

@@ -42,7 +42,7 @@ pub(crate) fn find(
     Ok(Records { records, next })
 }
 
-/// The matches among the next `rows_max` payment attempts. Ready and unknown ones have an index.
+/// The matches among the next `rows_max` payment attempts. Unresolved and unrecorded ones have an index.
 pub(crate) fn payments(
     rows: &dyn Rows,
     query: PaymentQuery,
@@ -51,7 +51,7 @@ pub(crate) fn payments(
 ) -> Result<Payments, StorageFailure> {
     let after = after.cloned();
     let (range, after) = match query {
-        PaymentQuery::Ready | PaymentQuery::Unknown | PaymentQuery::Unresolved => {
+        PaymentQuery::Ready | PaymentQuery::Unknown | PaymentQuery::Unresolved | PaymentQuery::Unrecorded => {
             (Range::Unresolved, after.map(Index::Unresolved).map(Key::Index))
         }
         PaymentQuery::All | PaymentQuery::Approved | PaymentQuery::Failed => {

@@ -54,6 +54,7 @@ pub(super) async fn inspect(reads: Arc<Pool>) -> Result<Inspection<'static>, Sto
            AS unkeyed (id, computed) ON unkeyed.id = order_id ORDER BY attempt_id",
         payments::COLUMNS
     );
+    let payments = payments::on_any_schema(&session.link, &payments);
     let sources: [Source<Entry>; 5] = [
         (include_str!("sql/audit_claims.sql").into(), |row| {
             Table::Claims.entry(claim(row))

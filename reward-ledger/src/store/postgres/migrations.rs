@@ -40,7 +40,7 @@ pub(super) const MIGRATIONS: &[Migration] = &[
     migration!(8, "subject locks", "0008_subject_locks.sql"),
     migration!(9, "functions", "0009_functions.sql"),
     migration!(10, "settings", "0010_settings.sql"),
-    migration!(11, "wallet", "0011_wallet.sql"),
+    migration!(11, "wallet and checkout", "0011_wallet_and_checkout.sql"),
     migration!(12, "functions", "0012_functions.sql"),
 ];
 

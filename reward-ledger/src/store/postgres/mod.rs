@@ -15,6 +15,8 @@ mod audit;
 #[cfg(test)]
 mod audit_tests;
 mod batcher;
+#[cfg(test)]
+mod checkout_tests;
 mod claims;
 mod config;
 mod connection;

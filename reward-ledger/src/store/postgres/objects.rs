@@ -10,6 +10,7 @@ pub(super) const RELATIONS: &[(&str, &[&str])] = &[
     ("claim_answer", &["SELECT", "INSERT", "DELETE"]),
     ("claim_attempt", ALL),
     ("payment_attempt", UPDATE),
+    ("payment_attempt_unrecorded", &["SELECT", "INSERT", "DELETE"]),
     ("resource_fence", UPDATE),
     ("reward_claim", APPEND),
     ("reward_claim_number", &["USAGE", "SELECT"]),

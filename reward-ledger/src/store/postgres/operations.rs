@@ -204,7 +204,8 @@ async fn only<T>(results: StoreFuture<'_, Vec<T>>) -> Result<T, StoreError> {
 }
 
 async fn standing(link: &Link) -> Result<Vec<Standing>, Trouble> {
-    let counters = link.select(include_str!("sql/status.sql"), &[], |row| {
+    let query = payments::on_any_schema(link, include_str!("sql/status.sql"));
+    let counters = link.select(&query, &[], |row| {
         Ok(Standing {
             last: row.id()?,
             outbox_open: row.count()?,
@@ -213,6 +214,8 @@ async fn standing(link: &Link) -> Result<Vec<Standing>, Trouble> {
             payments_contradicted: row.count()?,
             payments_unresolved: row.count()?,
             payments_oldest: row.time()?,
+            payments_oldest_pending: row.time()?,
+            payments_unrecorded: row.count()?,
         })
     });
     counters.await

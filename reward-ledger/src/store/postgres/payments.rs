@@ -10,11 +10,16 @@ use crate::core::payment::{self, PaymentDecision, PaymentView};
 use crate::core::{PaymentOutcome, PaymentReport, PaymentWitness, ReportOutcome};
 use crate::store::payment_records::{ContradictionRow, FindingRow, FoundByRow, PaymentRow, PaymentStatusRow};
 use crate::store::{PaymentQuery, Payments, corrupt};
-use crate::types::{AttemptId, Finding, FoundBy, OrderId, PaymentAttempt, PaymentStart, UnixMillis};
+use crate::types::{
+    AttemptId, Finding, FoundBy, OrderId, PaymentAttempt, PaymentDetails, PaymentStart, Recording, UnixMillis,
+};
 
 pub(super) const COLUMNS: &str = "attempt_id, status, found_at_ms, found_by_token, found_by_reason, note, \
      contradicted_at_ms, contradicted_by_token, contradicted_by_reason, contradiction_note, settled_at_ms, settled_reason, \
-     order_id, p.resource, fencing_token, currency, amount, started_at_ms";
+     order_id, p.resource, fencing_token, currency, amount, started_at_ms, \
+     order_in_kind, gateway, reference, data, pending, resend_until_ms, charged_amount, recording, closed_reason";
+/// The migration that adds the details.
+const DETAILS_MIGRATION: i32 = 11;
 const LOCK_ORDER: &str = "SELECT FROM reward_lock_order($1)";
 const UNKEYED: &str = "SELECT attempt_id, order_id FROM payment_attempt WHERE order_key IS NULL LIMIT 2000";
 const SET_KEYS: &str = "UPDATE payment_attempt p SET order_key = n.order_key \
@@ -67,6 +72,14 @@ async fn write<O>(link: &Link, resource: &LeaseName, decision: PaymentDecision<O
     Ok(decision.outcome)
 }
 
+/// Lets a query of the attempts run on a ledger without their details.
+pub(super) fn on_any_schema(link: &Link, query: &str) -> String {
+    match link.has_migration(DETAILS_MIGRATION) {
+        true => query.to_owned(),
+        false => [include_str!("sql/older_payments.sql"), query].concat(),
+    }
+}
+
 /// The attempts that `rest`, which follows `WHERE`, selects.
 pub(super) async fn select(
     link: &Link,
@@ -74,7 +87,7 @@ pub(super) async fn select(
     params: Params<'_>,
 ) -> Result<Vec<PaymentAttempt>, Trouble> {
     let text = format!("SELECT {COLUMNS} FROM payment_attempt p WHERE {rest}");
-    link.select(&text, params, read).await
+    link.select(&on_any_schema(link, &text), params, read).await
 }
 
 async fn by_id(link: &Link, attempt: &AttemptId) -> Result<Option<PaymentAttempt>, Trouble> {
@@ -96,13 +109,14 @@ pub(super) async fn find(
     link: &Link,
     (query, after, rows_max): &(PaymentQuery, Option<AttemptId>, usize),
 ) -> Result<Payments, Trouble> {
-    let unresolved = match query {
+    let indexed = match query {
         PaymentQuery::Ready | PaymentQuery::Unknown | PaymentQuery::Unresolved => {
             "status IN ('READY', 'unknown') AND"
         }
+        PaymentQuery::Unrecorded => "attempt_id = ANY (ARRAY(TABLE payment_attempt_unrecorded)) AND",
         PaymentQuery::All | PaymentQuery::Approved | PaymentQuery::Failed => "",
     };
-    let rest = format!("{unresolved} attempt_id > $1 ORDER BY attempt_id LIMIT $2");
+    let rest = format!("{indexed} attempt_id > $1 ORDER BY attempt_id LIMIT $2");
     let after = after.as_ref().map_or("", AttemptId::as_str);
     Ok(query.page(
         select(link, &rest, &[&after, &signed(*rows_max)]).await?,
@@ -152,11 +166,30 @@ pub(super) fn read(row: &mut Fields<'_>) -> Decoded<PaymentAttempt> {
         started_at_ms: row.count()?,
         status,
         contradiction: report.map(|report| ContradictionRow { report, settled }),
+        details: Some(details(row, id)?),
     };
     let attempt = AttemptId::new(id)
         .map_err(Into::into)
         .and_then(|id| payment.attempt(id));
     attempt.map_err(|error| corrupt("payment attempt", id, error))
+}
+
+fn details(row: &mut Fields<'_>, attempt: &str) -> Decoded<PaymentDetails> {
+    let recording = |name: &str| {
+        name.parse()
+            .map_err(|error| corrupt("payment attempt", attempt, error))
+    };
+    Ok(PaymentDetails {
+        order_in_kind: row.get()?,
+        gateway: row.get()?,
+        reference: row.get()?,
+        data: row.get()?,
+        pending: row.get()?,
+        resend_until_ms: row.get()?,
+        charged_amount: row.get()?,
+        recording: row.get::<Option<&str>>()?.map(recording).transpose()?,
+        closed_reason: row.get()?,
+    })
 }
 
 /// Time, token, reason and note.
@@ -215,7 +248,26 @@ pub(super) async fn put(link: &Link, attempts: &[PaymentAttempt]) -> Result<(), 
         it.map(|it| millis(it.0)),
         it.map(|it| it.1.as_str())
     ]);
-    let params = [started.as_slice(), &status, &found, &contradicted, &settled].concat();
+    let details = columns!(attempts, |it| [
+        it.details.order_in_kind.as_deref(),
+        it.details.gateway.as_deref(),
+        it.details.reference.as_deref(),
+        it.details.data.as_deref(),
+        it.details.pending,
+        it.details.resend_until_ms,
+        it.details.charged_amount,
+        it.details.recording.map(Recording::name),
+        it.details.closed_reason.as_deref(),
+    ]);
+    let params = [
+        started.as_slice(),
+        &status,
+        &found,
+        &contradicted,
+        &settled,
+        &details,
+    ]
+    .concat();
     let (action, text) = ("write payments", include_str!("sql/put_payments.sql"));
     if link.rows(action, text, &params).await?.len() != attempts.len() {
         let problem = "another order took the attempt id meanwhile";

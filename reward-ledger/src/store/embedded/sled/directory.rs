@@ -25,7 +25,7 @@ use crate::store::schema::Tables as _;
 pub(super) const DATABASE: &str = "sled";
 /// The format of the rows: their keys and which there are. Each record has a version of its own besides.
 const FORMAT: u32 = 5;
-/// Replaces [`FORMAT`] when a setting is first stored, because older versions would ignore the setting.
+/// Replaces [`FORMAT`] when a setting or a payment's details are first stored, which older versions cannot read.
 pub(super) const FORMAT_WITH_SETTINGS: u32 = 6;
 pub(super) const FORMAT_KEY: &[u8] = b"mformat";
 /// The oldest format that is converted when it is opened.

@@ -170,7 +170,8 @@ impl SledRows {
                 batch.extend(self.may_store(&key).then_some((key, None)));
                 continue;
             };
-            if let Row::Settings(_) = row {
+            if matches!(row, Row::Settings(_)) || matches!(&row, Row::Payment(_, it) if it.details.is_some())
+            {
                 batch.push((
                     FORMAT_KEY.to_vec(),
                     Some(FORMAT_WITH_SETTINGS.to_be_bytes().to_vec()),

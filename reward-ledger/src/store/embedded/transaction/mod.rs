@@ -70,11 +70,15 @@ impl<'a> Transaction<'a> {
 
     /// How far the ledger has come, this transaction included.
     pub(crate) fn standing(&self) -> Result<Standing, StorageFailure> {
-        let mut started = Vec::new();
+        let mut open = Vec::new();
         for row in self.rows.scan(&Range::Unresolved, None, usize::MAX)? {
-            started
-                .extend(split_failure(listed_payment(&self.rows, &row))?.map(|attempt| attempt.started_at));
+            open.extend(split_failure(listed_payment(&self.rows, &row))?);
         }
+        let (unresolved, unrecorded): (Vec<_>, Vec<_>) = open.iter().partition(|it| it.is_unresolved());
+        let oldest = |pending| {
+            let attempts = unresolved.iter().filter(|it| it.details.pending == pending);
+            attempts.map(|it| it.started_at).min()
+        };
         Ok(Standing {
             last: self.last_number(),
             outbox_open: self.head.outbox_open,
@@ -82,8 +86,10 @@ impl<'a> Transaction<'a> {
             outbox_oldest: split_failure(self.oldest_open())?.unwrap_or(None),
             outbox_dead: self.head.outbox_dead,
             payments_contradicted: self.rows.scan(&Range::Contradicted, None, usize::MAX)?.len() as u64,
-            payments_unresolved: started.len() as u64,
-            payments_oldest: started.into_iter().min(),
+            payments_unresolved: unresolved.len() as u64,
+            payments_oldest: oldest(false),
+            payments_oldest_pending: oldest(true),
+            payments_unrecorded: unrecorded.len() as u64,
         })
     }
 

@@ -84,7 +84,10 @@ impl Transaction<'_> {
             self.rows
                 .index(Index::Contradicted(id()), payment.is_contradicted());
         }
-        self.rows.index(Index::Unresolved(id()), payment.is_unresolved());
+        self.rows.index(
+            Index::Unresolved(id()),
+            payment.is_unresolved() || payment.is_unrecorded(),
+        );
         self.rows.put(Row::Payment(id(), PaymentRow::of(payment).into()));
     }
 }

@@ -174,6 +174,9 @@ impl Pair {
                 fence: Fence::new(LeaseName::new(name.clone()).unwrap(), token),
                 currency: Item::new("EUR").unwrap(),
                 amount: Amount::new(self.dice.pick(&[9, 9, 9, 9, 9, 9, 9, 8])).unwrap(),
+                order_in_kind: None,
+                gateway: None,
+                data: None,
             };
             match self.dice.below(8) {
                 0..=2 => self.start_in_sql(&start).await,
@@ -194,7 +197,7 @@ impl Pair {
         let outcome = self.sled.store().start_payment(start.clone(), self.clock.now());
         let (name, attempt) = match outcome.await.unwrap() {
             PaymentOutcome::Started(it) => ("started", Some(it)),
-            PaymentOutcome::Existing(it) => ("existing", Some(it)),
+            PaymentOutcome::Existing(it) | PaymentOutcome::Expired(it) => ("existing", Some(it)),
             PaymentOutcome::Blocked(it) => ("blocked", Some(it)),
             PaymentOutcome::Contradicted(it) => ("contradicted", Some(it)),
             PaymentOutcome::TooMany { .. } => ("too_many", None),

@@ -293,6 +293,9 @@ impl Pair {
             fence: self.fence(),
             currency: Item::none(),
             amount: Amount::new(9).unwrap(),
+            order_in_kind: None,
+            gateway: None,
+            data: None,
         };
         let (attempt, at) = (AttemptId::new(self.id("pay-", 2)).unwrap(), self.clock.now());
         let judgement = self.dice.pick(&[Judgement::Approved, Judgement::Failed]);

@@ -6,6 +6,8 @@ SELECT (SELECT last_value - (NOT is_called)::int FROM reward_claim_number),
     (SELECT count(*) FROM reward_outbox WHERE state = 'dead'),
     (SELECT count(*) FROM payment_attempt
      WHERE contradicted_at_ms IS NOT NULL AND settled_at_ms IS NULL AND status IN ('approved', 'failed')),
-    unresolved.*
+    unresolved.*,
+    (SELECT count(*) FROM payment_attempt_unrecorded)
 FROM (SELECT count(*), min(claim_id) FROM reward_outbox WHERE due_ms IS NOT NULL) counted (open, id),
-    (SELECT count(*), min(started_at_ms) FROM payment_attempt WHERE status IN ('READY', 'unknown')) unresolved
+    (SELECT count(*), min(started_at_ms) FILTER (WHERE NOT pending), min(started_at_ms) FILTER (WHERE pending)
+     FROM payment_attempt WHERE status IN ('READY', 'unknown')) unresolved

@@ -1,0 +1,301 @@
+-- The flow of a payment. The clients only perform the steps that ledger_payment_step returns.
+
+-- The stored id of an order of a named kind, as PaymentStart::with_kind.
+CREATE OR REPLACE FUNCTION reward_order_of_kind(kind text, id text) RETURNS text
+LANGUAGE plpgsql IMMUTABLE AS $$
+BEGIN
+    IF kind !~ '^[a-z][a-z0-9_-]{0,31}$' THEN
+        RAISE 'the kind of order must be a lower-case letter and up to 31 more letters, digits, - or _' USING ERRCODE = '23514';
+    ELSIF (btrim(id) <> '') IS NOT true THEN
+        RAISE 'the order id must be 1 to 128 printable ASCII characters' USING ERRCODE = '23514';
+    END IF;
+    RETURN coalesce(kind || ':' || reward_order_key(id), id);
+END
+$$;
+
+-- As PaymentAttempt::state.
+CREATE OR REPLACE FUNCTION reward_payment_state(p payment_attempt) RETURNS text
+LANGUAGE sql AS $$
+    SELECT CASE
+        WHEN reward_payment_is_contradicted(p) THEN 'contradicted'
+        WHEN p.status = 'approved' AND p.recording = 'due' THEN 'unrecorded'
+        WHEN p.status = 'approved' AND p.recording = 'closed' THEN 'closed'
+        WHEN p.status IN ('approved', 'failed') THEN p.status
+        WHEN p.charged_amount IS NOT NULL THEN 'mismatched'
+        WHEN p.pending THEN 'pending'
+        WHEN p.resend_until_ms <= reward_now_ms() THEN 'expired'
+        ELSE 'unknown' END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_json(p payment_attempt) RETURNS jsonb
+LANGUAGE plpgsql AS $$
+DECLARE
+    resource pg_catalog.text;
+BEGIN
+    BEGIN
+        resource := convert_from(p.resource, 'UTF8');
+    EXCEPTION WHEN data_exception THEN
+        -- The library accepts lease names that are not text.
+        resource := NULL;
+    END;
+    RETURN jsonb_build_object('attempt_id', p.attempt_id, 'order_id', coalesce(p.order_in_kind, p.order_id),
+        'kind', CASE WHEN p.order_in_kind IS NOT NULL THEN split_part(p.order_id, ':', 1) END,
+        'currency', p.currency, 'amount', p.amount::text, 'state', reward_payment_state(p), 'resource', resource,
+        'gateway', p.gateway, 'reference', p.reference, 'data', p.data, 'note', coalesce(p.note, ''),
+        'age_ms', greatest(reward_now_ms() - p.started_at_ms, 0));
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_request(request jsonb, OUT c reward_payment_call)
+LANGUAGE plpgsql AS $$
+DECLARE
+    problem pg_catalog.text;
+BEGIN
+    c := jsonb_populate_record(c, request);
+    SELECT 'unknown field ' || left(field, 80) INTO problem FROM jsonb_object_keys(request) field WHERE to_jsonb(c) -> field IS NULL;
+    problem := CASE
+        WHEN (c.intent IN ('pay', 'notify', 'cancel', 'finish')) IS NOT true THEN 'intent must be pay, notify, cancel or finish'
+        WHEN c.result NOT IN ('approved', 'failed', 'pending', 'unknown', 'absent') THEN
+            'result must be approved, failed, pending, unknown or absent'
+        WHEN c.result IS NOT NULL AND c.attempt_id IS NULL THEN 'a result needs the id of its attempt'
+        WHEN c.gateway !~ '^[a-z][a-z0-9_-]{0,31}$' THEN
+            'the name of the gateway must be a lower-case letter and up to 31 more letters, digits, - or _'
+        WHEN octet_length(c.data) > 1024 THEN 'data must have at most 1024 bytes'
+        WHEN c.key_lifetime_ms < 0 THEN 'the lifetime of a key must not be negative'
+        ELSE problem END;
+    IF problem IS NOT NULL THEN
+        RAISE 'invalid payment request: %', problem USING ERRCODE = '23514';
+    END IF;
+    c.reference := nullif(reward_note(c.reference), '');
+END
+$$;
+
+-- Locks the order, and returns the attempt that a call concerns, if any. Only the first call of `pay` can start one.
+CREATE OR REPLACE FUNCTION reward_payment_find(name text, token bigint, c reward_payment_call, OUT outcome text, OUT p payment_attempt)
+LANGUAGE plpgsql AS $$
+DECLARE
+    id    pg_catalog.text := reward_order_of_kind(c.kind, c.order_id);
+    key   pg_catalog.text := reward_order_key(id);
+    start pg_catalog.record;
+    seen  bigint;
+BEGIN
+    IF c.intent = 'pay' AND c.attempt_id IS NULL AND c.amount IS NOT NULL THEN
+        start := reward_payment_start(name, token, id, c.currency, c.amount, NULL);
+        outcome := start.outcome;
+        p := start.p;
+    ELSE
+        seen := reward_fence_enter(name, token);
+        PERFORM reward_check_token(name, token, seen) WHERE c.result IS NULL;
+        PERFORM reward_lock_order(key), reward_check_order_keys();
+        SELECT * INTO p FROM payment_attempt a
+        WHERE order_key = key AND attempt_id = coalesce(c.attempt_id, attempt_id)
+            AND (c.attempt_id IS NOT NULL OR c.intent = 'notify' OR status <> 'failed' OR reward_payment_is_contradicted(a))
+        ORDER BY (reference = c.reference) IS true DESC, status <> 'failed' DESC, started_at_ms DESC LIMIT 1;
+        outcome := CASE WHEN FOUND THEN 'existing' ELSE 'skipped' END;
+    END IF;
+    IF outcome = 'existing' AND (p.order_in_kind IS NULL) <> (c.kind IS NULL) THEN
+        RAISE 'the payment attempt % was started with a different kind', p.attempt_id USING ERRCODE = 'FN003', CONSTRAINT = 'attempt_id';
+    ELSIF outcome = 'existing' AND reward_payment_state(p) NOT IN ('approved', 'closed')
+        AND (p.gateway <> coalesce(c.gateway, '') OR p.resource <> convert_to(name, 'UTF8')) THEN
+        outcome := 'foreign';
+    ELSIF p.status IN ('READY', 'unknown') AND c.result IS NULL THEN
+        -- The last tenth of a key's lifetime is left for a request that is in flight.
+        UPDATE payment_attempt SET recording = coalesce(recording, 'due'),
+            resend_until_ms = least(resend_until_ms, started_at_ms + c.key_lifetime_ms / 10 * 9)
+        WHERE attempt_id = p.attempt_id RETURNING * INTO p;
+    END IF;
+END
+$$;
+
+-- Stores a gateway's reply, as payment::report.
+CREATE OR REPLACE FUNCTION reward_payment_reply(name text, token bigint, c reward_payment_call, INOUT p payment_attempt,
+    OUT stale boolean, OUT changed boolean)
+LANGUAGE plpgsql AS $$
+DECLARE
+    result pg_catalog.text := CASE WHEN c.result IN ('pending', 'absent') THEN 'unknown' ELSE c.result END;
+    report pg_catalog.record;
+BEGIN
+    IF result = 'approved' AND c.charged_amount NOT IN (p.amount, coalesce(p.charged_amount, p.amount)) THEN
+        UPDATE payment_attempt SET charged_amount = c.charged_amount WHERE attempt_id = p.attempt_id;
+        c.note := format('the gateway charged %s instead of %s', c.charged_amount, p.amount);
+        -- It contradicts an approval as well as a failure.
+        result := CASE p.status WHEN 'approved' THEN 'failed' ELSE result END;
+    ELSIF c.intent = 'notify' AND p.settled_at_ms IS NOT NULL THEN
+        -- A webhook is repeated under a new token, and must not reopen what an operator has settled.
+        result := 'unknown';
+    END IF;
+    report := reward_payment_report(name, token, p.attempt_id, result, c.note);
+    stale := report.outcome = 'stale';
+    changed := report.changed;
+    UPDATE payment_attempt SET
+        reference = CASE WHEN changed THEN coalesce(c.reference, reference) ELSE coalesce(reference, c.reference) END,
+        recording = coalesce(recording, CASE WHEN changed THEN 'due' END),
+        pending = CASE WHEN stale OR c.result = 'unknown' THEN pending ELSE c.result = 'pending' AND status = 'unknown' END
+    WHERE attempt_id = p.attempt_id RETURNING * INTO p;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_predates_checkout(at_ms bigint) RETURNS boolean
+LANGUAGE sql STABLE AS $$ SELECT to_timestamp(at_ms / 1000.0) <= applied_at FROM reward_migration WHERE version = 11 $$;
+
+-- The step for an approval whose recording was not tracked. A worker's approval was recorded in its own transaction,
+-- and for an operator's, only the application's order can tell.
+CREATE OR REPLACE FUNCTION reward_payment_untracked_step(c reward_payment_call, p payment_attempt) RETURNS text
+LANGUAGE sql AS $$
+    SELECT CASE
+        WHEN c.gateway IS NOT NULL THEN CASE WHEN p.found_by_reason IS NOT NULL AND c.amount = p.amount THEN 'record' ELSE 'done' END
+        -- A program that names no gateway may call ledger_payment_report itself, and leave the recording to `pay`.
+        WHEN p.found_by_reason IS NOT NULL OR NOT reward_predates_checkout(p.found_at_ms) THEN 'record_if_awaited'
+        ELSE 'done' END
+$$;
+
+-- `changed` is whether this call changed the attempt's status.
+CREATE OR REPLACE FUNCTION reward_payment_next(c reward_payment_call, p payment_attempt, changed boolean, OUT step text, OUT outcome text)
+LANGUAGE plpgsql AS $$
+DECLARE
+    replaces boolean := c.intent = 'pay' AND c.amount IS NOT NULL AND c.data <> p.data;
+BEGIN
+    step := 'done';
+    outcome := reward_payment_state(p);
+    IF outcome IN ('contradicted', 'mismatched', 'closed') THEN
+        RETURN;
+    ELSIF outcome = 'unrecorded' THEN
+        step := 'record';
+    ELSIF outcome = 'approved' THEN
+        step := CASE WHEN p.recording IS NULL THEN reward_payment_untracked_step(c, p) ELSE 'done' END;
+    ELSIF c.intent = 'notify' AND c.result IS NULL THEN
+        step := 'look_up';
+    ELSIF outcome = 'failed' THEN
+        step := CASE WHEN NOT changed THEN 'done' WHEN replaces THEN 'replace' ELSE 'decline' END;
+    ELSIF EXISTS (SELECT FROM payment_attempt a WHERE order_key = p.order_key AND reward_payment_is_contradicted(a)) THEN
+        outcome := 'contradicted';
+    ELSIF c.result IS NULL THEN
+        step := 'look_up';
+    ELSIF outcome = 'pending' AND (replaces OR c.intent = 'cancel') AND c.after <> 'cancel' THEN
+        step := 'cancel';
+    ELSIF outcome = 'unknown' AND c.result = 'absent' AND p.reference IS NULL AND c.intent IN ('pay', 'finish')
+        AND (c.currency, c.amount) = (p.currency, p.amount)
+        -- An attempt without a gateway may be another one's. Before gateways had names, the lease's name told them apart.
+        AND (p.gateway IS NOT DISTINCT FROM c.gateway OR reward_predates_checkout(p.started_at_ms)) THEN
+        step := 'charge';
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_step(name text, token bigint, c reward_payment_call,
+    OUT step text, OUT outcome text, OUT p payment_attempt)
+LANGUAGE plpgsql AS $$
+DECLARE
+    attempt pg_catalog.record := reward_payment_find(name, token, c);
+    reply   pg_catalog.record;
+    changed boolean := false;
+BEGIN
+    p := attempt.p;
+    outcome := attempt.outcome;
+    step := CASE outcome WHEN 'started' THEN 'charge' ELSE 'done' END;
+    IF outcome = 'existing' THEN
+        -- A stale worker's approval proves the charge.
+        IF p.status IN ('READY', 'unknown') AND p.contradicted_at_ms IS NOT NULL AND coalesce(c.result, 'absent') = 'absent' THEN
+            c.result := 'approved';
+            c.note := p.contradiction_note;
+            c.reference := NULL;
+        END IF;
+        IF c.result IS NOT NULL THEN
+            reply := reward_payment_reply(name, token, c, p);
+            p := reply.p;
+            changed := reply.changed;
+            IF reply.stale THEN
+                outcome := 'stale';
+                RETURN;
+            END IF;
+        END IF;
+        SELECT * INTO step, outcome FROM reward_payment_next(c, p, changed);
+    END IF;
+
+    IF step = 'charge' THEN
+        outcome := 'unknown';
+        UPDATE payment_attempt SET gateway = c.gateway, data = coalesce(data, c.data),
+            order_in_kind = coalesce(order_in_kind, CASE WHEN c.kind IS NOT NULL THEN c.order_id END)
+        WHERE attempt_id = p.attempt_id RETURNING * INTO p;
+    ELSIF step IN ('record', 'record_if_awaited') THEN
+        UPDATE payment_attempt SET recording = CASE WHEN c.record_failed THEN 'due' ELSE 'done' END
+        WHERE attempt_id = p.attempt_id RETURNING * INTO p;
+        step := CASE WHEN c.record_failed THEN 'done' ELSE step END;
+        outcome := reward_payment_state(p);
+    ELSIF step = 'look_up' AND c.attempt_id IS NOT NULL THEN
+        -- A webhook's reference is stored only when the gateway confirms it.
+        p.reference := coalesce(p.reference, c.reference);
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_payment_step(resource text, token bigint, request jsonb,
+    OUT step text, OUT outcome text, OUT payment jsonb, OUT started_at_ms ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+BEGIN
+    SELECT s.step, s.outcome, CASE WHEN (p).attempt_id IS NOT NULL THEN reward_payment_json(p) END, (p).started_at_ms
+    INTO step, outcome, payment, started_at_ms
+    FROM reward_payment_step(resource, token, reward_payment_request(request)) s;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_order_payments(order_id text, kind text DEFAULT NULL)
+RETURNS TABLE (payment jsonb, started_at_ms ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+    key    pg_catalog.text := reward_order_key(reward_order_of_kind(kind, order_id));
+BEGIN
+    PERFORM reward_check_order_keys();
+    RETURN QUERY SELECT reward_payment_json(p), p.started_at_ms::ledger_number FROM payment_attempt p
+    WHERE p.order_key = key ORDER BY p.started_at_ms, p.attempt_id;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_open_payments(older_than interval DEFAULT '5 minutes')
+RETURNS TABLE (payment jsonb, started_at_ms ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+    before bigint := reward_now_ms() - 1000 * date_part('epoch', older_than);
+BEGIN
+    IF older_than IS NULL THEN
+        RAISE 'older_than must not be null' USING ERRCODE = '23514';
+    END IF;
+    RETURN QUERY SELECT reward_payment_json(p), p.started_at_ms::ledger_number FROM payment_attempt p
+    WHERE p.started_at_ms <= before AND p.attempt_id = ANY (ARRAY(
+        SELECT attempt_id FROM payment_attempt WHERE status IN ('READY', 'unknown')
+        UNION ALL SELECT attempt_id FROM payment_attempt_unrecorded))
+    ORDER BY p.started_at_ms, p.attempt_id;
+END
+$$;
+
+-- Gives up recording a charge. `closed` is 1, or 0 if there is no such unrecorded attempt.
+CREATE OR REPLACE FUNCTION ledger_payment_close(attempt text, reason text, OUT closed ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '5s' AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(closed), 0)).schema || ', pg_temp', true);
+BEGIN
+    IF btrim(reward_note(reason)) = '' THEN
+        RAISE 'closing a payment attempt needs a reason' USING ERRCODE = '23514';
+    END IF;
+    PERFORM reward_begin(true), reward_check_import();
+    PERFORM reward_lock_order(order_key) FROM payment_attempt WHERE attempt_id = attempt::text;
+    UPDATE payment_attempt p SET recording = 'closed', closed_reason = reward_note(reason)
+    WHERE attempt_id = attempt::text AND reward_payment_state(p) = 'unrecorded';
+    closed := FOUND::integer;
+END
+$$;
+
+-- The callers of ledger_payment_start and ledger_payment_report would record this attempt without saying so.
+CREATE OR REPLACE FUNCTION reward_payment_refuse_unrecorded(p payment_attempt) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF reward_payment_state(p) IN ('unrecorded', 'closed') THEN
+        RAISE 'this call cannot record the payment attempt %; use pay or notify of version 0.4, or ledger_payment_step',
+            p.attempt_id USING ERRCODE = 'FN003', CONSTRAINT = 'attempt_id';
+    END IF;
+END
+$$;

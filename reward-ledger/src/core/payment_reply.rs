@@ -1,0 +1,141 @@
+//! The parts of a payment report beside its result. `reward_payment_reply` has the same rules in SQL.
+
+use super::payment::{Judgement, PaymentDecision, PaymentReport, PaymentWitness, ReportOutcome};
+use crate::types::{
+    Amount, AttemptId, Note, PaymentAttempt, PaymentResult, PaymentStatus, Reason, Recording,
+};
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Reply {
+    reference: Option<Note>,
+    charged_amount: Option<i64>,
+    /// `None` if the report does not say.
+    is_pending: Option<bool>,
+    pub(super) recording: Option<Recording>,
+}
+
+impl Reply {
+    pub(super) const NONE: Self = Self {
+        reference: None,
+        charged_amount: None,
+        is_pending: None,
+        recording: None,
+    };
+}
+
+impl PaymentReport {
+    /// Creates a request to give up recording a charge, as after its refund. For an attempt that is neither unrecorded
+    /// nor closed, the outcome is [`ReportOutcome::Final`].
+    #[must_use]
+    pub fn closing(attempt: AttemptId, reason: Reason) -> Self {
+        let mut report = Self::of_person(attempt, Judgement::Approved, reason);
+        report.reply.recording = Some(Recording::Closed);
+        report
+    }
+
+    /// Adds the gateway's own id of the attempt.
+    #[must_use]
+    pub fn with_reference(mut self, reference: &str) -> Self {
+        self.reply.reference = (!reference.is_empty()).then(|| Note::new(reference));
+        self
+    }
+
+    /// Adds the amount that an approval has charged. If it differs, only an operator can resolve the attempt.
+    #[must_use]
+    pub const fn with_amount(mut self, amount: Amount) -> Self {
+        self.reply.charged_amount = Some(amount.get());
+        self
+    }
+
+    /// Says that the result is unknown because the gateway has yet to decide.
+    #[must_use]
+    pub const fn pending(mut self) -> Self {
+        self.reply.is_pending = Some(true);
+        self
+    }
+
+    /// Says that the application's write for the approval has committed.
+    #[must_use]
+    pub const fn recorded(mut self) -> Self {
+        self.reply.recording = Some(Recording::Done);
+        self
+    }
+
+    /// The report as it counts for this attempt. It keeps its amount only if that is a new mismatch.
+    pub(super) fn qualified(&self, attempt: &PaymentAttempt) -> Self {
+        let mut report = self.clone();
+        let known = [Some(attempt.amount.get()), attempt.details.charged_amount];
+        if self.result != PaymentResult::Approved || known.contains(&self.reply.charged_amount) {
+            report.reply.charged_amount = None;
+        }
+        if self.result != PaymentResult::Unknown {
+            report.reply.is_pending = Some(false);
+        }
+        if let Some(charged) = report.reply.charged_amount {
+            report.note = Note::new(format!(
+                "the gateway charged {charged} instead of {}",
+                attempt.amount
+            ));
+            // It contradicts an approval as well as a failure.
+            if matches!(attempt.status, PaymentStatus::Approved(_)) {
+                report.result = PaymentResult::Failed;
+            }
+        }
+        let is_mismatched = report
+            .reply
+            .charged_amount
+            .or(attempt.details.charged_amount)
+            .is_some();
+        if is_mismatched && attempt.is_unresolved() && matches!(self.witness, PaymentWitness::Worker(_)) {
+            report.result = PaymentResult::Unknown;
+        }
+        if let Some(earlier) = attempt.status.finding()
+            && report.result == PaymentResult::Unknown
+            && report.note.as_str().is_empty()
+        {
+            report.note = earlier.note.clone();
+        }
+        report
+    }
+
+    /// Stores what even a stale worker knows.
+    pub(super) fn add_evidence(&self, attempt: &mut PaymentAttempt) {
+        if self.reply.recording == Some(Recording::Done) && attempt.is_unrecorded() {
+            attempt.details.recording = Some(Recording::Done);
+        }
+        let details = &mut attempt.details;
+        details.charged_amount = self.reply.charged_amount.or(details.charged_amount);
+        if details.reference.is_none() {
+            details.reference = self.reply.reference.as_ref().map(Note::to_string);
+        }
+    }
+
+    pub(super) fn add_details(&self, before: &PaymentAttempt, next: &mut PaymentAttempt) {
+        if self.reply.reference.is_some() && before.status.name() != next.status.name() {
+            next.details.reference = None;
+        }
+        self.add_evidence(next);
+        if let Some(is_pending) = self.reply.is_pending {
+            next.details.pending = is_pending && next.is_unresolved();
+        }
+    }
+
+    pub(super) fn close(&self, attempt: &PaymentAttempt) -> PaymentDecision<ReportOutcome> {
+        let mut next = attempt.clone();
+        if let PaymentWitness::Person(reason) = &self.witness
+            && attempt.is_unrecorded()
+            && !attempt.is_contradicted()
+        {
+            next.details.recording = Some(Recording::Closed);
+            next.details.closed_reason = Some(reason.to_string());
+        }
+        if next.details.recording != Some(Recording::Closed) {
+            return PaymentDecision::answer(ReportOutcome::Final(next));
+        }
+        PaymentDecision {
+            write: (next != *attempt).then(|| next.clone()),
+            outcome: ReportOutcome::Recorded(next),
+            raise: None,
+        }
+    }
+}

@@ -1,0 +1,304 @@
+//! `ledger_payment_step`, and its agreement with the Rust rules.
+
+use std::time::Duration;
+
+use lease_core::{Fence, FenceToken, LeaseName};
+use serde_json::{Value, json};
+use tokio_postgres::Client;
+
+use super::application_tests::{opened, refund, run};
+use super::job_tests::expect;
+use crate::core::{Judgement, PaymentOutcome, PaymentReport, ReportOutcome};
+use crate::ledger::Ledger;
+use crate::testing::server::{connect, installed_or_skip};
+use crate::types::{Amount, AttemptId, Item, Note, OrderId, PaymentAttempt, PaymentResult, PaymentStart};
+
+const OPEN: &str = "SELECT payment ->> 'state' FROM ledger_open_payments('0')";
+const OLD_START: &str = "SELECT outcome FROM ledger_payment_start('o', 5, '1', 'usd', 499)";
+const OLD_APPROVAL: &str =
+    "SELECT changed FROM payment_attempt, ledger_payment_report('o', 5, attempt_id, 'approved')";
+
+/// A call to pay order 1, with some fields replaced. A result concerns the order's only attempt.
+fn call(token: u64, fields: &Value) -> String {
+    let pay = json!({
+        "intent": "pay", "order_id": "1", "gateway": "a", "key_lifetime_ms": 86_400_000,
+        "currency": "usd", "amount": 499, "data": "visa", "after": "look_up",
+    });
+    format!(
+        "SELECT step, outcome FROM jsonb_concat('{pay}', '{fields}') request, \
+           ledger_payment_step('o', {token}, request || jsonb_build_object('attempt_id', \
+             (SELECT attempt_id FROM payment_attempt WHERE order_key = request ->> 'order_id' AND request ? 'result')))"
+    )
+}
+
+/// Starts an attempt, expects the steps, and rolls back.
+async fn after_a_charge(session: &Client, steps: &[(Value, &str)]) {
+    expect(
+        session,
+        &[("BEGIN", ""), (&call(5, &json!({})), "charge unknown")],
+    )
+    .await;
+    for (fields, step) in steps {
+        assert_eq!(run(session, &call(5, fields)).await, *step, "{fields}");
+    }
+    run(session, "ROLLBACK").await;
+}
+
+async fn attempt_of(ledger: &Ledger, order: &str) -> PaymentAttempt {
+    ledger
+        .payments(&OrderId::new(order).unwrap())
+        .await
+        .unwrap()
+        .remove(0)
+}
+
+#[tokio::test]
+async fn a_charge_is_resent_only_while_that_is_safe() {
+    if !installed_or_skip() {
+        return;
+    }
+    let (_, _, session) = opened().await;
+    let absent = || json!({ "result": "absent" });
+    let steps = [
+        (json!({}), "look_up unknown"),
+        (absent(), "charge unknown"),
+        (json!({ "result": "absent", "intent": "notify" }), "done unknown"),
+        (json!({ "result": "absent", "amount": 999 }), "done unknown"),
+        (json!({ "gateway": "b" }), "done foreign"),
+        (json!({ "gateway": null }), "done foreign"),
+        (json!({ "kind": "topup" }), "charge unknown"),
+        (json!({ "order_id": "2", "intent": "notify" }), "done skipped"),
+        (json!({ "key_lifetime_ms": 0 }), "look_up expired"),
+        (absent(), "done expired"),
+        (json!({ "result": "approved" }), "record approved"),
+        (json!({ "order_id": "topup:1" }), "FN003 attempt_id"),
+    ];
+    after_a_charge(&session, &steps).await;
+    let steps = [
+        (
+            json!({ "result": "pending", "reference": "pi_1" }),
+            "done pending",
+        ),
+        (json!({ "result": "unknown" }), "done pending"),
+        (absent(), "done unknown"),
+        (json!({ "result": "pending", "data": "amex" }), "cancel pending"),
+        (json!({ "result": "failed", "data": "amex" }), "replace failed"),
+        (json!({ "intent": "notify" }), "look_up failed"),
+        (json!({ "result": "approved" }), "done contradicted"),
+        (json!({ "data": "amex" }), "done contradicted"),
+        (json!({ "key_lifetime": 1 }), "23514"),
+    ];
+    after_a_charge(&session, &steps).await;
+}
+
+#[tokio::test]
+async fn an_approval_is_listed_until_it_is_recorded_once_or_closed() {
+    if !installed_or_skip() {
+        return;
+    }
+    let (_, ledger, session) = opened().await;
+    let pay = &call(5, &json!({}));
+    let mismatch = &call(5, &json!({ "result": "approved", "charged_amount": 199 }));
+    let steps = [
+        (pay.as_str(), "charge unknown"),
+        (OLD_START, "FN003 attempt_id"),
+        (OLD_APPROVAL, "FN003 attempt_id"),
+        (mismatch, "done mismatched"),
+        (OLD_APPROVAL, "f"),
+        (OPEN, "mismatched"),
+    ];
+    expect(&session, &steps).await;
+    let judgement = PaymentReport::of_person(
+        attempt_of(&ledger, "1").await.attempt,
+        Judgement::Approved,
+        refund(),
+    );
+    assert!(matches!(
+        ledger.report_payment(judgement).await,
+        Ok(ReportOutcome::Recorded(_))
+    ));
+    let close = "SELECT ledger_payment_close(attempt_id, 'refunded') FROM payment_attempt";
+    let steps = [
+        (OPEN, "unrecorded"),
+        (OLD_START, "FN003 attempt_id"),
+        (OLD_APPROVAL, "FN003 attempt_id"),
+        (&call(5, &json!({ "record_failed": true })), "done unrecorded"),
+        ("BEGIN", ""),
+        (close, "1"),
+        (pay, "done closed"),
+        (OPEN, ""),
+        ("ROLLBACK", ""),
+        (pay, "record approved"),
+        (pay, "done approved"),
+        (mismatch, "done approved"),
+        (close, "0"),
+        (OPEN, ""),
+    ];
+    expect(&session, &steps).await;
+}
+
+#[tokio::test]
+async fn an_order_that_an_older_client_recorded_is_not_recorded_again() {
+    if !installed_or_skip() {
+        return;
+    }
+    let (_, _, session) = opened().await;
+    let unnamed = &call(5, &json!({ "gateway": null }));
+    let steps = [
+        (unnamed.as_str(), "charge unknown"),
+        (&call(5, &json!({ "result": "absent" })), "done unknown"),
+        ("BEGIN; UPDATE payment_attempt SET started_at_ms = 1", ""),
+        (&call(5, &json!({ "result": "absent" })), "charge unknown"),
+        ("ROLLBACK", ""),
+        (OLD_START, "existing"),
+        (OLD_APPROVAL, "t"),
+        (OPEN, ""),
+        (&call(5, &json!({})), "done approved"),
+        ("UPDATE payment_attempt SET found_at_ms = 1", ""),
+        (unnamed, "done approved"),
+        (
+            "UPDATE payment_attempt SET found_by_token = NULL, found_by_reason = 'paid'",
+            "",
+        ),
+        (unnamed, "record_if_awaited approved"),
+        (unnamed, "done approved"),
+    ];
+    expect(&session, &steps).await;
+}
+
+#[tokio::test]
+async fn a_copy_has_other_keys_but_an_erased_attempt_keeps_its_own() {
+    if !installed_or_skip() {
+        return;
+    }
+    let ((_, _, original), (_, _, copy)) = (opened().await, opened().await);
+    let key = async |session, change: &str, schema: &str| {
+        let start = format!(
+            "BEGIN; UPDATE reward_migration SET applied_at = 'epoch'; {change}; \
+             SELECT attempt_id FROM {schema}.ledger_payment_start('o', 5, '1', 'usd', 499)"
+        );
+        let key = run(session, &start).await;
+        assert_eq!(key.len(), 36, "{key}");
+        run(session, "ROLLBACK").await;
+        key
+    };
+    let first = key(&original, "", "public").await;
+    assert_eq!(first, key(&original, "", "public").await);
+    assert_ne!(first, key(&copy, "", "public").await);
+    assert_ne!(
+        first,
+        key(&original, "ALTER SCHEMA public RENAME TO other", "other").await
+    );
+    assert_ne!(
+        first,
+        key(&original, "SELECT ledger_set_name('staging')", "public").await
+    );
+}
+
+#[tokio::test]
+async fn the_same_order_in_another_schema_does_not_wait() {
+    if !installed_or_skip() {
+        return;
+    }
+    let (url, _, session) = opened().await;
+    let other = connect(&url).await.unwrap();
+    run(&other, "SET reward.schema = 'other'").await;
+    other
+        .batch_execute(include_str!("../../../sql/schema.sql"))
+        .await
+        .unwrap();
+    run(&other, "SET search_path = other; SET lock_timeout = '5s'").await;
+    for connection in [&session, &other] {
+        expect(connection, &[("BEGIN", ""), (OLD_START, "started")]).await;
+    }
+}
+
+/// Token, result, reference and amount. Token 4 is stale.
+type Reply = (u64, &'static str, &'static str, i64);
+
+fn report_of(attempt: AttemptId, (token, name, reference, amount): Reply) -> PaymentReport {
+    let result = match name {
+        "approved" => PaymentResult::Approved,
+        "failed" => PaymentResult::Failed,
+        _ => PaymentResult::Unknown,
+    };
+    let report = PaymentReport::of_worker(
+        attempt,
+        result,
+        FenceToken::new(token).unwrap(),
+        Note::new(reference),
+    );
+    let report = report
+        .with_reference(reference)
+        .with_amount(Amount::new(amount).unwrap());
+    if name == "pending" {
+        report.pending()
+    } else {
+        report
+    }
+}
+
+#[tokio::test]
+async fn sql_and_rust_agree_on_every_pair_of_replies() {
+    const REPLIES: [Reply; 7] = [
+        (5, "approved", "pi_1", 499),
+        (5, "approved", "", 199),
+        (5, "failed", "", 499),
+        (5, "pending", "pi_2", 499),
+        (5, "unknown", "", 499),
+        (4, "approved", "pi_3", 499),
+        (4, "approved", "", 199),
+    ];
+    if !installed_or_skip() {
+        return;
+    }
+    let (_, ledger, session) = opened().await;
+    let summary = |mut it: PaymentAttempt| {
+        let state = it.state(it.started_at);
+        let lifetime = it.details.resend_until_ms.take().unwrap().unsigned_abs() - it.started_at.get();
+        let note = it.status.finding().map(|found| found.note.clone());
+        (
+            state,
+            lifetime,
+            note,
+            it.contradiction.map(|it| it.report.note),
+            it.details,
+        )
+    };
+    let pairs = REPLIES
+        .iter()
+        .flat_map(|first| REPLIES.map(|second| [*first, second]));
+    for (number, pair) in pairs.enumerate() {
+        let (in_sql, in_rust) = (format!("sql-{number}"), format!("rust-{number}"));
+        let (order, attempt) = (OrderId::new(&in_rust).unwrap(), AttemptId::new(&in_rust).unwrap());
+        let fence = Fence::new(LeaseName::new("o").unwrap(), FenceToken::new(5).unwrap());
+        let start = PaymentStart::new(
+            order,
+            attempt.clone(),
+            fence,
+            Item::none(),
+            Amount::new(499).unwrap(),
+        );
+        let start = start.with_gateway("a", Duration::from_secs(86_400)).unwrap();
+        let started = ledger.start_payment(start.with_data("visa").unwrap()).await;
+        assert!(matches!(started, Ok(PaymentOutcome::Started(_))));
+        run(&session, &call(5, &json!({ "order_id": in_sql }))).await;
+        for reply @ (token, result, reference, amount) in pair {
+            let fields = json!({
+                "order_id": in_sql, "result": result, "reference": reference, "note": reference,
+                "charged_amount": amount, "record_failed": true,
+            });
+            run(&session, &call(token, &fields)).await;
+            drop(
+                ledger
+                    .report_payment(report_of(attempt.clone(), reply))
+                    .await
+                    .unwrap(),
+            );
+        }
+        let expected = summary(attempt_of(&ledger, &in_rust).await);
+        assert_eq!(summary(attempt_of(&ledger, &in_sql).await), expected, "{pair:?}");
+        let state = format!("SELECT payment ->> 'state' FROM ledger_order_payments('{in_sql}')");
+        assert_eq!(run(&session, &state).await, expected.0);
+    }
+}

@@ -1,0 +1,182 @@
+//! What a payment attempt knows of its gateway and of the application's own write.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::{InvalidField, OrderId, PaymentAttempt, PaymentStart, PaymentStatus, UnixMillis, check_length};
+
+const NAME_BYTES_MAX: usize = 32;
+const DATA_BYTES_MAX: usize = 1_024;
+
+/// The optional parts of a [`PaymentAttempt`].
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct PaymentDetails {
+    /// For an order of a named kind, its id as the caller spelled it. The attempt's order is then `KIND:ID`.
+    pub order_in_kind: Option<String>,
+    /// The gateway's name.
+    pub gateway: Option<String>,
+    /// The gateway's own id of the attempt.
+    pub reference: Option<String>,
+    /// The caller's data, such as the token of a card.
+    pub data: Option<String>,
+    /// Whether the gateway has yet to decide. It matters only while the status is unknown.
+    pub pending: bool,
+    /// The Unix time in milliseconds from which the charge must not be resent.
+    pub resend_until_ms: Option<i64>,
+    /// The amount of an approval, if it differs from the attempt's.
+    pub charged_amount: Option<i64>,
+    /// `None` if the caller does not track it.
+    pub recording: Option<Recording>,
+    /// Why the recording was given up.
+    pub closed_reason: Option<String>,
+}
+
+/// The progress of the application's write for an approval.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Recording {
+    /// It has not committed.
+    Due,
+    /// It has committed.
+    Done,
+    /// It was given up.
+    Closed,
+}
+
+impl Recording {
+    /// Returns the name used in JSON and SQL.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Due => "due",
+            Self::Done => "done",
+            Self::Closed => "closed",
+        }
+    }
+}
+
+impl std::str::FromStr for Recording {
+    type Err = InvalidField;
+
+    fn from_str(name: &str) -> Result<Self, InvalidField> {
+        let mut all = [Self::Due, Self::Done, Self::Closed].into_iter();
+        all.find(|it| it.name() == name).ok_or(InvalidField::Format {
+            what: "recording",
+            problem: "must be due, done or closed",
+        })
+    }
+}
+
+impl PaymentDetails {
+    pub(crate) fn unless_empty(&self) -> Option<&Self> {
+        Some(self).filter(|it| **it != Self::default())
+    }
+}
+
+impl PaymentAttempt {
+    /// Returns whether the attempt is charged, and the application's write is still due.
+    #[must_use]
+    pub fn is_unrecorded(&self) -> bool {
+        matches!(self.status, PaymentStatus::Approved(_)) && self.details.recording == Some(Recording::Due)
+    }
+
+    pub(crate) fn is_expired(&self, now: UnixMillis) -> bool {
+        let has_passed = |until| i128::from(until) <= i128::from(now.get());
+        self.is_unresolved() && self.details.resend_until_ms.is_some_and(has_passed)
+    }
+
+    /// Returns the name of the attempt's state, which refines its status.
+    #[must_use]
+    pub fn state(&self, now: UnixMillis) -> &'static str {
+        match self.status {
+            _ if self.is_contradicted() => "contradicted",
+            _ if self.is_unrecorded() => "unrecorded",
+            PaymentStatus::Approved(_) if self.details.recording == Some(Recording::Closed) => "closed",
+            PaymentStatus::Approved(_) | PaymentStatus::Failed(_) => self.status.name(),
+            _ if self.details.charged_amount.is_some() => "mismatched",
+            _ if self.details.pending => "pending",
+            _ if self.is_expired(now) => "expired",
+            PaymentStatus::Ready | PaymentStatus::Unknown(_) => "unknown",
+        }
+    }
+}
+
+impl OrderId {
+    /// Returns the stored id of this order within a kind, such as `topup:7`.
+    ///
+    /// # Errors
+    /// [`InvalidField`] if the kind is not a short lower-case name, or the result is too long.
+    pub fn of_kind(&self, kind: &str) -> Result<Self, InvalidField> {
+        check_name("kind", kind)?;
+        Self::new(format!("{kind}:{}", self.canonical()))
+    }
+}
+
+impl PaymentStart {
+    /// Separates the order from those of other kinds with the same id.
+    ///
+    /// # Errors
+    /// As [`OrderId::of_kind`].
+    pub fn with_kind(mut self, kind: &str) -> Result<Self, InvalidField> {
+        self.order_in_kind = Some(self.order.to_string());
+        self.order = self.order.of_kind(kind)?;
+        Ok(self)
+    }
+
+    /// Names the gateway, and states how long it remembers an idempotency key. An approval is then listed as unrecorded
+    /// until a report says that it is [recorded](crate::PaymentReport::recorded).
+    ///
+    /// # Errors
+    /// [`InvalidField`] unless it is a short lower-case name.
+    pub fn with_gateway(mut self, name: &str, key_lifetime: Duration) -> Result<Self, InvalidField> {
+        check_name("gateway", name)?;
+        self.gateway = Some((name.to_owned(), key_lifetime));
+        Ok(self)
+    }
+
+    /// Stores text with a new attempt, so that a resend can use the same.
+    ///
+    /// # Errors
+    /// [`InvalidField`] if it has more than 1,024 bytes, or a NUL character.
+    pub fn with_data(mut self, data: &str) -> Result<Self, InvalidField> {
+        check_data(data)?;
+        self.data = Some(data.to_owned());
+        Ok(self)
+    }
+
+    pub(crate) fn details(&self, started: UnixMillis) -> PaymentDetails {
+        let (gateway, key_lifetime) = self.gateway.clone().unzip();
+        // The last tenth of a key's lifetime is left for a request that is in flight.
+        let resend_until = key_lifetime.map(|it| u128::from(started.get()) + it.as_millis() / 10 * 9);
+        PaymentDetails {
+            order_in_kind: self.order_in_kind.clone(),
+            data: self.data.clone(),
+            resend_until_ms: resend_until.map(|it| i64::try_from(it).unwrap_or(i64::MAX)),
+            recording: gateway.is_some().then_some(Recording::Due),
+            gateway,
+            ..PaymentDetails::default()
+        }
+    }
+}
+
+pub(crate) fn check_data(data: &str) -> Result<(), InvalidField> {
+    let (what, found) = ("data", '\0');
+    match data.contains(found) {
+        true => Err(InvalidField::Character { what, found }),
+        false => check_length(what, 0, DATA_BYTES_MAX, data.len()),
+    }
+}
+
+pub(crate) fn check_name(what: &'static str, name: &str) -> Result<(), InvalidField> {
+    let is_valid = name.len() <= NAME_BYTES_MAX
+        && name.starts_with(|first: char| first.is_ascii_lowercase())
+        && name
+            .bytes()
+            .all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_'));
+    is_valid.then_some(()).ok_or(InvalidField::Format {
+        what,
+        problem: "must be a lower-case letter and up to 31 more letters, digits, - or _",
+    })
+}

@@ -1,0 +1,97 @@
+//! A payment attempt with a gateway, over HTTP, on the command line and in an export.
+
+use serde_json::{Value, json};
+
+use crate::contradictions::is_conflict;
+use crate::program::{Serving, run};
+use crate::spellings::{on_each_store, pay, post};
+
+fn top_up(service: &Serving, order: &str, gateway: &str) -> (u16, Value) {
+    let body = json!({
+        "order_id": order, "kind": "topup", "attempt_id": order, "resource": "lock:a", "fence_token": "7",
+        "currency": "usd", "amount": "499", "data": "visa", "gateway": { "name": gateway, "key_lifetime_ms": "0" },
+    });
+    post(service, "/v1/payments", &body)
+}
+
+fn report(service: &Serving, order: &str, mut body: Value) -> (u16, Value) {
+    body["fence_token"] = "7".into();
+    post(
+        service,
+        &format!("/v1/payments/topup:{order}/{order}/report"),
+        &body,
+    )
+}
+
+fn close(service: &Serving) -> (u16, Value) {
+    post(
+        service,
+        "/v1/payments/topup:1/1/close",
+        &json!({ "reason": "refunded" }),
+    )
+}
+
+/// Leaves top-up 1 unrecorded, and top-up 2 recorded.
+fn charge_two(service: &Serving) {
+    assert_eq!(pay(service, "1", "of-no-kind").0, 201);
+    assert_eq!(top_up(service, "1", "Stripe!").0, 400);
+    assert_eq!(top_up(service, "1", "stripe").0, 201);
+    assert_eq!(top_up(service, "1", "toss").1["fields"], json!(["gateway"]));
+    assert_eq!(
+        report(service, "1", json!({ "result": "pending", "reference": "pi_1" })).0,
+        200
+    );
+    let expired = is_conflict(top_up(service, "1", "stripe"), "payment-expired");
+    assert_eq!(expired["details"]["pending"], true);
+    is_conflict(close(service), "payment-unresolved");
+    is_conflict(
+        report(service, "1", json!({ "result": "approved", "amount": "199" })),
+        "payment-mismatched",
+    );
+    let judgement = json!({ "result": "approved", "reason": "a discount" });
+    assert_eq!(
+        post(service, "/v1/payments/topup:1/1/judgement", &judgement).0,
+        200
+    );
+
+    assert_eq!(top_up(service, "2", "stripe").0, 201);
+    for (recorded, recording) in [(false, "due"), (true, "done")] {
+        let (_, attempt) = report(
+            service,
+            "2",
+            json!({ "result": "approved", "recorded": recorded }),
+        );
+        assert_eq!(attempt["details"]["recording"], recording);
+    }
+}
+
+#[tokio::test]
+async fn a_charge_is_listed_until_it_is_recorded_or_closed() {
+    const LINE: &str =
+        "1: 499 usd for order topup:1; unrecorded, gateway stripe, reference pi_1, charged 199\n";
+    const UNRECORDED: [&str; 3] = ["payments", "--status", "unrecorded"];
+    on_each_store(|store| {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("export").display().to_string();
+        let copy = format!("sled:{}/copy", dir.path().display());
+        let service = Serving::start(store);
+        charge_two(&service);
+        // The gauge is omitted while a busy store is slow to respond.
+        assert!((0..60).any(|_| service.get("/metrics").1.contains("payments_unrecorded 1\n")));
+        let url = format!("http://{}", service.address);
+        assert_eq!(run(&url, &UNRECORDED).stdout, LINE);
+        assert_eq!(
+            run(&url, &["payments", "--kind", "topup", "--order", "1"]).stdout,
+            LINE
+        );
+        assert_eq!(run(&url, &["export", "--to", &file]).code, Some(0));
+        for _ in 0..2 {
+            assert_eq!(close(&service).1["details"]["closed_reason"], "refunded");
+        }
+        assert_eq!(service.stop(), Some(0));
+        assert_eq!(run(store, &UNRECORDED).stdout, "");
+        assert_eq!(run(&copy, &["import", "--from", &file]).code, Some(0));
+        assert_eq!(run(&copy, &UNRECORDED).stdout, LINE);
+    })
+    .await;
+}
