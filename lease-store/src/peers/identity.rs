@@ -1,9 +1,12 @@
 //! Who this node is to its peers.
 
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use thiserror::Error;
 use tokio::sync::SetOnce;
+
+use crate::runtime::{Rt as _, Tokio};
 
 /// The node, how it shows that it is that one, and the cluster once it is in one. Clones share it.
 #[derive(Debug, Clone)]
@@ -15,6 +18,21 @@ pub struct PeerIdentity {
     /// The first other cluster that has called this node by its id.
     listed_by: Arc<SetOnce<u64>>,
     tls: Option<lease_tls::Node>,
+    process_id: u64,
+    address_sum: Arc<AtomicU32>,
+}
+
+/// What tells a running node from one that runs on a copy of its directory.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Process {
+    /// Random, and never stored.
+    pub(super) id: u64,
+    /// Of the address that the node's own membership records for it.
+    pub(super) address_sum: u32,
+}
+
+pub(super) fn address_sum(address: &str) -> u32 {
+    crc32fast::hash(address.as_bytes())
 }
 
 /// A cluster id mismatch. A node belongs to one cluster permanently.
@@ -37,6 +55,8 @@ impl PeerIdentity {
             is_waiting: false,
             listed_by: Arc::default(),
             tls: None,
+            process_id: Tokio::random_u64(),
+            address_sum: Arc::default(),
         }
     }
 
@@ -69,6 +89,18 @@ impl PeerIdentity {
     #[must_use]
     pub(super) const fn tls(&self) -> Option<&lease_tls::Node> {
         self.tls.as_ref()
+    }
+
+    pub(super) fn process(&self) -> Process {
+        Process {
+            id: self.process_id,
+            address_sum: self.address_sum.load(Ordering::Relaxed),
+        }
+    }
+
+    /// Records this node's address in the membership.
+    pub(super) fn set_address(&self, address: &str) {
+        self.address_sum.store(address_sum(address), Ordering::Relaxed);
     }
 
     /// The node.

@@ -11,15 +11,16 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::impairment::Fate;
-use super::transit::{Message, Transit};
+use super::transit::{GREETING_LEAD_BYTES, Message, Transit};
 use super::{ANYBODY, Callers, Direction, State, Weather};
 use crate::clock::now;
 
 /// Bytes that are read at once, and that are kept of a caller who waits for its connection.
 const PACKET_BYTES_MAX: usize = 4_096;
 /// The first words of a peer, whose layout never changes: magic (8), length (2), checksum (4), versions (4), lane (1),
-/// in a cluster (1), cluster (8), from (8), to (8).
+/// in a cluster (1), cluster (8), from (8), to (8). Later fields follow.
 const HELLO_BYTES: usize = 44;
+const HELLO_LENGTH: usize = 8;
 const HELLO_FROM: usize = 28;
 /// For so long the connection of a duplicate waits for an answer.
 const DUPLICATE_LIVES: Duration = Duration::from_secs(2);
@@ -71,6 +72,14 @@ impl Route {
         }
         if let Some(from) = first.get(HELLO_FROM..).and_then(<[u8]>::first_chunk) {
             self.caller = u64::from_le_bytes(*from);
+        }
+        if let Some(length) = first.get(HELLO_LENGTH..).and_then(<[u8]>::first_chunk) {
+            let whole = GREETING_LEAD_BYTES + usize::from(u16::from_le_bytes(*length));
+            let mut rest = vec![0; whole.saturating_sub(HELLO_BYTES)];
+            if client.read_exact(&mut rest).await.is_err() {
+                return;
+            }
+            first.extend(rest);
         }
         if !self.is_reached(&mut client, &mut first).await {
             return;

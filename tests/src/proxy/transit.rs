@@ -12,7 +12,7 @@ use super::impairment::Fate;
 const MESSAGES_MAX: usize = 256;
 /// The first words of either peer: this, a length (2), a checksum (4), and so many bytes.
 const MAGIC: &[u8; 8] = b"LSPEERS\n";
-const GREETING_LEAD_BYTES: usize = 14;
+pub(super) const GREETING_LEAD_BYTES: usize = 14;
 /// A frame: a length (4), a checksum (4), and so many bytes.
 const FRAME_LEAD_BYTES: usize = 8;
 

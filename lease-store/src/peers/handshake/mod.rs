@@ -3,7 +3,9 @@
 //! ```text
 //! magic (8)  length (u16)  checksum of the fields (u32)  fields
 //! hello:     version min, max (u16, u16)  lane (u8)  in a cluster (u8)  cluster  from  to (u64 each)
+//!            since 0.4.0: process (u64)  checksum of the caller's address in its membership (u32)
 //! welcome:   verdict (u8)  version (u16)  version min, max (u16, u16)  node (u64)  in a cluster (u8)  cluster (u64)
+//!            since 0.4.0: process (u64)
 //! ```
 //! Numbers are little-endian. This layout never changes: later versions append fields, which earlier ones skip. So two
 //! builds always understand each other's refusal.
@@ -21,7 +23,7 @@ use lease_tls::Shown;
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
-use super::identity::PeerIdentity;
+use super::identity::{PeerIdentity, Process};
 use super::transport::Lane;
 
 const MAGIC: [u8; 8] = *b"LSPEERS\n";
@@ -121,6 +123,7 @@ pub(super) struct Caller {
     pub(super) from: u64,
     pub(super) lane: Lane,
     pub(super) version: u16,
+    pub(super) process: Option<Process>,
 }
 
 /// Why there is no connection.
@@ -139,6 +142,7 @@ struct Hello {
     cluster: Option<u64>,
     from: u64,
     to: u64,
+    process: Option<Process>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -148,6 +152,7 @@ struct Welcome {
     spoken: Versions,
     node: u64,
     cluster: Option<u64>,
+    process: Option<u64>,
 }
 
 const ACCEPTED: u8 = 0;
@@ -160,6 +165,26 @@ const NO_PEER: u8 = 6;
 const CERTIFICATE: u8 = 7;
 
 impl Hello {
+    fn new(identity: &PeerIdentity, to: u64, lane: Lane) -> Self {
+        Self {
+            spoken: SPOKEN,
+            lane: lane.code(),
+            cluster: identity.cluster(),
+            from: identity.node(),
+            to,
+            process: Some(identity.process()),
+        }
+    }
+
+    async fn send<S: AsyncRead + AsyncWrite + Unpin>(
+        &self,
+        stream: &mut S,
+    ) -> Result<Welcome, HandshakeError> {
+        stream.write_all(&self.encode()).await?;
+        stream.flush().await?;
+        Welcome::decode(&read_fields(stream).await?).ok_or(HandshakeError::Refused(HandshakeRefusal::NoPeer))
+    }
+
     fn encode(&self) -> Vec<u8> {
         let mut fields = Vec::new();
         fields.put_u16_le(self.spoken.min);
@@ -168,6 +193,10 @@ impl Hello {
         put_cluster(&mut fields, self.cluster);
         fields.put_u64_le(self.from);
         fields.put_u64_le(self.to);
+        if let Some(process) = self.process {
+            fields.put_u64_le(process.id);
+            fields.put_u32_le(process.address_sum);
+        }
         envelope(&fields)
     }
 
@@ -178,6 +207,7 @@ impl Hello {
             cluster: take_cluster(&mut fields)?,
             from: fields.try_get_u64_le().ok()?,
             to: fields.try_get_u64_le().ok()?,
+            process: take_process(&mut fields),
         })
     }
 
@@ -193,7 +223,12 @@ impl Hello {
             .agree(theirs)
             .ok_or(HandshakeRefusal::Version { ours, theirs })?;
         let node = identity.node();
-        if self.from == node {
+        // A starting node calls its own address to find out whether it is a copy.
+        let is_own_probe = self.lane == Lane::Formation.code()
+            && self
+                .process
+                .is_some_and(|process| process.id == identity.process().id);
+        if self.from == node && !is_own_probe {
             return Err(HandshakeRefusal::Oneself { node });
         }
         if self.to != node {
@@ -215,6 +250,7 @@ impl Hello {
                 from: self.from,
                 lane,
                 version,
+                process: self.process,
             }),
             Room::None => Err(HandshakeRefusal::Busy),
         }
@@ -230,6 +266,9 @@ impl Welcome {
         fields.put_u16_le(self.spoken.max);
         fields.put_u64_le(self.node);
         put_cluster(&mut fields, self.cluster);
+        if let Some(process) = self.process {
+            fields.put_u64_le(process);
+        }
         envelope(&fields)
     }
 
@@ -240,6 +279,7 @@ impl Welcome {
             spoken: take_versions(&mut fields)?,
             node: fields.try_get_u64_le().ok()?,
             cluster: take_cluster(&mut fields)?,
+            process: fields.try_get_u64_le().ok(),
         })
     }
 
@@ -295,18 +335,27 @@ pub(super) async fn call<S: AsyncRead + AsyncWrite + Unpin>(
     to: u64,
     lane: Lane,
 ) -> Result<u16, HandshakeError> {
-    let hello = Hello {
-        spoken: SPOKEN,
-        lane: lane.code(),
-        cluster: identity.cluster(),
-        from: identity.node(),
-        to,
-    };
-    stream.write_all(&hello.encode()).await?;
-    stream.flush().await?;
-    let welcome = Welcome::decode(&read_fields(stream).await?).ok_or(HandshakeRefusal::NoPeer);
-    let judged = welcome.and_then(|welcome| welcome.judge(identity, &hello, lane));
-    judged.map_err(HandshakeError::Refused)
+    let hello = Hello::new(identity, to, lane);
+    let welcome = hello.send(stream).await?;
+    welcome
+        .judge(identity, &hello, lane)
+        .map_err(HandshakeError::Refused)
+}
+
+/// Asks which process is at the other end, and fails unless that is node `to` of this cluster. A refusal names the
+/// process too; a release before 0.4.0 names none.
+///
+/// Not cancel safe: the stream is useless then.
+pub(super) async fn identify<S: AsyncRead + AsyncWrite + Unpin>(
+    stream: &mut S,
+    identity: &PeerIdentity,
+    to: u64,
+) -> Result<Option<u64>, HandshakeError> {
+    let welcome = Hello::new(identity, to, Lane::Formation).send(stream).await?;
+    if (welcome.node, welcome.cluster) != (to, identity.cluster()) {
+        return Err(HandshakeError::Refused(HandshakeRefusal::NoPeer));
+    }
+    Ok(welcome.process)
 }
 
 /// Hears who calls, and says whether it is welcome. What it has `shown` must be its own.
@@ -331,6 +380,7 @@ pub(super) async fn answer<S: AsyncRead + AsyncWrite + Unpin>(
         spoken: SPOKEN,
         node: identity.node(),
         cluster: identity.cluster(),
+        process: Some(identity.process().id),
     };
     stream.write_all(&welcome.encode()).await?;
     stream.flush().await?;
@@ -391,6 +441,13 @@ fn take_cluster(fields: &mut &[u8]) -> Option<Option<u64>> {
         1 => Some(Some(cluster)),
         _ => None,
     }
+}
+
+fn take_process(fields: &mut &[u8]) -> Option<Process> {
+    Some(Process {
+        id: fields.try_get_u64_le().ok()?,
+        address_sum: fields.try_get_u32_le().ok()?,
+    })
 }
 
 fn take_versions(fields: &mut &[u8]) -> Option<Versions> {

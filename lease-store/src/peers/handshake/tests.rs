@@ -30,7 +30,8 @@ async fn meet(
 #[tokio::test]
 async fn two_members_agree_on_the_version_and_know_each_other() {
     for lane in Lane::ALL {
-        let (call, answer) = meet(&member(1), 2, lane, &member(2)).await;
+        let caller = member(1);
+        let (call, answer) = meet(&caller, 2, lane, &member(2)).await;
         assert_eq!(call, Ok(SPOKEN.max));
         let version = SPOKEN.max;
         assert_eq!(
@@ -38,7 +39,8 @@ async fn two_members_agree_on_the_version_and_know_each_other() {
             Ok(Caller {
                 from: 1,
                 lane,
-                version
+                version,
+                process: Some(caller.process())
             })
         );
     }
@@ -114,6 +116,7 @@ async fn a_build_with_no_version_in_common_is_refused_and_told_ours() {
         cluster: Some(CLUSTER),
         from: 1,
         to: 2,
+        process: None,
     };
     let ours = SPOKEN;
     let refused = hello.judge(&member(2), None, Room::There);
@@ -124,6 +127,7 @@ async fn a_build_with_no_version_in_common_is_refused_and_told_ours() {
         spoken: theirs,
         node: 2,
         cluster: Some(CLUSTER),
+        process: None,
     };
     let told = welcome.judge(&member(1), &hello, Lane::Append);
     assert_eq!(told, Err(HandshakeRefusal::Version { ours, theirs }));
@@ -137,6 +141,7 @@ fn a_caller_does_not_take_the_called_nodes_word_for_it() {
         cluster: Some(CLUSTER),
         from: 1,
         to: 2,
+        process: None,
     };
     let accepting = |node, cluster, version| Welcome {
         verdict: ACCEPTED,
@@ -144,6 +149,7 @@ fn a_caller_does_not_take_the_called_nodes_word_for_it() {
         spoken: SPOKEN,
         node,
         cluster,
+        process: None,
     };
     let judge = |welcome: Welcome| welcome.judge(&member(1), &hello, Lane::Append);
     assert_eq!(judge(accepting(2, Some(CLUSTER), 1)), Ok(1));
@@ -202,6 +208,7 @@ fn the_bytes_are_the_recorded_ones() {
         cluster: Some(0x0102_0304_0506_0708),
         from: 1,
         to: 2,
+        process: None,
     };
     let recorded = include_str!("../golden/hello.hex").trim_end();
     assert_eq!(hex::encode(hello.encode()), recorded);
@@ -212,8 +219,22 @@ fn the_bytes_are_the_recorded_ones() {
         spoken,
         node: 2,
         cluster: None,
+        process: None,
     };
     let recorded = include_str!("../golden/welcome.hex").trim_end();
     assert_eq!(hex::encode(welcome.encode()), recorded);
     assert_eq!(Welcome::decode(&welcome.encode()[14..]), Some(welcome));
+
+    let process = Some(Process {
+        id: 7,
+        address_sum: 9,
+    });
+    let extended = Hello { process, ..hello }.encode();
+    assert_eq!(hex::encode(&extended[44..]), "070000000000000009000000");
+    let extended = Welcome {
+        process: Some(7),
+        ..welcome
+    }
+    .encode();
+    assert_eq!(hex::encode(&extended[38..]), "0700000000000000");
 }

@@ -24,7 +24,7 @@ use crate::peers::transport::{Lane, NotSent, PeerError};
 use crate::runtime::{AsyncRuntime, Rt, Tokio};
 
 /// How long the TLS and peer handshakes may take together.
-const HANDSHAKE_WITHIN: Duration = Duration::from_secs(2);
+pub(super) const HANDSHAKE_WITHIN: Duration = Duration::from_secs(2);
 /// Pause after the first failed attempt.
 const PAUSE_MIN: Duration = Duration::from_millis(25);
 /// Longest pause while a peer cannot be reached: below an election timeout, so that a node that is back is heard

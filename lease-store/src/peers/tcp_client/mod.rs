@@ -4,6 +4,7 @@
 //! in time by its caller, and the mailbox of a lane in length: a peer that is slow or gone fails calls, it never
 //! gathers them.
 
+mod admission;
 mod endpoint;
 mod lane;
 mod session;
@@ -17,6 +18,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::sync::{Notify, mpsc, oneshot};
 
+use self::admission::Callers;
 use self::endpoint::Endpoint;
 use self::lane::LaneTask;
 use self::slow_link::SlowLink;
@@ -50,6 +52,7 @@ struct Peer {
     /// The address in `--cluster`. It forms the cluster, and reconnects one that moved without a quorum to record it.
     configured: Option<Arc<Endpoint>>,
     lanes: BTreeMap<Lane, LaneHandle>,
+    callers: Callers,
 }
 
 /// The way to the task of one lane.
@@ -183,6 +186,9 @@ impl PeerTransport for TcpPeers {
         let Some(peers) = peers.as_mut().filter(|_| !address.is_empty()) else {
             return;
         };
+        if peer == self.shared.identity.node() {
+            self.shared.identity.set_address(address);
+        }
         let known = peers.entry(peer).or_default();
         let endpoint = || Some(Endpoint::new(self.shared.identity.node(), address));
         match (&known.member, &known.configured) {
@@ -191,6 +197,7 @@ impl PeerTransport for TcpPeers {
                 tracing::info!(peer, address, "peer address changed");
                 *known = Peer {
                     member: endpoint(),
+                    callers: known.callers,
                     ..Peer::default()
                 };
             }

@@ -22,6 +22,7 @@ use super::Known;
 use crate::peers::frame::{ANSWERED, Frame, FrameError, FrameReader, FrameWriter};
 use crate::peers::handshake::{self, Caller, HandshakeError, HandshakeRefusal, Room};
 use crate::peers::identity::PeerIdentity;
+use crate::peers::tcp_client::TcpPeers;
 use crate::peers::transport::{Kind, Lane, PeerHandler, Refusal};
 use crate::runtime::{AsyncRuntime, Tokio};
 
@@ -43,6 +44,7 @@ const CALL_BYTES_MAX: usize = 64 * 1_024 * 1_024;
 pub(super) struct Connection<H> {
     pub(super) identity: PeerIdentity,
     pub(super) handler: Arc<H>,
+    pub(super) members: TcpPeers,
     pub(super) known: Arc<Known>,
     pub(super) address: SocketAddr,
 }
@@ -76,13 +78,21 @@ impl<H: PeerHandler> Connection<H> {
             Ok(Err(error)) => return log_failed_handshake(address, error),
             Err(_) => return tracing::warn!(%address, "peer handshake timed out"),
         };
-        let Caller { from, lane, version } = caller;
+        let Caller {
+            from, lane, version, ..
+        } = caller;
+        // Before it can replace the member's own connection.
+        tokio::select! {
+            biased;
+            _ = stop.changed() => return,
+            is_admitted = self.members.admits(caller) => if !is_admitted { return },
+        }
         tracing::debug!(peer = from, %lane, version, "peer connected");
         let replaced = self.known.enter(from, lane);
         let ended = tokio::select! {
             biased;
             _ = stop.changed() => Ok(()),
-            ended = self.serve(stream, from, lane, replaced) => {
+            ended = self.serve(stream, caller, replaced) => {
                 self.handler.disconnected(from);
                 ended
             }
@@ -113,10 +123,10 @@ impl<H: PeerHandler> Connection<H> {
     async fn serve(
         &self,
         stream: Stream<TcpStream>,
-        from: u64,
-        lane: Lane,
+        caller: Caller,
         mut replaced: oneshot::Receiver<()>,
     ) -> Result<(), FrameError> {
+        let Caller { from, lane, .. } = caller;
         let (read, write) = tokio::io::split(stream);
         let mut calls = FrameReader::new(read, lane.call_bytes_max());
         let mut answers = FrameWriter::new(write);
@@ -140,6 +150,10 @@ impl<H: PeerHandler> Connection<H> {
                 call = Tokio::timeout(SILENCE_MAX, calls.next()), if has_room => match call {
                     Ok(call) => {
                         let Some(call) = call? else { return Ok(()) };
+                        // The connection may be older than this node's knowledge of the address.
+                        if !self.members.admits(caller).await {
+                            return Ok(());
+                        }
                         served_bytes = served_bytes.saturating_add(call.body.len());
                         served.push(self.serve_call(from, lane, call));
                     }

@@ -22,6 +22,7 @@ use tokio::sync::{oneshot, watch};
 use self::connection::Connection;
 use super::handshake::Room;
 use super::identity::PeerIdentity;
+use super::tcp_client::TcpPeers;
 use super::transport::{Lane, PeerHandler};
 use crate::runtime::{AsyncRuntime, Rt, Tokio};
 
@@ -39,6 +40,7 @@ const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(100);
 pub struct TcpServer {
     socket: TcpListener,
     identity: PeerIdentity,
+    members: TcpPeers,
 }
 
 impl TcpServer {
@@ -51,7 +53,17 @@ impl TcpServer {
     /// Cancel safe: a socket that was not returned is closed.
     pub async fn bind(address: SocketAddr, identity: PeerIdentity) -> io::Result<Self> {
         let socket = connections::listen(address)?;
-        Ok(Self { socket, identity })
+        let members = TcpPeers::new(identity.clone(), BTreeMap::new());
+        Ok(Self {
+            socket,
+            identity,
+            members,
+        })
+    }
+
+    /// Refuses callers that do not answer at the address that `members` has for them.
+    pub(crate) fn admitting(self, members: TcpPeers) -> Self {
+        Self { members, ..self }
     }
 
     /// Where it listens.
@@ -100,6 +112,7 @@ impl TcpServer {
             let connection = Connection {
                 identity: self.identity.clone(),
                 handler: Arc::clone(&handler),
+                members: self.members.clone(),
                 known: Arc::clone(&known),
                 address,
             };

@@ -1,5 +1,6 @@
 //! Tests of the network as a whole, over real sockets and in memory.
 
+mod admission;
 mod bent_streams;
 mod in_memory;
 mod over_tcp;

@@ -8,20 +8,20 @@ use crate::raft::applier::Applier;
 use crate::runtime::Rt;
 
 impl<R: Rt, A: Applier> RaftNode<R, A> {
-    /// Starts the task, which ends when Raft does.
+    /// Passes on the stored addresses, including this node's, and starts the task, which ends when Raft does.
     pub(super) fn spawn_address_updates(&self, transport: impl PeerTransport) {
-        let own = self.node();
-        let mut server = self.core().server_metrics();
-        drop(R::spawn_on(own, async move {
-            loop {
-                let current = server.borrow_watched().clone();
-                let members = current.membership_config.membership().nodes();
-                for (peer, member) in members.filter(|(peer, _)| **peer != own) {
-                    transport.introduce(*peer, &member.address);
-                }
-                if server.changed().await.is_err() {
-                    return;
-                }
+        let mut changes = self.core().server_metrics();
+        let server = changes.clone();
+        let update = move || {
+            let current = server.borrow_watched().clone();
+            for (node, member) in current.membership_config.membership().nodes() {
+                transport.introduce(*node, &member.address);
+            }
+        };
+        update();
+        drop(R::spawn_on(self.node(), async move {
+            while changes.changed().await.is_ok() {
+                update();
             }
         }));
     }
