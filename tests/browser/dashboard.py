@@ -179,7 +179,6 @@ def expect_fault(opened: Browser, viewer: Node, state: str, faulty: Node, condit
     wait_for_text(opened, "#cluster-id", viewer.status()["cluster_id"])
     wait_for_text(opened, f"#nodes > div:nth-child({faulty.id})", condition.capitalize())
     wait_for_text(opened, "#degraded", f"node {faulty.id} is {condition}")
-    wait_for_text(opened, "main", "The cluster is degraded.")
 
 
 def degrade_a_cluster(opened: Browser, directory: pathlib.Path) -> list[str]:
@@ -190,6 +189,7 @@ def degrade_a_cluster(opened: Browser, directory: pathlib.Path) -> list[str]:
         with slowed(faulty):
             for viewer, state in ((faulty, "Not ready"), (leader, "Degraded"), (follower, "Degraded")):
                 expect_fault(opened, viewer, state, faulty, "slow")
+                wait_for_text(opened, "main", "The cluster is degraded.")
         wait_for_text(opened, "#state", "Ready")
         wait_for("the warning is gone", lambda: "degraded" not in text_of(opened, "main"))
 
@@ -198,11 +198,13 @@ def degrade_a_cluster(opened: Browser, directory: pathlib.Path) -> list[str]:
         for viewer, width, scheme in ((leader, max(WIDTHS), "light"), (follower, min(WIDTHS), "dark")):
             opened.resize(width, scheme)
             expect_fault(opened, viewer, "Degraded", faulty, "unreachable")
+            wait_for_text(opened, "main", "The cluster is degraded.")
             opened.shoot(directory / f"dashboard-degraded-{scheme}.png")
             errors += opened.complaints(addresses(viewer)[1])
 
         leader.kill()
         expect_fault(opened, follower, "Not ready", leader, "unreachable")
+        wait_for_text(opened, "main", "No quorum: nothing can be granted")
     print(f"a degraded cluster: {'; '.join(errors) or 'ok'}")
     return errors
 

@@ -120,3 +120,21 @@ fn a_cluster_that_moved_as_a_whole_reconnects_through_its_list() {
         trio.wait_for_write(id);
     }
 }
+
+#[test]
+fn a_node_that_missed_a_move_follows_the_moved_member() {
+    let mut trio = Trio::form(NODES);
+    let (moved, old_list) = (trio.leader(), trio.members());
+    let [absent, other] = others(moved);
+    trio.kill(absent);
+    trio.relocate(moved, |_| free_address());
+    trio.cluster_command(moved, &["update", &trio.named(moved)])
+        .expect_clean();
+    trio.kill(moved);
+    trio.kill(other);
+
+    trio.spawn_with_list(absent, &old_list);
+    trio.start(moved);
+    trio.wait_until_ready(absent);
+    trio.wait_for_write(absent);
+}

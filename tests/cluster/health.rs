@@ -114,6 +114,12 @@ fn a_node_that_starts_without_a_quorum_answers_probes() {
         assert_eq!(http::metric(admin, series), Some(0.0), "{series}");
     }
     run_command(["cluster", "health", "--admin", &format!("http://{admin}")]).expect_failure(&["quorum"]);
+    run_command(["cluster", "remove", "2", "--admin", &format!("http://{admin}")])
+        .expect_failure(&["lease-store restore"]);
+    wait_until("the page names the missing peers", || {
+        let page = http::get(admin, "/").body;
+        (page.contains("<h1>Nothing can be granted") && page.contains("node 2, node 3")).then_some(())
+    });
 
     trio.start(2);
     trio.wait_until_ready(1);
@@ -143,6 +149,31 @@ fn every_node_counts_expiries_but_not_releases_or_its_replayed_log() {
     trio.start(follower);
     assert_eq!(trio.client(follower).say("GET held"), "\"me\"");
     assert_eq!(http::metric(trio.node(follower).admin(), EXPIRED), Some(0.0));
+}
+
+#[test]
+fn two_voters_are_degraded() {
+    let trio = Trio::form(NODES);
+    let leader = trio.leader();
+    let [removed, _] = others(leader);
+    trio.cluster_command(leader, &["remove", &removed.to_string()])
+        .expect_clean();
+    wait_for_report(&trio, leader, &["is degraded", "(voter): up", "add a third"]);
+}
+
+#[test]
+fn a_busy_leader_whose_directory_is_deleted_hands_over_and_is_not_ready() {
+    let trio = Trio::form(NODES);
+    let leader = trio.leader();
+    fs::remove_dir_all(trio.directory(leader)).unwrap();
+    wait_until("the node is not ready", || {
+        trio.wait_for_write(others(leader)[0]);
+        // It exits when it cannot record its vote for the successor.
+        let answer = Request::new("GET", "/readyz").send(trio.node(leader).admin());
+        (!answer.is_ok_and(|answer| answer.status == 200)).then_some(())
+    });
+    let successor = trio.leader_among(&others(leader));
+    wait_for_report(&trio, successor, &["is degraded"]);
 }
 
 mod timed {

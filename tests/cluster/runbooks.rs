@@ -208,6 +208,10 @@ fn every_runbook_works_as_written() {
         }
     }
 
+    book.run("start_node 20");
+    book.wait_for_reply(20, "SET lock drill NX PX 1000", "+OK");
+    book.wait_for_reply(5, "GET lock", "\"me\"");
+
     book.nodes.clear();
     book.run("start_node 6 10.0.0.1 --join");
     book.wait_for_reply(6, "SET lock you NX PX 1000", "-HOLDOFF");

@@ -142,6 +142,36 @@ mod timed {
     }
 
     #[test]
+    fn a_leader_whose_links_drop_large_packets_is_replaced_and_costs_no_lease() {
+        let (runtime, value) = (crate::client::runtime(), "x".repeat(2_000));
+        for through_leader in [true, false] {
+            let trio = Trio::form_on_wires();
+            let sick = trio.leader();
+            let [one, other] = others(sick);
+            let servers = [sick, one, other].map(|id| trio.resp(id).to_string()).join(",");
+            let client = runtime
+                .block_on(fence_client::FenceClient::connect(&servers))
+                .unwrap();
+            let lease = runtime
+                .block_on(client.lease("held").ttl(10 * SECOND).acquire())
+                .unwrap();
+
+            let (_narrow, began) = (trio.wires().impair_node(sick, Impairment::Mtu(1_400)), now());
+            set(
+                trio.resp(if through_leader { sick } else { one }),
+                "large",
+                &value,
+            );
+            trio.leader_among(&[one, other]);
+            assert!(now() - began < WRITES_RESUME_WITHIN, "{:?}", now() - began);
+            assert!(set(trio.resp(one), "large", &value));
+            wait_until_time(began + 10 * SECOND);
+            assert!(!is_ready(&trio, sick));
+            lease.check().unwrap();
+        }
+    }
+
+    #[test]
     fn a_stopped_leader_of_five_costs_no_lease_while_another_member_is_dead() {
         let mut trio = Trio::form(NODES);
         for id in [4, 5] {

@@ -113,6 +113,16 @@ fn a_leader_that_is_stopped_repeatedly_costs_no_holder_its_lease() {
 }
 
 #[test]
+fn a_successor_that_inherits_the_delay_is_replaced_too() {
+    expect_played(Scene::MovingDelay);
+}
+
+#[test]
+fn a_leader_that_answers_pings_but_cannot_commit_is_replaced() {
+    expect_played(Scene::StuckEntry);
+}
+
+#[test]
 fn no_leader_is_replaced_when_all_links_are_slow() {
     expect_played(Scene::AllLinksSlow);
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use thiserror::Error;
 
+use crate::api::readiness::CONTACT_AGE_MAX;
 use crate::api::store::{MemberStatus, Standing, Store};
 use crate::node::forward::{Attempt, Change};
 use crate::node::proposer::Origin;
@@ -15,6 +16,11 @@ use crate::runtime::Rt;
 const CHANGE_WITHIN: Duration = Duration::from_secs(10);
 /// How long until it is asked for again.
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(100);
+
+/// The remedy for a membership change that has no quorum.
+pub(crate) const REGAIN_QUORUM: &str = "Start a majority of the nodes and retry. If a majority is lost or quarantined, stop \
+     all nodes, and create a new cluster from a survivor with `lease-store restore SURVIVOR_DIR --data-dir NEW_DIR \
+     --node-id UNUSED_ID`; see the runbook \"Recover from quorum loss\"";
 
 /// A change to the cluster's membership or leadership. See also [`Store::update_member`].
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -59,7 +65,7 @@ pub enum MemberError {
 fn at(leader: Option<u64>) -> String {
     match leader {
         Some(leader) => format!("retry on the leader, node {leader}"),
-        None => "there is no leader; start a majority of the nodes and retry".to_owned(),
+        None => format!("there is no leader. {REGAIN_QUORUM}"),
     }
 }
 
@@ -114,7 +120,8 @@ impl<R: Rt> Store<R> {
 
     async fn commit_change(&self, change: Change) -> Result<(), MemberError> {
         let timed_out = || MemberError::NotInTime {
-            leader: self.leader(),
+            // Raft keeps naming the last leader after the quorum is lost.
+            leader: self.leader().filter(|_| self.contact_age() < CONTACT_AGE_MAX),
         };
         // This node's view may be old. Where it cannot be brought up to date, nobody knows.
         if self.stranger(&change).is_some() {

@@ -2,7 +2,7 @@
 //!
 //! Raft keeps naming the last leader after quorum is lost, and a stalled disk reports no error. A server therefore probes
 //! the path that commands take, and is ready while its last successful probe is recent. Probes append nothing to the log,
-//! so while the log is idle they sync a separate file.
+//! so while the log is idle they sync a separate file. Pongs report the result, and followers replace a leader that fails.
 
 use std::io;
 use std::sync::{MutexGuard, PoisonError};
@@ -18,6 +18,7 @@ use crate::node::forward::Readiness;
 use crate::node::reader::try_to_prove;
 use crate::node::replica::Node;
 use crate::node::role::Role;
+use crate::raft::data_dir::DataDir;
 use crate::runtime::Rt;
 
 const PROBE_INTERVAL: Duration = Duration::from_millis(250);
@@ -30,7 +31,11 @@ impl<R: Rt> Store<R> {
     /// Returns the leader, provided that this node can serve through it.
     pub(crate) fn confirmed_leader(&self) -> Option<u64> {
         self.leader()
-            .filter(|_| self.contact_age() < CONTACT_AGE_MAX && self.failure().is_none() && !self.is_sick())
+            .filter(|_| self.can_commit() && self.failure().is_none() && !self.is_sick())
+    }
+
+    fn can_commit(&self) -> bool {
+        self.contact_age() < CONTACT_AGE_MAX && !self.parts().health.borrow().is_blocked()
     }
 
     /// Whether this node is too slow to serve while another one can; see [`crate::node::health`].
@@ -62,6 +67,7 @@ impl<R: Rt> Store<R> {
             synced: None,
             due: R::now(),
             in_flight: None,
+            is_failing: false,
         };
         loop {
             let role = *roles.borrow_and_update();
@@ -69,6 +75,7 @@ impl<R: Rt> Store<R> {
                 if let Ok(Some(time)) = R::timeout(CONTACT_AGE_MAX, self.probe(role, &mut disk)).await {
                     *self.last_contact() = Some((R::now(), time));
                 }
+                self.publish_readiness();
                 R::sleep(PROBE_INTERVAL).await;
             };
             tokio::select! {
@@ -82,14 +89,14 @@ impl<R: Rt> Store<R> {
     }
 
     fn publish_readiness(&self) {
-        let readiness = match self.contact_age() < CONTACT_AGE_MAX {
+        let readiness = match self.can_commit() {
             true => Readiness::Ready,
             false => Readiness::Failing,
         };
         self.parts().health.send_if_modified(|health| {
             match (std::mem::replace(&mut health.readiness, readiness), readiness) {
                 (Readiness::Ready, Readiness::Failing) => tracing::warn!(
-                    "node is not ready: no quorum contact, or the disk is stalled or failing; check the peers, network and disk"
+                    "node is not ready: no quorum contact, writes do not commit, or the disk is stalled or failing; check the peers, network and disk"
                 ),
                 (Readiness::Failing, Readiness::Ready) => tracing::info!("node is ready again"),
                 _ => {}
@@ -107,7 +114,15 @@ impl<R: Rt> Store<R> {
         // Heartbeats can succeed while a majority of disks is stalled, and a majority can commit without this node's disk.
         node.wait_applied(appended).await;
         node.wait_synced().await.ok()?;
-        disk.check(appended).await.ok().map(|()| time)
+        let checked = disk.check(appended).await;
+        let was_failing = std::mem::replace(&mut disk.is_failing, checked.is_err());
+        if let (Err(error), false) = (&checked, was_failing) {
+            tracing::error!(%error, "the data directory is unusable");
+            self.hand_over().await;
+        }
+        // The state machine refuses the commands of a superseded start.
+        let registered = self.read_local(|machine| machine.incarnation(node.node()));
+        (checked.is_ok() && registered <= Some(self.parts().waiters.incarnation())).then_some(time)
     }
 
     fn last_contact(&self) -> MutexGuard<'_, Option<(R::Instant, Timestamp)>> {
@@ -118,7 +133,7 @@ impl<R: Rt> Store<R> {
     }
 }
 
-/// Tests the disk while no log write does, so it never competes with a busy log.
+/// Checks that the data directory exists. It syncs only while no log write does, so it never competes with a busy log.
 struct DiskProbe<'a, R: Rt> {
     node: &'a Node<R>,
     /// The end of the log at the previous check.
@@ -126,19 +141,25 @@ struct DiskProbe<'a, R: Rt> {
     due: R::Instant,
     /// Outlives a cancelled check, so that a hung disk occupies only one thread.
     in_flight: Option<BoxFuture<'a, io::Result<()>>>,
+    is_failing: bool,
 }
 
 impl<R: Rt> DiskProbe<'_, R> {
     /// The log has just been found synced up to `synced`.
     async fn check(&mut self, synced: u64) -> io::Result<()> {
         let has_advanced = self.synced.replace(synced) != Some(synced);
-        if self.in_flight.is_none() && (has_advanced || R::now() < self.due) {
+        if self.in_flight.is_none() && R::now() < self.due {
             return Ok(());
         }
         let node = self.node;
+        let probe = if has_advanced {
+            DataDir::check_presence
+        } else {
+            DataDir::probe
+        };
         let result = self
             .in_flight
-            .get_or_insert_with(|| Box::pin(node.probe_disk()))
+            .get_or_insert_with(|| Box::pin(node.probe_disk(probe)))
             .await;
         self.in_flight = None;
         if result.is_ok() {

@@ -126,6 +126,11 @@ pub(crate) trait Forward: Send + Sync + 'static {
         Box::pin(std::future::ready(None))
     }
 
+    /// Whether a message of more than one packet reaches a peer. One that is stuck delays no other request.
+    fn probe_large(&self, _peer: u64) -> Answer<'_, bool> {
+        Box::pin(std::future::ready(false))
+    }
+
     /// Sends this node's client addresses to any peer, and returns the peer's if it answers.
     fn exchange_addresses(&self, _peer: u64, _own: Bytes) -> Answer<'_, Option<Bytes>> {
         Box::pin(std::future::ready(None))

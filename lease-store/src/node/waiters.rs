@@ -58,6 +58,10 @@ enum Stage {
 }
 
 impl Waiters {
+    pub(crate) const fn incarnation(&self) -> u64 {
+        self.incarnation
+    }
+
     pub(crate) fn new(node: u64, incarnation: u64, orphans: Arc<Orphans>) -> Self {
         Self {
             node,

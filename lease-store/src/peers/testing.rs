@@ -91,6 +91,8 @@ struct Shared<I> {
     ways: BTreeMap<Way, I>,
     /// Until when the messages from and to a node are held.
     held_until: BTreeMap<u64, I>,
+    /// The longest call that passes from one node to another.
+    call_bytes_max: BTreeMap<(u64, u64), usize>,
     carried: u64,
     lost: u64,
     /// Calls that each node has answered well, by kind.
@@ -123,6 +125,7 @@ impl<R: Rt> MemoryNet<R> {
             every_link: Link::default(),
             ways: BTreeMap::new(),
             held_until: BTreeMap::new(),
+            call_bytes_max: BTreeMap::new(),
             carried: 0,
             lost: 0,
             served: BTreeMap::new(),
@@ -215,6 +218,11 @@ impl<R: Rt> MemoryNet<R> {
         }));
     }
 
+    /// Loses the calls of one direction that are longer than `bytes`, as a link with a wrong MTU does.
+    pub fn limit_calls(&self, from: u64, to: u64, bytes: usize) {
+        self.lock().call_bytes_max.insert((from, to), bytes);
+    }
+
     /// Refuses the calls of one direction.
     pub fn refuse(&self, from: u64, to: u64) {
         self.set_passage(from, to, Passage::Refused);
@@ -266,6 +274,10 @@ impl<R: Rt> MemoryNet<R> {
         lane: Lane,
         (kind, body): (Kind, Bytes),
     ) -> Option<Result<Bytes, PeerError>> {
+        let bytes_max = self.lock().call_bytes_max.get(&(from, to)).copied();
+        if bytes_max.is_some_and(|max| body.len() > max) {
+            return None;
+        }
         self.pass((from, to, lane, Leg::Call)).await?;
         let handler = self.lock().connect(from, to);
         let Some(handler) = handler else {

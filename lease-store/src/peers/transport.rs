@@ -117,7 +117,7 @@ pub enum Lane {
     Snapshot,
     /// Requests that one node forwards to another.
     Request,
-    /// Probes before a cluster exists: the one lane that asks for no cluster id.
+    /// Probes, also before a cluster exists: the one lane that asks for no cluster id.
     Formation,
 }
 

@@ -19,9 +19,10 @@ use thiserror::Error;
 use tokio::net::TcpListener;
 use tokio::sync::{Mutex, Notify, watch};
 
-use crate::api::start::StartError;
+use crate::api::start::{StartError, starting};
 use crate::api::store::LeaseStore;
 use crate::cluster::directory::Addresses;
+use crate::cluster::formation::MissingPeers;
 use crate::config::sentinel::SentinelConfig;
 use crate::config::{ClusterConfig, StoreConfig};
 use crate::node::error::StoreError;
@@ -287,9 +288,10 @@ impl Server {
             .cluster
             .as_ref()
             .and_then(|_| connections::listen(config.admin).ok());
-        let startup = Box::pin(LeaseStore::start(store));
+        let missing = MissingPeers::default();
+        let startup = starting(store, missing.clone());
         let store = match &admin {
-            Some(listener) => admin::serve_during(listener, tls.clone(), startup).await?,
+            Some(listener) => admin::serve_during(listener, tls.clone(), missing, startup).await?,
             None => startup.await?,
         };
         let resp = RespConfig {

@@ -33,7 +33,9 @@ fn without_join_it_is_quarantined_when_its_peers_return() {
     trio.kill(2);
     trio.kill(3);
     lose_volume(&mut trio);
+    alone(&trio, 1).start().stop();
     let emptied = alone(&trio, 1).start();
+    acquire(&emptied, "job");
 
     start_joining(&mut trio, &[2, 3]);
     emptied.wait().expect_failure(&["formed a cluster of its own"]);

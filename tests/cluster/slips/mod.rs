@@ -6,6 +6,7 @@ mod emptied;
 mod member_list;
 mod old_copy;
 mod rollback;
+mod strangers;
 mod token_floor;
 
 use std::fs;

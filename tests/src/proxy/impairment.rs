@@ -31,6 +31,8 @@ pub enum Impairment {
     /// One of five is late by up to so many milliseconds: a frame is overtaken by later ones, other bytes by those of
     /// other connections.
     Reordering(u64),
+    /// One of more than so many bytes blocks its connection, as TCP does on a path that drops large packets.
+    Mtu(usize),
 }
 
 /// Which messages are meant.
@@ -127,7 +129,11 @@ impl Rule {
             Impairment::Reordering(ms) if random.percent(20) => {
                 fate.detour += Duration::from_millis(random.below(ms + 1));
             }
-            Impairment::Loss(_) | Impairment::Duplication(_) | Impairment::Reordering(_) => return fate,
+            Impairment::Mtu(max) if bytes > max => fate.delay += Duration::from_secs(3_600),
+            Impairment::Mtu(_)
+            | Impairment::Loss(_)
+            | Impairment::Duplication(_)
+            | Impairment::Reordering(_) => return fate,
         }
         self.hit();
         fate

@@ -60,6 +60,10 @@ pub enum Scene {
     SickLeader(Sickness),
     /// Every link is as slow as those of a sick node.
     AllLinksSlow,
+    /// Slow links move from each leader to its successor.
+    MovingDelay,
+    /// The leader's links lose large messages only.
+    StuckEntry,
 }
 
 pub(super) async fn act(scene: Scene, stage: &Stage) {
@@ -77,6 +81,8 @@ pub(super) async fn act(scene: Scene, stage: &Stage) {
         Scene::LostSnapshotReply => recovery::lost_snapshot_reply(stage).await,
         Scene::DiskFailsDuringStart => recovery::disk_fails_during_start(stage).await,
         Scene::SickLeader(sickness) => sick_node::sick_leader(stage, sickness).await,
+        Scene::MovingDelay => sick_node::delay_follows_the_leader(stage).await,
+        Scene::StuckEntry => sick_node::entry_is_stuck(stage).await,
         Scene::AllLinksSlow => sick_node::all_links_slow(stage).await,
     }
 }

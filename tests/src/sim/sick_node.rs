@@ -12,6 +12,7 @@ use super::client::lease_name;
 use super::failover::term;
 use super::faults::USUAL_LINK;
 use super::late_writes::{self, TIMEOUT, request};
+use super::note::wait_until;
 use super::scenes::{leader_and_others, take};
 use super::stage::{NODES, Phase, Stage};
 use crate::history::reused_owner::{Effect, Step};
@@ -35,6 +36,8 @@ pub enum Sickness {
     Distant(u64),
     /// It is stopped for this long in every second.
     Stopped(u64),
+    /// Its calls of more than this many bytes are lost.
+    Narrow(usize),
 }
 
 impl Sickness {
@@ -47,6 +50,11 @@ impl Sickness {
                 set_links(stage, node, with_round_trip(ms));
                 NodeRt::sleep_until(ends_at).await;
                 set_links(stage, node, USUAL_LINK);
+            }
+            Self::Narrow(bytes) => {
+                limit_calls(stage, node, bytes);
+                NodeRt::sleep_until(ends_at).await;
+                limit_calls(stage, node, usize::MAX);
             }
             Self::Stopped(ms) => {
                 simulation::pause(node);
@@ -64,6 +72,12 @@ fn with_round_trip(ms: u64) -> Link {
         delay_min: one_way,
         delay_max: one_way + USUAL_LINK.delay_max,
         ..USUAL_LINK
+    }
+}
+
+fn limit_calls(stage: &Stage, node: u64, bytes: usize) {
+    for other in stage.ids() {
+        stage.net().limit_calls(node, other, bytes);
     }
 }
 
@@ -159,4 +173,48 @@ pub(super) async fn all_links_slow(stage: &Stage) {
                 .wrong(format!("an election at a round trip of {round_trip_ms} ms"));
         }
     }
+}
+
+/// Waits for a serving leader other than `sick`, for at most 5 s.
+async fn successor_of(stage: &Stage, sick: u64) -> Option<u64> {
+    let leads =
+        |node: &u64| *node != sick && stage.store(*node).and_then(|store| store.leader()) == Some(*node);
+    if !wait_until(5 * SECOND, || NODES.iter().any(leads)).await {
+        stage.notes().wrong(format!("node {sick} was not replaced"));
+    }
+    NODES.into_iter().find(leads)
+}
+
+/// A delay moves from each leader to its successor, which is replaced in turn.
+pub(super) async fn delay_follows_the_leader(stage: &Stage) {
+    let Some((mut sick, _)) = leader_and_others(stage).await else {
+        return;
+    };
+    NodeRt::sleep(4 * SECOND).await;
+    for _ in 0..3 {
+        set_links(stage, sick, with_round_trip(500));
+        let successor = successor_of(stage, sick).await;
+        NodeRt::sleep(SECOND / 2).await;
+        set_links(stage, sick, USUAL_LINK);
+        let Some(successor) = successor else { return };
+        sick = successor;
+    }
+}
+
+/// The leader's pings and heartbeats pass, but one of its entries does not.
+pub(super) async fn entry_is_stuck(stage: &Stage) {
+    const BYTES: usize = 200;
+    let Some((sick, _)) = leader_and_others(stage).await else {
+        return;
+    };
+    NodeRt::sleep(4 * SECOND).await;
+    limit_calls(stage, sick, BYTES);
+    let (writer, name) = (stage.clone(), "x".repeat(BYTES));
+    drop(NodeRt::spawn(async move {
+        request(&writer, sick, &name, Step::Lock).await
+    }));
+    if let Some(successor) = successor_of(stage, sick).await {
+        take(stage, successor, "after", TTL).await;
+    }
+    limit_calls(stage, sick, usize::MAX);
 }

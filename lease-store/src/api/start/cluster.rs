@@ -12,7 +12,9 @@ use super::peer_handler::NodeHandler;
 use super::second_cluster::listen_before_forming;
 use super::{StartError, on_directory};
 use crate::api::store::{LeaseStore, Store};
-use crate::cluster::formation::{Decision, OwnStanding, Stage, Standing, await_agreement, settle};
+use crate::cluster::formation::{
+    Decision, FormationError, MissingPeers, OwnStanding, Stage, Standing, await_agreement, settle,
+};
 use crate::cluster::forward::{OverPeers, RequestHandler};
 use crate::config::{Beginning, ClusterConfig, StorageConfig, StoreConfig};
 use crate::node::supervisor::PeerServing;
@@ -20,22 +22,30 @@ use crate::peers::{PeerIdentity, PeerTransport, TcpPeers, TcpServer};
 use crate::raft::data_dir::DataDir;
 use crate::raft::node::{Formation, NodeConfig, RaftNode, Storage};
 use crate::raft::types::Member;
-use crate::runtime::{Rt, Tasks, Tokio};
+use crate::runtime::{AsyncRuntime as _, Rt, Tasks, Tokio};
 
 /// How often it is said what a node waits for.
 const SAY_EVERY: Duration = Duration::from_secs(5);
-/// How often a node looks whether it was added to a cluster.
+/// How often a node looks whether it was added to a cluster, or which peers are missing.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// The longest delay of a start, on a network in which a node cannot reach its own address.
+const OWN_ADDRESS_WITHIN: Duration = Duration::from_millis(500);
+/// How often a node that has no leader yet calls its own address again.
+const OWN_ADDRESS_EVERY: Duration = Duration::from_secs(2);
 
 /// Starts a node of a cluster, and returns once it serves: as leader, or with a leader that it knows. It waits for the
 /// others for as long as it takes.
-pub(super) async fn start(config: StoreConfig, cluster: ClusterConfig) -> Result<LeaseStore, StartError> {
+pub(super) async fn start(
+    config: StoreConfig,
+    cluster: ClusterConfig,
+    missing: MissingPeers,
+) -> Result<LeaseStore, StartError> {
     let StorageConfig::Directory(directory) = &config.storage else {
         return Err(StartError::ForgetfulMember);
     };
     let open = move |path: &Path| DataDir::open_or_reassign(path, config.node);
     let data_dir = on_directory::<Tokio, _>(directory, open).await?;
-    let bootstrap = Bootstrap::new(cluster.clone(), data_dir)?;
+    let bootstrap = Bootstrap::new(cluster.clone(), data_dir, missing)?;
     let tls = config.peer_tls.as_ref();
     let tls = tls.map(|files| lease_tls::Node::open_as(config.node, &files.identity, &files.authority));
     let tls = tls.transpose()?;
@@ -53,10 +63,21 @@ pub(super) async fn start(config: StoreConfig, cluster: ClusterConfig) -> Result
         if is_alone && matches!(bootstrap.standing.get().stage, Stage::Empty { .. }) {
             listen_before_forming::<Tokio>(&bootstrap.identity).await?;
         }
-        bootstrap.join_cluster(config, peers).await
+        let assembly = bootstrap.join_cluster(config, peers.clone()).await?;
+        // Before this start is registered, because peers of an older release would accept a copy.
+        if let Ok(Some(address)) = Tokio::timeout(OWN_ADDRESS_WITHIN, peers.find_original()).await {
+            // The startup error says more than a failure to shut down.
+            let _ = assembly.node.shutdown().await;
+            return Err(StartError::from(FormationError::AlreadyRunning { address }));
+        }
+        Ok(assembly)
     };
     let store = match Box::pin(joined).await {
-        Ok(assembly) => bootstrap.complete(assembly, serving).await?,
+        Ok(assembly) => tokio::select! {
+            biased;
+            store = bootstrap.complete(assembly, serving) => store?,
+            address = await_original(&peers) => return Err(FormationError::AlreadyRunning { address }.into()),
+        },
         Err(error) => {
             serving.stop().await;
             return Err(error);
@@ -69,17 +90,32 @@ pub(super) async fn start(config: StoreConfig, cluster: ClusterConfig) -> Result
     store.or_shut_down(checked).await
 }
 
+/// Waits until another process serves as this node, and returns its address.
+async fn await_original(peers: &TcpPeers) -> String {
+    loop {
+        Tokio::sleep(OWN_ADDRESS_EVERY).await;
+        if let Some(address) = peers.find_original().await {
+            return address;
+        }
+    }
+}
+
 /// A node that is finding its cluster. It answers its peers' probes before Raft runs.
 pub(super) struct Bootstrap<R: Rt> {
     cluster: ClusterConfig,
     data_dir: DataDir,
     standing: OwnStanding,
+    missing: MissingPeers,
     pub(super) identity: PeerIdentity,
     pub(super) handler: Arc<NodeHandler<R>>,
 }
 
 impl<R: Rt> Bootstrap<R> {
-    pub(super) fn new(cluster: ClusterConfig, data_dir: DataDir) -> Result<Self, StartError> {
+    pub(super) fn new(
+        cluster: ClusterConfig,
+        data_dir: DataDir,
+        missing: MissingPeers,
+    ) -> Result<Self, StartError> {
         let stage = stage(&data_dir)?;
         let node = data_dir.node();
         let identity = match (cluster.beginning, stage) {
@@ -105,6 +141,7 @@ impl<R: Rt> Bootstrap<R> {
             cluster,
             data_dir,
             standing,
+            missing,
             identity,
             handler,
         })
@@ -180,7 +217,7 @@ impl<R: Rt> Bootstrap<R> {
     }
 
     async fn agree_with_others(&self, own: u64, peers: &impl PeerTransport) -> Result<Formation, StartError> {
-        let decision = settle::<R, _>(own, &self.standing, peers).await?;
+        let decision = settle::<R, _>(own, &self.standing, peers, &self.missing).await?;
         let (id, forms) = match decision {
             Decision::Form { cluster } => (cluster, true),
             Decision::GoOn { cluster } => (cluster, false),
@@ -217,15 +254,15 @@ impl<R: Rt> Bootstrap<R> {
             controller: store.parts().controller.clone(),
             health: store.parts().health.clone(),
         });
-        let ready = store.wait_until_serving().await;
+        let ready = store.wait_until_serving(&self.missing).await;
         store.or_shut_down(ready).await
     }
 }
 
 impl<R: Rt> Store<R> {
     /// Waits until this node leads, or knows who does and is known to it.
-    async fn wait_until_serving(&self) -> Result<(), StartError> {
-        let mut role = self.role();
+    async fn wait_until_serving(&self, missing: &MissingPeers) -> Result<(), StartError> {
+        let (mut role, mut say_at) = (self.role(), R::now() + SAY_EVERY);
         loop {
             tokio::select! {
                 biased;
@@ -234,8 +271,17 @@ impl<R: Rt> Store<R> {
                 serves = role.wait_for(|role| role.leader().is_some()) => {
                     return serves.map(|_| ()).map_err(|_| StartError::Interrupted);
                 }
-                () = R::sleep(SAY_EVERY) => tracing::info!("waiting for a leader: a majority of the nodes is needed"),
+                () = R::sleep(LOOK_EVERY) => {}
             }
+            let unreachable = self.parts().health.borrow().unreachable();
+            if R::now() >= say_at {
+                tracing::info!(
+                    ?unreachable,
+                    "waiting for a leader: a majority of the nodes is needed, and must reach this one at its recorded address"
+                );
+                say_at = R::now() + SAY_EVERY;
+            }
+            missing.send_replace(unreachable);
         }
     }
 }
@@ -265,6 +311,6 @@ async fn serve(
     let server = server.map_err(|source| StartError::PeerListen { address, source })?;
     let (stop, stopped) = watch::channel(());
     let mut tasks = Tasks::new(node);
-    tasks.spawn("peers", server.run(handler, stopped));
+    tasks.spawn("peers", server.admitting(peers.clone()).run(handler, stopped));
     Ok(PeerServing::new(stop, tasks, move || peers.stop()))
 }

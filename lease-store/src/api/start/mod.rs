@@ -17,7 +17,7 @@ use thiserror::Error;
 
 use self::assemble::{Assembly, Identity};
 use crate::api::store::{LeaseStore, Store};
-use crate::cluster::formation::FormationError;
+use crate::cluster::formation::{FormationError, MissingPeers};
 use crate::config::token_floor::{FloorError, Opened};
 use crate::config::{StorageConfig, StoreConfig};
 use crate::peers::OtherCluster;
@@ -110,17 +110,20 @@ impl LeaseStore {
     /// # Cancel safety
     /// Not cancel safe: if the future is dropped, the data directory may stay locked until the process exits.
     pub async fn start(config: StoreConfig) -> Result<Self, StartError> {
-        starting(config).await
+        starting(config, MissingPeers::default()).await
     }
 }
 
 /// Behind a pointer, Raft and the actors are compiled here and once. The body of an `async fn` is compiled anew by each
 /// program that awaits it.
 #[inline(never)]
-fn starting(config: StoreConfig) -> Pin<Box<dyn Future<Output = Result<LeaseStore, StartError>> + Send>> {
+pub(crate) fn starting(
+    config: StoreConfig,
+    missing: MissingPeers,
+) -> Pin<Box<dyn Future<Output = Result<LeaseStore, StartError>> + Send>> {
     match config.cluster.clone() {
         None => Box::pin(LeaseStore::start_alone(config)),
-        Some(members) => Box::pin(cluster::start(config, members)),
+        Some(members) => Box::pin(cluster::start(config, members, missing)),
     }
 }
 

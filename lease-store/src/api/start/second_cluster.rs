@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use lease_core::machine::LeaseMachine;
+
 use super::StartError;
 use crate::api::store::Store;
 use crate::cluster::formation::FormationError;
@@ -15,6 +17,8 @@ use crate::runtime::Rt;
 const LISTEN_FOR: Duration = Duration::from_secs(3);
 /// Longer than the pause after a refused connection, and short enough for holders to outlast a restart.
 const LISTEN_AT_RESTART_FOR: Duration = Duration::from_millis(700);
+/// Raft's blank entry, and the one that opens the leadership.
+const ENTRIES_PER_START: u64 = 2;
 
 /// Before an empty node forms a cluster alone, gives an existing cluster time to call it as a member.
 pub(super) async fn listen_before_forming<R: Rt>(identity: &PeerIdentity) -> Result<(), StartError> {
@@ -28,8 +32,8 @@ pub(super) async fn listen_before_forming<R: Rt>(identity: &PeerIdentity) -> Res
 }
 
 impl<R: Rt> Store<R> {
-    /// Checks that a node which is its cluster's only member is meant to be. It waits briefly before it serves, so that
-    /// a cluster which lists it can call first.
+    /// Checks that a node which is its cluster's only member is meant to be. A new one may be an emptied member, and
+    /// waits briefly before it serves, so that a cluster which lists it can call first.
     pub(super) async fn check_if_alone(
         &self,
         config: &ClusterConfig,
@@ -39,11 +43,23 @@ impl<R: Rt> Store<R> {
             return Ok(());
         }
         self.check_member_list(config)?;
+        if self.has_served_before() {
+            return Ok(());
+        }
         self.stop_if_listed_elsewhere(identity);
         match R::timeout(LISTEN_AT_RESTART_FOR, self.failed()).await {
             Ok(failure) => Err(StartError::Failed(Arc::new(failure))),
             Err(_) => Ok(()),
         }
+    }
+
+    /// Whether an earlier run has committed a write. Such a store only refuses the calls of another cluster.
+    fn has_served_before(&self) -> bool {
+        // Each run of a sole member is one term. A restore is a run that writes without serving.
+        let status = self.status();
+        let earlier_runs = status.term.saturating_sub(1);
+        let restores = u64::from(self.read_local(LeaseMachine::was_restored));
+        earlier_runs > restores && status.last_index > Some(ENTRIES_PER_START.saturating_mul(status.term))
     }
 
     /// Stops this node whenever another cluster calls it as a member, unless it has other members by then.

@@ -7,6 +7,7 @@ use tokio::sync::watch;
 use super::StartError;
 use super::cluster::Bootstrap;
 use crate::api::store::Store;
+use crate::cluster::formation::MissingPeers;
 use crate::config::{ClusterConfig, SnapshotCadence, StoreConfig};
 use crate::node::supervisor::PeerServing;
 use crate::peers::testing::MemoryNet;
@@ -39,13 +40,15 @@ impl<R: Rt> Store<R> {
             entries_kept: Some(ENTRIES_KEPT),
             after_bytes: Some(SNAPSHOT_AFTER_BYTES),
         });
-        let bootstrap = Bootstrap::new(cluster, data_dir)?;
+        let bootstrap = Bootstrap::new(cluster, data_dir, MissingPeers::default())?;
         net.introduce(bootstrap.identity.clone());
         net.attach(node, Arc::clone(&bootstrap.handler));
         let assembly = bootstrap.join_cluster(config, net.transport(node)).await?;
-        let (stop, _) = watch::channel(());
+        let (stop, stopped) = watch::channel(());
         let net = net.clone();
         let serving = PeerServing::new(stop, Tasks::new(node), move || net.detach(node));
-        bootstrap.complete(assembly, serving).await
+        let store = bootstrap.complete(assembly, serving).await?;
+        drop(R::spawn_on(node, store.clone().monitor_readiness(stopped)));
+        Ok(store)
     }
 }

@@ -236,6 +236,15 @@ impl Cluster {
                 round_trip.unwrap_or_default()
             );
         }
+        if self
+            .members
+            .iter()
+            .filter(|member| member.role != "learner")
+            .count()
+            == 2
+        {
+            text.push_str("two voters tolerate no failure; add a third before you stop one\n");
+        }
         text
     }
 

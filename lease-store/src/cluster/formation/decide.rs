@@ -124,6 +124,15 @@ pub enum FormationError {
         /// The cluster id of the listed nodes.
         listed: u64,
     },
+    /// Another process serves as this node.
+    #[error(
+        "the data directory is a copy: this node is already running at {address}. To try out a copy, make it a \
+         separate cluster with `lease-store restore`"
+    )]
+    AlreadyRunning {
+        /// The node's address in the membership.
+        address: String,
+    },
 }
 
 /// Decides for the node `own` on its list, by what the others answered (`None`: not reached).

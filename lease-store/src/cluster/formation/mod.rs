@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
+use tokio::sync::watch;
 
 use crate::peers::{Kind, Lane, PeerTransport};
 use crate::runtime::Rt;
@@ -24,6 +25,9 @@ const PROBE_EVERY: Duration = Duration::from_millis(300);
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 /// After so many rounds it is said who is waited for.
 const SAY_EVERY_ROUNDS: u32 = 16;
+
+/// The peers that a starting node cannot reach.
+pub(crate) type MissingPeers = watch::Sender<Vec<u64>>;
 
 /// What this node tells whoever probes it. Clones share it.
 #[derive(Debug, Clone)]
@@ -63,11 +67,13 @@ pub(crate) async fn settle<R: Rt, T: PeerTransport>(
     own: u64,
     standing: &OwnStanding,
     peers: &T,
+    missing: &MissingPeers,
 ) -> Result<Decision, FormationError> {
     let mut named = Vec::new();
     for round in 0_u32.. {
         let ours = standing.get();
         let answers = probe_all(own, standing, peers).await;
+        missing.send_replace(unanswered(&answers));
         let decided = decide::decide(own, &ours, &answers)?;
         if decided != Decision::Wait {
             return Ok(decided);
@@ -131,9 +137,13 @@ fn say_who_is_waited_for(unlike: &[u64], answers: &BTreeMap<u64, Option<Standing
             "these nodes have a different --cluster list; the cluster cannot form until all lists match"
         );
     }
-    let missing = answers.iter().filter(|(_, answer)| answer.is_none());
-    let missing: Vec<u64> = missing.map(|(node, _)| *node).collect();
+    let missing = unanswered(answers);
     tracing::info!(?missing, "waiting for the other nodes to form a cluster");
+}
+
+fn unanswered(answers: &BTreeMap<u64, Option<Standing>>) -> Vec<u64> {
+    let missing = answers.iter().filter(|(_, answer)| answer.is_none());
+    missing.map(|(node, _)| *node).collect()
 }
 
 async fn probe<T: PeerTransport>(node: u64, peers: &T) -> Option<Standing> {

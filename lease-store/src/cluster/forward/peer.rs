@@ -10,6 +10,9 @@ use crate::node::forward::{
 };
 use crate::peers::{Kind, Lane, PeerError, PeerTransport, Refusal};
 
+/// Fills an Ethernet frame. Every release ignores the body of a formation probe.
+const PADDING: &[u8] = &[0; 2_048];
+
 /// Forwards over a transport.
 pub(crate) struct OverPeers<T>(pub(crate) T);
 
@@ -73,6 +76,14 @@ impl<T: PeerTransport> Forward for OverPeers<T> {
 
     fn ping(&self, peer: u64) -> Answer<'_, Option<Pong>> {
         Box::pin(async move { decode_pong(self.call(peer, Request::Ping).await.ok()?).ok() })
+    }
+
+    fn probe_large(&self, peer: u64) -> Answer<'_, bool> {
+        let body = Bytes::from_static(PADDING);
+        let call = self
+            .0
+            .call(peer, Lane::Formation, Kind::FormationProbe, body, FORWARD_TIMEOUT);
+        Box::pin(async move { call.await.is_ok() })
     }
 
     fn exchange_addresses(&self, peer: u64, own: Bytes) -> Answer<'_, Option<Bytes>> {

@@ -87,7 +87,8 @@ pub(super) enum Objection {
     #[error("cannot remove node {node}: it is the last voter")]
     Last { node: u64 },
     #[error(
-        "removing node {node} would lose the quorum: nodes {silent:?} are not responding; start or remove them first"
+        "removing node {node} would lose the quorum: nodes {silent:?} are not responding; start or remove them first. \
+         If a majority is lost or quarantined, use `lease-store restore`; see the runbook \"Recover from quorum loss\""
     )]
     NoMajority { node: u64, silent: Vec<u64> },
     #[error(

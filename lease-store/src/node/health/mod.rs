@@ -8,6 +8,9 @@
 //! - A node with many misses of its own is sick, provided that another node leads and does not share its slow
 //!   links. It then sends its clients away.
 //!
+//! Prompt pings do not show that writes commit. A peer also *blocks writes* while it reports that it cannot commit them,
+//! or while a probe of more than one packet does not reach it. A leader that keeps blocking writes is suspected too.
+//!
 //! [`Health`] is the pure record, and [`Prober`] keeps it current.
 
 mod prober;
@@ -36,9 +39,14 @@ const MISSES_GOOD: u32 = 2;
 const MISSES_PER_OUTAGE: u32 = 6;
 /// The answers in a row in which a leader must report a slow quorum to be believed. A single one can be chance.
 const SLOW_QUORUM_ANSWERS: u32 = 3;
-/// The rounds for which a sick leader's successor is not suspected, unless it has had a window without a miss. If load
-/// made the leader slow, its successor will be slow too.
-const SUCCESSOR_ROUNDS: u32 = 10 * WINDOW;
+/// If load made a leader slow, its successor will be slow too. So after a burst of handovers, there is one in this many
+/// rounds, until a leader has been well for a window.
+const ROUNDS_PER_HANDOVER: u32 = 10 * WINDOW;
+const HANDOVER_BURST: u32 = 3;
+/// The prompt pongs after which a large probe is overdue.
+const LARGE_PROBE_PONGS: u32 = 15;
+/// The pongs for which a leader may block writes before its followers are not ready. It is usually replaced sooner.
+const BLOCKED_PONGS_MAX: u32 = 15;
 
 /// Receivers are notified when this node becomes sick or recovers.
 pub(crate) type SharedHealth<I> = watch::Sender<Health<I>>;
@@ -55,9 +63,12 @@ pub(crate) struct Health<I> {
     elected_at: I,
     /// Every miss of the leader since it took over from another node.
     leader: Window,
-    /// The leader's prompt answers since its last miss.
+    /// The leader's prompt answers since it last missed one or blocked writes.
     leader_streak: u32,
-    successor_rounds: u32,
+    /// The leader's latest answers in a row during which it blocked writes.
+    leader_blocked: u32,
+    /// Grows with each handover, and falls with each round.
+    handover_debt: u32,
     sickness: Option<Sickness>,
     /// Of this node, for its peers.
     pub(crate) readiness: Readiness,
@@ -80,6 +91,18 @@ struct Link {
     /// How many more answers with a slow quorum it may give, and still count as the leader of a prompt one.
     serves: u32,
     readiness: Readiness,
+    /// Its prompt pongs since it last answered a large probe.
+    small_answers: u32,
+}
+
+impl Link {
+    const fn drops_large_packets(&self) -> bool {
+        self.small_answers >= LARGE_PROBE_PONGS
+    }
+
+    fn blocks_writes(&self) -> bool {
+        self.readiness == Readiness::Failing || self.drops_large_packets()
+    }
 }
 
 /// One bit for each of the last rounds, set for a miss.
@@ -129,7 +152,8 @@ impl<I: Instant> Health<I> {
             elected_at: now,
             leader: Window::default(),
             leader_streak: 0,
-            successor_rounds: 0,
+            leader_blocked: 0,
+            handover_debt: 0,
             sickness: None,
             readiness: Readiness::Ready,
         }
@@ -146,9 +170,22 @@ impl<I: Instant> Health<I> {
             && self.pauses.misses_in_last(RECENT_ROUNDS) >= MISSES_PER_OUTAGE
     }
 
+    /// Whether writes through this node fail because of a leader that has not been replaced.
+    pub(crate) const fn is_blocked(&self) -> bool {
+        self.leader_blocked >= BLOCKED_PONGS_MAX
+    }
+
+    /// The members that do not answer.
+    pub(crate) fn unreachable(&self) -> Vec<u64> {
+        let peers = self.links.keys().copied();
+        peers
+            .filter(|peer| self.condition(*peer) == Condition::Unreachable)
+            .collect()
+    }
+
     pub(crate) fn condition(&self, peer: u64) -> Condition {
         match self.links.get(&peer).filter(|link| link.round_trip.is_some()) {
-            Some(link) if link.window.is_bad() || link.readiness == Readiness::Failing => Condition::Slow,
+            Some(link) if link.window.is_bad() || link.blocks_writes() => Condition::Slow,
             Some(_) => Condition::Up,
             None => Condition::Unreachable,
         }
@@ -161,9 +198,10 @@ impl<I: Instant> Health<I> {
 
     /// The leadership that this node would help to replace.
     fn suspect(&self) -> Option<LeadershipId> {
-        let can_be_replaced = self.successor_rounds == 0 && self.has_majority(|link| link.window.is_good());
-        self.leadership
-            .filter(|_| self.leader.is_bad() && can_be_replaced)
+        let fails = self.leader.is_bad() || self.leader_blocked >= MISSES_BAD;
+        let has_successor = self.has_majority(|link| link.window.is_good() && !link.drops_large_packets());
+        let is_due = self.handover_debt <= (HANDOVER_BURST - 1) * ROUNDS_PER_HANDOVER;
+        self.leadership.filter(|_| fails && has_successor && is_due)
     }
 
     /// For how long this node, as the leader, has been without its quorum. Slow answers still count as a quorum.
@@ -184,15 +222,16 @@ impl<I: Instant> Health<I> {
 
     /// Begins a round. `peers` says for each other member whether it votes.
     fn begin_round(&mut self, peers: &BTreeMap<u64, bool>, leadership: Option<LeadershipId>, now: I) {
-        self.successor_rounds = self.successor_rounds.saturating_sub(1);
+        self.handover_debt = self.handover_debt.saturating_sub(1);
         if leadership.is_some_and(|new| !self.is_leader(new.node)) {
             if self.suspect().is_some() {
-                self.successor_rounds = SUCCESSOR_ROUNDS;
+                self.handover_debt += ROUNDS_PER_HANDOVER;
             }
             (self.leader, self.leader_streak) = (Window::default(), 0);
         }
         if leadership.is_some() && leadership != self.leadership {
             (self.leadership, self.elected_at) = (leadership, now);
+            self.leader_blocked = 0;
         }
         self.links.retain(|peer, _| peers.contains_key(peer));
         for (&peer, &votes) in peers {
@@ -202,6 +241,7 @@ impl<I: Instant> Health<I> {
                 unanswered: 0,
                 round_trip: None,
                 serves: 0,
+                small_answers: 0,
                 readiness: Readiness::Ready,
             });
             link.votes = votes;
@@ -220,12 +260,13 @@ impl<I: Instant> Health<I> {
     fn note_hit(&mut self, peer: u64) {
         if let Some(link) = self.links.get_mut(&peer) {
             link.window.add_hit();
+            link.small_answers = link.small_answers.saturating_add(1);
         }
         if self.is_leader(peer) {
             self.leader.add_hit();
             self.leader_streak = self.leader_streak.saturating_add(1);
             if self.leader_streak >= WINDOW {
-                self.successor_rounds = 0;
+                self.handover_debt = 0;
             }
         }
     }
@@ -259,7 +300,20 @@ impl<I: Instant> Health<I> {
             PeerRole::Leader { .. } => link.serves.saturating_sub(1),
             PeerRole::NotServing | PeerRole::OlderRelease => 0,
         };
+        match (link.blocks_writes(), self.is_leader(peer)) {
+            (true, true) => {
+                (self.leader_blocked, self.leader_streak) = (self.leader_blocked.saturating_add(1), 0)
+            }
+            (false, true) => self.leader_blocked = 0,
+            (_, false) => {}
+        }
         self.diagnose();
+    }
+
+    fn note_large_answer(&mut self, peer: u64) {
+        if let Some(link) = self.links.get_mut(&peer) {
+            link.small_answers = 0;
+        }
     }
 
     /// A node becomes sick when its windows are bad, and recovers only when they are good.

@@ -18,6 +18,8 @@ use crate::raft::node::Standing;
 use crate::raft::types::LeadershipId;
 use crate::runtime::Rt;
 
+const ROUNDS_PER_LARGE_PROBE: u64 = 5;
+
 /// The task of a node that has peers.
 pub(crate) struct Prober<R: Rt> {
     pub(crate) node: Node<R>,
@@ -30,13 +32,20 @@ impl<R: Rt> Prober<R> {
     pub(crate) async fn run(self, mut roles: watch::Receiver<Role<R::Instant>>) {
         let interval = self.health.borrow().interval();
         let (mut pings, mut next_at) = (FuturesUnordered::new(), R::now());
+        let (mut probes, mut round) = (FuturesUnordered::new(), 0_u64);
         loop {
             tokio::select! {
                 biased;
                 changed = roles.changed() => if changed.is_err() { return },
                 Some(()) = pings.next() => {}
+                Some(()) = probes.next() => {}
                 () = R::sleep_until(next_at) => {
-                    pings.extend(self.begin_round().into_iter().map(|peer| self.ping(peer)));
+                    let peers = self.begin_round();
+                    pings.extend(peers.iter().map(|peer| self.ping(*peer)));
+                    if round.is_multiple_of(ROUNDS_PER_LARGE_PROBE) {
+                        probes.extend(peers.iter().map(|peer| self.probe_large(*peer)));
+                    }
+                    round += 1;
                     next_at = R::now() + interval;
                 }
             }
@@ -74,6 +83,12 @@ impl<R: Rt> Prober<R> {
         if let Some(pong) = answer {
             self.wall_clocks.record(peer, pong.wall_clock);
             self.record(|health| health.note_answer(peer, pong, R::now() - sent_at));
+        }
+    }
+
+    async fn probe_large(&self, peer: u64) {
+        if self.forward.probe_large(peer).await {
+            self.record(|health| health.note_large_answer(peer));
         }
     }
 

@@ -11,8 +11,12 @@ enum Reply {
     Prompt,
     Late,
     Never,
+    /// Prompt, but not ready.
+    Failing,
+    /// Prompt, but large probes are lost.
+    SmallOnly,
 }
-use Reply::{Late, Never, Prompt};
+use Reply::{Failing, Late, Never, Prompt, SmallOnly};
 
 /// Node 3 of three.
 struct Follower {
@@ -48,7 +52,7 @@ impl Follower {
 
     fn reply(&mut self, peer: u64, reply: Reply) {
         match reply {
-            Prompt => self.health.note_hit(peer),
+            Prompt | Failing | SmallOnly => self.health.note_hit(peer),
             Late | Never => self.health.note_miss(peer),
         }
         let time = LeaderTime {
@@ -64,7 +68,14 @@ impl Follower {
         };
         if reply != Never {
             let round_trip = Duration::from_millis(if reply == Late { 500 } else { 1 });
-            let readiness = Readiness::Ready;
+            let readiness = if reply == Failing {
+                Readiness::Failing
+            } else {
+                Readiness::Ready
+            };
+            if reply != SmallOnly {
+                self.health.note_large_answer(peer);
+            }
             self.health.note_answer(
                 peer,
                 Pong {
@@ -94,6 +105,10 @@ fn the_blame_goes_to_the_node_whose_links_are_slow() {
         ([Prompt, Prompt], 0, false, false),
         ([Late, Prompt], 500, true, false),
         ([Never, Prompt], 500, true, false),
+        ([Failing, Prompt], 0, true, false),
+        ([Prompt, Failing], 0, false, false),
+        ([SmallOnly, Prompt], 0, true, false),
+        ([SmallOnly, SmallOnly], 0, false, false),
         ([Prompt, Late], 0, false, false),
         ([Late, Late], 0, false, true),
         ([Late, Late], 500, false, false),
@@ -127,16 +142,35 @@ fn a_leader_is_suspected_in_its_second_stall_and_not_in_its_first() {
 }
 
 #[test]
-fn a_successor_is_suspected_only_after_it_was_well_or_after_30_seconds() {
-    for (well, tolerated) in [(0, SUCCESSOR_ROUNDS), (WINDOW, MISSES_BAD - 1)] {
+fn handovers_are_rationed_after_a_burst_unless_a_leader_was_well() {
+    for (well, tolerated) in [
+        (0, ROUNDS_PER_HANDOVER - 2 * MISSES_BAD),
+        (WINDOW, MISSES_BAD - 1),
+    ] {
         let mut follower = Follower::of_node_1();
-        follower.rounds(MISSES_BAD, [Late, Prompt]);
-        follower.leadership = LeadershipId { term: 2, node: 2 };
+        for (term, node) in [(2, 2), (3, 1), (4, 2)] {
+            follower.rounds(MISSES_BAD, [Failing; 2]);
+            assert!(follower.suspects());
+            follower.leadership = LeadershipId { term, node };
+        }
         follower.rounds(well, [Prompt; 2]);
         follower.rounds(tolerated, [Prompt, Late]);
         assert!(!follower.suspects());
         follower.rounds(1, [Prompt, Late]);
         assert!(follower.suspects());
+    }
+}
+
+#[test]
+fn a_follower_is_blocked_while_its_leader_cannot_commit_or_its_large_packets_are_lost() {
+    for fault in [Failing, SmallOnly] {
+        let mut follower = Follower::of_node_1();
+        follower.rounds(2 * WINDOW, [Prompt, fault]);
+        assert!(!follower.health.is_blocked());
+        follower.rounds(2 * WINDOW, [fault, Prompt]);
+        assert!(follower.health.is_blocked());
+        follower.rounds(1, [Prompt; 2]);
+        assert!(!follower.health.is_blocked());
     }
 }
 

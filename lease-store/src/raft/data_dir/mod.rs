@@ -22,7 +22,7 @@ mod tests;
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Read as _, Write as _};
-use std::os::unix::fs::FileExt as _;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -229,8 +229,28 @@ impl DataDir {
         self.held.write(MEMBER, &text)
     }
 
+    /// Checks that a restart would find this directory and its log. Writes to deleted files still succeed. It blocks.
+    pub(crate) fn check_presence(&self) -> io::Result<()> {
+        let held = match &self.held.place {
+            Place::Folder { lock } => lock.metadata()?,
+            #[cfg(any(test, feature = "test-util"))]
+            Place::Simulated(_) => return Ok(()),
+        };
+        // None of these needs a file descriptor, of which the process may be short.
+        let found = fs::metadata(self.held.dir.join(LOCK));
+        let is_same = found.is_ok_and(|found| (found.dev(), found.ino()) == (held.dev(), held.ino()));
+        if is_same && Self::exists(self.path()) && self.log().is_dir() {
+            return Ok(());
+        }
+        Err(io::Error::other(format!(
+            "{} was deleted or replaced",
+            self.path().display()
+        )))
+    }
+
     /// Checks that the disk completes a write, by writing the lock file's content again and syncing it. It blocks.
-    pub(super) fn probe(&self) -> io::Result<()> {
+    pub(crate) fn probe(&self) -> io::Result<()> {
+        self.check_presence()?;
         match &self.held.place {
             Place::Folder { lock } => {
                 lock.write_all_at(format!("{}\n", std::process::id()).as_bytes(), 0)?;

@@ -38,7 +38,7 @@ pub use self::transfer::TransferError;
 use super::applied::AppliedMark;
 use super::applier::Applier;
 use super::commit_notices::CommitNotices;
-use super::data_dir::Quarantine;
+use super::data_dir::{DataDir, Quarantine};
 use super::error::{ProposeError, ReadError, Refusal, StartError};
 use super::failure::{FirstFailure, NodeFailure};
 use super::leadership::{LeadershipWatch, Started};
@@ -284,10 +284,10 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
         &self.shared.log.syncs
     }
 
-    /// Writes and syncs a few bytes outside the log, without occupying its writer.
-    pub(crate) async fn probe_disk(&self) -> std::io::Result<()> {
+    /// Runs a blocking probe of the data directory, without occupying the log's writer.
+    pub(crate) async fn probe_disk(&self, probe: fn(&DataDir) -> std::io::Result<()>) -> std::io::Result<()> {
         match self.shared.storage.clone() {
-            Storage::Directory(dir) => R::run_blocking(move || dir.probe()).await?,
+            Storage::Directory(dir) => R::run_blocking(move || probe(&dir)).await?,
             Storage::Memory => Ok(()),
         }
     }

@@ -46,7 +46,7 @@ struct Member {
 #[serde(rename_all = "lowercase")]
 enum Verdict {
     Healthy,
-    /// This node serves, but a member is slow or unreachable.
+    /// This node serves, but a member is slow or unreachable, or there are only two voters.
     Degraded,
     /// This node is not ready.
     Unavailable,
@@ -69,8 +69,8 @@ pub(super) async fn health(state: State<AdminState>) -> Result<Json<Cluster>, Pr
         .filter(|member| member.condition != Condition::Up);
     let troubled: Vec<u64> = troubled.map(|member| member.node).collect();
     let cause = match has_quorum {
-        true => "reaches a quorum, but is too slow to serve or has a stalled disk",
-        false => "cannot reach a quorum",
+        true => "reaches a quorum, but is too slow to serve, cannot commit writes or has a failing disk",
+        false => "cannot reach a quorum, so it can grant nothing",
     };
     let detail = format!(
         "node {} {cause}; slow or unreachable members: {troubled:?}",
@@ -95,6 +95,7 @@ impl Cluster {
         let leader = store.confirmed_leader();
         let health = match leader {
             None => Verdict::Unavailable,
+            Some(_) if status.quorum_members().count() == 2 => Verdict::Degraded,
             Some(_) if members.iter().all(|member| member.condition == Condition::Up) => Verdict::Healthy,
             Some(_) => Verdict::Degraded,
         };
@@ -117,7 +118,7 @@ impl Cluster {
     pub(super) fn expose(&self, out: &mut Exposition) {
         let id = [("cluster_id", self.cluster_id.clone())];
         out.labeled(Kind::Gauge, "lease_cluster_info", "The cluster id.", [(id, 1)]);
-        let help = "1 if this node is ready and every member is up.";
+        let help = "1 if this node reports the cluster as healthy.";
         out.gauge(
             "lease_cluster_healthy",
             help,

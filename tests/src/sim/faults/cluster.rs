@@ -67,10 +67,12 @@ impl One {
 
     pub(super) async fn sick_node(&mut self) {
         let (node, ms) = (self.node(), 300 + self.random.below(680));
-        let sickness =
-            *self
-                .random
-                .choose(&[Sickness::Held(ms), Sickness::Distant(ms), Sickness::Stopped(ms)]);
+        let sickness = *self.random.choose(&[
+            Sickness::Held(ms),
+            Sickness::Distant(ms),
+            Sickness::Stopped(ms),
+            Sickness::Narrow(200),
+        ]);
         let lasts = self.long.take().unwrap_or_else(|| self.span(2_000, 5_000));
         for _ in (0..lasts.as_secs()).take_while(|_| self.stage.phase() == Phase::Safety) {
             sickness.strike(&self.stage, node).await;

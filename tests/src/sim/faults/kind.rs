@@ -15,7 +15,7 @@ pub enum Fault {
     AllDown,
     /// A node is paused.
     PauseNode,
-    /// A node is stopped or cut off for most of every second, or its links are slow.
+    /// A node is stopped or cut off for most of every second, or its links are slow or lose large messages.
     SickNode,
     /// A client is paused.
     PauseClient,

@@ -70,9 +70,26 @@ const CONDITIONS = {
   unreachable: { state: "bad", label: "Unreachable" },
 };
 
-/** @param {{proven: boolean, cluster: {cluster_id: string, health: string, members: {node: number, condition: string}[]}}} live */
+/** @typedef {{node: number, role: string, condition: string}} Member */
+
+/**
+ * @param {Member[]} members
+ * @param {boolean} isReady
+ */
+const describeFaults = (members, isReady) => {
+  const faults = members.filter(({ condition }) => condition !== "up").map(({ node, condition }) => `node ${node} is ${condition}`);
+  const seen = faults.length ? ` As seen from this node, ${new Intl.ListFormat("en").format(faults)}.` : "";
+  const voters = members.filter(({ role }) => role !== "learner");
+  const reachable = voters.filter(({ condition }) => condition !== "unreachable");
+  if (!isReady && 2 * reachable.length <= voters.length) return `No quorum: nothing can be granted or renewed.${seen}`;
+  if (voters.length === 2) return `The cluster is degraded. Two voters tolerate no failure; add a third.${seen}`;
+  return seen && `The cluster is degraded.${seen}`;
+};
+
+/** @param {{proven: boolean, cluster: {cluster_id: string, health: string, members: Member[]}}} live */
 const showHealth = ({ proven, cluster }) => {
-  if (!proven || cluster.health === "unavailable") say("bad", "Not ready");
+  const isReady = proven && cluster.health !== "unavailable";
+  if (!isReady) say("bad", "Not ready");
   else if (cluster.health === "degraded") say("waits", "Degraded");
   else say("good", "Ready");
 
@@ -80,9 +97,9 @@ const showHealth = ({ proven, cluster }) => {
   const id = `Cluster ${cluster.cluster_id}`;
   if (find("cluster-id").textContent !== id) find("cluster-id").textContent = id;
 
-  const faults = cluster.members.filter(({ condition }) => condition !== "up").map(({ node, condition }) => `node ${node} is ${condition}`);
-  find("degraded").hidden = faults.length === 0;
-  find("degraded").textContent = `The cluster is degraded. As seen from this node, ${new Intl.ListFormat("en").format(faults)}.`;
+  const warning = describeFaults(cluster.members, isReady);
+  find("degraded").hidden = !warning;
+  find("degraded").textContent = warning;
 };
 
 const showNodes = (live) => {
