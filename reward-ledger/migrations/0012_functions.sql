@@ -1902,7 +1902,8 @@ BEGIN
     ELSIF p.status IN ('READY', 'unknown') AND c.result IS NULL THEN
         -- The last tenth of a key's lifetime is left for a request that is in flight.
         UPDATE payment_attempt SET recording = coalesce(recording, 'due'),
-            resend_until_ms = least(resend_until_ms, started_at_ms + c.key_lifetime_ms / 10 * 9)
+            resend_until_ms = least(resend_until_ms, started_at_ms + c.key_lifetime_ms / 10 * 9,
+                CASE c.intent WHEN 'cancel' THEN reward_now_ms() END)
         WHERE attempt_id = p.attempt_id RETURNING * INTO p;
     END IF;
 END
@@ -1920,6 +1921,9 @@ BEGIN
         c.note := format('the gateway charged %s instead of %s', c.charged_amount, p.amount);
         -- It contradicts an approval as well as a failure.
         result := CASE p.status WHEN 'approved' THEN 'failed' ELSE result END;
+    ELSIF result = 'failed' AND p.gateway IS DISTINCT FROM c.gateway THEN
+        -- Another gateway may have charged it.
+        result := 'unknown';
     ELSIF c.intent = 'notify' AND p.settled_at_ms IS NOT NULL THEN
         -- A webhook is repeated under a new token, and must not reopen what an operator has settled.
         result := 'unknown';
@@ -1950,14 +1954,20 @@ $$;
 CREATE OR REPLACE FUNCTION reward_payment_next(c reward_payment_call, p payment_attempt, changed boolean, OUT step text, OUT outcome text)
 LANGUAGE plpgsql AS $$
 DECLARE
-    replaces boolean := c.intent = 'pay' AND c.amount IS NOT NULL AND c.data <> p.data;
+    replaces boolean := c.intent = 'pay' AND c.amount IS NOT NULL AND c.data <> coalesce(p.data, '') AND c.gateway = p.gateway;
 BEGIN
     step := 'done';
     outcome := reward_payment_state(p);
     IF outcome IN ('contradicted', 'mismatched', 'closed') THEN
         RETURN;
     ELSIF outcome = 'unrecorded' THEN
-        step := 'record';
+        step := CASE
+            WHEN (c.currency, c.amount) <> (p.currency, p.amount) THEN 'done'
+            WHEN changed OR p.gateway IS NOT NULL THEN 'record'
+            -- A program that names no gateway may have fulfilled the order in another way.
+            WHEN c.gateway IS NULL THEN 'record_unless_paid'
+            WHEN c.amount IS NOT NULL THEN 'record'
+            ELSE 'done' END;
     ELSIF outcome = 'approved' THEN
         step := CASE WHEN p.recording IS NULL THEN reward_payment_untracked_step(c, p) ELSE 'done' END;
     ELSIF c.intent = 'notify' AND c.result IS NULL THEN
@@ -1972,8 +1982,8 @@ BEGIN
         step := 'cancel';
     ELSIF outcome = 'unknown' AND c.result = 'absent' AND p.reference IS NULL AND c.intent IN ('pay', 'finish')
         AND (c.currency, c.amount) = (p.currency, p.amount)
-        -- An attempt without a gateway may be another one's. Before gateways had names, the lease's name told them apart.
-        AND (p.gateway IS NOT DISTINCT FROM c.gateway OR reward_predates_checkout(p.started_at_ms)) THEN
+        -- An attempt without a gateway may be another one's.
+        AND p.gateway IS NOT DISTINCT FROM c.gateway THEN
         step := 'charge';
     END IF;
 END
@@ -2014,7 +2024,7 @@ BEGIN
         UPDATE payment_attempt SET gateway = c.gateway, data = coalesce(data, c.data),
             order_in_kind = coalesce(order_in_kind, CASE WHEN c.kind IS NOT NULL THEN c.order_id END)
         WHERE attempt_id = p.attempt_id RETURNING * INTO p;
-    ELSIF step IN ('record', 'record_if_awaited') THEN
+    ELSIF step IN ('record', 'record_if_awaited', 'record_unless_paid') THEN
         UPDATE payment_attempt SET recording = CASE WHEN c.record_failed THEN 'due' ELSE 'done' END
         WHERE attempt_id = p.attempt_id RETURNING * INTO p;
         step := CASE WHEN c.record_failed THEN 'done' ELSE step END;
@@ -2107,6 +2117,9 @@ DECLARE
 BEGIN
     IF start.outcome = 'existing' AND p.gateway IS NOT NULL AND p.status IN ('READY', 'unknown') THEN
         RAISE 'the payment attempt % was started with a different gateway', p.attempt_id USING ERRCODE = 'FN003', CONSTRAINT = 'attempt_id';
+    ELSIF start.outcome = 'existing' AND reward_payment_state(start.p) IN ('expired', 'mismatched') THEN
+        RAISE 'the payment attempt % is %, and must not be resent', p.attempt_id, reward_payment_state(start.p)
+            USING ERRCODE = 'FN003', CONSTRAINT = 'attempt_id';
     END IF;
     PERFORM reward_payment_refuse_unrecorded(start.p) WHERE start.outcome = 'existing';
     SELECT start.outcome, p.attempt_id, lower(p.status COLLATE "C"), p.note, reward_payment_is_contradicted(start.p),

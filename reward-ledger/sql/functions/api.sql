@@ -99,6 +99,9 @@ DECLARE
 BEGIN
     IF start.outcome = 'existing' AND p.gateway IS NOT NULL AND p.status IN ('READY', 'unknown') THEN
         RAISE 'the payment attempt % was started with a different gateway', p.attempt_id USING ERRCODE = 'FN003', CONSTRAINT = 'attempt_id';
+    ELSIF start.outcome = 'existing' AND reward_payment_state(start.p) IN ('expired', 'mismatched') THEN
+        RAISE 'the payment attempt % is %, and must not be resent', p.attempt_id, reward_payment_state(start.p)
+            USING ERRCODE = 'FN003', CONSTRAINT = 'attempt_id';
     END IF;
     PERFORM reward_payment_refuse_unrecorded(start.p) WHERE start.outcome = 'existing';
     SELECT start.outcome, p.attempt_id, lower(p.status COLLATE "C"), p.note, reward_payment_is_contradicted(start.p),

@@ -115,6 +115,12 @@ impl PaymentReport {
             next.details.reference = None;
         }
         self.add_evidence(next);
+        // As in `ledger_payment_report`, a worker that names no gateway records its own approval.
+        let is_untracked =
+            next.details.gateway.is_none() && matches!(self.witness, PaymentWitness::Worker(_));
+        if is_untracked && before.is_unresolved() && next.is_unrecorded() {
+            next.details.recording = None;
+        }
         if let Some(is_pending) = self.reply.is_pending {
             next.details.pending = is_pending && next.is_unresolved();
         }

@@ -147,8 +147,16 @@ async fn an_order_that_an_older_client_recorded_is_not_recorded_again() {
     let steps = [
         (unnamed.as_str(), "charge unknown"),
         (&call(5, &json!({ "result": "absent" })), "done unknown"),
-        ("BEGIN; UPDATE payment_attempt SET started_at_ms = 1", ""),
-        (&call(5, &json!({ "result": "absent" })), "charge unknown"),
+        (&call(5, &json!({ "result": "failed" })), "done unknown"),
+        ("BEGIN", ""),
+        (&call(5, &json!({ "intent": "cancel" })), "look_up expired"),
+        (OLD_START, "FN003 attempt_id"),
+        ("ROLLBACK; BEGIN", ""),
+        (
+            &call(5, &json!({ "result": "approved", "amount": 999 })),
+            "done unrecorded",
+        ),
+        (unnamed, "record_unless_paid approved"),
         ("ROLLBACK", ""),
         (OLD_START, "existing"),
         (OLD_APPROVAL, "t"),
@@ -164,6 +172,18 @@ async fn an_order_that_an_older_client_recorded_is_not_recorded_again() {
         (unnamed, "done approved"),
     ];
     expect(&session, &steps).await;
+}
+
+#[tokio::test]
+async fn a_worker_of_the_service_records_its_own_approval_unless_a_gateway_is_named() {
+    if !installed_or_skip() {
+        return;
+    }
+    let (_, ledger, session) = opened().await;
+    run(&session, &call(5, &json!({ "gateway": null }))).await;
+    let approval = report_of(attempt_of(&ledger, "1").await.attempt, (5, "approved", "", 499));
+    drop(ledger.report_payment(approval).await.unwrap());
+    expect(&session, &[(OPEN, "")]).await;
 }
 
 #[tokio::test]
