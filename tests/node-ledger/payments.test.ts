@@ -21,6 +21,7 @@ const PRICE = { currency: "EUR-cent", amount: 1999 };
 /** A gateway call that the test has not supplied makes the outcome unknown. */
 function payments(callbacks: Callbacks, on: Ledger = ledger): Payments {
     return on.payments({
+        keyLifetimeMs: 86_400_000,
         charge: () => assert.fail("charge was called"),
         status: () => assert.fail("status was called"),
         record: (tx, { order }) => credit(tx, order),
@@ -47,7 +48,7 @@ test("all spellings of an order are charged once, after a commit and without a c
     const charge = t.mock.fn<PaymentOptions["charge"]>(async ({ attemptId }) => {
         assert.equal(pool.idleCount, pool.totalCount);
         assert((await ledger.unresolvedPayments()).some((payment) => payment.attemptId === attemptId));
-        return { result: "approved", note: "ch_1\0" };
+        return { result: "approved", note: "ch_1\0", amount: "19.99" };
     });
     const record = t.mock.fn<PaymentOptions["record"]>();
     const spellings = [`order ${uuid}`, ` ORDER  ${uuid} `, `Order ${uuid.toUpperCase()}`];
@@ -96,8 +97,21 @@ test("a record that failed runs again, without another charge", async () => {
     const order = newId();
     const failure = new Error("no such order");
     await assert.rejects(pay(order, { charge: () => "approved", record: () => Promise.reject(failure) }), failure);
-    assert.equal(await pay(order, { status: () => "approved" }), "approved");
+    assert.deepEqual([await pay(order, { awaitsPayment: () => false }), await creditsOf(order)], ["approved", 0]);
+    assert.equal(await pay(order), "approved");
+    assert.equal(await pay(order, { awaitsPayment: () => true }), "approved");
     assert.equal(await creditsOf(order), 1);
+});
+
+test("a missing key lifetime and a gateway's exception are logged, and the exception is counted", async (t) => {
+    const warnings: string[] = [];
+    const metrics: string[] = [];
+    const logging = await FenceClient.connect(servers, { onWarning: ({ message }) => warnings.push(message) });
+    t.after(() => logging.close());
+    const on = new Ledger(logging, pool, { onMetric: (call) => metrics.push(`${call.operation} ${call.outcome}`) });
+    await pay(newId(), { keyLifetimeMs: undefined, charge: () => Promise.reject(new TypeError("a typo")) }, on);
+    assert.match(warnings.join(), /no keyLifetimeMs.*TypeError: a typo/);
+    assert.deepEqual(metrics, ["gateway.charge TypeError", "payment.pay unknown"]);
 });
 
 for (const reply of ["INSERT 0 1\0", "COMMIT\0"]) {

@@ -1,3 +1,4 @@
+export type * from "./checkout/types.js";
 export * from "./errors.js";
 export { Ledger } from "./ledger.js";
 export type * from "./payment-types.js";

@@ -2,6 +2,8 @@ import type { FenceClient } from "../client.js";
 import type { Fence, Lease, MultiLease } from "../lease.js";
 import { LEASE_RULES, type LeaseOptions, type } from "../options.js";
 import { callback, fields, flag, oneOf, sqlText } from "./arguments.js";
+import { checkCheckout, CheckoutFlow } from "./checkout/flow.js";
+import type { Checkout, CheckoutOptions } from "./checkout/types.js";
 import type { Transact } from "./drivers/driver.js";
 import { driverOf } from "./drivers/index.js";
 import type { PaymentOptions, Payments } from "./payment-types.js";
@@ -185,8 +187,14 @@ export class Ledger<D extends Database | QueryFunction = Database> {
     }
 
     /** Charges orders once through one gateway. */
+    checkout(options: CheckoutOptions<TransactionOf<D>>): Checkout {
+        checkCheckout(options);
+        return new CheckoutFlow(this.#runner, this.#schema, this.#telemetry, options);
+    }
+
+    /** The older form of `checkout`, without webhooks or pending attempts. */
     payments(options: PaymentOptions<TransactionOf<D>>): Payments {
-        return new PaymentFlow(this.#runner, options);
+        return new PaymentFlow(this.#runner, this.#schema, this.#telemetry, options);
     }
 
     /** Lists the payment attempts of at least this age that have no final result, oldest first. */

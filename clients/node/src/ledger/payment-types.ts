@@ -1,5 +1,4 @@
 import type { LeaseOptions } from "../options.js";
-import type { Granting } from "./rewards/types.js";
 import type { FencedTransaction, GatewayResult, Payment, PaymentRequest } from "./types.js";
 
 /** The ledger keeps the note, such as the gateway's own id. Any other reply, and any exception, counts as `unknown`. */
@@ -15,13 +14,12 @@ export interface PaymentOptions<Db = unknown> {
     /** Looks an attempt up. It returns `null` only if the gateway never received it. */
     status: (payment: Payment) => GatewayReply | null | PromiseLike<GatewayReply | null>;
     /** Marks your order as paid. It runs in the transaction that records the approval, so its writes commit once. */
-    record: (tx: FencedTransaction<Db> & Granting, payment: RecordedPayment) => unknown;
+    record: (tx: FencedTransaction<Db>, payment: RecordedPayment) => unknown;
     /** Like `record`, for each declined attempt. */
-    recordDecline?: ((tx: FencedTransaction<Db> & Granting, payment: RecordedPayment) => unknown) | undefined;
-    /**
-     * Reads your order, which is not charged if this returns `false`. It must return `false` once `record` has committed:
-     * for an approved attempt, `true` means that an operator approved it, and that `record` has yet to run.
-     */
+    recordDecline?: ((tx: FencedTransaction<Db>, payment: RecordedPayment) => unknown) | undefined;
+    /** How long the gateway remembers an idempotency key. Without it, a charge can be resent at any age. */
+    keyLifetimeMs?: number | undefined;
+    /** Reads your order, which is not charged if this returns `false`. */
     awaitsPayment?: ((tx: FencedTransaction<Db>, payment: Payment) => boolean | PromiseLike<boolean>) | undefined;
     /** Receives the order id in its canonical spelling. The default name is `lock:order-ID`. */
     leaseName?: ((order: string) => string) | undefined;

@@ -25,6 +25,10 @@ const FUNCTIONS = {
     take_deliveries: ["integer", ENTRY],
     payment_start: ["text bigint text text bigint text", "outcome attempt_id status note contradicted stale_approval"],
     payment_report: ["text bigint text text text", "outcome status changed contradicted"],
+    payment_step: ["text bigint jsonb", "step outcome payment"],
+    payment_close: ["text text", "closed"],
+    order_payments: ["text text", "payment"],
+    open_payments: ["interval", "payment"],
     unresolved_payments: ["interval", "attempt_id order_id resource currency amount status started_at_ms"],
 } as const;
 

@@ -25,6 +25,7 @@ type EntryRow = [string, string, string, string, string];
 type ClaimRow = [ClaimResult["outcome"], string, string];
 type StartRow = [PaymentStart["outcome"], string, PaymentStatus, string | null, string, string | null];
 type ReportRow = [ReportResult["outcome"], PaymentStatus, string, string];
+type StepRow = [string, string, string | null];
 type UnresolvedRow = [string, string, string | null, string, string, UnresolvedPayment["status"], string];
 
 const key = complete(anyText);
@@ -131,11 +132,15 @@ export class Transaction<Db> implements FencedTransaction<Db>, Granting {
         });
     }
 
-    /** With `existingId`, it returns that attempt even if it has failed. */
-    async startPayment(request: PaymentRequest, existingId?: string): Promise<PaymentStart> {
+    async paymentStep(request: string): Promise<StepRow> {
+        const [row] = await this.#scope.call("payment_step", [...this.#fence(), request]);
+        return row as StepRow;
+    }
+
+    async startPayment(request: PaymentRequest): Promise<PaymentStart> {
         checkPayment(request);
         const { order, currency, amount } = request;
-        const [row] = await this.#scope.call("payment_start", [...this.#fence(), order, currency, amount, existingId]);
+        const [row] = await this.#scope.call("payment_start", [...this.#fence(), order, currency, amount, undefined]);
         const [outcome, attemptId, status, note, contradicted, staleApproval] = row as StartRow;
         if (outcome === "too_many") return { outcome };
         return { outcome, attemptId, status, note, contradicted: contradicted === "true", staleApproval };

@@ -1,11 +1,14 @@
 // The module that the guide leaves to the reader. pauses.test.mjs runs the gateway.
 import { env } from "node:process";
 
-/** @type {(path: string) => Promise<string | null>} */
+export const name = "test";
+export const keyLifetimeMs = 86_400_000;
+
+/** @type {(path: string) => Promise<import("fence-client").Reply | null>} */
 const call = async (path) => (await globalThis.fetch(env.GATEWAY_URL + path, { method: "POST" })).json();
 
-/** @type {(request: {idempotencyKey: string, order: string, cents: number}) => Promise<string | null>} */
-export const charge = ({ idempotencyKey, order, cents }) => call(`/charge/${idempotencyKey}/${order}/${cents}`);
+/** @type {import("fence-client").Gateway["charge"]} */
+export const charge = ({ attemptId, order, amount }) => call(`/charge/${attemptId}/${order}/${amount}`);
 
-/** @type {(idempotencyKey: string) => Promise<string | null>} */
-export const status = (idempotencyKey) => call(`/status/${idempotencyKey}`);
+/** @type {import("fence-client").Gateway["status"]} */
+export const status = ({ attemptId }) => call(`/status/${attemptId}`);

@@ -21,7 +21,7 @@ const BYSTANDER_MS_MAX = 500;
 const REQUESTS = {
   reward: ["LEASE.ACQUIRE", "ledger_grant_many"],
   refund: ["ledger_void_source_key"],
-  payment: ["BEGIN", "ledger_payment_start", "POST charge", "ledger_payment_report", "UPDATE orders", "COMMIT"],
+  payment: ["BEGIN", "SELECT amount", "ledger_payment_step", "POST charge", "UPDATE orders", "COMMIT"],
 };
 
 /** @type {Map<string, {order: number, cents: number}>} By idempotency key. */
@@ -29,7 +29,7 @@ const charges = new Map();
 const gateway = createServer({ keepAliveTimeout: 600_000 }, (request, response) => {
   const [, action, key, order, cents] = request.url.split("/");
   if (action === "charge") charges.set(key, { order: Number(order), cents: Number(cents) });
-  response.end(JSON.stringify(charges.has(key) ? "approved" : null));
+  response.end(JSON.stringify(charges.has(key) ? { result: "approved" } : null));
 });
 await once(gateway.listen(0, "127.0.0.1"), "listening");
 env.GATEWAY_URL = `http://127.0.0.1:${gateway.address().port}`;
@@ -58,7 +58,7 @@ const deliver = (job, id) =>
 async function newSubject(job) {
   const id = nextId++;
   if (job === "refund") await deliver("reward", id);
-  if (job === "payment") await pool.query("INSERT INTO orders VALUES ($1)", [id]);
+  if (job === "payment") await pool.query("INSERT INTO orders VALUES ($1, 1999)", [id]);
   return id;
 }
 

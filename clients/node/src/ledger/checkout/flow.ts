@@ -1,0 +1,123 @@
+import { LeaseHeldError } from "../../errors.js";
+import type { Lease } from "../../lease.js";
+import { type LeaseOptions, range, type Rule, type } from "../../options.js";
+import { anyText, callback, complete, fields, id } from "../arguments.js";
+import { LedgerError } from "../errors.js";
+import type { Runner } from "../runner.js";
+import type { Schema } from "../schema.js";
+import { outcomeOf, type Telemetry } from "../telemetry.js";
+import type { Id } from "../types.js";
+import { attemptOf, canonical, findingOf, type Request } from "./encoding.js";
+import { type Hooks, PaymentRun } from "./run.js";
+import type { Attempt, Checkout, CheckoutResult, Gateway, Notice, Price } from "./types.js";
+
+export const duration = range(0, Number.MAX_SAFE_INTEGER);
+
+const gateway: Rule = (value, what) => {
+    type("object")(value, what);
+    const { name, keyLifetimeMs, charge, status, cancel } = value as Record<keyof Gateway, unknown>;
+    anyText(name, `${what}.name`);
+    duration(keyLifetimeMs, `${what}.keyLifetimeMs`);
+    callback(charge, `${what}.charge`);
+    callback(status, `${what}.status`);
+    if (cancel !== undefined) callback(cancel, `${what}.cancel`);
+};
+
+export const checkCheckout = fields(
+    "cannot set up a checkout",
+    { gateway, price: callback, record: callback },
+    { recordDecline: callback, kind: anyText, leaseName: callback },
+);
+const orderId = complete(id);
+const checkPay = fields("cannot pay", { order: orderId }, { data: anyText });
+const checkNotice = fields(
+    "cannot notify",
+    { order: orderId },
+    { attemptId: anyText, result: anyText, reference: type("string"), note: type("string"), amount: id },
+);
+const checkClose = fields("cannot close", { attemptId: anyText, reason: anyText });
+
+function textOf(order: Id): string {
+    orderId(order, "the order");
+    return String(order);
+}
+
+export class CheckoutFlow<Db> implements Checkout {
+    constructor(
+        private readonly runner: Runner<Db>,
+        private readonly schema: Schema,
+        private readonly telemetry: Telemetry,
+        private readonly hooks: Hooks<Db>,
+    ) {}
+
+    async pay(request: { order: Id; data?: string | undefined }, options?: LeaseOptions): Promise<CheckoutResult> {
+        checkPay(request);
+        return this.run({ intent: "pay", order_id: String(request.order), data: request.data }, options);
+    }
+
+    async notify(notice: Notice, options?: LeaseOptions): Promise<CheckoutResult> {
+        checkNotice(notice);
+        const { order, attemptId, result, reference } = notice;
+        const finding = result === undefined ? { reference } : findingOf(notice, "a notice");
+        return this.run({ intent: "notify", order_id: String(order), attempt_id: attemptId, ...finding }, options);
+    }
+
+    async cancel(order: Id, options?: LeaseOptions): Promise<CheckoutResult> {
+        callback(this.hooks.gateway.cancel, "cannot cancel: gateway.cancel");
+        return this.run({ intent: "cancel", order_id: textOf(order) }, options);
+    }
+
+    async finishAbandoned(olderThanMs = 300_000): Promise<(CheckoutResult & { attempt: Attempt })[]> {
+        duration(olderThanMs, "cannot list payments: olderThanMs");
+        const results = [];
+        for (const [json] of await this.schema.call<[string]>("open_payments", [`${olderThanMs / 1000} seconds`])) {
+            const attempt = attemptOf(json);
+            const result = await this.#finish(attempt);
+            results.push({ ...result, attempt: result.attempt ?? attempt });
+        }
+        return results;
+    }
+
+    async attempts(order: Id): Promise<Attempt[]> {
+        const rows = await this.schema.call<[string]>("order_payments", [textOf(order), this.hooks.kind ?? null]);
+        return rows.map(([json]) => attemptOf(json));
+    }
+
+    async closeUnrecorded(request: { attemptId: string; reason: string }): Promise<boolean> {
+        checkClose(request);
+        const [row] = await this.schema.call<[string]>("payment_close", [request.attemptId, request.reason]);
+        return row?.[0] === "1";
+    }
+
+    orderLease(order: Id): string {
+        const key = (this.hooks.kind ? `${this.hooks.kind}:` : "") + canonical(textOf(order));
+        const name = this.hooks.leaseName ? this.hooks.leaseName(key) : `lock:order-${key}`;
+        anyText(name, "the result of leaseName");
+        return name;
+    }
+
+    /** `price` applies if the hooks read none. */
+    run(request: Request, options: LeaseOptions = {}, price?: Price): Promise<CheckoutResult> {
+        type("object")(options, "cannot pay: the options");
+        if (options.shared || options.limit) throw new TypeError("cannot pay: the lease must be exclusive");
+        return this.telemetry.measure(`payment.${request.intent}`, outcomeOf, (trace) =>
+            this.runner.leased(this.orderLease(request.order_id), options, (lease) => {
+                trace.fenced = true;
+                return new PaymentRun(this.runner, this.telemetry, this.hooks, lease as Lease, price).run(request);
+            }),
+        );
+    }
+
+    async #finish(attempt: Attempt): Promise<CheckoutResult> {
+        const { order, attemptId, kind, leaseName } = attempt;
+        try {
+            const isOwn = kind === (this.hooks.kind ?? null) && leaseName === this.orderLease(order);
+            if (!isOwn) return { outcome: "foreign", recorded: false };
+            return await this.run({ intent: "finish", order_id: order, attempt_id: attemptId }, { waitMs: 0 }, attempt);
+        } catch (cause) {
+            if (cause instanceof LeaseHeldError) return { outcome: "held", recorded: false, cause };
+            this.telemetry.warn(new LedgerError(`cannot finish paying order ${order}: ${String(cause)}`, { cause }));
+            return { outcome: "error", recorded: false, cause };
+        }
+    }
+}

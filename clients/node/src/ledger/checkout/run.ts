@@ -1,0 +1,144 @@
+// One call under an order's lease. ledger_payment_step decides each step, and this performs it.
+
+import { describe, OutcomeUnknownError } from "../../errors.js";
+import type { Lease } from "../../lease.js";
+import { checkPayment } from "../arguments.js";
+import { LedgerError, StaleTokenError } from "../errors.js";
+import { isSessionEnd } from "../failures.js";
+import type { Runner } from "../runner.js";
+import type { Telemetry } from "../telemetry.js";
+import type { Transaction } from "../transaction.js";
+import { attemptOf, type Finding, findingOf, type Request, requestJson } from "./encoding.js";
+import type { Attempt, CheckoutOptions, CheckoutResult, Price } from "./types.js";
+
+type Method = "charge" | "status" | "cancel";
+
+/** The application's code, from either `ledger.checkout` or `ledger.payments`. */
+export interface Hooks<Db> extends Omit<CheckoutOptions<Db>, "gateway" | "price"> {
+    gateway: Partial<Record<Method, (attempt: Attempt) => unknown>> & {
+        name?: string;
+        keyLifetimeMs?: number | undefined;
+    };
+    price?: CheckoutOptions<Db>["price"];
+    awaitsPayment?: (tx: Transaction<Db>, attempt: Attempt) => Promise<boolean | undefined>;
+}
+
+interface Step extends Omit<CheckoutResult, "outcome"> {
+    readonly step: string;
+    readonly outcome: CheckoutResult["outcome"] | "stale";
+}
+
+const METHODS: Partial<Record<string, Method>> = { charge: "charge", look_up: "status", cancel: "cancel" };
+
+/** Rolls a step back, because the order does not await payment. */
+class NotAwaited extends Error {
+    constructor(readonly instead: Step) {
+        super();
+    }
+}
+
+export class PaymentRun<Db> {
+    #cause: unknown;
+    #hasCalledRecord = false;
+
+    constructor(
+        private readonly runner: Runner<Db>,
+        private readonly telemetry: Telemetry,
+        private readonly hooks: Hooks<Db>,
+        private readonly lease: Lease,
+        private price: Price | null | undefined,
+    ) {}
+
+    async run(first: Request): Promise<CheckoutResult> {
+        for (let request = first; ;) {
+            const { step, outcome, attempt, recorded } = await this.#commit(request);
+            if (outcome === "stale") {
+                const name = describe([this.lease.name]);
+                throw new StaleTokenError(`${name} has had a newer holder; repeat the call to learn the result`);
+            }
+            const method = METHODS[step];
+            if (attempt && method && this.hooks.gateway[method]) {
+                const { intent, order_id, data } = first;
+                const finding = await this.#ask(method, attempt);
+                request = { intent, order_id, data, attempt_id: attempt.attemptId, after: step, ...finding };
+            } else if (step === "replace") {
+                request = first;
+            } else if (first.intent === "notify" && this.#cause !== undefined) {
+                const problem = `cannot look up the payment of order ${first.order_id}; have the webhook sent again`;
+                throw new LedgerError(problem, { cause: this.#cause });
+            } else {
+                return { outcome, attempt, recorded, cause: this.#cause };
+            }
+        }
+    }
+
+    /** A stale reply is committed too, and an interrupted one is repeated: an approval is evidence of the charge. */
+    async #commit(request: Request): Promise<Step> {
+        const allowStale = request.result !== undefined;
+        const transact = (sent: Request): Promise<Step> =>
+            this.runner.fenced(this.lease, (tx) => this.#step(tx, sent), { allowStale });
+        try {
+            return await transact(request).catch((error: unknown) => {
+                const wasInterrupted = error instanceof OutcomeUnknownError || isSessionEnd(error);
+                if (allowStale && wasInterrupted) return transact(request);
+                throw error;
+            });
+        } catch (error) {
+            if (error instanceof NotAwaited) return error.instead;
+            // If this fails too, the attempt stays listed as unresolved.
+            if (this.#hasCalledRecord) await transact({ ...request, record_failed: true }).catch(() => undefined);
+            throw error;
+        }
+    }
+
+    async #step(tx: Transaction<Db>, request: Request): Promise<Step> {
+        if (this.hooks.price && !request.after) this.price = await this.hooks.price(tx, request.order_id);
+        const [step, outcome, json] = await tx.paymentStep(this.#json(request));
+        const decided = { step, outcome: outcome as Step["outcome"], recorded: false };
+        if (json === null) return decided;
+        const attempt = attemptOf(json);
+
+        if (step === "charge" && (await this.hooks.awaitsPayment?.(tx, attempt)) === false) {
+            const kept = request.after ? attempt : undefined;
+            throw new NotAwaited({ ...decided, step: "done", outcome: "skipped", attempt: kept });
+        }
+        if (step === "record_if_awaited" || step === "record_unless_paid") {
+            const awaits = (await this.hooks.awaitsPayment?.(tx, attempt)) ?? step === "record_unless_paid";
+            if (!awaits) throw new NotAwaited({ ...decided, attempt });
+        }
+        const withWholeNote = { ...attempt, note: request.note ?? attempt.note };
+        if (step.startsWith("record")) {
+            this.#hasCalledRecord = true;
+            await this.hooks.record(tx, withWholeNote);
+            decided.recorded = true;
+        } else if ((step === "decline" || step === "replace") && this.hooks.recordDecline) {
+            await this.hooks.recordDecline(tx, withWholeNote);
+            decided.recorded = true;
+        }
+        return { ...decided, attempt };
+    }
+
+    #json(request: Request): string {
+        const { name, keyLifetimeMs } = this.hooks.gateway;
+        const { currency, amount } = this.price ?? {};
+        if (this.price) checkPayment({ order: request.order_id, currency, amount });
+        const terms = { kind: this.hooks.kind, gateway: name, key_lifetime_ms: keyLifetimeMs };
+        return requestJson({ ...request, ...terms, currency, amount: amount?.toString() });
+    }
+
+    async #ask(method: Method, attempt: Attempt): Promise<Finding> {
+        // A worker can still pause after this check. Its late charge then has the same idempotency key as its successor's.
+        if (method !== "status") this.lease.check();
+        const call = async (): Promise<Finding> => findingOf(await this.hooks.gateway[method]?.(attempt), method);
+        this.#cause = undefined;
+        try {
+            return await this.telemetry.measure(`gateway.${method}`, ({ result }) => String(result), call);
+        } catch (cause) {
+            // The exception's text stays out of the ledger, because it may contain card data or credentials.
+            this.#cause = cause;
+            const problem = `${method} gave no result for order ${attempt.order}: ${String(cause)}`;
+            this.telemetry.warn(new LedgerError(problem, { cause }));
+            return { result: "unknown" };
+        }
+    }
+}

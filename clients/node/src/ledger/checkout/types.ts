@@ -1,0 +1,101 @@
+import type { LeaseOptions } from "../../options.js";
+import type { Granting } from "../rewards/types.js";
+import type { Amount, FencedTransaction, GatewayResult, Id, Payment } from "../types.js";
+
+type Awaitable<T> = T | PromiseLike<T>;
+type ExclusiveLease = Omit<LeaseOptions, "shared" | "limit" | "permits">;
+
+export type AttemptState =
+    "unknown" | "pending" | "expired" | "mismatched" | "failed" | "unrecorded" | "approved" | "closed" | "contradicted";
+
+/** A payment attempt, as the ledger stores it. */
+export interface Attempt extends Payment {
+    readonly state: AttemptState;
+    readonly kind: string | null;
+    readonly gateway: string | null;
+    /** The gateway's own id, once a reply or a webhook has given it. */
+    readonly reference: string | null;
+    /** What `pay` was given when it started this attempt. */
+    readonly data: string | null;
+    readonly note: string;
+    readonly ageMs: number;
+    readonly leaseName: string | null;
+}
+
+/** Any other reply, and any exception, is logged and counts as `unknown`. */
+export interface Reply {
+    /** `failed` is final. An attempt that can still succeed is `pending`. */
+    readonly result: GatewayResult | "pending";
+    readonly reference?: string | undefined;
+    /** The amount that an approval has charged. */
+    readonly amount?: Amount | undefined;
+    readonly note?: string | undefined;
+}
+
+/** Your calls to a gateway. They run outside any transaction, and need a timeout. */
+export interface Gateway {
+    /** It is stored with each attempt, so it must not change. */
+    readonly name: string;
+    /** How long the gateway remembers an idempotency key. With 0, a charge is never resent. */
+    readonly keyLifetimeMs: number;
+    /** Charges with `attemptId` as the idempotency key. It can be called more than once for an attempt. */
+    charge(attempt: Attempt): Awaitable<Reply>;
+    /** Looks an attempt up. Returns `null` if it cannot be found. */
+    status(attempt: Attempt): Awaitable<Reply | null>;
+    /** Cancels a pending attempt. Returns `failed` once it can no longer succeed. */
+    cancel?(attempt: Attempt): Awaitable<Reply>;
+}
+
+export interface Price {
+    readonly currency: string;
+    /** In the currency's smallest unit. */
+    readonly amount: Amount;
+}
+
+export interface CheckoutOptions<Db = unknown> {
+    gateway: Gateway;
+    /** Reads your order under its lease. Returns nothing unless the order awaits payment. */
+    price: (tx: FencedTransaction<Db>, order: string) => Awaitable<Price | null | undefined>;
+    /** Fulfils your order. Its writes commit once for each approved attempt. */
+    record: (tx: FencedTransaction<Db> & Granting, attempt: Attempt) => unknown;
+    /** Like `record`, for each declined or cancelled attempt. */
+    recordDecline?: ((tx: FencedTransaction<Db> & Granting, attempt: Attempt) => unknown) | undefined;
+    /** Separates these orders from others with the same ids, such as `topup`. */
+    kind?: string | undefined;
+    /** Receives the canonical order id, after `KIND:` if there is a kind. The default name is `lock:order-ID`. */
+    leaseName?: ((order: string) => string) | undefined;
+}
+
+/** What a webhook says. Without a `result`, the attempt is looked up. A `result` needs the `attemptId`. */
+export interface Notice extends Partial<Reply> {
+    readonly order: Id;
+    readonly attemptId?: string | undefined;
+}
+
+export interface CheckoutResult {
+    /** Only `finishAbandoned` returns `held` and `error`. */
+    readonly outcome: AttemptState | "skipped" | "foreign" | "too_many" | "held" | "error";
+    readonly attempt?: Attempt | undefined;
+    /** Whether this call ran `record` or `recordDecline`, and saw it commit. */
+    readonly recorded: boolean;
+    /** The exception behind the outcome, if there was one. */
+    readonly cause?: unknown;
+}
+
+/** Every call is safe to repeat, also after an error. */
+export interface Checkout {
+    /** Charges an order once. Other `data`, such as another card's token, cancels a pending attempt first. */
+    pay(request: { order: Id; data?: string | undefined }, options?: ExclusiveLease): Promise<CheckoutResult>;
+    /** Handles a webhook. It never charges. */
+    notify(notice: Notice, options?: ExclusiveLease): Promise<CheckoutResult>;
+    /** Cancels the order's pending attempt at the gateway. It never charges. */
+    cancel(order: Id, options?: ExclusiveLease): Promise<CheckoutResult>;
+    /** Continues the open attempts of at least this age, five minutes by default. It never starts an attempt. */
+    finishAbandoned(olderThanMs?: number): Promise<(CheckoutResult & { readonly attempt: Attempt })[]>;
+    /** Reads an order's attempts, oldest first. */
+    attempts(order: Id): Promise<Attempt[]>;
+    /** Gives up recording a charge, as after its refund. Returns `false` unless the attempt was unrecorded. */
+    closeUnrecorded(request: { attemptId: string; reason: string }): Promise<boolean>;
+    /** The name of the lease that `pay` takes. Use it for the order's other writes. */
+    orderLease(order: Id): string;
+}

@@ -1,0 +1,98 @@
+// Mixes lost replies, pauses, key expiry, repeated clicks and reordered webhooks. CHECKOUT_SEEDS sets the number of orders.
+
+import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
+import { test } from "node:test";
+
+import { type Lease, LeaseLostError, StaleTokenError, WalletRejectedError } from "fence-client";
+
+import { client, Sale } from "./stripe-fixture.js";
+
+type Pick = <T>(choices: readonly T[]) => T;
+type Action = () => Promise<unknown>;
+
+const SEEDS = Number(process.env.CHECKOUT_SEEDS ?? 40);
+const STEPS = 10;
+const CARDS = ["visa", "declined", "challenge", "debit"];
+const LISTED = "SELECT FROM ledger.ledger_open_payments('0') WHERE payment ->> 'order_id' = $1";
+
+/** Releasing it stands for its expiry during a pause. */
+let latestLease: Lease | undefined;
+const runScoped = Reflect.get(client, "runScoped") as (...values: unknown[]) => unknown;
+Reflect.set(client, "runScoped", (name: string, options: object, work: (lease: Lease) => unknown) =>
+    runScoped.call(client, name, options, (lease: Lease) => work((latestLease = lease))),
+);
+
+function picker(seed: number): Pick {
+    let draws = 0;
+    return (choices) =>
+        choices[createHash("sha256").update(`${seed}/${draws++}`).digest().readUInt32BE() % choices.length];
+}
+
+async function tolerate(action: Action): Promise<void> {
+    await action().catch((error: unknown) => {
+        if (String(error).includes("have the webhook sent again")) return;
+        if (![StaleTokenError, LeaseLostError, WalletRejectedError].some((type) => error instanceof type)) throw error;
+    });
+}
+
+function actionsOf(sale: Sale, pick: Pick): Action[] {
+    const { mock } = sale;
+    const calls: Action[] = [
+        () => sale.pay(pick(CARDS)),
+        () => sale.pay(pick(CARDS)),
+        () => sale.sweep(),
+        () => sale.checkout.cancel(sale.order),
+        () => sale.deliver(mock.events.length > 0 ? [pick(mock.events), pick(mock.events)] : []),
+    ];
+    const paused = async (): Promise<void> => {
+        const during = async (): Promise<void> => {
+            await latestLease?.release();
+            await tolerate(pick(calls));
+            await tolerate(pick(calls));
+        };
+        mock.pause = { when: pick(["before", "after"] as const), during };
+        await tolerate(pick(calls));
+        mock.pause = undefined;
+    };
+    const doubleClick = (card = pick(CARDS)): Promise<unknown> =>
+        Promise.all([tolerate(() => sale.pay(card)), tolerate(() => sale.pay(card))]);
+    return [
+        ...calls,
+        paused,
+        paused,
+        doubleClick,
+        () => sale.passADay(),
+        () => sale.passADay(),
+        () => sale.query("UPDATE orders SET paid = false WHERE id = $1"),
+        () => sale.query(pick(["INSERT INTO banned VALUES ($1)", "DELETE FROM banned WHERE player = $1"])),
+    ];
+}
+
+test("no order is charged or recorded twice, and every charge is recorded or listed", async () => {
+    const states = new Set<string>();
+    for (let seed = 1; seed <= SEEDS; seed++) {
+        const [sale, pick] = [await Sale.open(), picker(seed)];
+        const { mock } = sale;
+        for (let step = 1; step <= STEPS; step++) {
+            mock.losesReplies = pick([true, false]);
+            mock.searchLags = pick([true, true, false]);
+            await tolerate(pick(actionsOf(sale, pick)));
+            const status = pick(["succeeded", "requires_payment_method", undefined, undefined, undefined] as const);
+            if (status && mock.intents.length > 0) mock.advance(pick(mock.intents), status);
+
+            const { charges, records } = await sale.counts();
+            const where = `seed ${seed}, step ${step}: ${charges} charges, ${records} records`;
+            assert(charges <= 1 && records <= charges, where);
+            assert(records === charges || (await sale.query(LISTED)).length > 0, where);
+            for (const { state } of await sale.checkout.attempts(sale.order)) states.add(state);
+        }
+        mock.losesReplies = mock.searchLags = false;
+        await sale.query("DELETE FROM banned WHERE player = $1");
+        await sale.sweep();
+        const { charges, records } = await sale.counts();
+        assert(charges <= 1 && records === charges, `seed ${seed}, after the faults`);
+        await sale.end();
+    }
+    assert.deepEqual([...states].sort(), ["approved", "expired", "failed", "pending", "unknown", "unrecorded"]);
+});

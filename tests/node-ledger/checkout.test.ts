@@ -1,0 +1,127 @@
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+
+import { type Checkout, type Gateway, LeaseHeldError, WalletRejectedError } from "fence-client";
+import pg from "pg";
+
+import { newId } from "./fixture.js";
+import { goldOf } from "./game.js";
+import { client, game, ledger, Sale } from "./stripe-fixture.js";
+
+const ONCE = { charges: 1, records: 1 };
+
+function withSale(name: string, body: (sale: Sale) => Promise<void>): void {
+    test(name, async (t) => {
+        const sale = await Sale.open();
+        t.after(() => sale.end());
+        await body(sale);
+    });
+}
+
+function otherCheckout(calls: Partial<Gateway> = {}, kind?: string): Checkout {
+    return ledger.checkout({
+        gateway: { name: "b", keyLifetimeMs: 0, charge: () => ({ result: "approved" }), status: () => null, ...calls },
+        price: () => ({ currency: "usd", amount: 4900 }),
+        record: () => undefined,
+        kind,
+    });
+}
+
+withSale("a purchase is granted once and refunded, even if its order is reopened", async (sale) => {
+    assert.deepEqual([await sale.pay("no such card"), await sale.pay("declined")], ["failed", "failed"]);
+    await sale.deliver();
+    assert.equal(sale.mock.intents.length, 1);
+    const earlyWebhooks: Promise<void>[] = [];
+    sale.mock.pause = { when: "after", during: () => Promise.resolve(earlyWebhooks.push(sale.deliver())) };
+    assert.equal(await sale.pay("visa"), "approved");
+    await Promise.all(earlyWebhooks);
+    assert.equal(await goldOf(game, sale.order), 500);
+    sale.mock.refund(sale.mock.intents[1]);
+    await sale.deliver();
+    await sale.query("UPDATE orders SET paid = false WHERE id = $1");
+    assert.equal(await sale.pay("visa"), "approved");
+    assert.deepEqual([await sale.counts(), await goldOf(game, sale.order)], [ONCE, 0]);
+});
+
+withSale("a challenge that fails and then succeeds is pending, and then approved", async (sale) => {
+    assert.equal(await sale.pay("challenge"), "pending");
+    sale.mock.advance(sale.mock.intents[0], "requires_payment_method");
+    await sale.deliver(sale.mock.events);
+    sale.mock.losesReplies = true;
+    const { outcome, attempt } = await sale.checkout.pay({ order: sale.order, data: "challenge" });
+    assert.deepEqual([outcome, attempt?.reference], ["pending", sale.mock.intents[0].id]);
+    await assert.rejects(sale.deliver(sale.mock.events), /have the webhook sent again/);
+    sale.mock.losesReplies = false;
+    sale.mock.advance(sale.mock.intents[0], "succeeded");
+    await sale.deliver();
+    assert.deepEqual(await sale.counts(), ONCE);
+});
+
+withSale("another card cancels the challenge first, but waits for a debit that cannot be cancelled", async (sale) => {
+    await sale.pay("challenge");
+    assert.equal((await sale.checkout.cancel(sale.order)).outcome, "failed");
+    for (const card of ["challenge", "debit", "visa"]) assert.equal(await sale.pay(card), "pending");
+    assert.equal(sale.mock.intents.map(({ status }) => status).join(), "canceled,canceled,processing");
+    assert.equal((await sale.checkout.attempts(sale.order)).map(({ state }) => state).join(), "failed,failed,pending");
+});
+
+withSale("after a lost reply, neither an expired key nor another gateway charges again", async (sale) => {
+    sale.mock.losesReplies = sale.mock.searchLags = true;
+    assert.equal(await sale.pay("visa"), "unknown");
+    assert.equal((await otherCheckout().pay({ order: sale.order })).outcome, "foreign");
+    sale.mock.losesReplies = false;
+    await sale.passADay();
+    assert.deepEqual([await sale.sweep(), await sale.pay("visa")], ["expired", "expired"]);
+    assert((await sale.checkout.attempts(sale.order))[0].ageMs >= 86_400_000);
+    sale.mock.refund(sale.mock.intents[0]);
+    await sale.deliver();
+    assert.deepEqual([await sale.counts(), await goldOf(game, sale.order)], [ONCE, 0]);
+});
+
+for (const end of ["approved", "closed"]) {
+    withSale(`a charge whose record throws is kept until it is ${end}`, async (sale) => {
+        await sale.query("INSERT INTO banned VALUES ($1)");
+        await assert.rejects(sale.pay("visa"), WalletRejectedError);
+        const [{ state, attemptId }] = await sale.checkout.attempts(sale.order);
+        assert.deepEqual([state, await sale.sweep()], ["unrecorded", "error"]);
+        await sale.query("DELETE FROM banned WHERE player = $1");
+        if (end === "closed") assert(await sale.checkout.closeUnrecorded({ attemptId, reason: "refunded" }));
+        await sale.sweep();
+        assert.deepEqual(await sale.counts(), { charges: 1, records: Number(end === "approved") });
+        assert.equal(await sale.pay("visa"), end);
+    });
+}
+
+test("the price is read under the lease that orderLease names", async () => {
+    const sale = await Sale.open(newId().toUpperCase());
+    const lease = await client.acquire(sale.checkout.orderLease(sale.order));
+    await assert.rejects(sale.checkout.pay({ order: sale.order }, { waitMs: 0 }), LeaseHeldError);
+    const paying = sale.pay("visa");
+    await sale.query("UPDATE orders SET amount = 9900 WHERE id = $1");
+    await lease.release();
+    assert.deepEqual([await paying, sale.mock.intents[0].amount], ["approved", 9900]);
+});
+
+withSale("a kind has its own orders, and a webhook's result is checked against the amount", async (sale) => {
+    const { order } = sale;
+    await sale.pay("visa");
+    const topUps = otherCheckout({ charge: () => ({ result: "pending" }) }, "topup");
+    const { outcome, attempt } = await topUps.pay({ order });
+    assert.deepEqual([outcome, attempt?.order, await sale.sweep()], ["pending", order, "foreign"]);
+    await assert.rejects(topUps.notify({ order, result: "approved" }), /needs the id of its attempt/);
+    const result = await topUps.notify({ order, attemptId: attempt?.attemptId, result: "approved", amount: 199 });
+    assert.deepEqual([result.outcome, result.recorded], ["mismatched", false]);
+});
+
+test("an immediate approval takes six round trips: twice a fence, a step and a commit", async (t) => {
+    await otherCheckout().pay({ order: newId() });
+    const query = t.mock.method(pg.Client.prototype, "query");
+    assert.equal((await otherCheckout().pay({ order: newId() })).outcome, "approved");
+    assert.equal(query.mock.callCount(), 6);
+});
+
+test("the example has at most 25 lines of code", () => {
+    const lines = readFileSync("shop.ts", "utf8").split("\n");
+    assert(lines.filter((line) => !/^\s*(import |\/[/*]|$)/.test(line)).length <= 25);
+});

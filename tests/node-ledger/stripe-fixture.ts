@@ -1,0 +1,71 @@
+// The shop of examples/stripe, on Stripe's SDK and a mock.
+
+import { after } from "node:test";
+
+import { type Checkout, FenceClient, Ledger } from "fence-client";
+
+import { newId, servers } from "./fixture.js";
+import { createGame } from "./game.js";
+import { createCheckout, handleWebhook } from "./shop.js";
+import { StripeMock } from "./stripe-mock.js";
+
+export const game = await createGame();
+/** Each lost reply would print a warning. */
+export const client = await FenceClient.connect(servers, { onWarning: () => undefined });
+export const ledger = new Ledger(client, game.pool);
+after(() => client.close());
+
+// A grant is idempotent, and would hide a second run of `record`.
+await game.pool.query(`
+    CREATE TABLE orders (id text PRIMARY KEY, player text, amount bigint, paid boolean DEFAULT false, records int DEFAULT 0);
+    CREATE FUNCTION count_record() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.records := OLD.records + 1; RETURN NEW; END';
+    CREATE TRIGGER counted BEFORE UPDATE OF paid ON orders FOR EACH ROW WHEN (NEW.paid) EXECUTE FUNCTION count_record()`);
+
+/** One order, whose player has the same id, with a gateway of its own. */
+export class Sale {
+    private constructor(
+        readonly order: string,
+        readonly mock: StripeMock,
+        readonly checkout: Checkout,
+    ) {}
+
+    static async open(order = newId()): Promise<Sale> {
+        const mock = new StripeMock(order);
+        const sale = new Sale(order, mock, createCheckout(ledger, await mock.connect()));
+        await sale.query("INSERT INTO orders VALUES ($1, $1, 4900)");
+        return sale;
+    }
+
+    async pay(card: string): Promise<string> {
+        return (await this.checkout.pay({ order: this.order, data: card })).outcome;
+    }
+
+    async deliver(events = this.mock.events.splice(0).reverse()): Promise<void> {
+        for (const event of events) await handleWebhook(ledger, this.checkout, event);
+    }
+
+    async sweep(): Promise<string | undefined> {
+        return (await this.checkout.finishAbandoned(0)).find(({ attempt }) => attempt.order === this.order)?.outcome;
+    }
+
+    async passADay(): Promise<void> {
+        this.mock.keys.clear();
+        await this.query(`UPDATE ledger.payment_attempt
+            SET started_at_ms = started_at_ms - 86400000, resend_until_ms = resend_until_ms - 86400000 WHERE order_id = $1`);
+    }
+
+    async counts(): Promise<{ charges: number; records: number }> {
+        const [{ records }] = await this.query("SELECT records FROM orders WHERE id = $1");
+        const charges = this.mock.intents.filter(({ status }) => status === "succeeded").length;
+        return { charges, records: Number(records) };
+    }
+
+    async query(text: string): Promise<Record<string, unknown>[]> {
+        return (await game.pool.query<Record<string, unknown>>(text, [this.order])).rows;
+    }
+
+    /** Keeps later sweeps from sending this order to another sale's gateway. */
+    async end(): Promise<void> {
+        await this.query("DELETE FROM ledger.payment_attempt WHERE order_id = $1");
+    }
+}
