@@ -33,6 +33,7 @@
       <modules>
         <module>../../examples/java/rewards</module>
         <module>../../examples/java/payments</module>
+        <module>../../examples/java/toss</module>
         <module>../../examples/java/from-redis</module>
         <module>../../examples/workers/java</module>
       </modules>

@@ -7,7 +7,7 @@ public record GatewayResult(PaymentStatus status, String note) {
         if (status == null || status == PaymentStatus.READY) {
             throw new IllegalArgumentException("a gateway's result must be APPROVED, FAILED or UNKNOWN, not " + status);
         }
-        note = note == null ? "" : note.replaceAll("[\\x00\\p{Cs}]", " ");
+        note = note == null ? "" : GatewayReply.storable(note);
     }
 
     /** The attempt was charged. */

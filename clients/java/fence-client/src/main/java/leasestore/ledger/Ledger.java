@@ -226,7 +226,15 @@ public final class Ledger {
         return new LedgerTransaction(connection, database, null).takeOver(false);
     }
 
-    /** Returns an object that charges orders. {@code record} marks an order as paid, in the transaction that records the approval. */
+    /** Returns an object that charges orders. {@code price} reads an order under its lease, and {@code record} fulfils it. */
+    public Checkout checkout(Gateway gateway, Checkout.Pricer price, Checkout.Recorder record) {
+        Objects.requireNonNull(gateway.name(), "the gateway's name");
+        notNegative("the gateway's key lifetime", gateway.keyLifetime());
+        var callbacks = new Checkout.Callbacks(gateway, Objects.requireNonNull(price, "price"), Objects.requireNonNull(record, "record"), null, null);
+        return new Checkout(this, callbacks, null, Checkout.DEFAULT_LEASE);
+    }
+
+    /** The older form of {@link #checkout}. {@code record} marks an order as paid, in the transaction that records the approval. */
     public Payments payments(PaymentGateway gateway, Payments.Recorder record) {
         return new Payments(this, gateway, record);
     }
@@ -235,6 +243,10 @@ public final class Ledger {
     public List<UnresolvedPayment> unresolvedPayments(Duration olderThan) {
         notNegative("the age", olderThan);
         return withoutLease(tx -> tx.unresolvedPayments(olderThan));
+    }
+
+    Metrics metrics() {
+        return database.metrics;
     }
 
     boolean isInTransaction() {
@@ -282,7 +294,7 @@ public final class Ledger {
         return open;
     }
 
-    private static Duration notNegative(String what, Duration duration) {
+    static Duration notNegative(String what, Duration duration) {
         if (duration == null || duration.isNegative()) {
             throw new IllegalArgumentException(what + " must not be null or negative, but is " + duration);
         }

@@ -125,7 +125,7 @@ public final class LedgerTransaction {
         return write("ledger_take_deliveries(?)", LedgerTransaction::entry, maxRows);
     }
 
-    /** Adopts the order's active attempt, or starts one. Commit before the charge. {@link Payments} does all the steps. */
+    /** Adopts the order's active attempt, or starts one. Commit before the charge. {@link Checkout} does all the steps. */
     public PaymentStart startPayment(String order, String currency, long amount) {
         return startPayment(new Payment(order, currency, amount, null));
     }
@@ -249,7 +249,7 @@ public final class LedgerTransaction {
         return call(function, mapper, arguments);
     }
 
-    private <T> List<T> call(String function, RowMapper<T> mapper, Object... arguments) {
+    <T> List<T> call(String function, RowMapper<T> mapper, Object... arguments) {
         Text.checkUnicode("an argument", Arrays.deepToString(arguments));
         return run(new Call<>("*", function, mapper, arguments), null);
     }
@@ -271,7 +271,7 @@ public final class LedgerTransaction {
     }
 
     /** Refuses an id such as {@code purchase:null}, which would make each purchase a duplicate of the first. */
-    private static String complete(String id) {
+    static String complete(String id) {
         if (id != null && MISSING_VALUE.matcher(id).find()) {
             throw new IllegalArgumentException("the id \"" + id + "\" seems to be built from a missing value");
         }

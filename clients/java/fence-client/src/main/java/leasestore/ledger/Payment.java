@@ -4,7 +4,8 @@ package leasestore.ledger;
  * One attempt to charge an order.
  *
  * @param attemptId the gateway's idempotency key
- * @param note the note of the gateway's result in a {@link Payments.Recorder}, and otherwise empty
+ * @param note the note of the gateway's result in a {@link Payments.Recorder}, of its latest reply in
+ *     {@link PaymentGateway#status}, and otherwise empty
  */
 public record Payment(String order, String currency, long amount, String attemptId, String note) {
     /** An attempt that has no result yet. */

@@ -1,150 +1,196 @@
 package leasestore.ledger;
 
 import java.sql.SQLException;
+import java.time.Duration;
+import java.util.Locale;
+import java.util.Map;
 import java.util.Objects;
-import java.util.Optional;
-import java.util.concurrent.Callable;
 import leasestore.client.Lease;
-import leasestore.ledger.PaymentResult.Outcome;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
-/** One payment under its lease: a transaction that starts the attempt, the gateway's calls, and a transaction that reports. */
+/** One call under an order's lease. {@code ledger_payment_step} decides each step, and this performs it. */
 final class PaymentRun {
     private static final Logger LOG = LoggerFactory.getLogger(PaymentRun.class);
+    private static final Map<String, String> GATEWAY_METHODS = Map.of("charge", "charge", "look_up", "status", "cancel", "cancel");
 
-    /** Rolls back a new attempt for an order that does not await a payment. */
+    /** All but the first two may be null. */
+    record Request(String intent, String order, String data, String attemptId, String after, GatewayReply reply) {
+        static Request of(String intent, String order, String attemptId) {
+            return new Request(intent, order, null, attemptId, null, null);
+        }
+
+        boolean hasResult() {
+            return reply != null && reply.result != null;
+        }
+    }
+
+    private record Step(String name, String outcome, PaymentAttempt attempt) {}
+
+    /** Rolls a step back, because the order does not await a payment. */
     private static final class NotAwaited extends Exception {
         private static final long serialVersionUID = 1;
+        private final transient Step instead;
+
+        NotAwaited(String outcome, PaymentAttempt attempt) {
+            instead = new Step("done", outcome, attempt);
+        }
     }
 
     private final Ledger ledger;
     private final Lease lease;
-    private final Payments.Callbacks callbacks;
-    private Payment payment;
-    private PaymentStart start;
-    private boolean mayCharge;
+    private final Checkout.Callbacks callbacks;
+    private final String kind;
+    private Price price;
+    private boolean hasCalledRecord;
     private Exception gatewayError;
 
-    PaymentRun(Ledger ledger, Lease lease, Payments.Callbacks callbacks, Payment payment) {
+    PaymentRun(Ledger ledger, Lease lease, Checkout.Callbacks callbacks, String kind, Price price) {
         this.ledger = ledger;
         this.lease = lease;
         this.callbacks = callbacks;
-        this.payment = payment;
+        this.kind = kind;
+        this.price = price;
     }
 
-    PaymentResult run() {
-        Optional<PaymentResult> known;
-        try {
-            known = ledger.under(lease).inNew(false, this::start);
-        } catch (NotAwaited skipped) {
-            return new PaymentResult(payment.order(), Outcome.SKIPPED, null, false, null);
-        }
-        return known.or(() -> askGateway().map(this::commitReport)).orElseGet(() -> result(Outcome.SKIPPED, false));
-    }
-
-    /** Returns the result if the ledger already has it. */
-    private Optional<PaymentResult> start(LedgerTransaction tx) throws SQLException, NotAwaited {
-        start = tx.startPayment(payment);
-        if (payment.attemptId() != null && (start.status() == PaymentStatus.READY || start.status() == PaymentStatus.UNKNOWN)) {
-            // Only a start without an id reveals a contradiction in another attempt of the order.
-            start = tx.startPayment(payment.order(), payment.currency(), payment.amount());
-        }
-        payment = new Payment(payment.order(), payment.currency(), payment.amount(), start.attemptId());
-        if (start.outcome() == PaymentStart.Outcome.TOO_MANY) {
-            return Optional.of(result(Outcome.TOO_MANY, false));
-        }
-        if (start.status() == PaymentStatus.APPROVED || start.status() == PaymentStatus.FAILED) {
-            return Optional.of(record(tx, start.status(), start.note(), start.contradicted(), false));
-        }
-        mayCharge = callbacks.check() == null || callbacks.check().awaitsPayment(tx, payment);
-        if (!mayCharge && start.outcome() == PaymentStart.Outcome.STARTED) {
-            throw new NotAwaited();
-        }
-        return Optional.empty();
-    }
-
-    /** Returns nothing if the attempt was never charged, and must not be. */
-    private Optional<GatewayResult> askGateway() {
-        if (start.staleApproval() != null) {
-            return Optional.of(GatewayResult.approved(start.staleApproval()));
-        }
-        if (start.outcome() != PaymentStart.Outcome.STARTED) {
-            Optional<GatewayResult> earlier = orUnknown(() -> Objects.requireNonNull(callbacks.gateway().status(payment), "status returned null"));
-            if (earlier.isPresent() || !mayCharge) {
-                return earlier;
+    CheckoutResult run(Request first) {
+        Request request = first;
+        while (true) {
+            Step step = commit(request);
+            if (step.outcome.equals("stale")) {
+                throw new StaleTokenException(lease + " is stale; repeat the call to learn its result", null);
+            }
+            if (GATEWAY_METHODS.containsKey(step.name)) {
+                GatewayReply reply = ask(GATEWAY_METHODS.get(step.name), step.attempt);
+                request = new Request(first.intent, first.order, first.data, step.attempt.attemptId(), step.name, reply);
+            } else if (step.name.equals("replace")) {
+                request = first;
+            } else if (first.intent.equals("notify") && gatewayError != null) {
+                throw new LedgerException("cannot look up the payment of order " + first.order + "; have the webhook sent again", gatewayError);
+            } else {
+                var outcome = PaymentOutcome.valueOf(step.outcome.toUpperCase(Locale.ROOT));
+                return new CheckoutResult(outcome, step.attempt, recorderOf(step) != null, gatewayError);
             }
         }
-        // A pause can follow this check. The late charge then has the same idempotency key as the successor's.
-        lease.check();
-        return orUnknown(() -> Optional.of(Objects.requireNonNull(callbacks.gateway().charge(payment), "charge returned null")));
     }
 
-    private Optional<GatewayResult> orUnknown(Callable<Optional<GatewayResult>> call) {
-        try {
-            return call.call();
-        } catch (Exception error) {
-            LOG.warn("the gateway gave no result for order {}", payment.order(), error);
-            gatewayError = error;
-            return Optional.of(GatewayResult.unknown(error.getClass().getName()));
-        }
-    }
-
-    /** Commits under a lost lease too, because an approval is evidence of a charge. */
-    private PaymentResult commitReport(GatewayResult answer) {
+    private Step commit(Request request) {
         // A pool refuses to wait for a connection in an interrupted thread.
-        boolean interrupted = Thread.interrupted() || gatewayError instanceof InterruptedException;
-        Optional<PaymentResult> reported;
+        boolean interrupted = request.hasResult() && (Thread.interrupted() || gatewayError instanceof InterruptedException);
         try {
-            reported = report(answer);
+            return transactOrRepeat(request);
         } catch (RuntimeException error) {
-            if (!SqlErrors.sessionEnded(error)) {
-                throw error;
+            if (hasCalledRecord) {
+                keepApproval(request, error);
             }
-            reported = report(answer);
+            throw error;
         } finally {
             if (interrupted) {
                 Thread.currentThread().interrupt();
             }
         }
-        return reported.orElseThrow(() -> new StaleTokenException(lease + " is stale; pay the order again to learn its result", null));
     }
 
-    /** Returns nothing if the token is stale. */
-    private Optional<PaymentResult> report(GatewayResult answer) {
-        return ledger.under(lease).inNew(true, tx -> {
-            PaymentReport report = tx.reportPayment(payment.attemptId(), answer);
-            if (report.outcome() == PaymentReport.Outcome.STALE) {
-                return Optional.empty();
-            }
-            return Optional.of(record(tx, report.status(), answer.note(), report.contradicted(), report.changed()));
-        });
+    /** If this fails too, the attempt stays listed as unresolved. */
+    private void keepApproval(Request request, RuntimeException recordError) {
+        try {
+            transact(request, true);
+        } catch (RuntimeException error) {
+            recordError.addSuppressed(error);
+        }
     }
 
-    /** Brings the application's order row up to date. */
-    private PaymentResult record(LedgerTransaction tx, PaymentStatus status, String note, boolean contradicted, boolean changed) throws SQLException {
-        if (contradicted) {
-            return result(Outcome.CONTRADICTED, false);
-        }
-        if (status == PaymentStatus.APPROVED) {
-            // An operator's judgement approves an attempt without changing the order row.
-            boolean due = changed || (callbacks.check() != null && callbacks.check().awaitsPayment(tx, payment));
-            if (due) {
-                callbacks.approval().record(tx, payment.withNote(note));
+    private Step transactOrRepeat(Request request) {
+        try {
+            return transact(request, false);
+        } catch (RuntimeException error) {
+            if (request.hasResult() && SqlErrors.sessionEnded(error)) {
+                return transact(request, false);
             }
-            return result(Outcome.APPROVED, due);
+            throw error;
         }
-        if (status == PaymentStatus.FAILED) {
-            boolean due = changed && callbacks.decline() != null;
-            if (due) {
-                callbacks.decline().record(tx, payment.withNote(note));
-            }
-            return result(Outcome.FAILED, due);
-        }
-        return result(Outcome.UNKNOWN, false);
     }
 
-    private PaymentResult result(Outcome outcome, boolean recorded) {
-        return new PaymentResult(payment.order(), outcome, payment.attemptId(), recorded, gatewayError);
+    /** Commits a reply under a lost lease too, because an approval is evidence of a charge. */
+    private Step transact(Request request, boolean recordFailed) {
+        try {
+            return ledger.under(lease).inNew(request.hasResult(), tx -> step(tx, request, recordFailed));
+        } catch (NotAwaited rolledBack) {
+            return rolledBack.instead;
+        }
+    }
+
+    private Step step(LedgerTransaction tx, Request request, boolean recordFailed) throws SQLException, NotAwaited {
+        if (callbacks.pricer() != null && request.after == null) {
+            price = callbacks.pricer().price(tx, request.order).orElse(null);
+        }
+        Step step = tx.call("ledger_payment_step(?, ?, ?::jsonb)" + PaymentAttempt.COLUMNS,
+            row -> new Step(row.getString("step"), row.getString("outcome"), PaymentAttempt.read(row)),
+            lease.name(), lease.token(), json(request).put("record_failed", recordFailed).toString()).get(0);
+        if (step.name.equals("charge") && !awaitsPayment(tx, step.attempt, true)) {
+            throw new NotAwaited("skipped", request.after == null ? null : step.attempt);
+        }
+        if (step.name.startsWith("record_") && !awaitsPayment(tx, step.attempt, step.name.equals("record_unless_paid"))) {
+            throw new NotAwaited(step.outcome, step.attempt);
+        }
+        Checkout.Recorder recorder = recorderOf(step);
+        if (recorder != null) {
+            hasCalledRecord = step.outcome.equals("approved");
+            boolean hasWholeNote = request.hasResult() && request.reply.note != null;
+            recorder.record(tx, hasWholeNote ? step.attempt.withNote(request.reply.note) : step.attempt);
+        }
+        return step;
+    }
+
+    private boolean awaitsPayment(LedgerTransaction tx, PaymentAttempt attempt, boolean byDefault) throws SQLException {
+        return callbacks.check() == null ? byDefault : callbacks.check().awaitsPayment(tx, attempt.payment().withNote(""));
+    }
+
+    private Checkout.Recorder recorderOf(Step step) {
+        return switch (step.name) {
+            case "record", "record_if_awaited", "record_unless_paid" -> callbacks.approval();
+            case "decline", "replace" -> callbacks.decline();
+            default -> null;
+        };
+    }
+
+    private JsonObject json(Request request) {
+        Duration lifetime = callbacks.gateway().keyLifetime();
+        var json = new JsonObject().put("intent", request.intent).put("order_id", request.order).put("kind", kind)
+            .put("gateway", callbacks.gateway().name()).put("key_lifetime_ms", lifetime == null ? null : lifetime.toMillis())
+            .put("data", request.data).put("attempt_id", request.attemptId).put("after", request.after);
+        if (price != null) {
+            json.put("currency", price.currency()).put("amount", price.amount());
+        }
+        GatewayReply reply = request.reply;
+        if (reply != null) {
+            json.put("result", reply.result).put("reference", reply.reference).put("charged_amount", reply.amount).put("note", reply.note);
+        }
+        return json;
+    }
+
+    private GatewayReply ask(String method, PaymentAttempt attempt) {
+        if (!method.equals("status")) {
+            // A pause can follow this check. The late charge then has the same idempotency key as the successor's.
+            lease.check();
+        }
+        gatewayError = null;
+        try {
+            return ledger.metrics().measure("gateway." + method, reply -> reply.result, () -> call(method, attempt));
+        } catch (Exception error) {
+            LOG.warn("the gateway gave no result for order {}", attempt.order(), error);
+            gatewayError = error;
+            return GatewayReply.unknown(null);
+        }
+    }
+
+    private GatewayReply call(String method, PaymentAttempt attempt) throws Exception {
+        Gateway gateway = callbacks.gateway();
+        GatewayReply reply = switch (method) {
+            case "charge" -> gateway.charge(attempt);
+            case "cancel" -> gateway.cancel(attempt);
+            default -> Objects.requireNonNull(gateway.status(attempt), "status returned null").orElse(GatewayReply.ABSENT);
+        };
+        return Objects.requireNonNull(reply, method + " returned null");
     }
 }

@@ -6,21 +6,22 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Objects;
 import java.util.UUID;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.UnaryOperator;
-import leasestore.client.LeaseHeldException;
 import leasestore.client.LeaseLostException;
 import leasestore.ledger.PaymentResult.Outcome;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
-/** Charges each order once. It is immutable and thread-safe: each option returns a new object. */
+/** The older form of {@link Checkout}, without webhooks or pending attempts. It is immutable and thread-safe: each option returns a new object. */
 public final class Payments {
     private static final Logger LOG = LoggerFactory.getLogger(Payments.class);
+    private static final AtomicBoolean WARNED = new AtomicBoolean();
 
     /** The application's write to its own order row. */
     @FunctionalInterface
     public interface Recorder {
-        /** Runs in the transaction that records the result. An exception rolls both back, and the next call repeats them. */
+        /** Runs in the transaction that records the result. After an exception, the next call repeats it. */
         void record(LedgerTransaction tx, Payment payment) throws SQLException;
     }
 
@@ -32,15 +33,15 @@ public final class Payments {
     }
 
     /** The last two are null unless the application sets them. */
-    record Callbacks(PaymentGateway gateway, Recorder approval, Recorder decline, OrderCheck check) {}
+    private record Callbacks(UnnamedGateway gateway, Recorder approval, Recorder decline, OrderCheck check) {}
 
     private final Ledger ledger;
     private final Callbacks callbacks;
     private final UnaryOperator<String> leaseName;
 
     Payments(Ledger ledger, PaymentGateway gateway, Recorder record) {
-        this(ledger, new Callbacks(Objects.requireNonNull(gateway, "gateway"), Objects.requireNonNull(record, "record"), null, null),
-            order -> "lock:order-" + order);
+        this(ledger, new Callbacks(new UnnamedGateway(Objects.requireNonNull(gateway, "gateway"), null),
+            Objects.requireNonNull(record, "record"), null, null), Checkout.DEFAULT_LEASE);
     }
 
     private Payments(Ledger ledger, Callbacks callbacks, UnaryOperator<String> leaseName) {
@@ -49,13 +50,19 @@ public final class Payments {
         this.leaseName = leaseName;
     }
 
+    /** States how long the gateway remembers an idempotency key. Without it, a charge can be resent at any age. */
+    public Payments keyLifetime(Duration lifetime) {
+        var gateway = new UnnamedGateway(callbacks.gateway.calls(), Ledger.notNegative("the key lifetime", lifetime));
+        return new Payments(ledger, new Callbacks(gateway, callbacks.approval, callbacks.decline, callbacks.check), leaseName);
+    }
+
     /** Sets the write for a declined attempt. */
     public Payments recordDecline(Recorder decline) {
         Objects.requireNonNull(decline, "decline");
         return new Payments(ledger, new Callbacks(callbacks.gateway, callbacks.approval, decline, callbacks.check), leaseName);
     }
 
-    /** Charges only orders that pass the check. An order that passes it although an operator has judged it approved is recorded as paid. */
+    /** Charges only orders that pass the check. */
     public Payments awaitsPayment(OrderCheck check) {
         Objects.requireNonNull(check, "check");
         return new Payments(ledger, new Callbacks(callbacks.gateway, callbacks.approval, callbacks.decline, check), leaseName);
@@ -76,8 +83,7 @@ public final class Payments {
      * @throws StaleTokenException if a later holder has taken over
      */
     public PaymentResult pay(String order, String currency, long amount) {
-        refuseInTransaction();
-        return run(ledger, new Payment(order, currency, amount, null));
+        return resultOf(order, checkout().run(ledger, PaymentRun.Request.of("pay", order, null), new Price(currency, amount)), Outcome.UNKNOWN);
     }
 
     /** Like {@link #pay(String, String, long)}. */
@@ -90,51 +96,33 @@ public final class Payments {
         return pay(order.toString(), currency, amount);
     }
 
-    /**
-     * Continues the unresolved attempts of at least this age, and returns a result for each. It neither starts an attempt
-     * nor waits for a lease. A failure is logged, and does not stop the other attempts; an interrupt does.
-     */
+    /** Like {@link Checkout#finishAbandoned}. */
     public List<PaymentResult> finishAbandoned(Duration olderThan) {
-        refuseInTransaction();
         var results = new ArrayList<PaymentResult>();
-        for (UnresolvedPayment attempt : ledger.unresolvedPayments(olderThan)) {
-            if (Thread.currentThread().isInterrupted()) {
-                break;
-            }
-            results.add(finish(attempt));
-        }
+        checkout().finishAbandoned(olderThan).forEach(result -> results.add(resultOf(result.attempt().order(), result, Outcome.FOREIGN)));
         return results;
     }
 
-    private PaymentResult finish(UnresolvedPayment attempt) {
-        Payment payment = attempt.payment();
-        try {
-            if (!nameOf(payment).equals(attempt.resource())) {
-                return new PaymentResult(payment.order(), Outcome.FOREIGN, payment.attemptId(), false, null);
-            }
-            return run(ledger.waitUpTo(Duration.ZERO), payment);
-        } catch (LeaseHeldException held) {
-            return new PaymentResult(payment.order(), Outcome.HELD, payment.attemptId(), false, null);
-        } catch (RuntimeException error) {
-            LOG.warn("cannot finish the payment of order {}", payment.order(), error);
-            return new PaymentResult(payment.order(), Outcome.ERROR, payment.attemptId(), false, error);
+    private Checkout checkout() {
+        if (callbacks.gateway.keyLifetime() == null && !WARNED.getAndSet(true)) {
+            LOG.warn("Payments.keyLifetime is not set, so an order can be charged again after the gateway has forgotten an idempotency key");
         }
+        var adapted = new Checkout.Callbacks(callbacks.gateway, null, adapt(callbacks.approval), adapt(callbacks.decline), callbacks.check);
+        return new Checkout(ledger, adapted, null, leaseName);
     }
 
-    private PaymentResult run(Ledger leasing, Payment payment) {
-        try (ThreadLeases.Use use = leasing.take(List.of(nameOf(payment)))) {
-            return new PaymentRun(leasing, use.lease(), callbacks, payment).run();
-        }
+    private static Checkout.Recorder adapt(Recorder recorder) {
+        return recorder == null ? null : (tx, attempt) -> recorder.record(tx, attempt.payment());
     }
 
-    private String nameOf(Payment payment) {
-        return leaseName.apply(OrderIds.canonical(payment.order()));
-    }
-
-    private void refuseInTransaction() {
-        if (ledger.isInTransaction()) {
-            throw new IllegalStateException("a payment cannot run inside a transaction, because its attempt must be committed before the charge; "
-                + "call it from code that is not @Transactional, and write the order row in the record callback");
-        }
+    private static PaymentResult resultOf(String order, CheckoutResult result, Outcome ifForeign) {
+        Outcome outcome = switch (result.outcome()) {
+            case PENDING, EXPIRED, MISMATCHED, UNRECORDED -> Outcome.UNKNOWN;
+            case CLOSED -> Outcome.SKIPPED;
+            case FOREIGN -> ifForeign;
+            default -> Outcome.valueOf(result.outcome().name());
+        };
+        String attemptId = result.attempt() == null ? null : result.attempt().attemptId();
+        return new PaymentResult(order, outcome, attemptId, result.recorded(), result.cause());
     }
 }

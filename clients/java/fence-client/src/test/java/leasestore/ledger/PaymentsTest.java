@@ -32,12 +32,9 @@ class PaymentsTest extends LedgerFixture implements PaymentGateway {
     private final List<String> calls = new CopyOnWriteArrayList<>();
     private Callable<GatewayResult> charge = () -> APPROVED;
     private Callable<Optional<GatewayResult>> status = Optional::empty;
-    private Lease lease;
     private final Payments payments = ledger.payments(this, (tx, payment) -> write(tx, payment.order()));
-    private final Payments checked = payments.recordDecline((tx, payment) -> write(tx, payment.note())).awaitsPayment((tx, payment) -> {
-        lease = tx.lease();
-        return tx.query("SELECT FROM written", row -> null).isEmpty();
-    });
+    private final Payments checked = payments.recordDecline((tx, payment) -> write(tx, payment.note()))
+        .awaitsPayment((tx, payment) -> tx.query("SELECT FROM written", row -> null).isEmpty());
 
     @Override
     public GatewayResult charge(Payment payment) throws Exception {
@@ -121,9 +118,26 @@ class PaymentsTest extends LedgerFixture implements PaymentGateway {
     @Test
     void aFailedWriteIsRepeatedWithoutASecondCharge() {
         assertThrows(LedgerException.class, () -> pay(ledger.payments(this, (tx, payment) -> tx.update("DELETE FROM missing"))));
-        status = () -> Optional.of(APPROVED);
         assertTrue(pay(payments).recorded());
-        assertEquals(List.of("charge", "status"), calls);
+        assertFalse(pay(payments.awaitsPayment((tx, payment) -> true)).recorded());
+        assertEquals(List.of("charge"), calls);
+    }
+
+    @Test
+    void anExpiredKeyIsNotResentAndAFailedLookUpIsCountedAndKeepsTheNote() {
+        charge = () -> GatewayResult.unknown("ch_1");
+        pay(payments);
+        assertEquals(Outcome.UNKNOWN, pay(payments.keyLifetime(Duration.ZERO)).outcome());
+        status = () -> null;
+        var listener = new LedgerListener() {
+            @Override
+            public void onCall(String operation, String outcome, Duration latency) {
+                calls.add(operation + " " + outcome);
+            }
+        };
+        pay(ledger.listener(listener).payments(this, (tx, payment) -> {}));
+        assertEquals(List.of("charge", "status", "status", "gateway.status error", "payment.pay expired"), calls);
+        assertEquals("ch_1", value("SELECT note FROM payment_attempt"));
     }
 
     @Test
@@ -136,11 +150,11 @@ class PaymentsTest extends LedgerFixture implements PaymentGateway {
     @Test
     void aLostLeaseStopsTheCharge() {
         abandon("1");
-        status = () -> {
-            lease.close();
-            return Optional.empty();
-        };
-        assertThrows(LeaseLostException.class, () -> pay(checked));
+        Payments losing = payments.awaitsPayment((tx, payment) -> {
+            tx.lease().close();
+            return true;
+        });
+        assertThrows(LeaseLostException.class, () -> pay(losing));
         assertEquals(List.of("status"), calls);
     }
 

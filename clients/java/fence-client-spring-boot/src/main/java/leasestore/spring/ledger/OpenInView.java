@@ -30,7 +30,7 @@ final class OpenInView {
         }
         EntityManager entities = holder.getEntityManager();
         if (HAS_HIBERNATE && entities.getDelegate() instanceof SessionImplementor session) {
-            if (session.isDirty()) {
+            if (UnsavedChanges.existIn(session)) {
                 throw new IllegalStateException("the EntityManager of open-in-view has unsaved changes, which a ledger call would discard; "
                     + "save them first, make them inside the ledger's transaction, or set spring.jpa.open-in-view=false");
             }

@@ -53,6 +53,17 @@ class JpaLedgerTest extends SpringLedgerContract {
     }
 
     @Test
+    void aConvertedColumnWithoutEqualsCountsOnlyIfItWasChanged() {
+        ledger.withoutLease(tx -> tx.update("CREATE TABLE profile AS SELECT 1::bigint AS player, 'onward' AS motto"));
+        inView(() -> {
+            find(Profile.class);
+            assertTrue(payments(() -> find(Profile.class)).pay(5, "EUR", 5).recorded());
+            find(Profile.class).motto.append("!");
+            assertThrows(IllegalStateException.class, () -> payments(() -> {}).pay(6, "EUR", 5));
+        });
+    }
+
+    @Test
     void aRequestCanContinueAfterATakeover() {
         inView(() -> {
             assertThrows(StaleTokenException.class, () -> ledger.transaction("wallet", tx -> writeAndLose(tx.lease(), "after the write")));
@@ -90,7 +101,11 @@ class JpaLedgerTest extends SpringLedgerContract {
     }
 
     private Wallet wallet() {
-        return SharedEntityManagerCreator.createSharedEntityManager(context.getBean(EntityManagerFactory.class)).find(Wallet.class, 1L);
+        return find(Wallet.class);
+    }
+
+    private <T> T find(Class<T> type) {
+        return SharedEntityManagerCreator.createSharedEntityManager(context.getBean(EntityManagerFactory.class)).find(type, 1L);
     }
 
     /** Binds an EntityManager as OpenEntityManagerInViewInterceptor does. */

@@ -1,25 +1,36 @@
 package com.example.payments;
 
+import java.time.Duration;
 import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.ConcurrentHashMap;
-import leasestore.ledger.GatewayResult;
-import leasestore.ledger.Payment;
-import leasestore.ledger.PaymentGateway;
+import leasestore.ledger.Gateway;
+import leasestore.ledger.GatewayReply;
+import leasestore.ledger.PaymentAttempt;
 import org.springframework.stereotype.Component;
 
 /** Approves every charge, in memory. Replace it with calls to your gateway. */
 @Component
-class DemoGateway implements PaymentGateway {
-    private final Map<String, GatewayResult> charges = new ConcurrentHashMap<>();
+class DemoGateway implements Gateway {
+    private final Map<String, GatewayReply> charges = new ConcurrentHashMap<>();
 
     @Override
-    public GatewayResult charge(Payment payment) {
-        return charges.computeIfAbsent(payment.attemptId(), key -> GatewayResult.approved("charge-" + key));
+    public String name() {
+        return "demo";
     }
 
     @Override
-    public Optional<GatewayResult> status(Payment payment) {
-        return Optional.ofNullable(charges.get(payment.attemptId()));
+    public Duration keyLifetime() {
+        return Duration.ofHours(24);
+    }
+
+    @Override
+    public GatewayReply charge(PaymentAttempt attempt) {
+        return charges.computeIfAbsent(attempt.attemptId(), key -> GatewayReply.approved("charge-" + key, attempt.amount()));
+    }
+
+    @Override
+    public Optional<GatewayReply> status(PaymentAttempt attempt) {
+        return Optional.ofNullable(charges.get(attempt.attemptId()));
     }
 }

@@ -1,8 +1,9 @@
 package com.example.payments;
 
+import leasestore.ledger.Checkout;
+import leasestore.ledger.Gateway;
 import leasestore.ledger.Ledger;
-import leasestore.ledger.PaymentGateway;
-import leasestore.ledger.Payments;
+import leasestore.ledger.Price;
 import org.springframework.boot.SpringApplication;
 import org.springframework.boot.autoconfigure.SpringBootApplication;
 import org.springframework.context.annotation.Bean;
@@ -17,10 +18,10 @@ public class PaymentsApplication {
     }
 
     @Bean
-    Payments payments(Ledger ledger, PaymentGateway gateway, JdbcClient jdbc) {
-        return ledger
-            .payments(gateway, (tx, payment) -> jdbc.sql("UPDATE orders SET status = 'paid' WHERE id = ?").param(payment.order()).update())
-            .awaitsPayment((tx, payment) ->
-                jdbc.sql("SELECT status = 'open' FROM orders WHERE id = ?").param(payment.order()).query(Boolean.class).single());
+    Checkout checkout(Ledger ledger, Gateway gateway, JdbcClient jdbc) {
+        return ledger.checkout(gateway,
+            (tx, order) -> jdbc.sql("SELECT 'EUR-cent' AS currency, amount FROM orders WHERE id = ? AND status = 'open'")
+                .param(order).query(Price.class).optional(),
+            (tx, attempt) -> jdbc.sql("UPDATE orders SET status = 'paid' WHERE id = ?").param(attempt.order()).update());
     }
 }

@@ -8,7 +8,7 @@ import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.util.Set;
 import javax.sql.DataSource;
-import leasestore.ledger.PaymentGateway;
+import leasestore.ledger.Gateway;
 import org.springframework.beans.factory.config.BeanPostProcessor;
 import org.springframework.boot.SpringApplication;
 import org.springframework.jdbc.core.simple.JdbcClient;
@@ -41,8 +41,8 @@ public final class PausingService implements BeanPostProcessor {
 
     @Override
     public Object postProcessAfterInitialization(Object bean, String name) {
-        if (bean instanceof PaymentGateway) {
-            return pausing(PaymentGateway.class, new TableGateway(JdbcClient.create(new DriverManagerDataSource(System.getenv("JDBC_URL")))));
+        if (bean instanceof Gateway) {
+            return pausing(Gateway.class, new TableGateway(JdbcClient.create(new DriverManagerDataSource(System.getenv("JDBC_URL")))));
         }
         return bean instanceof DataSource ? pausing(DataSource.class, bean) : bean;
     }

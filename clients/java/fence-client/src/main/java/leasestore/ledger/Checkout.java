@@ -1,0 +1,168 @@
+package leasestore.ledger;
+
+import java.sql.SQLException;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Objects;
+import java.util.Optional;
+import java.util.function.UnaryOperator;
+import leasestore.client.LeaseHeldException;
+import leasestore.client.LeaseLostException;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+/**
+ * Charges each order once through one gateway. It is immutable and thread-safe: each option returns a new object. Every call
+ * is safe to repeat after an exception. Those that take the order's lease refuse to run in a transaction.
+ */
+public final class Checkout {
+    static final UnaryOperator<String> DEFAULT_LEASE = order -> "lock:order-" + order;
+    private static final Logger LOG = LoggerFactory.getLogger(Checkout.class);
+
+    /** The application's read of its own order. */
+    @FunctionalInterface
+    public interface Pricer {
+        /** Runs under the order's lease. Returns nothing unless the order awaits a payment. */
+        Optional<Price> price(LedgerTransaction tx, String order) throws SQLException;
+    }
+
+    /** The application's write to its own order. */
+    @FunctionalInterface
+    public interface Recorder {
+        /** Commits once for each attempt. After an exception, an approval is kept, and the next call repeats the write. */
+        void record(LedgerTransaction tx, PaymentAttempt attempt) throws SQLException;
+    }
+
+    /** The last two may be null. {@link Payments} has a check instead of a pricer. */
+    record Callbacks(Gateway gateway, Pricer pricer, Recorder approval, Recorder decline, Payments.OrderCheck check) {}
+
+    private final Ledger ledger;
+    private final Callbacks callbacks;
+    private final String kind;
+    private final UnaryOperator<String> leaseName;
+
+    Checkout(Ledger ledger, Callbacks callbacks, String kind, UnaryOperator<String> leaseName) {
+        this.ledger = ledger;
+        this.callbacks = callbacks;
+        this.kind = kind;
+        this.leaseName = leaseName;
+    }
+
+    /** Sets the write for a declined or cancelled attempt. */
+    public Checkout recordDecline(Recorder decline) {
+        Objects.requireNonNull(decline, "decline");
+        return new Checkout(ledger, new Callbacks(callbacks.gateway, callbacks.pricer, callbacks.approval, decline, callbacks.check), kind, leaseName);
+    }
+
+    /** Separates these orders from others with the same ids, by a name such as {@code topup}. */
+    public Checkout kind(String name) {
+        return new Checkout(ledger, callbacks, Objects.requireNonNull(name, "name"), leaseName);
+    }
+
+    /** Derives the lease's name from the canonical order id, after {@code KIND:} if there is a kind. The default is {@code lock:order-ID}. */
+    public Checkout leaseName(UnaryOperator<String> name) {
+        return new Checkout(ledger, callbacks, kind, Objects.requireNonNull(name, "name"));
+    }
+
+    /** Returns the name of the lease that a payment takes. Use it for the order's other writes. */
+    public String orderLease(String order) {
+        return leaseName.apply((kind == null ? "" : kind + ":") + OrderIds.canonical(order));
+    }
+
+    /** Like {@link #pay(String, String)}, without data. */
+    public CheckoutResult pay(String order) {
+        return pay(order, null);
+    }
+
+    /**
+     * Charges the order unless it is paid, continuing an open attempt if there is one.
+     *
+     * @param data stored with a new attempt, such as the token of a card; a pending attempt with other data is cancelled first
+     * @throws ConflictException if the order's active attempt has another price or lease name
+     * @throws LeaseLostException if the lease was lost before the charge
+     * @throws StaleTokenException if a later holder has taken over
+     */
+    public CheckoutResult pay(String order, String data) {
+        return run(ledger, new PaymentRun.Request("pay", order, data, null, null, null), null);
+    }
+
+    /** Handles a webhook by looking its attempt up. It never charges. The attempt id and the reference may be null. */
+    public CheckoutResult notify(String order, String attemptId, String reference) {
+        return notifyResult(order, attemptId, new GatewayReply(null, reference, null, null));
+    }
+
+    /** Stores the result in a verified webhook, for a gateway that has no look-up. It never charges. */
+    public CheckoutResult notifyResult(String order, String attemptId, GatewayReply reply) {
+        return run(ledger, new PaymentRun.Request("notify", order, null, attemptId, null, Objects.requireNonNull(reply, "reply")), null);
+    }
+
+    /** Cancels the order's pending attempt at the gateway. It never charges. */
+    public CheckoutResult cancel(String order) {
+        return run(ledger, PaymentRun.Request.of("cancel", order, null), null);
+    }
+
+    /** Reads an order's attempts, oldest first. */
+    public List<PaymentAttempt> attempts(String order) {
+        return read("ledger_order_payments(?, ?)", order, kind);
+    }
+
+    /** Gives up recording a charge, as after its refund. Returns false unless the attempt was unrecorded. */
+    public boolean closeUnrecorded(String attemptId, String reason) {
+        return ledger.withoutLease(tx -> tx.call("ledger_payment_close(?::text, ?)", row -> row.getLong(1) == 1, attemptId, reason).get(0));
+    }
+
+    /**
+     * Continues the open attempts of at least this age, and returns a result for each. It neither starts an attempt
+     * nor waits for a lease. A failure is logged, and does not stop the other attempts; an interrupt does.
+     */
+    public List<CheckoutResult> finishAbandoned(Duration olderThan) {
+        refuseInTransaction();
+        long millis = Ledger.notNegative("the age", olderThan).toMillis();
+        var results = new ArrayList<CheckoutResult>();
+        for (PaymentAttempt attempt : read("ledger_open_payments(? * interval '1 millisecond')", millis)) {
+            if (Thread.currentThread().isInterrupted()) {
+                break;
+            }
+            CheckoutResult result = finish(attempt);
+            results.add(result.attempt() == null ? new CheckoutResult(result.outcome(), attempt, false, result.cause()) : result);
+        }
+        return results;
+    }
+
+    /** The price applies if there is no pricer. */
+    CheckoutResult run(Ledger leasing, PaymentRun.Request request, Price price) {
+        refuseInTransaction();
+        return ledger.metrics().measure("payment." + request.intent(), CheckoutResult::outcome, () -> {
+            try (ThreadLeases.Use use = leasing.take(List.of(orderLease(LedgerTransaction.complete(request.order()))))) {
+                return new PaymentRun(leasing, use.lease(), callbacks, kind, price).run(request);
+            }
+        });
+    }
+
+    private List<PaymentAttempt> read(String function, Object... arguments) {
+        return ledger.withoutLease(tx -> tx.call(function + PaymentAttempt.COLUMNS, PaymentAttempt::read, arguments));
+    }
+
+    private CheckoutResult finish(PaymentAttempt attempt) {
+        try {
+            if (!Objects.equals(kind, attempt.kind()) || !orderLease(attempt.order()).equals(attempt.leaseName())) {
+                return new CheckoutResult(PaymentOutcome.FOREIGN, attempt, false, null);
+            }
+            var request = PaymentRun.Request.of("finish", attempt.order(), attempt.attemptId());
+            return run(ledger.waitUpTo(Duration.ZERO), request, new Price(attempt.currency(), attempt.amount()));
+        } catch (LeaseHeldException held) {
+            return new CheckoutResult(PaymentOutcome.HELD, attempt, false, null);
+        } catch (RuntimeException error) {
+            LOG.warn("cannot finish the payment of order {}", attempt.order(), error);
+            return new CheckoutResult(PaymentOutcome.ERROR, attempt, false, error);
+        }
+    }
+
+    private void refuseInTransaction() {
+        if (ledger.isInTransaction()) {
+            throw new IllegalStateException("a payment cannot run inside a transaction, because its attempt must be committed before the charge; "
+                + "call it from code that is not @Transactional, and write the order row in the record callback");
+        }
+    }
+}

@@ -1,0 +1,24 @@
+package leasestore.ledger;
+
+import java.time.Duration;
+import java.util.Optional;
+
+/** The application's calls to a gateway. They run outside any transaction, and need a timeout. An exception is logged, and means unknown. */
+public interface Gateway {
+    /** Returns a short lower-case name. It is stored with each attempt, so it must not change. */
+    String name();
+
+    /** Returns how long the gateway remembers an idempotency key. With zero, a charge is never resent. */
+    Duration keyLifetime();
+
+    /** Charges with {@link PaymentAttempt#attemptId()} as the idempotency key. It can be called more than once for an attempt. */
+    GatewayReply charge(PaymentAttempt attempt) throws Exception;
+
+    /** Looks an attempt up. Returns nothing if it cannot be found. */
+    Optional<GatewayReply> status(PaymentAttempt attempt) throws Exception;
+
+    /** Cancels a pending attempt, and returns a failure once it can no longer succeed. By default, it stays pending. */
+    default GatewayReply cancel(PaymentAttempt attempt) throws Exception {
+        return GatewayReply.pending(attempt.reference());
+    }
+}

@@ -1,0 +1,33 @@
+package leasestore.ledger;
+
+/** The outcome of a {@link Checkout} call. Those up to {@link #CONTRADICTED} are also the states of an attempt. */
+public enum PaymentOutcome {
+    /** It may have been charged. The next call continues the same attempt. */
+    UNKNOWN,
+    /** The gateway has yet to decide. */
+    PENDING,
+    /** It may have been charged, and is too old to resend. */
+    EXPIRED,
+    /** The gateway charged another amount. An operator must resolve it. */
+    MISMATCHED,
+    /** Declined or cancelled. The next payment starts a new attempt. */
+    FAILED,
+    /** Charged, but the application's write has not committed. */
+    UNRECORDED,
+    /** Charged and recorded. */
+    APPROVED,
+    /** Charged, and its recording was given up. */
+    CLOSED,
+    /** The gateway gave opposite results. An operator must settle them. */
+    CONTRADICTED,
+    /** The order does not await a payment, or has no such attempt. */
+    SKIPPED,
+    /** The open attempt belongs to another gateway, kind or lease name. */
+    FOREIGN,
+    /** The order has 100 failed attempts. */
+    TOO_MANY,
+    /** In {@link Checkout#finishAbandoned}, another worker holds the order's lease. */
+    HELD,
+    /** In {@link Checkout#finishAbandoned}, the attempt threw an exception. */
+    ERROR
+}
