@@ -159,8 +159,8 @@ async fn backlog_and_operators(db: &Database) {
 }
 
 async fn payments(db: &Database) {
-    let [start, report] = blocks(TRANSACTIONS, "Payments");
-    let [unresolved] = blocks(TRANSACTIONS, "Unresolved attempts");
+    let [start, report] = blocks(OLDER_CALLS, "Payments in SQL");
+    let [unresolved] = blocks(OLDER_CALLS, "Unresolved attempts");
     let of_any_age = unresolved.replace("5 minutes", "0");
     let order = "SELECT status FROM orders";
     sql(&db.game, "INSERT INTO orders VALUES ('order-1')").await;
