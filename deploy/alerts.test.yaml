@@ -279,6 +279,19 @@ tests:
         exp_samples:
           - {labels: '{alertname="RewardLedgerPaymentUnresolved"}', value: 1}
 
+  - name: one payment stays pending, and another unrecorded
+    interval: 1m
+    input_series:
+      - {series: 'reward_ledger_payments_pending_age_seconds', values: 603660+60x30}
+      - {series: 'reward_ledger_payments_unrecorded', values: 0x4 1x25}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 19m, exp_samples: []}
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="RewardLedgerPaymentPending"}', value: 1}
+          - {labels: '{alertname="RewardLedgerPaymentUnrecorded"}', value: 1}
+
   - name: a claim is stale
     interval: 1m
     input_series:

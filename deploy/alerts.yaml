@@ -31,7 +31,7 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "A member of {{ $labels.job }} is slow, unreachable or not ready. Find it with: lease-store cluster health"
+          summary: "A member of {{ $labels.job }} is slow, unreachable or not ready, or there are only two voters. Run: lease-store cluster health"
       - alert: LeaseStoreNodeGone
         expr: count by (job) (up == 0) and on (job) (lease_raft_term or lease_ready)
         for: 2m
@@ -167,6 +167,17 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A payment has had no result for 15 minutes, and may have been charged. Find it with: reward-ledger payments --status unresolved"
+      - alert: RewardLedgerPaymentPending
+        expr: max by (job) (reward_ledger_payments_pending_age_seconds) > 7 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "A payment has been pending for 7 days. Find it with: reward-ledger payments --status unresolved"
+      - alert: RewardLedgerPaymentUnrecorded
+        expr: max by (job) (reward_ledger_payments_unrecorded) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "An order was charged but not recorded. Find it with: reward-ledger payments --status unrecorded"
       - alert: RewardLedgerStaleClaims
         expr: sum by (job) (increase(reward_ledger_claims_total{outcome="stale"}[10m])) > 0
         labels: {severity: warning}
