@@ -4031,8 +4031,11 @@ $$;
 CREATE OR REPLACE FUNCTION reward_call_wallet(wallet text, entries ledger_entry[], path text, deferred text, OUT balances bigint[])
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
+    -- The statement is planned at every call, so one entry gets a simpler one.
+    template text := CASE cardinality(entries)
+        WHEN 1 THEN 'SELECT ARRAY[%I.%I($1[1])::bigint]' ELSE 'SELECT ARRAY(SELECT %I.%I(pg_catalog.unnest($1))::bigint)' END;
     -- The name may come from an imported file, so it is quoted again.
-    call     text := format('SELECT ARRAY(SELECT %I.%I(pg_catalog.unnest($1))::bigint)', VARIADIC parse_ident(wallet));
+    call     text := format(template, VARIADIC parse_ident(wallet));
     unused   text := set_config('search_path', path, true);
     violated text;
 BEGIN
@@ -4166,14 +4169,19 @@ BEGIN
         SELECT ARRAY(SELECT resource FROM inserted) INTO created;
     END IF;
 
-    -- As reward_lock_subject. A replay does not wait for the player's other claims, unless it has no fence: some row lock
-    -- must make its commit wait for a synchronous standby.
+    -- As reward_lock_subject. A replay does not wait for the other claims of its source key or player.
+    FOR place IN 1 .. cardinality(requests) LOOP
+        CONTINUE WHEN (requests[place]).source_key IS NULL;
+        INSERT INTO reward_subject_lock
+        SELECT DISTINCT reward_subject_hash(source_key) FROM unnest(requests) r
+        WHERE source_key IS NOT NULL AND (SELECT true FROM reward_claim_of(r.player_id, r.event)) IS NULL ORDER BY 1
+        ON CONFLICT (hash) DO UPDATE SET hash = 0 WHERE false;
+        EXIT;
+    END LOOP;
+    -- An unfenced replay does, because some row lock must make its commit wait for a synchronous standby.
     INSERT INTO reward_subject_lock
-    SELECT hash FROM (
-        SELECT DISTINCT ON (hash) reward_subject_hash(subject) AS hash, turn
-        FROM unnest(requests) r, LATERAL (VALUES (1, r.source_key), (2, r.player_id::text)) AS s (turn, subject)
-        WHERE subject IS NOT NULL AND (r.resource IS NULL OR (SELECT true FROM reward_claim_of(r.player_id, r.event)) IS NULL)
-    ) subjects ORDER BY turn, hash
+    SELECT DISTINCT ON (1) reward_subject_hash(player_id::text) FROM unnest(requests) r
+    WHERE resource IS NULL OR (SELECT true FROM reward_claim_of(r.player_id, r.event)) IS NULL ORDER BY 1
     ON CONFLICT (hash) DO UPDATE SET hash = 0 WHERE false;
 
     -- A known attempt is locked so that it is not forgotten meanwhile.
@@ -4622,7 +4630,13 @@ DECLARE
     groups  jsonb[] := ARRAY[requests];
     size    integer := CASE jsonb_typeof(requests) WHEN 'array' THEN jsonb_array_length(requests) ELSE 0 END;
     granted record;
+    -- The error that refused a group.
+    code    text;
+    message text;
+    hint    text;
+    broken  text;
 BEGIN
+    takeovers := 0;
     IF size NOT BETWEEN 1 AND 1000 THEN
         RAISE 'requests must be a JSON array of 1 to 1000 grants' USING ERRCODE = '23514';
     END IF;
@@ -4639,22 +4653,26 @@ BEGIN
                 unused := set_config('lock_timeout', '2ms', true);
             WHEN SQLSTATE 'FN000' OR data_exception OR integrity_constraint_violation OR program_limit_exceeded THEN
                 outcome := 'refused';
-                GET STACKED DIAGNOSTICS error_code = RETURNED_SQLSTATE, error_constraint = CONSTRAINT_NAME, error_message = PG_EXCEPTION_HINT;
-                error_message := concat_ws('. ', SQLERRM, nullif(error_message, ''));
+                GET STACKED DIAGNOSTICS code = RETURNED_SQLSTATE, message = MESSAGE_TEXT, hint = PG_EXCEPTION_HINT, broken = CONSTRAINT_NAME;
         END;
 
         IF outcome IS NULL THEN
-            RETURN QUERY SELECT result, granted.claim_ids[place]::ledger_number, CASE result WHEN 'applied' THEN granted.delivery END,
-                granted.balances[place], NULL, NULL, NULL, 0
-            FROM unnest(granted.outcomes) WITH ORDINALITY AS results (result, place);
+            FOR place IN 1 .. size LOOP
+                outcome := granted.outcomes[place];
+                claim_id := granted.claim_ids[place];
+                delivery := CASE outcome WHEN 'applied' THEN granted.delivery END;
+                balances := granted.balances[place];
+                RETURN NEXT;
+            END LOOP;
         ELSIF size > 1 THEN
             groups := ARRAY(
                 SELECT jsonb_agg(value ORDER BY ordinality) FROM jsonb_array_elements(requests) WITH ORDINALITY
                 GROUP BY ordinality > size / 2 ORDER BY ordinality > size / 2) || groups;
         ELSIF outcome = 'refused' THEN
-            RETURN QUERY SELECT outcome, claim_id, NULL, NULL::jsonb, error_code, error_message, nullif(error_constraint, ''), 0;
+            RETURN QUERY SELECT outcome, NULL::ledger_number, NULL, NULL::jsonb,
+                code, concat_ws('. ', message, nullif(hint, '')), nullif(broken, ''), 0;
         ELSE
-            RETURN QUERY SELECT CASE WHEN t.error_code IS NULL THEN 'blocked' ELSE 'refused' END, claim_id, NULL, NULL::jsonb,
+            RETURN QUERY SELECT CASE WHEN t.error_code IS NULL THEN 'blocked' ELSE 'refused' END, NULL::ledger_number, NULL, NULL::jsonb,
                 t.error_code, t.error_message, NULL, t.takeovers
             FROM reward_grant_take_over(requests -> 0) t;
         END IF;

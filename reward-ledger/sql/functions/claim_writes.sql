@@ -22,14 +22,19 @@ BEGIN
         SELECT ARRAY(SELECT resource FROM inserted) INTO created;
     END IF;
 
-    -- As reward_lock_subject. A replay does not wait for the player's other claims, unless it has no fence: some row lock
-    -- must make its commit wait for a synchronous standby.
+    -- As reward_lock_subject. A replay does not wait for the other claims of its source key or player.
+    FOR place IN 1 .. cardinality(requests) LOOP
+        CONTINUE WHEN (requests[place]).source_key IS NULL;
+        INSERT INTO reward_subject_lock
+        SELECT DISTINCT reward_subject_hash(source_key) FROM unnest(requests) r
+        WHERE source_key IS NOT NULL AND (SELECT true FROM reward_claim_of(r.player_id, r.event)) IS NULL ORDER BY 1
+        ON CONFLICT (hash) DO UPDATE SET hash = 0 WHERE false;
+        EXIT;
+    END LOOP;
+    -- An unfenced replay does, because some row lock must make its commit wait for a synchronous standby.
     INSERT INTO reward_subject_lock
-    SELECT hash FROM (
-        SELECT DISTINCT ON (hash) reward_subject_hash(subject) AS hash, turn
-        FROM unnest(requests) r, LATERAL (VALUES (1, r.source_key), (2, r.player_id::text)) AS s (turn, subject)
-        WHERE subject IS NOT NULL AND (r.resource IS NULL OR (SELECT true FROM reward_claim_of(r.player_id, r.event)) IS NULL)
-    ) subjects ORDER BY turn, hash
+    SELECT DISTINCT ON (1) reward_subject_hash(player_id::text) FROM unnest(requests) r
+    WHERE resource IS NULL OR (SELECT true FROM reward_claim_of(r.player_id, r.event)) IS NULL ORDER BY 1
     ON CONFLICT (hash) DO UPDATE SET hash = 0 WHERE false;
 
     -- A known attempt is locked so that it is not forgotten meanwhile.

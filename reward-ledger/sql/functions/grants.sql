@@ -190,7 +190,13 @@ DECLARE
     groups  jsonb[] := ARRAY[requests];
     size    integer := CASE jsonb_typeof(requests) WHEN 'array' THEN jsonb_array_length(requests) ELSE 0 END;
     granted record;
+    -- The error that refused a group.
+    code    text;
+    message text;
+    hint    text;
+    broken  text;
 BEGIN
+    takeovers := 0;
     IF size NOT BETWEEN 1 AND 1000 THEN
         RAISE 'requests must be a JSON array of 1 to 1000 grants' USING ERRCODE = '23514';
     END IF;
@@ -207,22 +213,26 @@ BEGIN
                 unused := set_config('lock_timeout', '2ms', true);
             WHEN SQLSTATE 'FN000' OR data_exception OR integrity_constraint_violation OR program_limit_exceeded THEN
                 outcome := 'refused';
-                GET STACKED DIAGNOSTICS error_code = RETURNED_SQLSTATE, error_constraint = CONSTRAINT_NAME, error_message = PG_EXCEPTION_HINT;
-                error_message := concat_ws('. ', SQLERRM, nullif(error_message, ''));
+                GET STACKED DIAGNOSTICS code = RETURNED_SQLSTATE, message = MESSAGE_TEXT, hint = PG_EXCEPTION_HINT, broken = CONSTRAINT_NAME;
         END;
 
         IF outcome IS NULL THEN
-            RETURN QUERY SELECT result, granted.claim_ids[place]::ledger_number, CASE result WHEN 'applied' THEN granted.delivery END,
-                granted.balances[place], NULL, NULL, NULL, 0
-            FROM unnest(granted.outcomes) WITH ORDINALITY AS results (result, place);
+            FOR place IN 1 .. size LOOP
+                outcome := granted.outcomes[place];
+                claim_id := granted.claim_ids[place];
+                delivery := CASE outcome WHEN 'applied' THEN granted.delivery END;
+                balances := granted.balances[place];
+                RETURN NEXT;
+            END LOOP;
         ELSIF size > 1 THEN
             groups := ARRAY(
                 SELECT jsonb_agg(value ORDER BY ordinality) FROM jsonb_array_elements(requests) WITH ORDINALITY
                 GROUP BY ordinality > size / 2 ORDER BY ordinality > size / 2) || groups;
         ELSIF outcome = 'refused' THEN
-            RETURN QUERY SELECT outcome, claim_id, NULL, NULL::jsonb, error_code, error_message, nullif(error_constraint, ''), 0;
+            RETURN QUERY SELECT outcome, NULL::ledger_number, NULL, NULL::jsonb,
+                code, concat_ws('. ', message, nullif(hint, '')), nullif(broken, ''), 0;
         ELSE
-            RETURN QUERY SELECT CASE WHEN t.error_code IS NULL THEN 'blocked' ELSE 'refused' END, claim_id, NULL, NULL::jsonb,
+            RETURN QUERY SELECT CASE WHEN t.error_code IS NULL THEN 'blocked' ELSE 'refused' END, NULL::ledger_number, NULL, NULL::jsonb,
                 t.error_code, t.error_message, NULL, t.takeovers
             FROM reward_grant_take_over(requests -> 0) t;
         END IF;

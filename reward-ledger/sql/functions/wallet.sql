@@ -25,8 +25,11 @@ $$;
 CREATE OR REPLACE FUNCTION reward_call_wallet(wallet text, entries ledger_entry[], path text, deferred text, OUT balances bigint[])
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
+    -- The statement is planned at every call, so one entry gets a simpler one.
+    template text := CASE cardinality(entries)
+        WHEN 1 THEN 'SELECT ARRAY[%I.%I($1[1])::bigint]' ELSE 'SELECT ARRAY(SELECT %I.%I(pg_catalog.unnest($1))::bigint)' END;
     -- The name may come from an imported file, so it is quoted again.
-    call     text := format('SELECT ARRAY(SELECT %I.%I(pg_catalog.unnest($1))::bigint)', VARIADIC parse_ident(wallet));
+    call     text := format(template, VARIADIC parse_ident(wallet));
     unused   text := set_config('search_path', path, true);
     violated text;
 BEGIN
