@@ -1,10 +1,8 @@
 package com.example.toss;
 
-import java.time.Duration;
 import leasestore.ledger.Checkout;
 import leasestore.ledger.Ledger;
 import leasestore.ledger.PaymentOutcome;
-import org.springframework.scheduling.annotation.Scheduled;
 import org.springframework.web.bind.annotation.GetMapping;
 import org.springframework.web.bind.annotation.PostMapping;
 import org.springframework.web.bind.annotation.RequestBody;
@@ -26,10 +24,5 @@ record Shop(Ledger ledger, Checkout checkout, TossGateway toss) {
             ledger.voidSource(payment.paymentKey(), "refunded");
         }
         checkout.notify(payment.orderId(), null, payment.paymentKey());
-    }
-
-    @Scheduled(fixedDelay = 60_000)
-    void finishAbandoned() {
-        checkout.finishAbandoned(Duration.ofMinutes(5));
     }
 }

@@ -1,5 +1,6 @@
 package com.example.toss;
 
+import java.time.Duration;
 import leasestore.ledger.Checkout;
 import leasestore.ledger.Grant;
 import leasestore.ledger.Ledger;
@@ -8,6 +9,7 @@ import org.springframework.boot.SpringApplication;
 import org.springframework.boot.autoconfigure.SpringBootApplication;
 import org.springframework.context.annotation.Bean;
 import org.springframework.jdbc.core.simple.JdbcClient;
+import org.springframework.scheduling.TaskScheduler;
 import org.springframework.scheduling.annotation.EnableScheduling;
 
 @SpringBootApplication
@@ -18,12 +20,14 @@ public class TossApplication {
     }
 
     @Bean
-    Checkout checkout(Ledger ledger, TossGateway toss, JdbcClient jdbc) {
+    Checkout checkout(Ledger ledger, TossGateway toss, JdbcClient jdbc, TaskScheduler scheduler) {
         Checkout.Pricer price = (tx, order) ->
             jdbc.sql("SELECT 'KRW' AS currency, amount FROM orders WHERE id = ? AND NOT paid").param(order).query(Price.class).optional();
-        return ledger.checkout(toss, price, (tx, attempt) -> {
+        Checkout checkout = ledger.checkout(toss, price, (tx, attempt) -> {
             long player = jdbc.sql("UPDATE orders SET paid = true WHERE id = ? RETURNING player").param(attempt.order()).query(Long.class).single();
             tx.grant(Grant.of(player, "purchase:" + attempt.order()).item("gold", 500).sourceKey(attempt.reference()));
         });
+        scheduler.scheduleWithFixedDelay(() -> checkout.finishAbandoned(Duration.ofMinutes(5)), Duration.ofMinutes(1));
+        return checkout;
     }
 }
