@@ -161,7 +161,7 @@ groups:
         expr: max by (job) (reward_ledger_payments_contradicted) > 0
         labels: {severity: warning}
         annotations:
-          summary: "A payment was reported as both approved and failed. Find it with reward-ledger audit and settle it."
+          summary: "A payment was reported as both approved and failed, or charged twice. Find it with reward-ledger audit and settle it."
       - alert: RewardLedgerPaymentUnresolved
         expr: max by (job) (reward_ledger_payments_oldest_age_seconds) > 900
         labels: {severity: warning}

@@ -5124,7 +5124,7 @@ BEGIN
         WHERE order_key = key AND attempt_id = coalesce(c.attempt_id, attempt_id)
             AND (c.attempt_id IS NOT NULL OR c.intent = 'notify' OR status <> 'failed' OR reward_payment_is_contradicted(a))
         ORDER BY (reference = c.reference) IS true DESC, status <> 'failed' DESC, started_at_ms DESC LIMIT 1;
-        outcome := CASE WHEN FOUND THEN 'existing' ELSE 'skipped' END;
+        outcome := CASE WHEN FOUND THEN 'existing' WHEN c.intent = 'notify' AND c.attempt_id IS NOT NULL THEN 'missing' ELSE 'skipped' END;
     END IF;
     IF outcome = 'existing' AND (p.order_in_kind IS NULL) <> (c.kind IS NULL) THEN
         RAISE 'the payment attempt % was started with a different kind', p.attempt_id USING ERRCODE = 'FN003', CONSTRAINT = 'attempt_id';
@@ -5141,13 +5141,46 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_payment_other_reference(token bigint, p payment_attempt, INOUT c reward_payment_call)
+LANGUAGE plpgsql AS $$
+DECLARE
+    message pg_catalog.text := reward_note('also charged as ' || c.reference);
+BEGIN
+    IF p.status <> 'approved' AND p.contradicted_at_ms IS NULL THEN
+        -- The first approval's reference replaces that of an earlier reply.
+        UPDATE payment_attempt SET reference = c.reference
+        WHERE attempt_id = p.attempt_id AND c.result = 'approved' AND charged_amount IS NULL;
+        RETURN;
+    END IF;
+    c.reference := NULL;
+    IF c.result = 'approved' AND p.status <> 'failed' THEN
+        c.result := 'unknown';
+        -- A stale worker's approval was the first charge.
+        UPDATE payment_attempt SET status = 'approved', found_at_ms = contradicted_at_ms, found_by_token = contradicted_by_token,
+            note = contradiction_note
+        WHERE attempt_id = p.attempt_id AND status <> 'approved';
+        UPDATE payment_attempt SET contradicted_at_ms = reward_now_ms(), contradicted_by_token = token, contradicted_by_reason = NULL,
+            contradiction_note = message, settled_at_ms = NULL, settled_reason = NULL
+        WHERE attempt_id = p.attempt_id AND contradiction_note IS DISTINCT FROM message;
+    END IF;
+END
+$$;
+
 CREATE OR REPLACE FUNCTION reward_payment_reply(name text, token bigint, c reward_payment_call, INOUT p payment_attempt,
     OUT stale boolean, OUT changed boolean)
 LANGUAGE plpgsql AS $$
 DECLARE
-    result pg_catalog.text := CASE WHEN c.result IN ('pending', 'absent') THEN 'unknown' ELSE c.result END;
+    result pg_catalog.text;
     report pg_catalog.record;
 BEGIN
+    IF c.intent = 'notify' AND c.after = 'look_up' AND c.result = 'failed' AND p.status = 'approved'
+        AND coalesce(c.reference, '') <> p.reference THEN
+        -- The failure of a second charge says nothing about the first.
+        c.result := 'unknown';
+    ELSIF c.reference <> p.reference THEN
+        c := reward_payment_other_reference(token, p, c);
+    END IF;
+    result := CASE WHEN c.result IN ('pending', 'absent') THEN 'unknown' ELSE c.result END;
     IF result = 'approved' AND c.charged_amount NOT IN (p.amount, coalesce(p.charged_amount, p.amount)) THEN
         UPDATE payment_attempt SET charged_amount = c.charged_amount WHERE attempt_id = p.attempt_id;
         c.note := format('the gateway charged %s instead of %s', c.charged_amount, p.amount);
@@ -5156,8 +5189,8 @@ BEGIN
     ELSIF result = 'failed' AND p.gateway IS DISTINCT FROM c.gateway THEN
         -- Another gateway may have charged it.
         result := 'unknown';
-    ELSIF c.intent = 'notify' AND p.settled_at_ms IS NOT NULL THEN
-        -- A webhook is repeated under a new token, and must not reopen what an operator has settled.
+    ELSIF (c.intent = 'notify' OR (c.after = 'look_up' AND p.status = 'approved')) AND p.settled_at_ms IS NOT NULL THEN
+        -- A webhook or a look-up is repeated under a new token, and must not reopen what an operator has settled.
         result := 'unknown';
     END IF;
     report := reward_payment_report(name, token, p.attempt_id, result, c.note);
@@ -5190,13 +5223,19 @@ DECLARE
 BEGIN
     step := 'done';
     outcome := reward_payment_state(p);
-    IF outcome IN ('contradicted', 'mismatched', 'closed') THEN
+    IF c.intent = 'notify' AND c.result IS NULL AND p.status = 'approved' AND c.attempt_id IS NOT NULL AND c.reference <> p.reference THEN
+        -- It may be a second charge.
+        step := 'look_up';
+    ELSIF outcome IN ('contradicted', 'mismatched', 'closed') THEN
         RETURN;
     ELSIF outcome = 'unrecorded' THEN
         step := CASE
             WHEN (c.currency, c.amount) <> (p.currency, p.amount) THEN 'done'
+            -- A judgement has no reference, and `record` may need one.
+            WHEN p.gateway IS NOT NULL AND p.found_by_reason IS NOT NULL AND p.reference IS NULL AND c.result IS NULL THEN 'look_up'
             WHEN changed OR p.gateway IS NOT NULL THEN 'record'
-            -- A program that names no gateway may have fulfilled the order in another way.
+            -- A program that names no gateway may have fulfilled the order in another way, or its operator by hand.
+            WHEN c.gateway IS NULL AND p.found_by_reason IS NOT NULL THEN 'record_if_awaited'
             WHEN c.gateway IS NULL THEN 'record_unless_paid'
             WHEN c.amount IS NOT NULL THEN 'record'
             ELSE 'done' END;
@@ -5263,7 +5302,7 @@ BEGIN
         outcome := reward_payment_state(p);
     ELSIF step = 'look_up' AND c.attempt_id IS NOT NULL THEN
         -- A webhook's reference is stored only when the gateway confirms it.
-        p.reference := coalesce(p.reference, c.reference);
+        p.reference := CASE p.status WHEN 'approved' THEN c.reference ELSE coalesce(p.reference, c.reference) END;
     END IF;
 END
 $$;

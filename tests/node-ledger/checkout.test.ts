@@ -2,12 +2,13 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 
-import { type Checkout, type Gateway, LeaseHeldError, WalletRejectedError } from "fence-client";
+import { type Checkout, FenceClient, type Gateway, LeaseHeldError, Ledger, WalletRejectedError } from "fence-client";
 import pg from "pg";
 
-import { newId } from "./fixture.js";
+import { newId, oddSchema, pool, servers } from "./fixture.js";
 import { goldOf } from "./game.js";
 import { client, game, ledger, Sale } from "./stripe-fixture.js";
+import { stripeGateway } from "./stripe-gateway.js";
 
 const ONCE = { charges: 1, records: 1 };
 
@@ -19,8 +20,8 @@ function withSale(name: string, body: (sale: Sale) => Promise<void>): void {
     });
 }
 
-function otherCheckout(calls: Partial<Gateway> = {}, kind?: string): Checkout {
-    return ledger.checkout({
+function otherCheckout(calls: Partial<Gateway> = {}, kind?: string, on = ledger): Checkout {
+    return on.checkout({
         gateway: { name: "b", keyLifetimeMs: 0, charge: () => ({ result: "approved" }), status: () => null, ...calls },
         price: () => ({ currency: "usd", amount: 4900 }),
         record: () => undefined,
@@ -77,6 +78,43 @@ withSale("after a lost reply, neither an expired key nor another gateway charges
     sale.mock.refund(sale.mock.intents[0]);
     await sale.deliver();
     assert.deepEqual([await sale.counts(), await goldOf(game, sale.order)], [ONCE, 0]);
+});
+
+withSale("the webhook of a second charge contradicts the approval, unless that charge failed", async (sale) => {
+    await sale.pay("visa");
+    const [attempt] = await sale.checkout.attempts(sale.order);
+    const lateWorker = stripeGateway(await sale.mock.connect());
+    for (const [data, state] of Object.entries({ declined: "approved", visa: "contradicted" })) {
+        await sale.passADay();
+        await lateWorker.charge({ ...attempt, data });
+        await sale.deliver();
+        assert.equal(await sale.pay("visa"), state);
+    }
+    const [first, , second] = sale.mock.intents;
+    assert.deepEqual(
+        await sale.query("SELECT reference, contradiction_note FROM ledger.payment_attempt WHERE order_id = $1"),
+        [{ reference: first.id, contradiction_note: `also charged as ${second.id}` }],
+    );
+    assert.deepEqual(await sale.counts(), { charges: 2, records: 1 });
+});
+
+test("a webhook of an attempt that the ledger lacks is logged and counted", async (t) => {
+    const events: string[] = [];
+    const logging = await FenceClient.connect(servers, { onWarning: ({ message }) => events.push(message) });
+    t.after(() => logging.close());
+    const on = new Ledger(logging, pool, { onMetric: (call) => events.push(`${call.operation} ${call.outcome}`) });
+    await otherCheckout({}, undefined, on).notify({ order: newId(), attemptId: "erased" });
+    assert.match(events.join(), /attempt erased of order .*,payment.notify missing$/);
+});
+
+test("in a named schema, a checkout continues an attempt of the older API", async (t) => {
+    const named = new Ledger(client, pool, { schema: oddSchema(t) });
+    await named.installSchema();
+    const older = named.payments({ charge: () => "unknown", status: () => null, record: () => undefined });
+    await older.pay({ order: 7, currency: "usd", amount: 4900 });
+    const checkout = otherCheckout({ status: () => ({ result: "approved" }) }, undefined, named);
+    const { outcome, recorded } = await checkout.notify({ order: 7 });
+    assert.deepEqual([outcome, recorded], ["approved", true]);
 });
 
 for (const end of ["approved", "closed"]) {

@@ -103,6 +103,15 @@ test("a record that failed runs again, without another charge", async () => {
     assert.equal(await creditsOf(order), 1);
 });
 
+test("an operator's approval is recorded only if the order is known to await it", async () => {
+    const order = newId();
+    await pay(order, { charge: () => "unknown" });
+    const judged = "status = 'approved', found_by_token = NULL, found_by_reason = 'fulfilled by hand'";
+    await pool.query(`UPDATE ledger.payment_attempt SET ${judged} WHERE order_id = $1`, [order]);
+    assert.deepEqual([await pay(order), await creditsOf(order)], ["approved", 0]);
+    assert.deepEqual([await pay(order, { awaitsPayment: () => true }), await creditsOf(order)], ["approved", 1]);
+});
+
 test("a missing key lifetime and a gateway's exception are logged, and the exception is counted", async (t) => {
     const warnings: string[] = [];
     const metrics: string[] = [];

@@ -23,6 +23,9 @@ await game.pool.query(`
 
 /** One order, whose player has the same id, with a gateway of its own. */
 export class Sale {
+    /** The attempt id of each charge at another gateway. */
+    readonly otherCharges: string[] = [];
+
     private constructor(
         readonly order: string,
         readonly mock: StripeMock,
@@ -57,7 +60,7 @@ export class Sale {
     async counts(): Promise<{ charges: number; records: number }> {
         const [{ records }] = await this.query("SELECT records FROM orders WHERE id = $1");
         const charges = this.mock.intents.filter(({ status }) => status === "succeeded").length;
-        return { charges, records: Number(records) };
+        return { charges: charges + this.otherCharges.length, records: Number(records) };
     }
 
     async query(text: string): Promise<Record<string, unknown>[]> {

@@ -337,8 +337,8 @@ pub enum Violation {
     },
     /// A payment attempt has an unsettled contradiction.
     #[error(
-        "payment attempt {attempt} of order {order} was reported as both approved and failed; check the gateway and \
-         settle it with a judgement"
+        "payment attempt {attempt} of order {order} was reported as both approved and failed, or charged twice; \
+         check the gateway and settle it with a judgement"
     )]
     PaymentContradicted {
         /// The order id.

@@ -299,7 +299,22 @@ pub(crate) fn report(
     if report.reply.recording == Some(Recording::Closed) {
         return report.close(same);
     }
-    let report = &report.qualified(same);
+    let (mut report, mut attempt) = (report.clone(), same.clone());
+    report.compare_reference(&mut attempt, at);
+    let mut decision = apply(&attempt, active, seen, &report.qualified(&attempt), at);
+    if attempt != *same {
+        decision.write.get_or_insert(attempt);
+    }
+    decision
+}
+
+fn apply(
+    same: &PaymentAttempt,
+    active: Option<&PaymentAttempt>,
+    seen: Option<FenceToken>,
+    report: &PaymentReport,
+    at: UnixMillis,
+) -> PaymentDecision<ReportOutcome> {
     let mut raise = None;
     let by = match &report.witness {
         PaymentWitness::Worker(presented) => {

@@ -2,7 +2,8 @@
 
 use super::payment::{Judgement, PaymentDecision, PaymentReport, PaymentWitness, ReportOutcome};
 use crate::types::{
-    Amount, AttemptId, Note, PaymentAttempt, PaymentResult, PaymentStatus, Reason, Recording,
+    Amount, AttemptId, Contradiction, Finding, FoundBy, Note, PaymentAttempt, PaymentResult, PaymentStatus,
+    Reason, Recording, UnixMillis,
 };
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -33,7 +34,7 @@ impl PaymentReport {
         report
     }
 
-    /// Adds the gateway's own id of the attempt.
+    /// Adds the gateway's own id of the attempt. A second approval with another id opens a contradiction.
     #[must_use]
     pub fn with_reference(mut self, reference: &str) -> Self {
         self.reply.reference = (!reference.is_empty()).then(|| Note::new(reference));
@@ -59,6 +60,40 @@ impl PaymentReport {
     pub const fn recorded(mut self) -> Self {
         self.reply.recording = Some(Recording::Done);
         self
+    }
+
+    /// Keeps the reference of the first approval. An approval with another one is a second charge, even from a stale worker.
+    pub(super) fn compare_reference(&mut self, attempt: &mut PaymentAttempt, at: UnixMillis) {
+        let (Some(reported), Some(stored), &PaymentWitness::Worker(token)) =
+            (&self.reply.reference, &attempt.details.reference, &self.witness)
+        else {
+            return;
+        };
+        if reported.as_str() == stored {
+            return;
+        }
+        let approves = self.result == PaymentResult::Approved;
+        if !matches!(attempt.status, PaymentStatus::Approved(_)) && attempt.contradiction.is_none() {
+            if approves && attempt.details.charged_amount.is_none() {
+                attempt.details.reference = Some(reported.to_string());
+            }
+            return;
+        }
+        let note = Note::new(format!("also charged as {reported}"));
+        self.reply.reference = None;
+        if approves && attempt.is_active() {
+            self.result = PaymentResult::Unknown;
+            let known = attempt.contradiction.as_ref().map(|it| &it.report);
+            if let Some(stale_approval) = known.filter(|_| attempt.is_unresolved()) {
+                attempt.status = PaymentStatus::Approved(stale_approval.clone());
+            }
+            if known.is_none_or(|it| it.note != note) {
+                attempt.contradiction = Some(Box::new(Contradiction {
+                    report: Finding::new(at, FoundBy::Worker(token), note),
+                    settled: None,
+                }));
+            }
+        }
     }
 
     /// The report as it counts for this attempt. It keeps its amount only if that is a new mismatch.

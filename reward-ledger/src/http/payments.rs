@@ -87,7 +87,8 @@ pub(super) async fn start(state: State, Json(mut body): Json) -> Reply {
         )),
         PaymentOutcome::Contradicted(attempt) => Err(refused(
             "payment-contradicted",
-            "an attempt of this order was reported as both approved and failed; settle it with a judgement first",
+            "an attempt of this order was reported as both approved and failed, or charged twice; \
+             settle it with a judgement first",
             &attempt,
         )),
         PaymentOutcome::Stale {

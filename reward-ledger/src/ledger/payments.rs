@@ -42,7 +42,8 @@ impl Ledger {
                 order = attempt.order.as_str(),
                 attempt = attempt.attempt.as_str(),
                 status = attempt.status.name(),
-                "a payment was reported as both approved and failed; check the gateway and settle it with a judgement"
+                "a payment was reported as both approved and failed, or charged twice; \
+                 check the gateway and settle it with a judgement"
             );
         }
         Ok(outcome)

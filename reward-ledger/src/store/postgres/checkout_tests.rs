@@ -122,7 +122,14 @@ async fn an_approval_is_listed_until_it_is_recorded_once_or_closed() {
         (OPEN, "unrecorded"),
         (OLD_START, "FN003 attempt_id"),
         (OLD_APPROVAL, "FN003 attempt_id"),
-        (&call(5, &json!({ "record_failed": true })), "done unrecorded"),
+        (pay, "look_up unrecorded"),
+        (
+            &call(
+                5,
+                &json!({ "result": "approved", "reference": "pi_1", "record_failed": true }),
+            ),
+            "done unrecorded",
+        ),
         ("BEGIN", ""),
         (close, "1"),
         (pay, "done closed"),
@@ -259,14 +266,48 @@ fn report_of(attempt: AttemptId, (token, name, reference, amount): Reply) -> Pay
 }
 
 #[tokio::test]
+async fn a_second_charge_is_contradicted_until_it_is_settled() {
+    if !installed_or_skip() {
+        return;
+    }
+    let (_, ledger, session) = opened().await;
+    for (order, first, second) in [("1", 5, 5), ("2", 5, 4), ("3", 4, 5), ("4", 4, 4)] {
+        run(&session, &call(5, &json!({ "order_id": order }))).await;
+        let id = attempt_of(&ledger, order).await.attempt;
+        let approve = async |token: u64, reference: &'static str| {
+            let report = report_of(id.clone(), (token, "approved", reference, 499));
+            drop(ledger.report_payment(report).await.unwrap());
+            attempt_of(&ledger, order).await
+        };
+        assert!(!approve(first, "pi_1").await.is_contradicted());
+        let attempt = approve(second, "pi_2").await;
+        assert!(attempt.is_contradicted(), "order {order}");
+        assert_eq!(attempt.details.reference.as_deref(), Some("pi_1"));
+        assert_eq!(
+            attempt.contradiction.unwrap().report.note.as_str(),
+            "also charged as pi_2"
+        );
+
+        let judgement = PaymentReport::of_person(id.clone(), Judgement::Approved, refund());
+        drop(ledger.report_payment(judgement).await.unwrap());
+        assert!(!approve(5, "pi_2").await.is_contradicted());
+        for (reference, step) in [("pi_2", "record approved"), ("pi_3", "done contradicted")] {
+            let notice = json!({ "order_id": order, "intent": "notify", "result": "approved", "reference": reference });
+            assert_eq!(run(&session, &call(5, &notice)).await, step);
+        }
+    }
+}
+
+#[tokio::test]
 async fn sql_and_rust_agree_on_every_pair_of_replies() {
-    const REPLIES: [Reply; 7] = [
+    const REPLIES: [Reply; 8] = [
         (5, "approved", "pi_1", 499),
         (5, "approved", "", 199),
         (5, "failed", "", 499),
         (5, "pending", "pi_2", 499),
         (5, "unknown", "", 499),
         (4, "approved", "pi_3", 499),
+        (4, "approved", "pi_1", 499),
         (4, "approved", "", 199),
     ];
     if !installed_or_skip() {

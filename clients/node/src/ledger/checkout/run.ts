@@ -56,6 +56,10 @@ export class PaymentRun<Db> {
                 const name = describe([this.lease.name]);
                 throw new StaleTokenError(`${name} has had a newer holder; repeat the call to learn the result`);
             }
+            if (outcome === "missing") {
+                const named = `payment attempt ${String(first.attempt_id)} of order ${first.order_id}`;
+                this.telemetry.warn(new LedgerError(`a webhook names ${named}, which this ledger does not have`));
+            }
             const method = METHODS[step];
             if (attempt && method && this.hooks.gateway[method]) {
                 const { intent, order_id, data } = first;

@@ -74,7 +74,7 @@ export interface Notice extends Partial<Reply> {
 
 export interface CheckoutResult {
     /** Only `finishAbandoned` returns `held` and `error`. */
-    readonly outcome: AttemptState | "skipped" | "foreign" | "too_many" | "held" | "error";
+    readonly outcome: AttemptState | "skipped" | "missing" | "foreign" | "too_many" | "held" | "error";
     readonly attempt?: Attempt | undefined;
     /** Whether this call ran `record` or `recordDecline`, and saw it commit. */
     readonly recorded: boolean;

@@ -18,10 +18,12 @@ public enum PaymentOutcome {
     APPROVED,
     /** Charged, and its recording was given up. */
     CLOSED,
-    /** The gateway gave opposite results. An operator must settle them. */
+    /** The gateway gave opposite results, or charged twice. An operator must settle it. */
     CONTRADICTED,
-    /** The order does not await a payment, or has no such attempt. */
+    /** The order does not await a payment, or has no attempt to continue. */
     SKIPPED,
+    /** A webhook names an attempt that this ledger has lost, or that another ledger started. */
+    MISSING,
     /** The open attempt belongs to another gateway, kind or lease name. */
     FOREIGN,
     /** The order has 100 failed attempts. */

@@ -60,6 +60,9 @@ final class PaymentRun {
             if (step.outcome.equals("stale")) {
                 throw new StaleTokenException(lease + " is stale; repeat the call to learn its result", null);
             }
+            if (step.outcome.equals("missing")) {
+                LOG.warn("a webhook names payment attempt {} of order {}, which this ledger does not have", first.attemptId, first.order);
+            }
             if (GATEWAY_METHODS.containsKey(step.name)) {
                 GatewayReply reply = ask(GATEWAY_METHODS.get(step.name), step.attempt);
                 request = new Request(first.intent, first.order, first.data, step.attempt.attemptId(), step.name, reply);

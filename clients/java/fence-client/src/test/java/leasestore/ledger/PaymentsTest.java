@@ -71,6 +71,14 @@ class PaymentsTest extends LedgerFixture implements PaymentGateway {
     }
 
     @Test
+    void aWebhookOfAMissingAttemptIsLogged() {
+        var callbacks = new Checkout.Callbacks(new UnnamedGateway(this, null), null, null, null, null);
+        var checkout = new Checkout(ledger, callbacks, null, Checkout.DEFAULT_LEASE);
+        String log = logOf(() -> assertEquals("MISSING", checkout.notify("order-1", "erased", null).outcome().name()));
+        assertTrue(log.contains("attempt erased of order order-1"), log);
+    }
+
+    @Test
     void aGatewayErrorIsUnknownAndTheAttemptIsAdopted() {
         charge = () -> {
             throw new InterruptedException();
