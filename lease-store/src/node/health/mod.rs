@@ -198,7 +198,9 @@ impl<I: Instant> Health<I> {
 
     /// The leadership that this node would help to replace.
     fn suspect(&self) -> Option<LeadershipId> {
-        let fails = self.leader.is_bad() || self.leader_blocked >= MISSES_BAD;
+        // A new leader is not ready until its first commit, which can be slow after an outage.
+        let has_settled = self.round_at >= self.elected_at + self.interval() * WINDOW;
+        let fails = self.leader.is_bad() || (has_settled && self.leader_blocked >= MISSES_BAD);
         let has_successor = self.has_majority(|link| link.window.is_good() && !link.drops_large_packets());
         let is_due = self.handover_debt <= (HANDOVER_BURST - 1) * ROUNDS_PER_HANDOVER;
         self.leadership.filter(|_| fails && has_successor && is_due)

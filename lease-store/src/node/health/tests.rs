@@ -144,12 +144,14 @@ fn a_leader_is_suspected_in_its_second_stall_and_not_in_its_first() {
 #[test]
 fn handovers_are_rationed_after_a_burst_unless_a_leader_was_well() {
     for (well, tolerated) in [
-        (0, ROUNDS_PER_HANDOVER - 2 * MISSES_BAD),
+        (0, ROUNDS_PER_HANDOVER - 2 * (WINDOW + 1)),
         (WINDOW, MISSES_BAD - 1),
     ] {
         let mut follower = Follower::of_node_1();
         for (term, node) in [(2, 2), (3, 1), (4, 2)] {
-            follower.rounds(MISSES_BAD, [Failing; 2]);
+            follower.rounds(WINDOW, [Failing; 2]);
+            assert_eq!(follower.suspects(), term == 2, "a new leader gets one window");
+            follower.rounds(1, [Failing; 2]);
             assert!(follower.suspects());
             follower.leadership = LeadershipId { term, node };
         }
