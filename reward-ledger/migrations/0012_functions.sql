@@ -1257,6 +1257,8 @@ DECLARE
 BEGIN
     IF unknown <> '{}' THEN
         RAISE 'the grant has unknown fields: %', left(unknown::text, 200) USING ERRCODE = '23514';
+    ELSIF items -> 'undefined' IS NOT NULL THEN
+        RAISE 'the item name undefined seems to be built from a missing value' USING ERRCODE = '23514';
     ELSIF token IS NOT NULL THEN
         unused := reward_check_token(resource, token, NULL);
     ELSIF (request ->> 'unfenced')::boolean THEN

@@ -26,6 +26,11 @@ function before(hook: () => unknown): QueryFunction {
     };
 }
 
+test("a missing source key or item name is refused", async () => {
+    await assert.rejects(ledger.grant({ ...quest(), sourceKey: undefined }), /sourceKey is undefined/);
+    await assert.rejects(ledger.grant({ ...quest(), items: { undefined: 1 } }), /missing value/);
+});
+
 test("concurrent calls share a statement, and keep their own outcomes", async () => {
     let statements = 0;
     const storeless = new Ledger(

@@ -69,7 +69,7 @@ function grantUnder({ name, token }: Fence, { id, job, serviceUrl }: Message): P
 
 function grant(message: Message): Promise<unknown> {
     const { via, player, event, gold, sourceKey } = message.job;
-    const reward = { player, event, items: { gold }, sourceKey };
+    const reward = { player, event, items: { gold }, ...(sourceKey ? { sourceKey } : {}) };
     const name = ledger.playerLease(player);
     if (via === "client") return ledger.grant(reward);
     if (via !== "transaction") return client.withLease(name, LEASE, (lease) => grantUnder(lease, message));

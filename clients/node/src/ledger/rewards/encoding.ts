@@ -17,7 +17,7 @@ const text = sqlText(0, REQUEST_LENGTH_MAX);
 
 export const player: Rule = (value, what) => (typeof value === "string" ? playerText : id)(value, what);
 
-export const checkReward = fields(
+const checkRewardFields = fields(
     "cannot grant",
     { player, event: text, items },
     { sourceKey: text, sourceOnce: flag, metadata: recordOf(text, '{ store: "steam" }'), allowRandomLook: flag },
@@ -25,6 +25,13 @@ export const checkReward = fields(
 export const checkEventVoid = fields("cannot void", { player, event: text, reason: text });
 export const checkSourceVoid = fields("cannot void", { sourceKey: text, reason: text });
 export const checkKey = fields("cannot get a reward", { player, event: text });
+
+export function checkReward(reward: Reward): void {
+    checkRewardFields(reward);
+    if ("sourceKey" in reward && reward.sourceKey === undefined) {
+        throw new TypeError("cannot grant: sourceKey is undefined, so no refund could find this reward; set or omit it");
+    }
+}
 
 export function playerLease(player: Id): string {
     return `lock:player-${String(player)}`;
