@@ -76,8 +76,8 @@ fn recorded() -> Vec<Vec<u8>> {
 /// The row, if the bytes are read as one; they then say the same once they are written anew, and are no more.
 fn settled<R: Record + PartialEq + Debug>(bytes: &[u8]) -> Option<R> {
     let row: R = decode(bytes).ok()?;
-    // A payment of version 1 gains one byte.
-    let gained = usize::from(bytes[0] != R::VERSION);
+    // A payment gains one byte for each later version.
+    let gained = usize::from(R::VERSION - bytes[0]);
     assert!(encode(&row).unwrap().len() <= bytes.len() + gained);
     Some(stored(&row))
 }
