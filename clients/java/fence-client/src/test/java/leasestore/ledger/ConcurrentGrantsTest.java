@@ -37,7 +37,7 @@ class ConcurrentGrantsTest extends WalletFixture {
             var calls = startEach(400, id -> tested.grant(Grant.of(id, "quest-1").item(items.getOrDefault(id, "gold"), id)));
             taken.close();
             assertFails(WalletRejectedException.class, calls.get(0));
-            assertEquals("P0001", assertFails(LedgerException.class, calls.get(1)).sqlState());
+            assertFails(WalletRejectedException.class, calls.get(1));
             for (int i = 2; i < calls.size(); i++) {
                 assertEquals(Map.of("gold", player + i), calls.get(i).join().balances());
             }
