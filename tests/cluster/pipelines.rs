@@ -39,9 +39,11 @@ fn reads_that_arrive_together_share_one_read_index() {
 
 #[test]
 fn a_read_that_is_resent_does_not_see_the_writes_behind_it() {
-    let mut trio = Trio::form_on_wires_with(&["--heartbeat-interval", "50ms", "--election-timeout", "300ms"]);
-    // An attempt proves nothing if the election outlasts the stall limit.
+    // An attempt proves nothing if the election outlasts the stall limit. That is likely if it needs a node that has
+    // just restarted, so each attempt has a new cluster.
     wait_until("a resent read is answered", || {
+        let mut trio =
+            Trio::form_on_wires_with(&["--heartbeat-interval", "50ms", "--election-timeout", "300ms"]);
         let leader = trio.leader();
         let [follower, _] = others(leader);
         trio.wait_for_write(follower);
@@ -52,8 +54,6 @@ fn a_read_that_is_resent_does_not_see_the_writes_behind_it() {
         let applied = (0..100).any(|_| observer.say("GET key") == "\"2\"");
         trio.kill(leader);
         let [set, get, _] = [(); 3].map(|()| client.hear());
-        trio.wires().heal();
-        trio.start(leader);
         assert_ne!(get, "\"2\"");
         (applied && set == "+OK" && get == "\"1\"").then_some(())
     });
