@@ -27,15 +27,16 @@ struct PaymentRequest {
     /// Separates the order from others with the same id; the other routes then name it KIND:ID, as the response does
     #[schema(pattern = "^[a-z][a-z0-9_-]{0,31}$")]
     kind: Option<String>,
-    gateway: Option<PaymentGateway>,
+    gateway: Option<GatewayRequest>,
     /// Up to 1,024 bytes that are stored with a new attempt
+    #[schema(pattern = r"^[^\u0000]*$", max_length = 1024)]
     data: Option<String>,
 }
 
 /// With a gateway, an approval is listed as unrecorded until a report says recorded
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-struct PaymentGateway {
+struct GatewayRequest {
     #[schema(pattern = "^[a-z][a-z0-9_-]{0,31}$")]
     name: String,
     key_lifetime_ms: json::Count,
