@@ -5043,6 +5043,8 @@ LANGUAGE plpgsql IMMUTABLE AS $$
 BEGIN
     IF kind !~ '^[a-z][a-z0-9_-]{0,31}$' THEN
         RAISE 'the kind of order must be a lower-case letter and up to 31 more letters, digits, - or _' USING ERRCODE = '23514';
+    ELSIF kind IS NOT NULL AND octet_length(id) > 95 THEN
+        RAISE 'the id of an order with a kind must have at most 95 bytes' USING ERRCODE = '23514';
     ELSIF (btrim(id) <> '') IS NOT true THEN
         RAISE 'the order id must be 1 to 128 printable ASCII characters' USING ERRCODE = '23514';
     END IF;

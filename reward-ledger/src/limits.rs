@@ -24,6 +24,8 @@ pub const METADATA_BYTES_MAX: usize = 1_024;
 pub const BUNDLE_ITEMS_MAX: u8 = 32;
 /// Maximum order id length in bytes.
 pub const ORDER_ID_BYTES_MAX: usize = 128;
+/// The longest id of an order that has a kind, in bytes. It leaves room for the longest kind and a colon.
+pub const ORDER_IN_KIND_BYTES_MAX: usize = 95;
 /// Maximum length of an operator's reason or a stored note, in bytes.
 pub const REASON_BYTES_MAX: usize = 256;
 

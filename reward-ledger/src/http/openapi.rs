@@ -65,7 +65,7 @@ pub(super) fn document(guarded: OpenApi, application: &OpenApi, public: &OpenApi
     schemas["Bundle"] = claim(&variant(&schemas["Claim"], "", [("items", items)]));
     schemas["Claim"]["properties"]["item"] = json!({ "oneOf": [{ "type": "null" }, schema("Item")] });
     schemas["Claim"] = claim(&variant(&schemas["Claim"], "", [("amount", schema("Positive"))]));
-    schemas["PaymentRequest"] = json!({ "oneOf": fenced(&schemas["PaymentRequest"]) });
+    schemas["PaymentRequest"] = payment(&schemas["PaymentRequest"], &schemas["Name"]);
     schemas["AuditRequest"]["properties"]["books"]["items"] = book();
     for (name, schema) in entries(schemas) {
         if name.ends_with("Request") || ["Claim", "Bundle", "ClaimFilter"].contains(&name.as_str()) {
@@ -186,6 +186,22 @@ fn claim(object: &Value) -> Value {
     let flag =
         json!({ "const": true, "description": "Marks the claim as unfenced; the service must allow this" });
     json!({ "oneOf": [text, hex, variant(&object, "Unfenced", [("unfenced", flag)])] })
+}
+
+/// A payment without a kind, or with a kind and an order id that leaves room for it.
+fn payment(object: &Value, order_id: &Value) -> Value {
+    let (mut plain, mut kind) = (object.clone(), object["properties"]["kind"].clone());
+    plain["properties"]["kind"] = json!({ "type": "null" });
+    kind["type"] = "string".into();
+    let mut of_kind = variant(object, "", [("kind", kind)]);
+    of_kind["properties"]["order_id"] = json!({
+        "type": "string",
+        "pattern": order_id["pattern"],
+        "minLength": 1,
+        "maxLength": crate::limits::ORDER_IN_KIND_BYTES_MAX,
+    });
+    let forms = [fenced(&plain), fenced(&of_kind)].concat();
+    json!({ "oneOf": forms })
 }
 
 /// The members that most problems have. Each problem type may add its own.

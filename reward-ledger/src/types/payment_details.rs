@@ -110,6 +110,12 @@ impl OrderId {
     /// [`InvalidField`] if the kind is not a short lower-case name, or the result is too long.
     pub fn of_kind(&self, kind: &str) -> Result<Self, InvalidField> {
         check_name("kind", kind)?;
+        check_length(
+            "order id",
+            1,
+            crate::limits::ORDER_IN_KIND_BYTES_MAX,
+            self.as_str().len(),
+        )?;
         Self::new(format!("{kind}:{}", self.canonical()))
     }
 }
