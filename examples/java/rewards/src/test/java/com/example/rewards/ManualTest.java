@@ -1,5 +1,6 @@
 package com.example.rewards;
 
+import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -7,7 +8,10 @@ import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
+import java.util.Set;
+import java.util.TreeSet;
 import java.util.regex.Pattern;
+import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 
@@ -29,6 +33,27 @@ class ManualTest {
         List<String> blocks = BLOCK.matcher(Files.readString(Path.of("../../../docs/start", page))).results().map(block -> block.group(1)).toList();
         assertFalse(blocks.isEmpty());
         blocks.forEach(block -> assertTrue(sources.toString().contains(withoutSpace(block)), block));
+    }
+
+    @Test
+    void theGradleBuildHasTheDependenciesOfTheMavenBuild() throws IOException {
+        String page = withoutSpace(Files.readString(Path.of("../../../docs/start/java.md")));
+        Set<String> maven = coordinates(page, "<dependency><groupId>(.*?)</groupId><artifactId>(.*?)</artifactId>(?:<version>(.*?)<)?");
+        Set<String> gradle = coordinates(page, "(?i)(?:implementation|runtimeOnly)\\(\"([^:\"]+):([^:\"]+)(?::([^\"]+))?\"");
+        // The test starter includes Jupiter, and Maven adds the launcher itself.
+        gradle.add("org.junit.jupiter:junit-jupiter");
+        maven.add("org.junit.platform:junit-platform-launcher");
+        assertEquals(maven, gradle);
+
+        String boot = Pattern.compile("<parent>.*?<version>(.*?)<").matcher(page).results().findFirst().orElseThrow().group(1);
+        assertTrue(page.contains("id(\"org.springframework.boot\")version\"" + boot + "\""), "the plugin's version must be " + boot);
+        assertTrue(page.contains("spring-boot-dependencies:" + boot + "\""), "the platform's version must be " + boot);
+    }
+
+    /** The pattern captures a group, an artifact and an optional version. */
+    private static Set<String> coordinates(String text, String pattern) {
+        return new TreeSet<>(Pattern.compile(pattern).matcher(text).results()
+            .map(match -> match.group(1) + ":" + match.group(2) + (match.group(3) == null ? "" : ":" + match.group(3))).toList());
     }
 
     private static String withoutSpace(String text) {
