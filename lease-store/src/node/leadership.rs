@@ -75,6 +75,10 @@ impl<R: Rt> Leadership<R> {
             };
             let Some(role) = changed else { break };
             while watched.role() == role {
+                if !self.node.is_running() {
+                    self.publish(Role::Following { leader: None });
+                    break;
+                }
                 let follows = matches!(role, RaftRole::Following { leader: Some(_) });
                 if follows && registration != Registration::Done && !self.is_admitted() {
                     R::sleep(LOOK_EVERY).await;

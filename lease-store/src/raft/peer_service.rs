@@ -151,6 +151,10 @@ async fn append<R: Rt, A: Applier>(
     // Only a commit of the sender's own entry proves that the entries before it are committed.
     let sender = request.vote.leader_id;
     request.leader_commit.take_if(|commit| commit.leader_id != sender);
+    if node.is_contradicted_by(&request).await {
+        node.quarantine(Quarantine::Diverged).await;
+        return Err(Refusal::Stopped);
+    }
     let result = node.core().append_entries(request).await;
     Ok(AppendAnswer::of(&result.map_err(|_| Refusal::Stopped)?))
 }

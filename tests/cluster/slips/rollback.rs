@@ -5,7 +5,7 @@ use std::fs;
 use tests::clock::wait_until;
 use tests::cluster::{NODES, Trio, others};
 
-use super::{TOKENS_PER_DAY, VolumeSnapshot, acquire};
+use super::{REJOIN, TOKENS_PER_DAY, VolumeSnapshot, acquire, expect_held, expect_refused};
 
 /// Returns a stopped cluster whose volumes are from before a grant, and the token of that grant.
 fn rolled_back() -> (Trio, u64) {
@@ -65,6 +65,9 @@ fn a_name_that_is_granted_again_by_an_old_copy_and_a_lagging_node_has_a_higher_t
     trio.kill(lagging);
     let snapshot = VolumeSnapshot::of(trio.directory(copied));
     let lost = acquire(trio.node(leader), "job");
+    // A commit is recorded on disk with the entries that follow it.
+    acquire(trio.node(leader), "second");
+    acquire(trio.node(leader), "third");
     trio.kill(copied);
     trio.kill(leader);
     snapshot.roll_back();
@@ -73,4 +76,11 @@ fn a_name_that_is_granted_again_by_an_old_copy_and_a_lagging_node_has_a_higher_t
     trio.start(lagging);
     let token = acquire(trio.node(lagging), "job");
     assert!(token > lost, "{token} after {lost}");
+
+    // The former leader has applied the lost grant, so it must never serve again.
+    let exit = trio.launch(leader).run_to_end();
+    exit.expect_failure(&["was rolled back"]);
+    assert!(!exit.stderr.contains("did not stop in time"), "{}", exit.stderr);
+    expect_refused(trio.launch(leader).spawn(), "is quarantined", REJOIN);
+    expect_held(trio.node(lagging), "job", token);
 }

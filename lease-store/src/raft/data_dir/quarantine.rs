@@ -21,6 +21,10 @@ pub(crate) enum Quarantine {
     )]
     LostEntries,
     #[display(
+        "the cluster has continued without writes that this node committed: another member's volume was rolled back"
+    )]
+    Diverged,
+    #[display(
         "the data directory is an old copy or was emptied: it is from before node {leader} joined this cluster"
     )]
     UnknownLeader { leader: u64 },

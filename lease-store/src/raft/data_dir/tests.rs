@@ -38,6 +38,23 @@ fn the_small_files_have_the_recorded_bytes() {
 }
 
 #[test]
+fn only_a_missing_file_is_reported_as_a_deletion() {
+    let temporary = tempfile::tempdir().unwrap();
+    let directory = DataDir::open(temporary.path(), 7).unwrap();
+    directory.check_presence().unwrap();
+
+    let lock = temporary.path().join(LOCK);
+    fs::remove_file(&lock).unwrap();
+    let error = directory.check_presence().unwrap_err();
+    assert!(error.to_string().contains("was deleted"), "{error}");
+
+    // A link to itself makes `stat` fail with another error.
+    std::os::unix::fs::symlink(&lock, &lock).unwrap();
+    let error = directory.check_presence().unwrap_err();
+    assert!(error.raw_os_error().is_some(), "{error}");
+}
+
+#[test]
 fn a_second_user_is_refused_and_told_who_the_first_is() {
     let temporary = tempfile::tempdir().unwrap();
     let first = DataDir::open(temporary.path(), 7).unwrap();

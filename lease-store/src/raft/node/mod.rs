@@ -6,6 +6,7 @@
 mod addresses;
 mod config;
 mod early_election;
+mod history;
 mod membership;
 mod pending;
 mod status;
@@ -239,11 +240,14 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
         }
     }
 
-    /// Whether this node has no peers, and has neither failed nor begun to stop.
+    /// Whether this node has neither failed nor begun to stop.
+    pub(crate) fn is_running(&self) -> bool {
+        !self.shared.stopping.load(Ordering::Acquire) && self.failure().is_none()
+    }
+
+    /// Whether this node is running and has no peers.
     pub(crate) fn is_running_standalone(&self) -> bool {
-        matches!(self.shared.peers.get(), Some(None))
-            && !self.shared.stopping.load(Ordering::Acquire)
-            && self.failure().is_none()
+        matches!(self.shared.peers.get(), Some(None)) && self.is_running()
     }
 
     /// Reports that a peer has sent a client's request, and so needs to learn of commits without delay.

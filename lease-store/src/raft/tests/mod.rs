@@ -7,6 +7,7 @@ mod cluster;
 pub(super) mod counter;
 mod durability;
 mod golden;
+mod history;
 mod peer_messages;
 mod peer_snapshots;
 mod proposals;

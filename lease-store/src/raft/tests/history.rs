@@ -1,0 +1,83 @@
+//! A leader whose log contradicts what a node has committed.
+
+use openraft::raft::AppendEntriesRequest;
+
+use super::super::peer_rpc::encode_append;
+use super::super::peer_service::RaftService;
+use super::super::types::{Entry, LogId, Payload, Types, Vote};
+use super::counter::{Node, in_dir, lead};
+use super::golden::id;
+use crate::peers::{Kind, PeerHandler as _};
+use crate::runtime::Tokio;
+
+const LEADER: u64 = 2;
+
+/// Sends blank entries as the leader of `term`.
+async fn append(
+    node: &Node,
+    term: u64,
+    prev_log_id: Option<LogId>,
+    ids: &[LogId],
+    leader_commit: Option<LogId>,
+) {
+    let blank = |&log_id| Entry {
+        log_id,
+        payload: Payload::Blank,
+    };
+    let request = AppendEntriesRequest::<Types<Tokio, u64>> {
+        vote: Vote::new_committed(term, LEADER),
+        prev_log_id,
+        entries: ids.iter().map(blank).collect(),
+        leader_commit,
+    };
+    let (body, _) = encode_append(&request, 1 << 20).unwrap();
+    let service = RaftService::new();
+    service.serve(node);
+    let answer = service.handle(LEADER, Kind::Append, body).await;
+    assert_eq!(answer.is_err(), node.failure().is_some(), "{answer:?}");
+}
+
+#[tokio::test]
+async fn a_node_is_quarantined_only_if_a_current_leader_contradicts_a_committed_entry() {
+    // The node has committed two entries of term 50. Each entry is given as its term and its position, counted from those.
+    for (term, previous, entry, commit, is_quarantined) in [
+        (60, (50, 0), Some((60, 1)), None, true),
+        (60, (60, 0), None, None, true),
+        (60, (40, 5), None, None, true),
+        (60, (50, 0), None, Some((60, 1)), true),
+        (40, (40, 5), None, None, false),
+        (60, (50, 0), Some((50, 1)), None, false),
+        (60, (50, 1), Some((60, 2)), None, false),
+        (60, (60, 5), None, None, false),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let (node, _) = in_dir(dir.path()).await;
+        lead(&node).await;
+        let last = node
+            .core()
+            .with_raft_state(|state| state.local_committed().copied());
+        let last = last.await.unwrap().unwrap();
+        let at = |(term, position): (u64, u64)| id(term, LEADER, last.index + 1 + position);
+        append(
+            &node,
+            50,
+            Some(last),
+            &[(50, 0), (50, 1)].map(at),
+            Some(at((50, 1))),
+        )
+        .await;
+        node.wait_applied(last.index + 2).await;
+
+        append(
+            &node,
+            term,
+            Some(at(previous)),
+            entry.map(at).as_slice(),
+            commit.map(at),
+        )
+        .await;
+        let case = format!("term {term}, {entry:?} after {previous:?}, commit {commit:?}");
+        assert_eq!(node.shutdown().await.is_err(), is_quarantined, "{case}");
+        assert_eq!(dir.path().join("quarantine").exists(), is_quarantined, "{case}");
+    }
+}
