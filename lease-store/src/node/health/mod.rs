@@ -93,6 +93,8 @@ struct Link {
     readiness: Readiness,
     /// Its prompt pongs since it last answered a large probe.
     small_answers: u32,
+    /// The rounds since then.
+    large_answer_age: u32,
 }
 
 impl Link {
@@ -171,8 +173,12 @@ impl<I: Instant> Health<I> {
     }
 
     /// Whether writes through this node fail because of a leader that has not been replaced.
-    pub(crate) const fn is_blocked(&self) -> bool {
-        self.leader_blocked >= BLOCKED_PONGS_MAX
+    pub(crate) fn is_blocked(&self) -> bool {
+        // Pings wait behind a large write that is lost, so there may be no pongs to count.
+        let leader = self
+            .leadership
+            .and_then(|leadership| self.links.get(&leadership.node));
+        self.leader_blocked >= BLOCKED_PONGS_MAX || leader.is_some_and(|link| link.large_answer_age > WINDOW)
     }
 
     /// The members that do not answer.
@@ -244,9 +250,11 @@ impl<I: Instant> Health<I> {
                 round_trip: None,
                 serves: 0,
                 small_answers: 0,
+                large_answer_age: 0,
                 readiness: Readiness::Ready,
             });
             link.votes = votes;
+            link.large_answer_age = link.large_answer_age.saturating_add(1);
         }
         let overdue = now.saturating_duration_since(self.round_at + self.round_trip_max());
         let skipped = overdue.as_millis() / self.interval().as_millis();
@@ -314,7 +322,7 @@ impl<I: Instant> Health<I> {
 
     fn note_large_answer(&mut self, peer: u64) {
         if let Some(link) = self.links.get_mut(&peer) {
-            link.small_answers = 0;
+            (link.small_answers, link.large_answer_age) = (0, 0);
         }
     }
 

@@ -177,6 +177,28 @@ fn a_follower_is_blocked_while_its_leader_cannot_commit_or_its_large_packets_are
 }
 
 #[test]
+fn a_follower_stays_blocked_while_lost_large_writes_hold_up_its_pings() {
+    let mut follower = Follower::of_node_1();
+    follower.rounds(WINDOW, [SmallOnly, Prompt]);
+    for _ in 0..3 {
+        follower.rounds(20, [Never, Prompt]);
+        follower.rounds(5, [SmallOnly, Prompt]);
+        assert!(follower.health.is_blocked());
+    }
+    follower.rounds(1, [Prompt; 2]);
+    assert!(!follower.health.is_blocked());
+}
+
+#[test]
+fn a_peer_that_returns_from_an_outage_has_time_to_answer_a_large_probe() {
+    let mut follower = Follower::of_node_1();
+    follower.rounds(LARGE_PROBE_PONGS - 1, [SmallOnly, Prompt]);
+    follower.rounds(WINDOW, [Never, Prompt]);
+    follower.rounds(2, [SmallOnly, Prompt]);
+    assert_eq!(follower.health.condition(1), Condition::Up);
+}
+
+#[test]
 fn one_long_pause_or_partition_does_not_make_a_node_sick() {
     let mut follower = Follower::of_node_1();
     follower.pause(60_000);

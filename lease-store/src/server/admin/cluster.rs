@@ -72,10 +72,11 @@ pub(super) async fn health(state: State<AdminState>) -> Result<Json<Cluster>, Pr
         true => "reaches a quorum, but is too slow to serve, cannot commit writes or has a failing disk",
         false => "cannot reach a quorum, so it can grant nothing",
     };
-    let detail = format!(
-        "node {} {cause}; slow or unreachable members: {troubled:?}",
-        cluster.node
-    );
+    let node = cluster.node;
+    let detail = match troubled.is_empty() {
+        true => format!("node {node} {cause}"),
+        false => format!("node {node} {cause}; slow or unreachable members: {troubled:?}"),
+    };
     Err(Problem::new(
         StatusCode::SERVICE_UNAVAILABLE,
         "unavailable",
