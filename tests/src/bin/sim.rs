@@ -5,10 +5,15 @@
     reason = "a command line: its answer goes to the one, its progress to the other"
 )]
 
+use std::collections::VecDeque;
 use std::fmt;
 use std::fs;
+use std::iter;
+use std::num::NonZero;
 use std::path::PathBuf;
 use std::process::{Command, ExitCode};
+use std::sync::mpsc::sync_channel;
+use std::thread::{self, Scope};
 use std::time::Duration;
 
 use clap::{Parser, ValueEnum as _};
@@ -25,6 +30,8 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const COVERED_AFTER: u64 = 500;
 /// Failing seeds after which a run ends.
 const FAILED_MAX: usize = 10;
+/// How many seeds a thread may run ahead of the report.
+const RUNS_AHEAD_MAX: usize = 16;
 
 #[derive(Parser)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag of the command line")]
@@ -148,23 +155,51 @@ fn main() -> ExitCode {
     if let Some(filter) = &arguments.log {
         log_to_standard_error(filter);
     }
-    let plan = arguments.plan();
+    thread::scope(|scope| judge(run_all(scope, &arguments), &arguments))
+}
+
+/// Runs the seeds on all cores, and returns the results in the order of the seeds. Dropping the iterator stops the threads.
+fn run_all<'scope>(
+    scope: &'scope Scope<'scope, '_>,
+    arguments: &'scope Arguments,
+) -> impl Iterator<Item = Run> {
+    let (from, to) = arguments.seeds;
+    // The logs of concurrent seeds would be interleaved.
+    let cores = thread::available_parallelism()
+        .ok()
+        .filter(|_| arguments.log.is_none());
+    let threads = cores.map_or(1, NonZero::get);
+    let mut results = VecDeque::new();
+    for offset in 0..threads {
+        let (sender, receiver) = sync_channel(RUNS_AHEAD_MAX);
+        let mut seeds = (from..to).skip(offset).step_by(threads);
+        let plan = arguments.plan();
+        scope.spawn(move || seeds.all(|seed| sender.send(run_one(seed, &plan, arguments)).is_ok()));
+        results.push_back(receiver);
+    }
+    iter::from_fn(move || {
+        let ended = results.front()?.recv().ok();
+        results.rotate_left(1);
+        ended
+    })
+}
+
+fn judge(runs: impl Iterator<Item = Run>, arguments: &Arguments) -> ExitCode {
     let (from, to) = arguments.seeds;
     let began = now();
     let (mut coverage, mut attempts, mut failed) = (Coverage::default(), 0, Vec::new());
     let (mut ran, mut hash) = (0_u32, 0_u64);
-    for seed in from..to {
-        let ended = run_one(seed, &plan, &arguments);
+    for ended in runs {
         ran += 1;
         attempts += ended.attempts;
         hash = hash.rotate_left(1) ^ ended.hash;
         coverage.merge(&ended.coverage);
         if arguments.trace {
-            write_trace(&ended, &arguments);
+            write_trace(&ended, arguments);
         }
         if !ended.wrong.is_empty() {
-            tell_failed(&ended, &arguments);
-            failed.push(seed);
+            tell_failed(&ended, arguments);
+            failed.push(ended.seed);
             if failed.len() >= arguments.failures {
                 break;
             }
@@ -177,14 +212,14 @@ fn main() -> ExitCode {
             );
         }
     }
-    let unmet = if u64::from(ran) >= COVERED_AFTER && plan == Plan::default() {
+    let unmet = if u64::from(ran) >= COVERED_AFTER && arguments.plan() == Plan::default() {
         missing(&coverage)
     } else {
         Vec::new()
     };
     let seconds = began.elapsed().as_secs_f64();
     report(
-        &arguments,
+        arguments,
         &coverage,
         &json!({
             "range": format!("{from}..{to}"),
