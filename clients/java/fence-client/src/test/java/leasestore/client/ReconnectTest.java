@@ -1,5 +1,7 @@
 package leasestore.client;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
+import static org.junit.jupiter.api.Assertions.assertArrayEquals;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
@@ -8,6 +10,10 @@ import java.io.IOException;
 import java.net.InetAddress;
 import java.net.ServerSocket;
 import java.time.Duration;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.FutureTask;
 import java.util.concurrent.atomic.AtomicInteger;
 import leasestore.client.Relay.Action;
 import org.junit.jupiter.api.Test;
@@ -76,6 +82,22 @@ class ReconnectTest extends StoreFixture {
         FenceClient quick = closeLater(builder(relay.address()).requestTimeout(Duration.ofSeconds(1)).connect());
         relay.dropSilently("PING");
         assertEquals(quick.lease(name).acquire().token(), send("LEASE.GET", name).number(1));
+    }
+
+    @Test
+    void aMissedProbeEndsWaitsButNotARenewal() throws Exception {
+        Cluster cluster = closeLater(builder(relay.address()).requestTimeout(Duration.ofSeconds(2)).connect()).cluster;
+        var resume = relay.delayReplies("delayed");
+        var renewal = new FutureTask<>(() -> cluster.renew(new CompletableFuture<>(), () -> List.of("ECHO", "delayed"), HOUR.toNanos()));
+        var wait = new FutureTask<>(() -> cluster.callBlocking(() -> List.of("ECHO", "delayed"), HOUR.toNanos()));
+        Threads.POOL.execute(renewal);
+        Threads.POOL.execute(wait);
+        await(() -> relay.count("delayed") == 2);
+
+        relay.onRequest = request -> Action.DISCARD;
+        assertThrows(ExecutionException.class, wait::get);
+        resume.complete(null);
+        assertArrayEquals("delayed".getBytes(UTF_8), (byte[]) renewal.get().value());
     }
 
     @Test
