@@ -42,6 +42,8 @@ struct Inside {
     outages: Vec<Outage>,
     /// Since when the cluster may not be served by a leader.
     disturbed_since: Option<Micros>,
+    /// When the cluster last served again after faults.
+    recovered_at: Option<Micros>,
     faults_on: u32,
     fingerprints: BTreeMap<u64, (u64, u64)>,
     /// Owners whose request was, by every word they got, never applied; and owners that somebody was shown.
@@ -192,6 +194,20 @@ impl Notes {
             && let Some(from) = inside.disturbed_since.take()
         {
             inside.outages.push(Outage { from, to: now() });
+            inside.recovered_at = Some(now());
+        }
+    }
+
+    /// Followers judge a leader by its recent pings, so they may replace it just after a fault has ended. That counts
+    /// as one leader change, with no time without a quorum.
+    pub(super) fn leader_elected(&self, at: Micros) {
+        const HEALTH_WINDOW: Micros = 3_000_000;
+        let mut inside = self.lock();
+        if inside.disturbed_since.is_none()
+            && let Some(recovered_at) = inside.recovered_at.take()
+            && at <= recovered_at + HEALTH_WINDOW
+        {
+            inside.outages.push(Outage { from: at, to: at });
         }
     }
 
@@ -261,4 +277,23 @@ pub(super) async fn wait_until(within: Duration, holds: impl Fn() -> bool) -> bo
         NodeRt::sleep(LOOK_EVERY).await;
     }
     false
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_first_election_soon_after_a_recovery_may_delay_an_expiry() {
+        let allowed = |elections: &[Micros]| {
+            let notes = Notes::default();
+            notes.lock().recovered_at = Some(1_000_000);
+            for at in elections {
+                notes.leader_elected(*at);
+            }
+            Vec::from_iter(notes.take().outages.iter().map(|it| (it.from, it.to)))
+        };
+        assert_eq!(allowed(&[1_200_000, 1_500_000]), [(1_200_000, 1_200_000)]);
+        assert_eq!(allowed(&[4_100_000]), []);
+    }
 }

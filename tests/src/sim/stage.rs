@@ -309,6 +309,7 @@ impl Stage {
     /// Notes who leads by this node's word, and counts changes.
     pub(super) fn heard_of_leader(&self, id: u64, term: u64, leader: Option<u64>) {
         let mut nodes = self.nodes();
+        let is_new_term = nodes.values().all(|node| node.term < term);
         let Some(node) = nodes.get_mut(&id) else { return };
         if leader.is_some() && (node.term, node.leader) != (term, leader) {
             node.term = term;
@@ -317,6 +318,9 @@ impl Stage {
             self.notes()
                 .say(&format!("node {id} says that {leader:?} leads in term {term}"));
             self.notes().count("leader changed");
+            if is_new_term {
+                self.notes().leader_elected(super::note::now());
+            }
         }
     }
 
