@@ -227,7 +227,11 @@ impl Run {
             self.publisher(&database, findings)?;
         }
         if options.wants("scale-postgres") {
-            let scale = self.scale(options, "in PostgreSQL", &database.create()?)?;
+            let url = database.create()?;
+            let empty = Database::size(&url)?;
+            let scale = self.scale(options, "in PostgreSQL", &url)?;
+            let bytes = (Database::size(&url)? - empty) / f64::from(self.effort.pick(CLAIMS.0, CLAIMS.1));
+            println!("{bytes:.0} bytes of disk per claim.\n");
             let filling = Duration::from_secs_f64(f64::from(CLAIMS.0) / scale.claims_per_second);
             self.note_at_full_size(
                 findings,

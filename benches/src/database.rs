@@ -6,7 +6,7 @@ use reward_ledger::testing::server::PostgresServer;
 
 use crate::embedded::Flavour;
 use crate::scratch::on_a_disk;
-use crate::{Error, distance};
+use crate::{Error, distance, hand_written};
 
 /// Each way, as between two availability zones.
 const DELAY: Duration = Duration::from_micros(500);
@@ -56,6 +56,18 @@ impl Database {
         std::fs::create_dir(&near)?;
         distance::relay(&near, self.server.socket_dir(), DELAY)?;
         Ok(format!("host={} user=postgres dbname={name}", near.display()))
+    }
+
+    /// The size in bytes of the database at `url`, without the write-ahead log.
+    ///
+    /// # Errors
+    /// The server does not answer.
+    pub fn size(url: &str) -> Result<f64, Error> {
+        Flavour::CurrentThread.runtime()?.block_on(async {
+            let client = hand_written::connect(url).await?;
+            let query = "SELECT pg_database_size(current_database())::float8";
+            Ok(client.query_one(query, &[]).await?.try_get(0)?)
+        })
     }
 
     /// The name of the file system, such as `ext4`.

@@ -207,7 +207,7 @@ impl Caller {
     clippy::disallowed_methods,
     reason = "the connection's bytes must be moved, and it ends with its client"
 )]
-async fn connect(url: &str) -> Result<Client, Error> {
+pub(crate) async fn connect(url: &str) -> Result<Client, Error> {
     let (client, connection) = tokio_postgres::connect(url, NoTls).await?;
     tokio::spawn(async move {
         let _ended = connection.await;
