@@ -3,7 +3,7 @@
 use crate::comparison::rows::ROWS;
 use crate::comparison::sustained::{GROWTH_LIMIT, TAIL_LIMIT};
 use crate::findings::{Figure, Findings};
-use crate::limit::{Limit, RATIO};
+use crate::limit::{Limit, RATIO, SIZE};
 
 const MANUAL: &str = include_str!("../../docs/operate/performance.md");
 const README: &str = include_str!("../README.md");
@@ -172,6 +172,24 @@ fn java_limits_follow_the_same_rule() {
         ("REDISSON_LIMIT", "Redisson"),
     ] {
         let declaration = format!("{constant} = {:.2};", published(label)[0] / RATIO);
+        assert!(source.contains(&declaration), "expected {declaration}");
+    }
+}
+
+#[test]
+fn whole_job_limits_follow_the_same_rule() {
+    let source = include_str!("../whole-job/src/rows.ts");
+    let (new, returning) = (published("New"), published("100,000 with"));
+    let (grant, replay) = (published("A grant to"), published("Its first replay"));
+    for declaration in [
+        format!("RATIO = {RATIO};"),
+        format!("SIZE = {SIZE};"),
+        format!(r#""grant:1", min: {} / RATIO"#, new[0]),
+        format!(r#""grant:64", min: {} / RATIO"#, new[1]),
+        format!(r#""returning", min: {} / RATIO"#, returning[1]),
+        format!(r#""bytes:grant", max: {} * SIZE"#, grant[0]),
+        format!(r#""bytes:replay", max: {} * SIZE"#, replay[0]),
+    ] {
         assert!(source.contains(&declaration), "expected {declaration}");
     }
 }

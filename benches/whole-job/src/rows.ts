@@ -11,12 +11,17 @@ export interface Row {
     readonly measure: (setup: Setup) => Promise<number>;
 }
 
+// Each limit is a published figure with one of these tolerances. benches/src/published_tests.rs checks both.
+const RATIO = 1.25;
+const SIZE = 1.1;
+
 export const ROWS: readonly Row[] = [
-    { name: "grant:1", min: 0.9, measure: (setup) => compareNewPlayers(setup, 1) },
-    { name: "grant:64", min: 2.5, measure: (setup) => compareNewPlayers(setup, 64) },
-    { name: "returning", measure: compareReturningPlayers },
-    { name: "bytes:grant", max: 1100, measure: (setup) => measureBytes(setup, { replay: false }) },
-    { name: "bytes:replay", max: 0, measure: (setup) => measureBytes(setup, { replay: true }) },
+    { name: "grant:1", min: 0.78 / RATIO, measure: (setup) => compareNewPlayers(setup, 1) },
+    { name: "grant:64", min: 3.37 / RATIO, measure: (setup) => compareNewPlayers(setup, 64) },
+    { name: "returning", min: 2.27 / RATIO, measure: compareReturningPlayers },
+    { name: "bytes:grant", max: 1376 * SIZE, measure: (setup) => measureBytes(setup, { replay: false }) },
+    { name: "bytes:replay", max: 45 * SIZE, measure: (setup) => measureBytes(setup, { replay: true }) },
+    // A linear cost gives 1.
     { name: "batch", max: 1.2, measure: (setup) => compareBatches(setup, { onePlayer: false }) },
     { name: "batch:one-player", max: 1.2, measure: (setup) => compareBatches(setup, { onePlayer: true }) },
 ];
