@@ -27,6 +27,7 @@ from cluster import HOST, WAIT_S, Node, clean_up_on_sigterm, cluster, wait_for_l
 from driver import Driver, Line
 from failover import frozen, killed, partitioned
 from store import read_reply
+from timing import CHECKS_TIMES
 
 DEFAULT_TTL_MS = 10_000
 SHORT_TTL_MS = 2_000
@@ -266,7 +267,10 @@ def run_on_own_nodes(commands: dict[str, list[str]], *scenarios: Callable[[list[
 
 
 def run_bursts(commands: dict[str, list[str]]) -> None:
-    at_once({name: partial(waiting.burst_of_free_names, command, name) for name, command in commands.items()})
+    # A timed burst needs an idle host, and each burst keeps two cores busy.
+    groups = [[name] for name in commands] if CHECKS_TIMES else [list(commands)]
+    for names in groups:
+        at_once({name: partial(waiting.burst_of_free_names, commands[name], name) for name in names})
     print("burst of free names: ok", flush=True)
 
 
