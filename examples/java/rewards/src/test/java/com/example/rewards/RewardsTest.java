@@ -45,8 +45,9 @@ class RewardsTest {
     static final LeaseStoreExtension STORE = new LeaseStoreExtension();
 
     @DynamicPropertySource
-    static void useTestStore(DynamicPropertyRegistry properties) {
+    static void useTestServers(DynamicPropertyRegistry properties) {
         properties.add("lease-store.addresses", STORE::address);
+        properties.add("spring.datasource.url", () -> "${TEST_JDBC_URL:jdbc:postgresql://127.0.0.1/game_test}");
     }
 
     @Test
@@ -57,8 +58,8 @@ class RewardsTest {
     }
 
     @DynamicPropertySource
-    static void useTestDatabase(DynamicPropertyRegistry properties) {
-        properties.add("spring.datasource.url", SingletonSupplier.of(TestDatabase::create));
+    static void createTestDatabase(DynamicPropertyRegistry properties) {
+        properties.add("TEST_JDBC_URL", SingletonSupplier.of(TestDatabase::create));
     }
 
     @Test
