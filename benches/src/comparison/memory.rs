@@ -14,8 +14,9 @@ use super::systems::System;
 use crate::{Error, host};
 
 const MILLION: u64 = 1_000_000;
-/// The pause before each reading of a loaded server.
-const SETTLE: Duration = Duration::from_secs(2);
+/// The pause before each reading of a loaded server. Loading triggers a snapshot, and the server returns that
+/// snapshot's memory up to 3 s after it has been written.
+const SETTLE: Duration = Duration::from_secs(10);
 /// The time that a server has to return memory.
 const GRACE: Duration = Duration::from_secs(30);
 
