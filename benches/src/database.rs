@@ -1,5 +1,6 @@
 //! A PostgreSQL server of the run's own, with its data on a disk.
 
+use std::os::unix::fs::{MetadataExt as _, chown};
 use std::time::Duration;
 
 use reward_ledger::testing::server::PostgresServer;
@@ -54,6 +55,8 @@ impl Database {
         let (_, name) = url.rsplit_once('/').ok_or("the database has no name")?;
         let near = self.server.socket_dir().join(name);
         std::fs::create_dir(&near)?;
+        // The server's user deletes the whole directory at the end.
+        chown(&near, Some(self.server.socket_dir().metadata()?.uid()), None)?;
         distance::relay(&near, self.server.socket_dir(), DELAY)?;
         Ok(format!("host={} user=postgres dbname={name}", near.display()))
     }
