@@ -236,6 +236,7 @@ impl Run {
             self.note_at_full_size(
                 findings,
                 [
+                    (Figure::ClaimBytesInPostgres, bytes),
                     (Figure::MemoryOfPostgres, mebibytes(scale.reading_bytes)),
                     (Figure::AuditOfPostgres, scale.audit.as_secs_f64()),
                     (Figure::ExportOfPostgres, scale.export.as_secs_f64()),

@@ -22,8 +22,8 @@ import org.redisson.config.ReadMode;
 final class LockBenchmark {
     private static final int THREADS = 64;
     // The published ratios divided by their tolerance. benches/src/published_tests.rs checks both.
-    private static final double CLIENT_LIMIT = 2.76;
-    private static final double REDISSON_LIMIT = 1.00;
+    private static final double CLIENT_LIMIT = 2.79;
+    private static final double REDISSON_LIMIT = 1.03;
     private static final int WARM_UP_ROUNDS = 5;
     private static final ExecutorService POOL = Executors.newFixedThreadPool(THREADS);
 

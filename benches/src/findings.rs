@@ -49,6 +49,8 @@ pub enum Figure {
     CpuGrowth,
     /// Disk space per claim on sled.
     ClaimBytes,
+    /// Disk space per claim in PostgreSQL.
+    ClaimBytesInPostgres,
     /// Peak memory of a service on sled.
     MemoryOfSled,
     /// Peak memory of a service that audits and exports PostgreSQL.
@@ -76,119 +78,119 @@ struct Row {
     unit: &'static str,
 }
 
-const ROWS: [Row; 29] = [
+const ROWS: [Row; 30] = [
     Row {
         figure: Figure::ApplyAcquire,
         what: "state machine: apply one acquire, 1,000,000 live leases, mixed TTLs, median",
-        limit: ceiling(0.47, ABSOLUTE),
+        limit: ceiling(0.87, ABSOLUTE),
         unit: "us",
     },
     Row {
         figure: Figure::SharedRenewal,
         what: "state machine: renew a shared lease, 10,000 co-holders / 10",
-        limit: ceiling(0.93, RATIO),
+        limit: ceiling(0.97, RATIO),
         unit: "times",
     },
     Row {
         figure: Figure::DecodeRequest,
         what: "RESP: decode one SET NX PX in a pipeline of 64, median",
-        limit: ceiling(0.07, ABSOLUTE),
+        limit: ceiling(0.12, ABSOLUTE),
         unit: "us",
     },
     Row {
         figure: Figure::LeaseBytes,
         what: "state machine: memory per live lease, 24-byte name and owner",
-        limit: ceiling(153.0, SIZE),
+        limit: ceiling(148.0, SIZE),
         unit: "bytes",
     },
     Row {
         figure: Figure::MemoryAcquire,
         what: "embedded in memory: acquire by one caller, median",
-        limit: ceiling(11.8, ABSOLUTE),
+        limit: ceiling(13.6, ABSOLUTE),
         unit: "us",
     },
     Row {
         figure: Figure::MemoryRelease,
         what: "embedded in memory: release by one caller, median",
-        limit: ceiling(11.9, ABSOLUTE),
+        limit: ceiling(14.1, ABSOLUTE),
         unit: "us",
     },
     Row {
         figure: Figure::DiskRate,
         what: "embedded on disk: 256 callers / bare fdatasync loop",
-        limit: floor(19.6, RATIO),
+        limit: floor(30.3, RATIO),
         unit: "times",
     },
     Row {
         figure: Figure::ExpiryInMemory,
         what: "in memory: max acquire latency while 1,000,000 leases expire",
-        limit: ceiling(14.0, ABSOLUTE),
+        limit: ceiling(4.1, ABSOLUTE),
         unit: "ms",
     },
     Row {
         figure: Figure::ExpiryOnDisk,
         what: "on disk: max acquire latency while 1,000,000 leases expire",
-        limit: ceiling(14.0, ABSOLUTE),
+        limit: ceiling(15.3, ABSOLUTE),
         unit: "ms",
     },
     Row {
         figure: Figure::SnapshotInMemory,
         what: "in memory: max acquire latency during a snapshot of 1,000,000 leases",
-        limit: ceiling(14.0, ABSOLUTE),
+        limit: ceiling(4.6, ABSOLUTE),
         unit: "ms",
     },
     Row {
         figure: Figure::SnapshotOnDisk,
         what: "on disk: max acquire latency during a snapshot of 1,000,000 leases",
-        limit: ceiling(82.0, ABSOLUTE),
+        limit: ceiling(6.2, ABSOLUTE),
         unit: "ms",
     },
     Row {
         figure: Figure::ClaimRate,
         what: "ledger on sled: 256 callers / bare fdatasync loop",
-        limit: floor(1.06, RATIO),
+        limit: floor(1.77, RATIO),
         unit: "times",
     },
     Row {
         figure: Figure::ClaimGroup,
         what: "ledger on sled: 256 callers / one caller",
-        limit: floor(5.38, RATIO),
+        limit: floor(7.83, RATIO),
         unit: "times",
     },
     Row {
         figure: Figure::ClaimsInPostgres,
         what: "ledger in PostgreSQL: 64 callers / hand-written transaction, 64 connections",
-        limit: floor(1.40, RATIO),
+        limit: floor(2.06, RATIO),
         unit: "times",
     },
     Row {
         figure: Figure::DeliveriesOfSled,
         what: "publisher, ledger on sled: deliveries to a local server",
-        limit: floor(9_564.0, ABSOLUTE),
+        limit: floor(5_410.0, ABSOLUTE),
         unit: "per second",
     },
     Row {
         figure: Figure::DeliveriesOfPostgres,
         what: "publisher, ledger in PostgreSQL: deliveries to a local server",
-        limit: floor(6_862.0, ABSOLUTE),
+        limit: floor(3_321.0, ABSOLUTE),
         unit: "per second",
     },
     Row {
         figure: Figure::OneClaimInPostgres,
         what: "ledger in PostgreSQL: one caller / hand-written transaction, one connection",
-        limit: floor(0.49, RATIO),
+        limit: floor(0.48, RATIO),
         unit: "times",
     },
     Row {
         figure: Figure::DistantClaimInPostgres,
         what: "ledger in PostgreSQL: one caller / hand-written transaction, 0.5 ms each way",
-        limit: floor(4.16, RATIO),
+        limit: floor(2.58, RATIO),
         unit: "times",
     },
     Row {
         figure: Figure::BatchRate,
         what: "ledger on sled: 1,000,000 claims through batch HTTP",
-        limit: floor(22_159.0, ABSOLUTE),
+        limit: floor(12_472.0, ABSOLUTE),
         unit: "per second",
     },
     Row {
@@ -200,55 +202,61 @@ const ROWS: [Row; 29] = [
     Row {
         figure: Figure::ClaimBytes,
         what: "ledger on sled: disk per claim at 1,000,000",
-        limit: ceiling(392.0, SIZE),
+        limit: ceiling(388.0, SIZE),
+        unit: "bytes",
+    },
+    Row {
+        figure: Figure::ClaimBytesInPostgres,
+        what: "ledger in PostgreSQL: disk per claim at 1,000,000",
+        limit: ceiling(2_387.0, SIZE),
         unit: "bytes",
     },
     Row {
         figure: Figure::MemoryOfSled,
         what: "ledger on sled: peak memory at 1,000,000 claims",
-        limit: ceiling(489.0, SIZE),
+        limit: ceiling(498.0, SIZE),
         unit: "MiB",
     },
     Row {
         figure: Figure::MemoryOfPostgres,
         what: "ledger in PostgreSQL: peak memory of audit and export",
-        limit: ceiling(62.0, SIZE),
+        limit: ceiling(61.0, SIZE),
         unit: "MiB",
     },
     Row {
         figure: Figure::AuditOfSled,
         what: "audit of 1,000,000 claims on sled",
-        limit: ceiling(17.3, ABSOLUTE),
+        limit: ceiling(40.1, ABSOLUTE),
         unit: "s",
     },
     Row {
         figure: Figure::ExportOfSled,
         what: "export of 1,000,000 claims on sled",
-        limit: ceiling(17.6, ABSOLUTE),
+        limit: ceiling(43.0, ABSOLUTE),
         unit: "s",
     },
     Row {
         figure: Figure::AuditOfPostgres,
         what: "audit of 1,000,000 claims in PostgreSQL",
-        limit: ceiling(33.7, ABSOLUTE),
+        limit: ceiling(49.1, ABSOLUTE),
         unit: "s",
     },
     Row {
         figure: Figure::ExportOfPostgres,
         what: "export of 1,000,000 claims in PostgreSQL",
-        limit: ceiling(22.4, ABSOLUTE),
+        limit: ceiling(28.5, ABSOLUTE),
         unit: "s",
     },
     Row {
         figure: Figure::AuditRateOfPostgres,
         what: "PostgreSQL: claims audited per second / claims written per second in batches",
-        limit: floor(4.12, RATIO),
+        limit: floor(6.39, RATIO),
         unit: "times",
     },
     Row {
         figure: Figure::ExportRateOfPostgres,
         what: "PostgreSQL: claims exported per second / claims written per second in batches",
-        limit: floor(6.19, RATIO),
+        limit: floor(11.02, RATIO),
         unit: "times",
     },
 ];
@@ -308,7 +316,7 @@ mod tests {
     #[test]
     fn one_figure_beyond_its_limit_fails_the_run() {
         let mut findings = Findings::default();
-        findings.note(Figure::DiskRate, 18.0);
+        findings.note(Figure::DiskRate, 28.0);
         findings.note(Figure::ApplyAcquire, 1.4);
         assert!(findings.all_hold());
         findings.note(Figure::ClaimGroup, 2.9);
@@ -316,7 +324,7 @@ mod tests {
         assert!(
             findings
                 .table()
-                .contains("| ≥ 4.30 times | 2.90 times | **failed** |")
+                .contains("| ≥ 6.26 times | 2.90 times | **failed** |")
         );
     }
 }

@@ -36,6 +36,12 @@ fn published(label: &str) -> Vec<f64> {
         .collect()
 }
 
+/// The number that follows `words` in the manual's prose.
+fn number_after(words: &str) -> f64 {
+    let (_, rest) = MANUAL.split_once(words).expect(words);
+    rest.split([' ', '%']).next().unwrap().parse().unwrap()
+}
+
 #[track_caller]
 fn check_limit(name: &str, limit: Limit, value: f64, regression: f64) {
     assert!(limit.allows(value), "{name}: {value} fails {limit:?}");
@@ -91,10 +97,10 @@ fn comparison_limits_fit_the_published_figures() {
     let failover = published("`kill -9`")[0];
     check_row("failover", failover, SLOW_FAILOVER_MS / failover);
 
-    // The manual gives these three in prose.
-    check_row("etcd", 14.0, LOWER_RATIO);
-    check_row("lease-memory", 165.0, LARGER_SIZE);
-    check_row("returned-memory", 57.0, 1.0 / LARGER_SIZE);
+    check_row("etcd", number_after("three nodes acquire "), LOWER_RATIO);
+    check_row("lease-memory", number_after("set grows by "), LARGER_SIZE);
+    let returned = number_after("it has returned ");
+    check_row("returned-memory", returned, 1.0 / LARGER_SIZE);
 }
 
 #[test]
@@ -106,8 +112,8 @@ fn sustained_limits_fit_the_published_figures() {
     for label in ["Peak memory", "Peak disk use"] {
         let percent = published(label)[1];
         assert!(GROWTH_LIMIT.allows(percent), "{label}");
-        assert!(!GROWTH_LIMIT.allows(percent + 10.0), "{label}");
     }
+    assert!(!GROWTH_LIMIT.allows(10.5));
 }
 
 #[test]
@@ -132,7 +138,9 @@ fn ledger_limits_fit_the_published_figures() {
     let memory = published("Peak service memory");
     check_figure(Figure::MemoryOfSled, memory[0].max(memory[1]), LARGER_SIZE);
     check_figure(Figure::MemoryOfPostgres, memory[3], LARGER_SIZE);
-    check_figure(Figure::ClaimBytes, published("Disk per claim")[0], LARGER_SIZE);
+    let disk = published("Disk per claim");
+    check_figure(Figure::ClaimBytes, disk[0], LARGER_SIZE);
+    check_figure(Figure::ClaimBytesInPostgres, disk[1], LARGER_SIZE);
 
     let (audit, export) = (published("Audit"), published("Export"));
     check_figure(Figure::AuditOfSled, audit[0], LONGER_TIME);
@@ -153,9 +161,9 @@ fn embedded_store_limits_fit_the_published_figures() {
         (Figure::MemoryAcquire, "Acquire / release", 0),
         (Figure::MemoryRelease, "Acquire / release", 1),
         (Figure::ExpiryInMemory, "Longest acquire while", 0),
-        (Figure::ExpiryOnDisk, "Longest acquire while", 0),
-        (Figure::SnapshotInMemory, "Longest acquire while", 0),
-        (Figure::SnapshotOnDisk, "Longest acquire during", 0),
+        (Figure::ExpiryOnDisk, "Longest acquire while", 1),
+        (Figure::SnapshotInMemory, "Longest acquire during", 0),
+        (Figure::SnapshotOnDisk, "Longest acquire during", 1),
     ] {
         check_figure(figure, published(label)[index], LONGER_TIME);
     }

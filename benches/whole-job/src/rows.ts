@@ -16,11 +16,11 @@ const RATIO = 1.25;
 const SIZE = 1.1;
 
 export const ROWS: readonly Row[] = [
-    { name: "grant:1", min: 0.78 / RATIO, measure: (setup) => compareNewPlayers(setup, 1) },
-    { name: "grant:64", min: 3.37 / RATIO, measure: (setup) => compareNewPlayers(setup, 64) },
-    { name: "returning", min: 2.27 / RATIO, measure: compareReturningPlayers },
-    { name: "bytes:grant", max: 1376 * SIZE, measure: (setup) => measureBytes(setup, { replay: false }) },
-    { name: "bytes:replay", max: 45 * SIZE, measure: (setup) => measureBytes(setup, { replay: true }) },
+    { name: "grant:1", min: 1.01 / RATIO, measure: (setup) => compareNewPlayers(setup, 1) },
+    { name: "grant:64", min: 2.99 / RATIO, measure: (setup) => compareNewPlayers(setup, 64) },
+    { name: "returning", min: 2.16 / RATIO, measure: compareReturningPlayers },
+    { name: "bytes:grant", max: 1374 * SIZE, measure: (setup) => measureBytes(setup, { replay: false }) },
+    { name: "bytes:replay", max: 31 * SIZE, measure: (setup) => measureBytes(setup, { replay: true }) },
     // A linear cost gives 1.
     { name: "batch", max: 1.2, measure: (setup) => compareBatches(setup, { onePlayer: false }) },
     { name: "batch:one-player", max: 1.2, measure: (setup) => compareBatches(setup, { onePlayer: true }) },
