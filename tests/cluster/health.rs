@@ -144,7 +144,13 @@ fn every_node_counts_expiries_but_not_releases_or_its_replayed_log() {
         wait_for_metric(trio.node(id), EXPIRED, 3.0);
     }
 
-    let [follower, _] = others(leader);
+    // Startup replays the log up to the saved commit index, which a node saves with its next append.
+    // Without the third node, a write succeeds only after the follower has synced it.
+    let [follower, third] = others(leader);
+    trio.kill(third);
+    assert_eq!(client.say("SET later me PX 600000"), "+OK");
+    trio.start(third);
+
     trio.kill(follower);
     trio.start(follower);
     assert_eq!(trio.client(follower).say("GET held"), "\"me\"");
