@@ -231,7 +231,7 @@ pub(super) fn json(report: &Report, options: &Options) -> Value {
 
 #[cfg(test)]
 mod tests {
-    use super::super::rows::ROWS;
+    use super::super::rows::{ROWS, Row};
     use super::super::trial::Trial;
     use super::*;
 
@@ -247,7 +247,10 @@ mod tests {
 
     #[test]
     fn a_ratio_below_its_limit_is_reported_as_failed() {
-        let row = ROWS.iter().find(|row| row.key == "poll").unwrap();
+        let row = Row {
+            limit: Limit::AtLeast(0.71),
+            ..*ROWS.iter().find(|row| row.key == "poll").unwrap()
+        };
         let mut trial = Trial::default();
         assert!(row.judge(&trial).is_none());
         for (cell, rate) in row.cells().into_iter().zip([1_200.0, 2_000.0]) {
