@@ -155,8 +155,8 @@ pub(crate) static ROWS: &[Row] = {
         row(Redis, "cluster-set", "Three nodes, `SET NX PX`", cluster(Set, 64), 1.93),
         row(Redis, "cluster-set", "Three nodes, `SET NX PX`", cluster(Set, 256), 1.63),
 
-        row(Resources, "lease-memory", "Resident memory per lease, at 1 million", Figure::LeaseMemory, 167.0),
-        row(Resources, "returned-memory", "Growth returned 30 s after deleting 2 million leases", Figure::ReturnedMemory, 58.8),
+        row(Resources, "lease-memory", "Resident memory per lease, at 1 million", Figure::LeaseMemory, 170.0),
+        row(Resources, "returned-memory", "Growth returned 30 s after deleting 2 million leases", Figure::ReturnedMemory, 57.0),
         // The slowest median on record, because scheduling delays can multiply a time of a few milliseconds.
         row(Resources, "failover", "First grant after `kill -9` of the leader", Figure::Failover, 47.4),
 
