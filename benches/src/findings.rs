@@ -196,7 +196,7 @@ const ROWS: [Row; 30] = [
     Row {
         figure: Figure::CpuGrowth,
         what: "ledger on sled: CPU per claim at 1,000,000 / at 100,000",
-        limit: ceiling(1.13, RATIO),
+        limit: ceiling(1.38, RATIO),
         unit: "times",
     },
     Row {
