@@ -82,7 +82,7 @@ const ROWS: [Row; 30] = [
     Row {
         figure: Figure::ApplyAcquire,
         what: "state machine: apply one acquire, 1,000,000 live leases, mixed TTLs, median",
-        limit: ceiling(0.87, ABSOLUTE),
+        limit: ceiling(0.47, ABSOLUTE),
         unit: "us",
     },
     Row {
@@ -94,7 +94,7 @@ const ROWS: [Row; 30] = [
     Row {
         figure: Figure::DecodeRequest,
         what: "RESP: decode one SET NX PX in a pipeline of 64, median",
-        limit: ceiling(0.12, ABSOLUTE),
+        limit: ceiling(0.07, ABSOLUTE),
         unit: "us",
     },
     Row {
@@ -106,13 +106,13 @@ const ROWS: [Row; 30] = [
     Row {
         figure: Figure::MemoryAcquire,
         what: "embedded in memory: acquire by one caller, median",
-        limit: ceiling(13.6, ABSOLUTE),
+        limit: ceiling(11.8, ABSOLUTE),
         unit: "us",
     },
     Row {
         figure: Figure::MemoryRelease,
         what: "embedded in memory: release by one caller, median",
-        limit: ceiling(14.1, ABSOLUTE),
+        limit: ceiling(11.9, ABSOLUTE),
         unit: "us",
     },
     Row {
@@ -130,7 +130,7 @@ const ROWS: [Row; 30] = [
     Row {
         figure: Figure::ExpiryOnDisk,
         what: "on disk: max acquire latency while 1,000,000 leases expire",
-        limit: ceiling(15.3, ABSOLUTE),
+        limit: ceiling(14.0, ABSOLUTE),
         unit: "ms",
     },
     Row {
@@ -166,13 +166,13 @@ const ROWS: [Row; 30] = [
     Row {
         figure: Figure::DeliveriesOfSled,
         what: "publisher, ledger on sled: deliveries to a local server",
-        limit: floor(5_410.0, ABSOLUTE),
+        limit: floor(9_564.0, ABSOLUTE),
         unit: "per second",
     },
     Row {
         figure: Figure::DeliveriesOfPostgres,
         what: "publisher, ledger in PostgreSQL: deliveries to a local server",
-        limit: floor(3_321.0, ABSOLUTE),
+        limit: floor(6_862.0, ABSOLUTE),
         unit: "per second",
     },
     Row {
@@ -190,7 +190,7 @@ const ROWS: [Row; 30] = [
     Row {
         figure: Figure::BatchRate,
         what: "ledger on sled: 1,000,000 claims through batch HTTP",
-        limit: floor(12_472.0, ABSOLUTE),
+        limit: floor(22_159.0, ABSOLUTE),
         unit: "per second",
     },
     Row {
@@ -226,25 +226,25 @@ const ROWS: [Row; 30] = [
     Row {
         figure: Figure::AuditOfSled,
         what: "audit of 1,000,000 claims on sled",
-        limit: ceiling(40.1, ABSOLUTE),
+        limit: ceiling(17.3, ABSOLUTE),
         unit: "s",
     },
     Row {
         figure: Figure::ExportOfSled,
         what: "export of 1,000,000 claims on sled",
-        limit: ceiling(43.0, ABSOLUTE),
+        limit: ceiling(17.6, ABSOLUTE),
         unit: "s",
     },
     Row {
         figure: Figure::AuditOfPostgres,
         what: "audit of 1,000,000 claims in PostgreSQL",
-        limit: ceiling(49.1, ABSOLUTE),
+        limit: ceiling(33.7, ABSOLUTE),
         unit: "s",
     },
     Row {
         figure: Figure::ExportOfPostgres,
         what: "export of 1,000,000 claims in PostgreSQL",
-        limit: ceiling(28.5, ABSOLUTE),
+        limit: ceiling(22.4, ABSOLUTE),
         unit: "s",
     },
     Row {

@@ -176,8 +176,8 @@ pub(crate) static ROWS: &[Row] = {
         row(Native, "cluster-acquire", "`LEASE.ACQUIRE` / `SET`, three nodes", works(ThreeNodes, 64, Acquire, Set), 1.02),
         row(Native, "cluster-acquire", "`LEASE.ACQUIRE` / `SET`, three nodes", works(ThreeNodes, 256, Acquire, Set), 1.04),
         row(Native, "tls", "`SET`, one node, with TLS / without", systems(Set, 64, OneNodeTls, OneNode), 0.90),
-        row(Native, "handover", "Handover, one node", Figure::Latency(Cell::new(HandOver, 64, OneNode)), 364.0),
-        row(Native, "embedded", "Acquire, embedded in memory", Figure::Latency(Cell::new(Acquire, 1, EmbeddedMemory)), 12.8),
+        row(Native, "handover", "Handover, one node", Figure::Latency(Cell::new(HandOver, 64, OneNode)), 101.0),
+        row(Native, "embedded", "Acquire, embedded in memory", Figure::Latency(Cell::new(Acquire, 1, EmbeddedMemory)), 11.8),
 
         row(Slow, "slow-set", "`SET`, one node / Redis", single(Set, 1), 0.91),
         row(Slow, "slow-set", "`SET`, one node / Redis", single(Set, 64), 1.21),
