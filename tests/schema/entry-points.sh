@@ -28,6 +28,12 @@ url() { echo "postgres://owner@127.0.0.1:$port/$1"; }
 
 ledger_schemas() { sql "$1" --command "SELECT schemaname FROM pg_tables WHERE tablename = 'reward_claim'"; }
 
+has_backlog() {
+    local schema
+    schema=$(ledger_schemas "$1")
+    [[ -n $schema && -n $(sql "$1" --command "SELECT claim_id FROM $schema.reward_outbox WHERE due_ms IS NOT NULL") ]]
+}
+
 # in_jvm ACTION DATABASE
 in_jvm() {
     local reply
@@ -58,7 +64,15 @@ grant_in_sql() {
 
 pay_command_line() { claim "$(url "$1")"; }
 
-pay_readme() { DATABASE_URL=$(url "$1") node "$work/pay.mjs"; }
+# As printed, the program must not credit a backlog. The second run follows the advice of its error.
+pay_readme() {
+    local script=pay.mjs
+    if has_backlog "$1"; then
+        DATABASE_URL=$(url "$1") expect "may have credited already" node "$work/$script"
+        script=pay-backlog.mjs
+    fi
+    DATABASE_URL=$(url "$1") node "$work/$script"
+}
 
 pay_java_guide() { in_jvm grant "$1"; }
 
@@ -118,6 +132,7 @@ test_entry_points() {
     store=127.0.0.1:${store##*:}
     readme_block js | sed "s/127.0.0.1:7420/$store/" >"$work/pay.mjs"
     grep -qF "$store" "$work/pay.mjs"
+    sed "s/set_wallet('credit')/set_wallet('credit', pending => 'credit')/" "$work/pay.mjs" >"$work/pay-backlog.mjs"
     coproc JVM { exec java "${QUICK[@]}" -cp "$classpath" EntryPoints "$store" "$PLAYER" "$EVENT" 2>"$work/log"; }
 
     pay_once command_line empty public

@@ -7,4 +7,4 @@ CREATE FUNCTION credit(entry ledger_entry) RETURNS bigint LANGUAGE sql AS $$
     ON CONFLICT (player, item) DO UPDATE SET balance = wallet.balance + excluded.balance RETURNING balance
 $$;
 
-SELECT ledger_set_wallet('credit', pending => 'credit');  -- also pays earlier, undelivered rewards
+SELECT ledger_set_wallet('credit');
