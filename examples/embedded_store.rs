@@ -16,11 +16,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let client = FenceClient::embedded(store.clone())?;
 
     // The lease is renewed in the background until it is released, dropped or lost.
-    let lease = client
-        .lease("lock:reward:player-42")
-        .ttl(5.secs())
-        .acquire()
-        .await?;
+    let lease = client.lease("lock:player-42").ttl(5.secs()).acquire().await?;
     println!(
         "granted: {}, valid for at least {:?}",
         lease.fence(),
@@ -28,7 +24,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     );
 
     // A second caller learns who holds the lease. With `.wait(10.secs())` it would queue.
-    match client.lease("lock:reward:player-42").try_acquire().await {
+    match client.lease("lock:player-42").try_acquire().await {
         Err(AcquireError::Held { holder }) => println!("refused: held by {}", holder.owner),
         other => return Err(format!("the lease was granted twice: {other:?}").into()),
     }
@@ -36,7 +32,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     // Each write carries `lease.fence()`, and the resource refuses tokens below the highest it has seen.
     let first = lease.token();
     lease.release().await?;
-    let next = client.lease("lock:reward:player-42").acquire().await?;
+    let next = client.lease("lock:player-42").acquire().await?;
     println!("released and granted again: {} > {first}", next.token());
     if next.token() <= first {
         return Err("the fencing token did not increase".into());

@@ -62,7 +62,7 @@ impl Scene {
     fn new(ttl_ms: u64, pause_ms: u64) -> Result<Self, InvalidEventId> {
         let player = 42;
         Ok(Self {
-            lock: "lock:reward:player-42",
+            lock: "lock:player-42",
             ttl: Duration::from_millis(ttl_ms),
             pause: Duration::from_millis(pause_ms),
             player,

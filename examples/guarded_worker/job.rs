@@ -52,7 +52,7 @@ impl JobError {
 impl Job {
     /// Holds the player's lease, does the work, and grants the reward with the lease's token.
     pub(crate) async fn run(&self, client: &FenceClient, ledger: &Ledger) -> Result<ClaimOutcome, JobError> {
-        let lock = format!("lock:reward:player-{}", self.player);
+        let lock = format!("lock:player-{}", self.player);
         let lease = client.lease(lock).ttl(TTL).wait(WAIT).acquire().await?;
         // Checked before each step, and dropped at the loss: nothing is computed for nothing.
         let gold = lease.run(self.work()).await?;

@@ -92,7 +92,7 @@ impl Stage {
             timeline: Timeline::start(),
             books,
             outside: OutsideServer::start(what, lost).await?,
-            lock: format!("lock:reward:player-{PLAYER}:{number}"),
+            lock: format!("lock:player-{PLAYER}:{number}"),
             servers: at,
             links,
             lease_server,

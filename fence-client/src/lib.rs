@@ -6,7 +6,7 @@
 //! # async fn work(_: fence_client::Fence) {}
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
 //! let client = FenceClient::connect("127.0.0.1:7420").await?;
-//! let lease = client.lease("lock:reward:player-42").ttl(5.secs()).wait(10.secs()).acquire().await?;
+//! let lease = client.lease("lock:player-42").ttl(5.secs()).wait(10.secs()).acquire().await?;
 //!
 //! // The work is dropped at the loss. Its writes carry the token, so that a late one is refused.
 //! lease.run(work(lease.fence())).await?;

@@ -11,7 +11,7 @@
 //! let store = LeaseStore::start(StoreConfig::in_memory()).await?;
 //! let request = |owner| -> Result<AcquireCommand, InvalidValue> {
 //!     Ok(AcquireCommand {
-//!         name: LeaseName::new("lock:reward:player-42")?,
+//!         name: LeaseName::new("lock:player-42")?,
 //!         owner: OwnerId::new(owner)?,
 //!         ttl: Ttl::from_millis(5_000)?,
 //!         wait_ms: 0,

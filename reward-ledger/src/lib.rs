@@ -10,7 +10,7 @@
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! let ledger = Ledger::open(MemoryStore::new());
-//! let resource = LeaseName::new("lock:reward:player-42")?;
+//! let resource = LeaseName::new("lock:player-42")?;
 //! let event = RewardEventId::builder("season-2026-week-34", 42, "rank-3").build()?;
 //! let claim = |token| -> Result<Claim, Box<dyn std::error::Error>> {
 //!     let fence = Fence::new(resource.clone(), FenceToken::new(token)?);

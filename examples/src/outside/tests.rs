@@ -27,7 +27,7 @@ fn event(id: &str) -> RewardEventId {
 /// All of them under one lease.
 async fn grant(ledger: &Ledger, token: u64, id: &str) {
     let fence = Fence::new(
-        LeaseName::new("lock:reward:player-42").unwrap(),
+        LeaseName::new("lock:player-42").unwrap(),
         FenceToken::new(token).unwrap(),
     );
     let claim = Claim::builder(fence, PLAYER, event(id), 500).item("gold");
