@@ -15,7 +15,7 @@
     <dependency>
       <groupId>lease-store</groupId>
       <artifactId>fence-client</artifactId>
-      <version>0.4.0</version>
+      <version>0.5.0</version>
     </dependency>
     <dependency>
       <groupId>org.postgresql</groupId>
@@ -30,7 +30,7 @@
     <dependency>
       <groupId>lease-store</groupId>
       <artifactId>fence-client-junit</artifactId>
-      <version>0.4.0</version>
+      <version>0.5.0</version>
       <scope>test</scope>
     </dependency>
     <dependency>
