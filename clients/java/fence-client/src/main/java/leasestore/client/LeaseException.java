@@ -11,4 +11,9 @@ public class LeaseException extends RuntimeException {
     LeaseException(String message, Throwable cause) {
         super(message, cause);
     }
+
+    /** Returns whether repeating the operation can succeed without a change to the request or the setup. It is true for every subclass. */
+    public boolean isRetryable() {
+        return getClass() != LeaseException.class;
+    }
 }

@@ -9,16 +9,14 @@ import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 /** A connection on which each call commits by itself, so that a paused process leaves no transaction open. */
-final class Autocommit implements AutoCloseable {
+final class Autocommit implements Call.Runner<SQLException>, AutoCloseable {
     private static final Logger LOG = LoggerFactory.getLogger(Autocommit.class);
-    /** Few statements are in flight, so dead connections would otherwise stop all calls for good. */
-    private static final int NETWORK_TIMEOUT_MS = 30_000;
+    private static final String CONTEXT = "SELECT (current_user, current_setting('search_path'))::text";
 
     private final Database database;
     private final Connection connection;
     private final boolean borrowed;
     private boolean changedAutoCommit;
-    private boolean changedTimeout;
 
     /** Takes a connection from the pool, unless this thread has an idle one. */
     Autocommit(Database database) {
@@ -32,28 +30,25 @@ final class Autocommit implements AutoCloseable {
         }
     }
 
-    <T> List<T> run(Call<T> call) throws SQLException {
-        configure();
-        String sql = call.sql(database.schema(connection));
-        if (!database.overridesIsolation()) {
-            try {
-                return Jdbc.queryUnprepared(connection, sql, call.mapper(), call.arguments());
-            } catch (SQLException error) {
-                if (!"25000".equals(error.getSQLState())) {
-                    throw error;
-                }
-                database.overrideIsolation();
+    @Override
+    public <T> List<T> run(Call<T> call) throws SQLException {
+        try {
+            return Jdbc.withTimeout(connection, database.callTimeout, () -> send(call));
+        } catch (SQLException error) {
+            if (borrowed && SqlErrors.isReadOnly(error)) {
+                Jdbc.discardIfDemoted(connection);
             }
+            throw error;
         }
-        return runAtReadCommitted(sql, call);
     }
 
     /** Translates the error of a call that writes. */
     static RuntimeException translate(Database database, SQLException error) {
-        if (SqlErrors.sessionEnded(error)) {
-            return new UnknownOutcomeException("the database connection was lost, so the call may have been applied; it is safe to repeat", error);
-        }
-        return database.translate(error, null);
+        return SqlErrors.sessionEnded(error) ? unknownOutcome(error) : database.translate(error, null);
+    }
+
+    static UnknownOutcomeException unknownOutcome(Throwable cause) {
+        return new UnknownOutcomeException("the database connection was lost or timed out, so the call may have been applied; it is safe to repeat", cause);
     }
 
     /** A failure here must not hide a committed result. */
@@ -72,6 +67,24 @@ final class Autocommit implements AutoCloseable {
         }
     }
 
+    private <T> List<T> send(Call<T> call) throws SQLException {
+        if (!connection.getAutoCommit()) {
+            enableAutocommit();
+        }
+        String sql = call.sql(database.schema(connection));
+        if (!database.overridesIsolation()) {
+            try {
+                return Jdbc.queryUnprepared(connection, sql, call.mapper(), call.arguments());
+            } catch (SQLException error) {
+                if (!"25000".equals(error.getSQLState())) {
+                    throw error;
+                }
+                database.overrideIsolation();
+            }
+        }
+        return runAtReadCommitted(sql, call);
+    }
+
     /** The driver sends the three statements together. */
     private <T> List<T> runAtReadCommitted(String sql, Call<T> call) throws SQLException {
         try {
@@ -86,21 +99,27 @@ final class Autocommit implements AutoCloseable {
         }
     }
 
-    private void configure() throws SQLException {
-        if (!connection.getAutoCommit()) {
-            connection.setAutoCommit(true);
-            changedAutoCommit = true;
+    /** This commits an open transaction. On an unknown data source, that may be the caller's, or may have selected the tenant. */
+    private void enableAutocommit() throws SQLException {
+        boolean unknown = borrowed && !database.hasPlainPool();
+        if (unknown && isInCallersTransaction()) {
+            throw new IllegalStateException("the data source returned the connection of an open transaction, which this call would commit; "
+                + "use ledger.join(connection), or in Spring the Ledger bean");
         }
-        if (connection.getNetworkTimeout() == 0) {
-            connection.setNetworkTimeout(Runnable::run, NETWORK_TIMEOUT_MS);
-            changedTimeout = true;
+        String context = unknown ? Jdbc.text(connection, CONTEXT) : null;
+        connection.setAutoCommit(true);
+        changedAutoCommit = true;
+        if (unknown && !context.equals(Jdbc.text(connection, CONTEXT))) {
+            throw new IllegalStateException("the data source sets the role or search path only for a transaction; make this call in ledger.transaction");
         }
     }
 
+    private boolean isInCallersTransaction() throws SQLException {
+        return DataSources.lendsSpringTransaction(database.transactions.dataSource())
+            || Jdbc.text(connection, "SELECT txid_current_if_assigned()") != null;
+    }
+
     private void restore() throws SQLException {
-        if (changedTimeout) {
-            connection.setNetworkTimeout(Runnable::run, 0);
-        }
         if (changedAutoCommit) {
             connection.setAutoCommit(false);
         }

@@ -1,9 +1,15 @@
 package leasestore.ledger;
 
+import java.util.List;
 import leasestore.ledger.LedgerTransaction.RowMapper;
 
 /** A query of one of the ledger's functions, which is named without its schema. */
 record Call<T>(String columns, String function, RowMapper<T> mapper, Object... arguments) {
+    /** Runs calls on one connection. */
+    interface Runner<E extends Exception> {
+        <T> List<T> run(Call<T> call) throws E;
+    }
+
     String sql(Schema schema) {
         return "SELECT " + columns + " FROM " + schema.quoted() + "." + function;
     }

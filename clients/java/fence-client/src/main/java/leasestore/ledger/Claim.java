@@ -1,5 +1,7 @@
 package leasestore.ledger;
 
+import java.util.Arrays;
+import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.TreeMap;
@@ -79,8 +81,27 @@ public final class Claim {
         return new Claim(player, event, items, credited, sourceKey, sourceOnce, true);
     }
 
+    @Override
+    public boolean equals(Object other) {
+        return other instanceof Claim that && fields().equals(that.fields());
+    }
+
+    @Override
+    public int hashCode() {
+        return fields().hashCode();
+    }
+
+    @Override
+    public String toString() {
+        return "Claim[player=%s, event=%s, items=%s, credited=%s, sourceKey=%s, sourceOnce=%s, allowRandomLook=%s]".formatted(fields().toArray());
+    }
+
     /** Alternating names and amounts, the argument of jsonb_object. */
     String[] itemPairs() {
         return items.entrySet().stream().flatMap(item -> Stream.of(item.getKey(), item.getValue().toString())).toArray(String[]::new);
+    }
+
+    private List<Object> fields() {
+        return Arrays.asList(player, event, items, credited, sourceKey, sourceOnce, allowRandomLook);
     }
 }

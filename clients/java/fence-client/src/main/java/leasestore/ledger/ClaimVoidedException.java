@@ -1,6 +1,6 @@
 package leasestore.ledger;
 
-/** The event or its source key was voided before the claim, as when a refund overtakes its purchase. Acknowledge the message. */
+/** The event of a spend is void, or a claim came after the void of its event or source key. A retry fails in the same way. */
 public final class ClaimVoidedException extends ConflictException {
     private static final long serialVersionUID = 1;
 

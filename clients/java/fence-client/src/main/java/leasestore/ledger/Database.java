@@ -2,10 +2,13 @@ package leasestore.ledger;
 
 import java.sql.Connection;
 import java.sql.SQLException;
+import java.time.Duration;
+import java.util.List;
+import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicBoolean;
-import java.util.concurrent.atomic.AtomicReference;
 import java.util.regex.Pattern;
 import leasestore.client.Lease;
 import org.slf4j.Logger;
@@ -20,38 +23,102 @@ final class Database {
     /** Null unless the user named the schema. */
     final Schema named;
     final Metrics metrics;
+    final Duration callTimeout;
     final OpenFences openFences = new OpenFences();
-    private final AtomicReference<Schema> found = new AtomicReference<>();
+    /** Null unless the user has opted in or out. */
+    private final Boolean sharing;
+    /** The ledger of each database and search path, because a data source can select either by tenant. */
+    private final Map<String, Schema> found = new ConcurrentHashMap<>();
     private final AtomicBoolean overridesIsolation = new AtomicBoolean();
+    private final AtomicBoolean warnedOfOtherLedgers = new AtomicBoolean();
+    /** The ledger of the calls that can share statements, once it is found. */
+    private volatile Schema sharedSchema;
+    /** The schema of the latest call, whose database was checked to be PostgreSQL. Error messages name it. */
+    private volatile Schema latestSchema = Schema.DEFAULT;
+    /** Null until the first call, because a pool can be configured after the ledger is created. */
+    private volatile Boolean plain;
 
-    Database(Transactions transactions, Schema named, Metrics metrics) {
-        this.transactions = Objects.requireNonNull(transactions, "transactions");
+    Database(Transactions transactions) {
+        this(Objects.requireNonNull(transactions, "transactions"), null, new Metrics(List.of()), Duration.ofSeconds(30), null);
+    }
+
+    private Database(Transactions transactions, Schema named, Metrics metrics, Duration callTimeout, Boolean sharing) {
+        this.transactions = transactions;
         this.named = named;
         this.metrics = metrics;
+        this.callTimeout = callTimeout;
+        this.sharing = sharing;
+    }
+
+    Database withSchema(Schema schema) {
+        return new Database(transactions, schema, metrics, callTimeout, sharing);
+    }
+
+    Database withListener(LedgerListener listener) {
+        return new Database(transactions, named, metrics.with(listener), callTimeout, sharing);
+    }
+
+    Database withCallTimeout(Duration timeout) {
+        return new Database(transactions, named, metrics, timeout, sharing);
+    }
+
+    Database withSharing(boolean share) {
+        return new Database(transactions, named, metrics, callTimeout, share);
+    }
+
+    /** Returns whether another thread may send this thread's statement. */
+    boolean sharesStatements() {
+        return !Boolean.FALSE.equals(sharing) && transactions.canShareStatements() && hasPlainPool();
+    }
+
+    /** Returns whether the pool is recognized as plain, or the user has declared it so. */
+    boolean hasPlainPool() {
+        if (plain == null) {
+            plain = Boolean.TRUE.equals(sharing) || DataSources.isPlain(transactions.dataSource());
+        }
+        return plain;
+    }
+
+    /** Returns how long a call waits for other transactions' locks. */
+    Duration maxBlocked() {
+        return callTimeout.compareTo(Lanes.MAX_BLOCKED) < 0 ? callTimeout : Lanes.MAX_BLOCKED;
     }
 
     /** Searches in each call until it has found a ledger, because another program may install one meanwhile. */
     Schema schema(Connection connection) throws SQLException {
-        if (found.get() != null) {
-            return found.get();
+        Schema known = knownSchema().orElse(null);
+        if (known != null && known == latestSchema) {
+            return known;
         }
         checkProduct(connection);
-        Schema.Search search = named == null ? Schema.find(connection) : new Schema.Search(named, true, null);
-        if (search.installed() && found.compareAndSet(null, search.schema()) && search.warning() != null) {
-            LOG.warn(search.warning());
-        }
-        return search.schema();
+        Schema schema = known == null ? find(connection) : known;
+        latestSchema = schema;
+        return schema;
     }
 
+    /** Returns this thread's schema, if that is known without a connection. */
     Optional<Schema> knownSchema() {
-        return Optional.ofNullable(named == null ? found.get() : named);
+        return Optional.ofNullable(named == null && sharesStatements() ? sharedSchema : named);
+    }
+
+    /** Returns whether the ledger guards a balance. An older schema lacks the function, and calling it would fail the transaction. */
+    boolean isGuarded(Connection connection) {
+        try {
+            return Jdbc.withTimeout(connection, callTimeout, () -> {
+                String function = schema(connection).quoted() + ".ledger_guarded_balances()";
+                return Jdbc.text(connection, "SELECT to_regprocedure(?)", function) != null
+                    && Jdbc.text(connection, "SELECT min(column_name) FROM " + function) != null;
+            });
+        } catch (SQLException error) {
+            throw translate(error, null);
+        }
     }
 
     /** Must come first in a transaction. */
     void useReadCommitted(Connection connection) throws SQLException {
         checkProduct(connection);
-        String level = Jdbc.queryUnprepared(connection,
-            "SHOW transaction_isolation; SET TRANSACTION ISOLATION LEVEL READ COMMITTED", row -> row.getString(1)).get(0);
+        String level = Jdbc.withTimeout(connection, callTimeout,
+            () -> Jdbc.text(connection, "SHOW transaction_isolation; SET TRANSACTION ISOLATION LEVEL READ COMMITTED"));
         if (!level.equals("read committed")) {
             overrideIsolation();
         }
@@ -70,7 +137,25 @@ final class Database {
 
     /** Translates the error of a ledger function. The lease may be null. */
     RuntimeException translate(SQLException error, Lease lease) {
-        return knownSchema().orElse(Schema.DEFAULT).translate(error, lease);
+        return latestSchema.translate(error, lease);
+    }
+
+    private Schema find(Connection connection) throws SQLException {
+        String place = connection.getMetaData().getURL() + Jdbc.text(connection, "SELECT current_schemas(false)::text");
+        if (!found.containsKey(place)) {
+            Schema.Search search = Schema.find(connection);
+            if (!search.installed()) {
+                return search.schema();
+            }
+            found.putIfAbsent(place, search.schema());
+            if (search.warning() != null && !warnedOfOtherLedgers.getAndSet(true)) {
+                LOG.warn(search.warning());
+            }
+        }
+        if (sharesStatements()) {
+            sharedSchema = found.get(place);
+        }
+        return found.get(place);
     }
 
     private static void checkProduct(Connection connection) throws SQLException {

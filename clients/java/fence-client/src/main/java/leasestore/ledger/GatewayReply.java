@@ -1,5 +1,8 @@
 package leasestore.ledger;
 
+import java.util.Arrays;
+import java.util.List;
+
 /** What a {@link Gateway} says about an attempt. The reference is the gateway's own id, and may be null. */
 public final class GatewayReply {
     static final GatewayReply ABSENT = new GatewayReply("absent", null, null, null);
@@ -41,8 +44,27 @@ public final class GatewayReply {
         return new GatewayReply(result, reference, amount, text);
     }
 
+    @Override
+    public boolean equals(Object other) {
+        return other instanceof GatewayReply that && fields().equals(that.fields());
+    }
+
+    @Override
+    public int hashCode() {
+        return fields().hashCode();
+    }
+
+    @Override
+    public String toString() {
+        return "GatewayReply[result=%s, reference=%s, amount=%s, note=%s]".formatted(fields().toArray());
+    }
+
     /** A gateway's text must not keep its result from being stored. */
     static String storable(String text) {
         return text == null ? null : text.replaceAll("[\\x00\\p{Cs}]", " ");
+    }
+
+    private List<Object> fields() {
+        return Arrays.asList(result, reference, amount, note);
     }
 }

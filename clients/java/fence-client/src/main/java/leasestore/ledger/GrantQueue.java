@@ -16,19 +16,19 @@ import java.util.concurrent.SynchronousQueue;
 import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
+import java.util.function.BooleanSupplier;
 import leasestore.client.Lease;
 import leasestore.client.UnknownOutcomeException;
 import leasestore.ledger.RewardCalls.Reply;
 
 /**
- * Sends grants in groups: the requests that arrive while statements are in flight share the next one. Background threads
+ * Sends grants and spends in groups: the requests that arrive while statements are in flight share the next one. Background threads
  * run the statements, so that one caller's interrupt cannot fail the others.
  */
 final class GrantQueue {
-    private static final int MAX_GROUP = 64;
-    private static final Duration MAX_QUEUED = Duration.ofMillis(500);
-    /** The database's encoding lacks a character. That fails the whole statement before it runs. */
-    private static final String UNTRANSLATABLE = "22P05";
+    private static final Duration MAX_STALL = Duration.ofMillis(500);
+    /** A collision costs far more than a statement, so a halved group takes 35 statements to grow back. */
+    private static final double GROWTH = 1.02;
     private static final Executor SENDERS =
         new ThreadPoolExecutor(0, Integer.MAX_VALUE, 5, TimeUnit.SECONDS, new SynchronousQueue<>(), GrantQueue::daemon);
 
@@ -36,47 +36,92 @@ final class GrantQueue {
         final String json;
         final boolean fenced;
         private final CompletableFuture<Reply> reply = new CompletableFuture<>();
+        private volatile boolean shared;
+        /** Null while it is queued. */
+        private volatile Long sentAt;
 
-        Request(Grant grant, Lease lease, long blockedMs) {
-            json = grant.toJson(lease, blockedMs);
+        /** Without a lease, the request is unfenced. */
+        Request(RewardRequest request, Lease lease, long blockedMs) {
+            JsonObject fields = request.toJson().put("blocked_ms", blockedMs > 0 ? blockedMs : null);
             fenced = lease != null;
+            if (fenced) {
+                String resource = request.resource(lease);
+                fields.put("resource", resource).put("token", lease.token(resource));
+            } else {
+                fields.put("unfenced", true);
+            }
+            json = fields.toString();
+        }
+
+        /** Returns when its statement began, as a value of {@link System#nanoTime}. */
+        long sentAt() {
+            return sentAt;
+        }
+
+        /** Returns false if the request was blocked, or if another request of its statement may have caused the error. */
+        boolean isSettledBy(Reply received) {
+            SQLException error = received.error();
+            if (error == null) {
+                return received.result() != null;
+            }
+            boolean isOwnError = !shared || error instanceof SqlErrors.Refusal || SqlErrors.isConnectionFailure(error);
+            return isOwnError && !SqlErrors.isBlocked(error);
         }
     }
 
     private final Database database;
     private final int maxSenders;
+    private final int maxGroup;
     private final Queue<Request> queued = new ArrayDeque<>();
     private int senders;
+    private double groupLimit;
+    private volatile long movedAt = System.nanoTime();
 
-    GrantQueue(Database database, int maxSenders) {
+    GrantQueue(Database database, int maxSenders, int maxGroup) {
         this.database = database;
         this.maxSenders = maxSenders;
+        this.maxGroup = maxGroup;
+        groupLimit = maxGroup;
     }
 
-    /** Returns nothing if the request got no connection in time, and was withdrawn. */
-    Optional<Reply> send(Request request) throws InterruptedException {
+    /** Returns nothing if the request was withdrawn unsent, because the queue had stalled or the request had expired. */
+    Optional<Reply> send(Request request, BooleanSupplier expired) throws InterruptedException {
         add(request);
         try {
-            try {
-                return Optional.of(request.reply.get(MAX_QUEUED.toNanos(), TimeUnit.NANOSECONDS));
-            } catch (TimeoutException slow) {
-                return withdraw(request) ? Optional.empty() : Optional.of(request.reply.get());
-            }
+            return await(request, expired);
         } catch (InterruptedException error) {
             if (withdraw(request)) {
                 throw error;
             }
             Thread.currentThread().interrupt();
-            throw new UnknownOutcomeException("the thread was interrupted, and the grant may have been applied; it is safe to repeat", error);
+            throw new UnknownOutcomeException("the thread was interrupted, and the call may have been applied; it is safe to repeat", error);
         } catch (ExecutionException error) {
-            throw error.getCause() instanceof RuntimeException cause ? cause : new LedgerException("cannot send the grant", error.getCause());
+            throw error.getCause() instanceof RuntimeException cause ? cause : new LedgerException("cannot send the request", error.getCause());
         }
     }
 
     /** Sends a request on the caller's thread. */
     static Reply sendAlone(Database database, Request request) {
         try (var connection = new Autocommit(database)) {
+            request.sentAt = System.nanoTime();
             return execute(connection, List.of(request)).get(0);
+        }
+    }
+
+    private Optional<Reply> await(Request request, BooleanSupplier expired) throws InterruptedException, ExecutionException {
+        while (true) {
+            try {
+                return Optional.of(request.reply.get(MAX_STALL.toNanos(), TimeUnit.NANOSECONDS));
+            } catch (TimeoutException slow) {
+                boolean stalled = System.nanoTime() - movedAt >= MAX_STALL.toNanos();
+                if ((stalled || expired.getAsBoolean()) && withdraw(request)) {
+                    return Optional.empty();
+                }
+                // The network timeout does not cover a write to a silent server.
+                if (request.sentAt != null && System.nanoTime() - request.sentAt >= database.callTimeout.toNanos()) {
+                    throw Autocommit.unknownOutcome(slow);
+                }
+            }
         }
     }
 
@@ -94,10 +139,24 @@ final class GrantQueue {
 
     private synchronized List<Request> takeGroup() {
         var group = new ArrayList<Request>();
-        while (group.size() < MAX_GROUP && !queued.isEmpty()) {
+        while (group.size() < (int) groupLimit && !queued.isEmpty()) {
             group.add(queued.remove());
         }
+        movedAt = System.nanoTime();
+        for (Request request : group) {
+            request.shared = group.size() > 1;
+            request.sentAt = movedAt;
+        }
         return group;
+    }
+
+    /** Groups that update the same rows wait for each other and waste their work. Smaller groups collide less often. */
+    private synchronized void adaptLimit(int size, boolean settled) {
+        if (settled) {
+            groupLimit = Math.min(maxGroup, groupLimit * GROWTH);
+        } else if (size > 1) {
+            groupLimit = Math.min(groupLimit, size / 2);
+        }
     }
 
     private synchronized boolean keepSending() {
@@ -122,9 +181,12 @@ final class GrantQueue {
                 group = takeGroup();
                 replies = group.isEmpty() ? List.of() : execute(connection, group);
             }
+            boolean settled = true;
             for (int i = 0; i < group.size(); i++) {
+                settled &= group.get(i).isSettledBy(replies.get(i));
                 group.get(i).reply.complete(replies.get(i));
             }
+            adaptLimit(group.size(), settled);
         } catch (RuntimeException | Error error) {
             Objects.requireNonNullElseGet(group, this::takeGroup).forEach(request -> request.reply.completeExceptionally(error));
         }
@@ -134,10 +196,7 @@ final class GrantQueue {
         try {
             return connection.run(RewardCalls.grantMany(group));
         } catch (SQLException error) {
-            if (group.size() > 1 && UNTRANSLATABLE.equals(error.getSQLState())) {
-                return group.stream().map(request -> execute(connection, List.of(request)).get(0)).toList();
-            }
-            return Collections.nCopies(group.size(), new Reply(null, SqlErrors.isBlocked(error) ? null : error, 0));
+            return Collections.nCopies(group.size(), new Reply(null, error, 0));
         }
     }
 

@@ -1,34 +1,40 @@
 package leasestore.ledger;
 
-import java.time.Duration;
+import java.sql.SQLException;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.TimeUnit;
 import leasestore.client.Lease;
 import leasestore.ledger.RewardCalls.Reply;
 
-/** One grant outside a transaction: its lease, its statement, and the retries of both. */
+/** One grant or spend outside a transaction: its lease, its statement, and the retries of both. */
 final class GrantRun {
-    private static final Duration MAX_STALL = Duration.ofSeconds(30);
     private static final int MAX_STALE_LEASES = 3;
 
     private final Database database;
     private final Lanes lanes;
     private final ThreadLeases leases;
     private final LeaseOptions options;
-    private final Grant grant;
+    private final RewardRequest request;
+    private final boolean sharing;
     private final long startedAt = System.nanoTime();
     private boolean admitted;
     private int staleLeases;
-    /** When the first blocked request was sent, or null. */
-    private Long blockedAt;
+    /** When the first try that did not settle the request was sent, or null. A takeover counts from then. */
+    private Long unsettledAt;
+    /** When the call gives up waiting for locks. It is null until a lone try has been blocked. */
+    private Long blockedDeadline;
+    /** The error of an earlier try that may have been committed, or null. */
+    private SQLException lostReply;
 
-    GrantRun(Database database, Lanes lanes, ThreadLeases leases, LeaseOptions options, Grant grant) {
+    GrantRun(Database database, Lanes lanes, ThreadLeases leases, LeaseOptions options, RewardRequest request) {
         this.database = database;
         this.lanes = lanes;
         this.leases = leases;
-        this.options = options;
-        this.grant = grant;
+        // Nothing can end a wait for the pool on the caller's thread, but the player's other calls must go on.
+        this.options = options.holdingAtMost(database.callTimeout.plus(database.maxBlocked()));
+        this.request = request;
+        sharing = database.sharesStatements();
     }
 
     GrantResult run() {
@@ -40,27 +46,40 @@ final class GrantRun {
                 }
             }
         } catch (InterruptedException error) {
-            throw Lanes.interrupted(grant, error);
+            throw failure(Lanes.interrupted(request, error));
+        } catch (RuntimeException error) {
+            throw failure(error);
         } finally {
             leaveAdmission();
         }
     }
 
-    /** Returns nothing if the grant must start again with a new lease. */
+    /** A failed repeat does not show that an earlier try stored nothing, unless the ledger has decided the request. */
+    private RuntimeException failure(RuntimeException error) {
+        boolean decided = error.getCause() instanceof SqlErrors.Refusal
+            && !(error instanceof StaleTokenException || error instanceof TakeoverFailedException);
+        if (lostReply == null || decided) {
+            return error;
+        }
+        RuntimeException unknown = Autocommit.unknownOutcome(lostReply);
+        unknown.addSuppressed(error);
+        return unknown;
+    }
+
+    /** Returns nothing if the call must start again with a new lease. */
     private Optional<GrantResult> underOneLease() throws InterruptedException {
-        if (blockedAt == null) {
+        if (unsettledAt == null) {
             admit();
         }
-        boolean ownsLease = !leases.holds(Ledger.playerLease(grant.player));
-        try (ThreadLeases.Use use = leases.takeForGrant(grant, options, this::leaveAdmission)) {
+        boolean ownsLease = !leases.holds(Ledger.playerLease(request.player()));
+        try (ThreadLeases.Use use = leases.takeForPlayer(request.player(), options, this::leaveAdmission)) {
             Lease lease = use.lease();
-            Reply reply = sendUntilUnblocked(lease).orElse(null);
+            Reply reply = sendUntilSettled(lease).orElse(null);
             // The lease is given up meanwhile: the pool's connections may belong to transactions that wait for it.
             if (reply == null) {
                 checkProgress();
                 return Optional.empty();
             }
-            lanes.repliedAt = System.nanoTime();
             if (reply.result() != null) {
                 return Optional.of(reply.result());
             }
@@ -74,42 +93,66 @@ final class GrantRun {
     }
 
     /** Returns nothing if there was no connection in time. */
-    private Optional<Reply> sendUntilUnblocked(Lease lease) throws InterruptedException {
+    private Optional<Reply> sendUntilSettled(Lease lease) throws InterruptedException {
         while (true) {
-            long sentAt = System.nanoTime();
-            long blockedMs = blockedAt == null ? 0 : TimeUnit.NANOSECONDS.toMillis(sentAt - blockedAt);
-            Optional<Reply> reply = send(new GrantQueue.Request(grant, lease, blockedMs));
-            int takeovers = reply.map(Reply::takeovers).orElse(0);
-            database.metrics.tookOver(takeovers);
-            if (reply.isPresent() && !reply.get().isBlocked()) {
-                return reply;
+            long blockedMs = unsettledAt == null ? 0 : TimeUnit.NANOSECONDS.toMillis(System.nanoTime() - unsettledAt);
+            var sent = new GrantQueue.Request(request, lease, blockedMs);
+            Reply reply = send(sent).orElse(null);
+            if (reply == null) {
+                return Optional.empty();
             }
-            if (takeovers == 0 && blockedMs >= Lanes.MAX_BLOCKED.toMillis()) {
-                throw Lanes.blocked(grant, null);
+            if (reply.error() == null || !SqlErrors.isConnectionFailure(reply.error())) {
+                lanes.repliedAt = System.nanoTime();
             }
-            if (reply.isEmpty()) {
-                return reply;
+            database.metrics.tookOver(reply.takeovers());
+            if (sent.isSettledBy(reply)) {
+                return Optional.of(reply);
             }
-            leaveAdmission();
-            blockedAt = Objects.requireNonNullElse(blockedAt, sentAt);
+            prepareRepeat(sent.sentAt(), reply);
+        }
+    }
+
+    private void prepareRepeat(long sentAt, Reply reply) throws InterruptedException {
+        leaveAdmission();
+        if (SqlErrors.sessionEnded(reply.error())) {
+            lostReply = reply.error();
+        }
+        boolean wasLoneTry = !sharing || unsettledAt != null;
+        unsettledAt = Objects.requireNonNullElse(unsettledAt, sentAt);
+        if (wasLoneTry) {
+            blockedDeadline = Objects.requireNonNullElse(blockedDeadline, sentAt + database.maxBlocked().toNanos());
+            if (reply.takeovers() == 0 && isBlockedTooLong()) {
+                throw Lanes.blocked(request, reply.error());
+            }
             Thread.sleep(Lanes.RETRY_PAUSE_MS);
         }
     }
 
-    private Optional<Reply> send(GrantQueue.Request request) throws InterruptedException {
-        if (database.transactions.canShareStatements()) {
-            return (blockedAt == null ? lanes.newGrants : lanes.blockedGrants).send(request);
+    private Optional<Reply> send(GrantQueue.Request sent) throws InterruptedException {
+        if (sharing) {
+            return queue().send(sent, this::isBlockedTooLong);
         }
-        if (blockedAt == null) {
-            return Optional.of(GrantQueue.sendAlone(database, request));
+        if (blockedDeadline == null) {
+            return Optional.of(GrantQueue.sendAlone(database, sent));
         }
-        return Optional.of(lanes.retryAlone(grant, blockedAt + Lanes.MAX_BLOCKED.toNanos(), () -> GrantQueue.sendAlone(database, request)));
+        return Optional.of(lanes.retryAlone(request, blockedDeadline, () -> GrantQueue.sendAlone(database, sent)));
+    }
+
+    private GrantQueue queue() {
+        if (unsettledAt == null) {
+            return lanes.newGrants;
+        }
+        return blockedDeadline == null ? lanes.loneGrants : lanes.blockedGrants;
+    }
+
+    private boolean isBlockedTooLong() {
+        return blockedDeadline != null && System.nanoTime() - blockedDeadline >= 0;
     }
 
     /** A call with a statement of its own may hold a connection that the admitted calls are waiting for. */
     private void admit() throws InterruptedException {
-        while (!admitted && database.transactions.canShareStatements()) {
-            admitted = lanes.admission.tryAcquire(MAX_STALL.toNanos(), TimeUnit.NANOSECONDS);
+        while (!admitted && sharing) {
+            admitted = lanes.admission.tryAcquire(database.callTimeout.toNanos(), TimeUnit.NANOSECONDS);
             if (!admitted) {
                 checkProgress();
             }
@@ -125,9 +168,12 @@ final class GrantRun {
 
     /** A long queue fails no call while it moves. */
     private void checkProgress() {
+        if (isBlockedTooLong()) {
+            throw Lanes.blocked(request, null);
+        }
         long now = System.nanoTime();
-        if (Math.min(now - startedAt, now - lanes.repliedAt) >= MAX_STALL.toNanos()) {
-            throw new BlockedException(grant + " got no database connection within " + MAX_STALL.toSeconds() + " s", null);
+        if (Math.min(now - startedAt, now - lanes.repliedAt) >= database.callTimeout.toNanos()) {
+            throw new BlockedException(request + " got no database connection within " + database.callTimeout.toMillis() + " ms", null);
         }
     }
 }

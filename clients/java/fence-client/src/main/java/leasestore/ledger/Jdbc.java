@@ -5,13 +5,21 @@ import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.ResultSet;
 import java.sql.SQLException;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Locale;
 import leasestore.ledger.LedgerTransaction.RowMapper;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
 
-/** Binds parameters and reads rows. */
+/** Helpers for connections, parameters and rows. */
 final class Jdbc {
+    interface Work<T> {
+        T run() throws SQLException;
+    }
+
+    private static final Logger LOG = LoggerFactory.getLogger(Jdbc.class);
     /** Null with a driver other than pgJDBC. */
     private static final Method SET_PREPARE_THRESHOLD = findSetPrepareThreshold();
 
@@ -27,6 +35,43 @@ final class Jdbc {
                 hasRows = statement.getMoreResults();
             }
             return rows(statement.getResultSet(), mapper);
+        }
+    }
+
+    /** Runs a query for one value. */
+    static String text(Connection connection, String sql, Object... parameters) throws SQLException {
+        return queryUnprepared(connection, sql, row -> row.getString(1), parameters).get(0);
+    }
+
+    /** Limits the work's waits for the server, unless the connection has a shorter limit. The driver closes a connection that exceeds it. */
+    static <T> T withTimeout(Connection connection, Duration timeout, Work<T> work) throws SQLException {
+        int original = connection.getNetworkTimeout();
+        if (original != 0 && original <= timeout.toMillis()) {
+            return work.run();
+        }
+        connection.setNetworkTimeout(Runnable::run, (int) timeout.toMillis());
+        try {
+            return work.run();
+        } finally {
+            try {
+                connection.setNetworkTimeout(Runnable::run, original);
+            } catch (SQLException error) {
+                LOG.debug("cannot restore the network timeout", error);
+            }
+        }
+    }
+
+    /**
+     * Closes the physical connection after it has refused a write, so that its pool opens a new one. A demoted primary passes
+     * every check of a pool. A connection that the application made read-only is kept.
+     */
+    static void discardIfDemoted(Connection connection) {
+        try {
+            if (!connection.isReadOnly()) {
+                connection.abort(Runnable::run);
+            }
+        } catch (SQLException error) {
+            LOG.debug("cannot discard the connection", error);
         }
     }
 

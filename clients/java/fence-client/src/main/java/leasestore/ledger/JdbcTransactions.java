@@ -36,6 +36,11 @@ final class JdbcTransactions implements Transactions {
         return database;
     }
 
+    @Override
+    public boolean canShareStatements() {
+        return true;
+    }
+
     private final class JdbcTransaction implements Owned {
         private final Connection connection;
         private boolean restoreAutoCommit;

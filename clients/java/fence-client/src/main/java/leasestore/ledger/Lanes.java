@@ -15,14 +15,18 @@ final class Lanes {
     /** For grants, from before their acquire to their first reply. It keeps the queue short in which leases are held. */
     final Semaphore admission = new Semaphore(256, true);
     final GrantQueue newGrants;
+    /** For the first lone try of a request that a shared statement did not settle. */
+    final GrantQueue loneGrants;
+    /** For a request that was blocked even alone. */
     final GrantQueue blockedGrants;
     /** When any grant last got a reply from the database. */
     volatile long repliedAt = System.nanoTime();
     private final Semaphore blockedCalls = new Semaphore(1, true);
 
     Lanes(Database database) {
-        newGrants = new GrantQueue(database, 2);
-        blockedGrants = new GrantQueue(database, 1);
+        newGrants = new GrantQueue(database, 2, 64);
+        loneGrants = new GrantQueue(database, 2, 1);
+        blockedGrants = new GrantQueue(database, 1, 1);
     }
 
     /** Repeats a blocked call that has a statement of its own. The deadline is a value of {@link System#nanoTime}. */
@@ -39,7 +43,7 @@ final class Lanes {
     }
 
     static BlockedException blocked(Object call, Throwable cause) {
-        return new BlockedException(call + " gave up waiting for another transaction's locks", cause);
+        return new BlockedException(call + " gave up waiting for another transaction's locks, or for a slow wallet function", cause);
     }
 
     static LedgerException interrupted(Object call, InterruptedException error) {

@@ -2,9 +2,9 @@ package leasestore.ledger;
 
 import java.time.Duration;
 
-/** How a ledger acquires leases. A null TTL is the client's default. */
-record LeaseOptions(Duration ttl, Duration maxWait, WhenStoreUnavailable whenUnavailable) {
-    static final LeaseOptions DEFAULT = new LeaseOptions(null, Duration.ofSeconds(30), WhenStoreUnavailable.FAIL);
+/** How a ledger acquires leases. A null TTL is the client's default, and a null maximum hold is unlimited. */
+record LeaseOptions(Duration ttl, Duration maxWait, WhenStoreUnavailable whenUnavailable, Duration maxHold) {
+    static final LeaseOptions DEFAULT = new LeaseOptions(null, Duration.ofSeconds(30), WhenStoreUnavailable.FAIL, null);
 
     /** Ends the wait at the timeout of the thread's transaction. */
     LeaseOptions within(Transactions transactions) {
@@ -12,6 +12,10 @@ record LeaseOptions(Duration ttl, Duration maxWait, WhenStoreUnavailable whenUna
     }
 
     LeaseOptions waitingAtMost(Duration limit) {
-        return limit.compareTo(maxWait) < 0 ? new LeaseOptions(ttl, limit, whenUnavailable) : this;
+        return limit.compareTo(maxWait) < 0 ? new LeaseOptions(ttl, limit, whenUnavailable, maxHold) : this;
+    }
+
+    LeaseOptions holdingAtMost(Duration limit) {
+        return new LeaseOptions(ttl, maxWait, whenUnavailable, limit);
     }
 }

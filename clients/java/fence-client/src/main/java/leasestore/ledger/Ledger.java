@@ -22,7 +22,7 @@ public final class Ledger {
     private final LeaseOptions options;
 
     private Ledger(FenceClient client, Transactions transactions) {
-        this(new Database(transactions, null, new Metrics(List.of())), new ThreadLeases(client, transactions), LeaseOptions.DEFAULT);
+        this(new Database(transactions), new ThreadLeases(client, transactions), LeaseOptions.DEFAULT);
     }
 
     private Ledger(Database database, ThreadLeases leases, LeaseOptions options) {
@@ -66,7 +66,7 @@ public final class Ledger {
         return Schema.installer(new Schema(schema));
     }
 
-    /** Returns the name of the lease that {@link #grant} takes. Use it for a player's other transactions too. */
+    /** Returns the name of the lease that {@link #grant}, {@link #spend} and {@link #playerTransaction(String, LedgerWork)} take. */
     public static String playerLease(String player) {
         if (player == null) {
             throw new IllegalArgumentException("the player id is null");
@@ -86,28 +86,43 @@ public final class Ledger {
 
     /** Sets the exact name of the ledger's schema. By default, the database's ledger is found, and a new one goes into {@code ledger}. */
     public Ledger schema(String name) {
-        return new Ledger(new Database(database.transactions, new Schema(name), database.metrics), leases, options);
+        return new Ledger(database.withSchema(new Schema(name)), leases, options);
     }
 
     /** Adds a listener for outcomes, latency and takeovers. */
     public Ledger listener(LedgerListener listener) {
-        Metrics metrics = database.metrics.with(Objects.requireNonNull(listener, "listener"));
-        return new Ledger(new Database(database.transactions, database.named, metrics), leases, options);
+        return new Ledger(database.withListener(Objects.requireNonNull(listener, "listener")), leases, options);
+    }
+
+    /**
+     * Sets whether concurrent grants and spends share statements, which background threads send. By default, they do so only on
+     * HikariCP or pgJDBC's own data source. Pass true for another pool whose connections do not depend on the calling thread.
+     */
+    public Ledger shareStatements(boolean share) {
+        return new Ledger(database.withSharing(share), leases, options);
+    }
+
+    /** Sets how long a reward call waits for the database to answer, 30 s by default. It then discards its connection and releases its lease. */
+    public Ledger callTimeout(Duration timeout) {
+        if (timeout == null || timeout.compareTo(Duration.ofMillis(100)) < 0 || timeout.compareTo(Duration.ofDays(1)) > 0) {
+            throw new IllegalArgumentException("the call timeout must be between 100 ms and one day, but is " + timeout);
+        }
+        return new Ledger(database.withCallTimeout(timeout), leases, options);
     }
 
     /** Sets the TTL of the leases. The default is the client's. */
     public Ledger ttl(Duration ttl) {
-        return with(new LeaseOptions(notNegative("the TTL", ttl), options.maxWait(), options.whenUnavailable()));
+        return with(new LeaseOptions(notNegative("the TTL", ttl), options.maxWait(), options.whenUnavailable(), null));
     }
 
     /** Sets how long a call waits for its lease, 30 s by default. */
     public Ledger waitUpTo(Duration wait) {
-        return with(new LeaseOptions(options.ttl(), notNegative("the wait", wait), options.whenUnavailable()));
+        return with(new LeaseOptions(options.ttl(), notNegative("the wait", wait), options.whenUnavailable(), null));
     }
 
-    /** Sets what {@link #grant} does in an outage of the store. By default, it fails. */
+    /** Sets what {@link #grant} and {@link #spend} do in an outage of the store. By default, it fails. */
     public Ledger whenStoreUnavailable(WhenStoreUnavailable action) {
-        return with(new LeaseOptions(options.ttl(), options.maxWait(), Objects.requireNonNull(action, "action")));
+        return with(new LeaseOptions(options.ttl(), options.maxWait(), Objects.requireNonNull(action, "action"), null));
     }
 
     /** Installs or upgrades the schema. It changes nothing in a ledger that is up to date. */
@@ -118,14 +133,14 @@ public final class Ledger {
         });
     }
 
-    /** Returns the unquoted name of the ledger's schema, for use in your own SQL. It needs a connection until the ledger has been found. */
+    /** Returns the unquoted name of the ledger's schema, for use in your own SQL. It may need a connection, unless the schema was set. */
     public String schemaName() {
-        return database.knownSchema().orElseGet(() -> run(null, tx -> database.schema(tx.connection()))).name();
+        return database.knownSchema().or(rewards::schemaInTransaction).orElseGet(() -> run(null, LedgerTransaction::findSchema)).name();
     }
 
     /**
      * Grants an event to a player once, under the player's lease, and credits the registered wallet. It is safe to repeat
-     * after any exception. In an open Spring transaction, it commits or rolls back with that transaction.
+     * after any exception. In an open ledger or Spring transaction, it commits or rolls back with that transaction.
      *
      * @throws WalletRejectedException if the wallet function rejected an item
      * @throws ConflictException if the event or source key was used for something else
@@ -135,17 +150,31 @@ public final class Ledger {
      * @throws UnknownOutcomeException if the database's reply was lost
      */
     public GrantResult grant(Grant grant) {
-        return rewards.grant(Objects.requireNonNull(grant, "grant"), leases, options);
+        return rewards.apply(Objects.requireNonNull(grant, "grant").request, leases, options);
+    }
+
+    /**
+     * Takes a cost from the wallet and credits the items that it buys, once per event. If it returns, the player has paid.
+     * Its lease, transaction and other exceptions are those of {@link #grant}.
+     *
+     * @throws InsufficientBalanceException if the cost would leave a negative balance
+     * @throws ClaimVoidedException if the event was voided, before or after the spend
+     * @throws SchemaException if the wallet does not accept spends
+     */
+    public SpendResult spend(Spend spend) {
+        return SpendResult.of(rewards.apply(Objects.requireNonNull(spend, "spend").request, leases, options));
     }
 
     /**
      * Voids an event, before or after its grant, and debits the wallet for what was granted. It takes no lease, is safe to
-     * repeat, and joins an open Spring transaction.
+     * repeat, and joins an open ledger or Spring transaction.
      *
      * @throws BlockedException if another transaction kept a lock for 5 s
+     * @throws SchemaException if the wallet function is broken; nothing is stored
+     * @throws WalletRejectedException if the wallet rejected a part of a spend's reversal; nothing is stored
      */
     public VoidResult voidEvent(String player, String event, String reason) {
-        return rewards.cancel(player, RewardCalls.voidEvent(player, event, reason));
+        return rewards.cancel(RewardCalls.voidEvent(player, event, reason));
     }
 
     /** Like {@link #voidEvent(String, String, String)}. */
@@ -160,7 +189,7 @@ public final class Ledger {
 
     /** Like {@link #voidEvent(String, String, String)}, for every grant with the source key. */
     public VoidResult voidSource(String sourceKey, String reason) {
-        return rewards.cancel(null, RewardCalls.voidSource(sourceKey, reason));
+        return rewards.cancel(RewardCalls.voidSource(sourceKey, reason));
     }
 
     /** Returns the record of an event, or nothing if it was neither granted nor voided. It only reads. */
@@ -199,6 +228,39 @@ public final class Ledger {
     /** Like {@link #transaction(String, LedgerWork)}, under a lease that the caller holds and releases. */
     public <T, E extends Exception> T transaction(Lease lease, LedgerWork<T, E> work) throws E {
         return database.metrics.measureTransaction(() -> run(Objects.requireNonNull(lease, "lease"), work));
+    }
+
+    /** Like {@link #transaction(String, LedgerWork)}, under the player's lease. The player's grants, spends and voids wait for it. */
+    public <T, E extends Exception> T playerTransaction(String player, LedgerWork<T, E> work) throws E {
+        return playerTransaction(player, playerLease(player), work);
+    }
+
+    /** Like {@link #playerTransaction(String, LedgerWork)}. */
+    public <T, E extends Exception> T playerTransaction(long player, LedgerWork<T, E> work) throws E {
+        return playerTransaction(Long.toString(player), work);
+    }
+
+    /** Like {@link #playerTransaction(String, LedgerWork)}. */
+    public <T, E extends Exception> T playerTransaction(UUID player, LedgerWork<T, E> work) throws E {
+        return playerTransaction(Objects.toString(player, null), work);
+    }
+
+    /** Like {@link #playerTransaction(String, LedgerWork)}, under a lease with the application's own name. */
+    public <T, E extends Exception> T playerTransaction(String player, String leaseName, LedgerWork<T, E> work) throws E {
+        return transaction(leaseName, tx -> {
+            tx.lockPlayer(player);
+            return work.run(tx);
+        });
+    }
+
+    /** Like {@link #playerTransaction(String, String, LedgerWork)}. */
+    public <T, E extends Exception> T playerTransaction(long player, String leaseName, LedgerWork<T, E> work) throws E {
+        return playerTransaction(Long.toString(player), leaseName, work);
+    }
+
+    /** Like {@link #playerTransaction(String, String, LedgerWork)}. */
+    public <T, E extends Exception> T playerTransaction(UUID player, String leaseName, LedgerWork<T, E> work) throws E {
+        return playerTransaction(Objects.toString(player, null), leaseName, work);
     }
 
     /** Runs the work in a transaction that is not fenced, for voids and deliveries. */

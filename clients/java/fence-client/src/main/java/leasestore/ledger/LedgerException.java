@@ -15,4 +15,13 @@ public class LedgerException extends RuntimeException {
     public String sqlState() {
         return SqlErrors.causes(this).map(SQLException::getSQLState).filter(Objects::nonNull).findFirst().orElse(null);
     }
+
+    /** Returns whether repeating the call, or its whole transaction, can succeed without a change to the request, the balance or the setup. */
+    public boolean isRetryable() {
+        if (this instanceof BlockedException || this instanceof StaleTokenException || this instanceof TakeoverFailedException) {
+            return true;
+        }
+        // Without a SQLSTATE, the cause is a pool, a gateway or an interrupt.
+        return getClass() == LedgerException.class && (sqlState() == null || SqlErrors.isTransient(sqlState()));
+    }
 }

@@ -1,20 +1,25 @@
 package leasestore.ledger;
 
 import java.time.Duration;
+import java.util.Map;
 
 /** Observes a ledger, for example to record metrics. Its methods must not block. Their exceptions are logged and have no other effect. */
 public interface LedgerListener {
     /**
      * Called when a call returns or throws. In a transaction, that is before the commit.
      *
-     * @param operation {@code grant}, {@code void}, {@code claim}, {@code transaction}, or one such as {@code payment.pay} or {@code gateway.charge}
+     * @param operation {@code grant}, {@code spend}, {@code void}, {@code claim}, {@code transaction}, or one such as
+     *     {@code payment.pay} or {@code gateway.charge}
      * @param outcome the result's outcome in lower case, or the kind of error; there are few different values
      */
     default void onCall(String operation, String outcome, Duration latency) {}
 
-    /** Called when a grant was applied without a lease. */
+    /** Called when a grant or spend was applied without a lease. */
     default void onUnfencedGrant() {}
 
     /** Called when a call has ended the transactions of a lease's earlier holders. */
     default void onTakeover(int transactions) {}
+
+    /** Called when a void returns with amounts that the wallet has not given back, also if it is a repeat. */
+    default void onOwed(Map<String, Long> owed) {}
 }

@@ -14,6 +14,7 @@ import java.util.Locale;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.UUID;
+import java.util.function.Supplier;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
 import leasestore.client.Lease;
@@ -34,6 +35,9 @@ public final class LedgerTransaction {
     private final Connection connection;
     private final Database database;
     private final Lease lease;
+    /** Null until the first call. */
+    private Schema schema;
+    private boolean fenced;
     private volatile boolean ended;
 
     LedgerTransaction(Connection connection, Database database, Lease lease) {
@@ -44,12 +48,32 @@ public final class LedgerTransaction {
 
     /** Like {@link Ledger#grant}, in this transaction and under its lease. In a transaction without a lease, the grant is unfenced. */
     public GrantResult grant(Grant grant) {
-        return database.metrics.measureGrant(() -> runGrant(grant));
+        return apply(grant.request);
+    }
+
+    /** Like {@link Ledger#spend}, in this transaction and under its lease. After a refusal, the transaction can only roll back. */
+    public SpendResult spend(Spend spend) {
+        return SpendResult.of(apply(spend.request));
+    }
+
+    /** Makes the player's grants, spends and voids wait for this transaction. Call it before reading the player's balance. */
+    public void lockPlayer(String player) {
+        call("ledger_lock_player(?::text)", row -> null, Text.checked("the player id", player));
+    }
+
+    /** Like {@link #lockPlayer(String)}. */
+    public void lockPlayer(long player) {
+        lockPlayer(Long.toString(player));
+    }
+
+    /** Like {@link #lockPlayer(String)}. */
+    public void lockPlayer(UUID player) {
+        lockPlayer(Objects.toString(player, null));
     }
 
     /** Like {@link Ledger#voidEvent(String, String, String)}, in this transaction. */
     public VoidResult voidEvent(String player, String event, String reason) {
-        return database.metrics.measureVoid(() -> runVoid(RewardCalls.voidEvent(player, event, reason)));
+        return cancel(RewardCalls.voidEvent(player, event, reason));
     }
 
     /** Like {@link #voidEvent(String, String, String)}. */
@@ -64,12 +88,12 @@ public final class LedgerTransaction {
 
     /** Like {@link Ledger#voidSource}, in this transaction. */
     public VoidResult voidSource(String sourceKey, String reason) {
-        return database.metrics.measureVoid(() -> runVoid(RewardCalls.voidSource(sourceKey, reason)));
+        return cancel(RewardCalls.voidSource(sourceKey, reason));
     }
 
     /** Like {@link Ledger#get(String, String)}, in this transaction. */
     public Optional<Reward> get(String player, String event) {
-        return run(RewardCalls.get(player, event), null).stream().findFirst();
+        return withCallTimeout(() -> RewardCalls.get(this::run, player, event));
     }
 
     /** Like {@link #get(String, String)}. */
@@ -201,14 +225,10 @@ public final class LedgerTransaction {
             olderThan.toMillis());
     }
 
-    /** Checks that a transaction is open, and fences each name of the lease, in a fixed order to avoid deadlocks. */
+    /** Checks that a transaction is open, and fences it. */
     LedgerTransaction takeOver(boolean allowStale) {
         connection();
-        if (lease != null) {
-            for (String name : lease.names().stream().sorted().toList()) {
-                database.metrics.tookOver(takeOver(name, allowStale));
-            }
-        }
+        fence(allowStale, null);
         return this;
     }
 
@@ -216,29 +236,61 @@ public final class LedgerTransaction {
         ended = true;
     }
 
-    GrantResult runGrant(Grant grant) {
-        return callWallet(grant, RewardCalls.grant(grant, lease), Lanes.MAX_BLOCKED);
+    GrantResult runRequest(RewardRequest request) {
+        return callWallet(request, () -> run(RewardCalls.apply(request, lease), database.maxBlocked()).get(0));
     }
 
     VoidResult runVoid(RewardCalls.Voiding call) {
-        return callWallet("the void", call.waiting(Lanes.MAX_BLOCKED), null);
+        return callWallet(call, () -> call.run(this::run, database.maxBlocked()));
     }
 
-    /** Returns the number of transactions that it ended. */
-    private int takeOver(String name, boolean allowStale) {
+    Schema findSchema() {
+        if (schema == null) {
+            schema = withCallTimeout(() -> database.schema(connection));
+        }
+        return schema;
+    }
+
+    <T> T withCallTimeout(Jdbc.Work<T> work) {
         try {
-            String function = database.schema(connection).quoted() + ".ledger_take_over(?, ?, allow_stale => ?)";
-            return rows("SELECT " + TAKEOVERS + ", " + function + ", " + TAKEOVERS, null,
-                row -> row.getInt(3) - row.getInt(1), name, lease.token(name), allowStale).get(0);
+            return Jdbc.withTimeout(connection(), database.callTimeout, work);
         } catch (SQLException error) {
             throw database.translate(error, lease);
         }
     }
 
-    private <T> T callWallet(Object name, Call<T> call, Duration timeout) {
+    private GrantResult apply(RewardRequest request) {
+        return database.metrics.measureRequest(request, () -> runRequest(request));
+    }
+
+    private VoidResult cancel(RewardCalls.Voiding call) {
+        return database.metrics.measureVoid(call, () -> runVoid(call));
+    }
+
+    /** Fences each name of the lease, in a fixed order to avoid deadlocks. The timeout may be null. */
+    private void fence(boolean allowStale, Duration timeout) {
+        if (lease == null || fenced) {
+            return;
+        }
+        String sql = "SELECT " + TAKEOVERS + ", " + findSchema().quoted() + ".ledger_take_over(?, ?, allow_stale => ?), " + TAKEOVERS;
+        try {
+            for (String name : lease.names().stream().sorted().toList()) {
+                int takeovers = rows(sql, timeout, row -> row.getInt(3) - row.getInt(1), name, lease.token(name), allowStale).get(0);
+                database.metrics.tookOver(takeovers);
+            }
+        } catch (SQLException error) {
+            throw database.translate(error, lease);
+        }
+        fenced = true;
+    }
+
+    private <T> T callWallet(Object name, Supplier<T> statement) {
         database.transactions.wroteEntries();
         try {
-            return database.transactions.callWallet(() -> run(call, timeout).get(0));
+            return withCallTimeout(() -> {
+                fence(false, database.maxBlocked());
+                return database.transactions.callWallet(database::isGuarded, statement);
+            });
         } catch (LedgerException error) {
             throw SqlErrors.causes(error).anyMatch(SqlErrors::isBlocked) ? Lanes.blocked(name, error.getCause()) : error;
         }
@@ -251,12 +303,16 @@ public final class LedgerTransaction {
 
     <T> List<T> call(String function, RowMapper<T> mapper, Object... arguments) {
         Text.checkUnicode("an argument", Arrays.deepToString(arguments));
-        return run(new Call<>("*", function, mapper, arguments), null);
+        return run(new Call<>("*", function, mapper, arguments));
+    }
+
+    private <T> List<T> run(Call<T> call) {
+        return run(call, null);
     }
 
     private <T> List<T> run(Call<T> call, Duration timeout) {
         try {
-            return rows(call.sql(database.schema(connection())), timeout, call.mapper(), call.arguments());
+            return rows(call.sql(findSchema()), timeout, call.mapper(), call.arguments());
         } catch (SQLException error) {
             throw database.translate(error, lease);
         }

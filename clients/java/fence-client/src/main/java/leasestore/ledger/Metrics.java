@@ -22,6 +22,7 @@ record Metrics(List<LedgerListener> listeners) {
         ClaimVoidedException.class, "voided",
         ConflictException.class, "conflict",
         IllegalArgumentException.class, "invalid",
+        InsufficientBalanceException.class, "insufficient",
         LeaseHeldException.class, "held",
         StaleTokenException.class, "stale",
         StoreUnavailableException.class, "unavailable",
@@ -48,16 +49,21 @@ record Metrics(List<LedgerListener> listeners) {
         }
     }
 
-    GrantResult measureGrant(Supplier<GrantResult> call) {
-        GrantResult result = measure("grant", GrantResult::outcome, call::get);
+    GrantResult measureRequest(RewardRequest request, Supplier<GrantResult> call) {
+        GrantResult result = measure(request.operation(), GrantResult::outcome, call::get);
         if (result.applied() && !result.fenced()) {
             report(LedgerListener::onUnfencedGrant);
         }
         return result;
     }
 
-    VoidResult measureVoid(Supplier<VoidResult> call) {
-        return measure("void", VoidResult::outcome, call::get);
+    VoidResult measureVoid(RewardCalls.Voiding voiding, Supplier<VoidResult> call) {
+        VoidResult result = measure("void", VoidResult::outcome, call::get);
+        if (result.delivery() == Delivery.DEAD_LETTER) {
+            LOG.warn("{} left {} owed, which needs an operator: {}", voiding, result.owed(), result.problem());
+            report(listener -> listener.onOwed(result.owed()));
+        }
+        return result;
     }
 
     <T, E extends Exception> T measureTransaction(Measured<T, E> call) throws E {

@@ -7,6 +7,7 @@ import java.time.Instant;
 import java.util.Collections;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.TreeMap;
 import java.util.function.Function;
 import java.util.stream.Collectors;
@@ -14,16 +15,29 @@ import leasestore.client.Lease;
 
 /** The queries for rewards, and the conversion of their rows. */
 final class RewardCalls {
-    /** One request's row, which has a result, an error or neither. */
-    record Reply(GrantResult result, SQLException error, int takeovers) {
-        boolean isBlocked() {
-            return result == null && error == null;
-        }
-    }
+    /** One request's row, which has a result, an error or neither. A request without a row has the error of its statement. */
+    record Reply(GrantResult result, SQLException error, int takeovers) {}
 
-    /** A void, given how long it may wait for a lock. */
-    interface Voiding {
-        Call<VoidResult> waiting(Duration wait);
+    /** The void of a source key, or if that is null, of a player's event. */
+    record Voiding(String player, String event, String sourceKey, String reason) {
+        <E extends Exception> VoidResult run(Call.Runner<E> runner, Duration lockWait) throws E {
+            VoidResult result = runner.run(call(lockWait.toMillis())).get(0);
+            return result.delivery() == Delivery.DEAD_LETTER ? result.owing(owed(runner, player, event, sourceKey)) : result;
+        }
+
+        @Override
+        public String toString() {
+            return sourceKey == null ? "the void of " + event + " for player " + player : "the void of source key " + sourceKey;
+        }
+
+        private Call<VoidResult> call(long waitMs) {
+            if (sourceKey != null) {
+                return new Call<>(VOID_COLUMNS, "ledger_void_source_key(?, ?, ? * interval '1 millisecond')", RewardCalls::voidResult,
+                    sourceKey, reason, waitMs);
+            }
+            return new Call<>(VOID_COLUMNS, "ledger_void_event(?::text, ?, ?, ? * interval '1 millisecond')", RewardCalls::voidResult,
+                player, event, reason, waitMs);
+        }
     }
 
     private static final String GRANT_COLUMNS = "outcome, claim_id, delivery, " + pairs("balances");
@@ -31,11 +45,24 @@ final class RewardCalls {
 
     private RewardCalls() {}
 
-    /** Without a lease, the grant is unfenced. */
-    static Call<GrantResult> grant(Grant grant, Lease lease) {
-        return new Call<>(GRANT_COLUMNS, "ledger_grant(?::text, ?, ?::jsonb, resource => ?, token => ?, unfenced => ?, "
-            + "source_key => ?, source_once => ?, metadata => ?::jsonb, allow_random_look => ?)",
-            row -> grantResult(row, lease != null), grant.toArguments(lease));
+    /** A grant or spend in a transaction. Without a lease, it is unfenced. */
+    static Call<GrantResult> apply(RewardRequest request, Lease lease) {
+        boolean fenced = lease != null;
+        String resource = fenced ? request.resource(lease) : null;
+        Long token = fenced ? lease.token(resource) : null;
+        String common = "resource => ?, token => ?, unfenced => ?, metadata => ?::jsonb";
+        if (request.isSpend()) {
+            return new Call<>(GRANT_COLUMNS, "ledger_spend(?::text, ?, ?::jsonb, ?::jsonb, " + common + ")",
+                row -> grantResult(row, fenced),
+                request.player(), request.event(), json(request.cost()), optionalJson(request.items()),
+                resource, token, !fenced, optionalJson(request.metadata()));
+        }
+        RewardRequest.GrantOptions options = request.options();
+        return new Call<>(GRANT_COLUMNS, "ledger_grant(?::text, ?, ?::jsonb, " + common + ", source_key => ?, source_once => ?, allow_random_look => ?)",
+            row -> grantResult(row, fenced),
+            request.player(), request.event(), json(request.items()),
+            resource, token, !fenced, optionalJson(request.metadata()),
+            options.sourceKey(), options.sourceOnce(), Boolean.TRUE.equals(options.allowRandomLook()));
     }
 
     static Call<Reply> grantMany(List<GrantQueue.Request> requests) {
@@ -45,18 +72,30 @@ final class RewardCalls {
     }
 
     static Voiding voidEvent(String player, String event, String reason) {
-        return wait -> new Call<>(VOID_COLUMNS, "ledger_void_event(?::text, ?, ?, ? * interval '1 millisecond')", RewardCalls::voidResult,
-            Text.checked("the player id", player), Text.checked("the event id", event), Text.checked("the reason", reason), wait.toMillis());
+        return new Voiding(Text.checked("the player id", player), Text.checked("the event id", event), null, Text.checked("the reason", reason));
     }
 
     static Voiding voidSource(String sourceKey, String reason) {
-        return wait -> new Call<>(VOID_COLUMNS, "ledger_void_source_key(?, ?, ? * interval '1 millisecond')", RewardCalls::voidResult,
-            Text.checked("the source key", sourceKey), Text.checked("the reason", reason), wait.toMillis());
+        return new Voiding(null, null, Text.checked("the source key", sourceKey), Text.checked("the reason", reason));
     }
 
-    static Call<Reward> get(String player, String event) {
-        return new Call<>("status, claim_id, source_key, granted_at_ms, delivery, reason, " + pairs("items") + ", " + pairs("metadata"),
+    static <E extends Exception> Optional<Reward> get(Call.Runner<E> runner, String player, String event) throws E {
+        var call = new Call<>("status, claim_id, source_key, granted_at_ms, delivery, reason, " + pairs("items") + ", " + pairs("metadata"),
             "ledger_get(?::text, ?)", RewardCalls::reward, Text.checked("the player id", player), Text.checked("the event id", event));
+        Optional<Reward> reward = runner.run(call).stream().findFirst();
+        if (reward.isPresent() && reward.get().delivery() == Delivery.DEAD_LETTER) {
+            return Optional.of(reward.get().owing(owed(runner, player, event, null)));
+        }
+        return reward;
+    }
+
+    /** A dead letter with a positive amount is an undelivered grant, which the player does not owe. */
+    private static <E extends Exception> Map<String, Long> owed(Call.Runner<E> runner, String player, String event, String sourceKey) throws E {
+        var call = new Call<>("item, -sum(amount)", "ledger_owed(?::text, ?, ?) WHERE amount < 0 GROUP BY item",
+            row -> Map.entry(row.getString(1), row.getLong(2)), player, event, sourceKey);
+        var owed = new TreeMap<String, Long>();
+        runner.run(call).forEach(entry -> owed.put(entry.getKey(), entry.getValue()));
+        return Collections.unmodifiableMap(owed);
     }
 
     private static Reply reply(ResultSet row, boolean fenced) throws SQLException {
@@ -81,9 +120,21 @@ final class RewardCalls {
 
     private static Reward reward(ResultSet row) throws SQLException {
         Long grantedAt = row.getObject("granted_at_ms", Long.class);
+        var items = new TreeMap<String, Long>();
+        var cost = new TreeMap<String, Long>();
+        map(row, "items", Long::valueOf).forEach((item, amount) -> (amount < 0 ? cost : items).put(item, Math.abs(amount)));
         return new Reward(Jdbc.constant(Reward.Status.class, row, "status"), row.getObject("claim_id", Long.class),
-            map(row, "items", Long::valueOf), row.getString("source_key"), map(row, "metadata", Function.identity()),
-            grantedAt == null ? null : Instant.ofEpochMilli(grantedAt), Jdbc.constant(Delivery.class, row, "delivery"), row.getString("reason"));
+            Collections.unmodifiableMap(items), row.getString("source_key"), map(row, "metadata", Function.identity()),
+            grantedAt == null ? null : Instant.ofEpochMilli(grantedAt), Jdbc.constant(Delivery.class, row, "delivery"), row.getString("reason"),
+            Collections.unmodifiableMap(cost), Map.of());
+    }
+
+    private static String json(Map<String, String> values) {
+        return JsonObject.of(values).toString();
+    }
+
+    private static String optionalJson(Map<String, String> values) {
+        return values.isEmpty() ? null : json(values);
     }
 
     /** Selects a JSON object as an array of keys and values, which {@link #map} reads. */

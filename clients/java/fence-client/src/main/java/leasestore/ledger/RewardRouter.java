@@ -1,12 +1,12 @@
 package leasestore.ledger;
 
 import java.sql.SQLException;
-import java.util.List;
 import java.util.Optional;
 import java.util.function.Function;
 import java.util.function.Supplier;
+import leasestore.client.Lease;
 
-/** Runs grants, voids and lookups in the thread's transaction if it has one, and otherwise in autocommit mode. */
+/** Runs grants, spends, voids and lookups in the thread's transaction if it has one, and otherwise in autocommit mode. */
 final class RewardRouter {
     private final Database database;
     private final Transactions transactions;
@@ -18,49 +18,90 @@ final class RewardRouter {
         lanes = new Lanes(database);
     }
 
-    GrantResult grant(Grant grant, ThreadLeases leases, LeaseOptions options) {
-        return database.metrics.measureGrant(() -> route(grant.player,
-            open -> grantIn(open, grant, leases, options),
-            () -> new GrantRun(database, lanes, leases, options, grant).run()));
+    GrantResult apply(RewardRequest request, ThreadLeases leases, LeaseOptions options) {
+        return database.metrics.measureRequest(request, () -> write(request.player(),
+            tx -> tx.runRequest(request),
+            open -> leaseIn(open, request.player(), leases, options),
+            () -> new GrantRun(database, lanes, leases, options, request).run()));
     }
 
-    /** The player is null if it is not known. */
-    VoidResult cancel(String player, RewardCalls.Voiding call) {
-        return database.metrics.measureVoid(() -> route(player,
-            open -> new TransactionRun(database, null).inJoined(open, tx -> tx.runVoid(call)),
+    VoidResult cancel(RewardCalls.Voiding call) {
+        return database.metrics.measureVoid(call, () -> write(call.player(),
+            tx -> tx.runVoid(call),
+            open -> null,
             () -> new VoidRun(database, lanes, call).run()));
     }
 
     Optional<Reward> get(String player, String event) {
-        return route(null,
-            open -> new LedgerTransaction(open.connection(), database, null).get(player, event),
-            () -> read(RewardCalls.get(player, event)).stream().findFirst());
-    }
-
-    private <T> T route(String lockedPlayer, Function<Transactions.Joined, T> joined, Supplier<T> alone) {
-        Transactions.Joined open = transactions.isActive() ? transactions.join() : null;
-        if (lockedPlayer != null) {
-            database.openFences.checkPlayer(lockedPlayer, open == null ? null : open.connection());
+        Optional<LedgerTransaction> open = jdbcTransaction().or(this::frameworkTransaction);
+        if (open.isPresent()) {
+            return open.get().get(player, event);
         }
-        if (open != null) {
-            return joined.apply(open);
-        }
-        transactions.beforeWait();
-        return alone.get();
-    }
-
-    /** The wait for the lease is short, because the transaction keeps its connection meanwhile. */
-    private GrantResult grantIn(Transactions.Joined open, Grant grant, ThreadLeases leases, LeaseOptions options) {
-        ThreadLeases.Use use = leases.takeForGrant(grant, options.waitingAtMost(Lanes.MAX_BLOCKED).within(transactions), () -> {});
-        open.afterCompletion(use::close);
-        return new TransactionRun(database, use.lease()).inJoined(open, tx -> tx.runGrant(grant));
-    }
-
-    private <T> List<T> read(Call<T> call) {
+        transactions.beforeRead();
         try (var connection = new Autocommit(database)) {
-            return connection.run(call);
+            return RewardCalls.get(connection, player, event);
         } catch (SQLException error) {
             throw database.translate(error, null);
         }
+    }
+
+    /** Returns the schema of this thread's open transaction, if it has one. */
+    Optional<Schema> schemaInTransaction() {
+        return jdbcWork().map(this::join).or(this::frameworkTransaction).map(LedgerTransaction::findSchema);
+    }
+
+    /** The player is null if it is not known. */
+    private <T> T write(String player, Function<LedgerTransaction, T> joined, Function<Transactions.Joined, Lease> leaseOf, Supplier<T> alone) {
+        Optional<LedgerTransaction> own = jdbcTransaction();
+        if (own.isPresent()) {
+            return joined.apply(own.get());
+        }
+        Transactions.Joined open = transactions.isActive() ? transactions.join() : null;
+        if (player != null) {
+            database.openFences.checkPlayer(player, open == null ? null : open.connection());
+        }
+        if (open == null) {
+            return transactions.callAlone(database::isGuarded, alone);
+        }
+        return new TransactionRun(database, leaseOf.apply(open)).callInJoined(open, joined::apply);
+    }
+
+    /**
+     * A transaction keeps its connection while it waits for a lease, and the holder may need one. So the work of a ledger
+     * transaction uses the lease that it has, and any other transaction waits briefly.
+     */
+    private Lease leaseIn(Transactions.Joined open, String player, ThreadLeases leases, LeaseOptions options) {
+        Optional<RunningWork> fenced =
+            RunningWork.find(work -> work.transactions() == transactions && work.lease() != null && work.connection() == open.connection());
+        if (fenced.isPresent() && !leases.holds(Ledger.playerLease(player))) {
+            return fenced.get().lease();
+        }
+        ThreadLeases.Use use = leases.takeForPlayer(player, options.waitingAtMost(Lanes.MAX_BLOCKED).within(transactions), () -> {});
+        open.afterCompletion(use::close);
+        return use.lease();
+    }
+
+    private Optional<LedgerTransaction> frameworkTransaction() {
+        return transactions.isActive() ? Optional.of(new LedgerTransaction(transactions.join().connection(), database, null)) : Optional.empty();
+    }
+
+    private Optional<LedgerTransaction> jdbcTransaction() {
+        Optional<RunningWork> work = jdbcWork();
+        if (work.isPresent() && !database.hasPlainPool()) {
+            throw new IllegalStateException("this call cannot join the open ledger transaction, because the data source may have selected "
+                + "another tenant since it began; call the transaction instead, as in tx.grant");
+        }
+        return work.map(this::join);
+    }
+
+    /** Without a framework, finds the work of any ledger on the same data source. */
+    private Optional<RunningWork> jdbcWork() {
+        return RunningWork.find(work -> transactions instanceof JdbcTransactions own
+            && work.transactions() instanceof JdbcTransactions other && own.dataSource() == other.dataSource());
+    }
+
+    /** A separately created ledger may have another store, whose tokens must not reach this ledger's fences. */
+    private LedgerTransaction join(RunningWork work) {
+        return new LedgerTransaction(work.connection(), database, work.transactions() == transactions ? work.lease() : null);
     }
 }

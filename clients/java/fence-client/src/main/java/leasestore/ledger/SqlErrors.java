@@ -16,6 +16,10 @@ final class SqlErrors {
     private static final Pattern SESSION_ENDED = Pattern.compile("08...|57P0[12]|25P0[34]");
     /** A lock timeout, a deadlock, or a statement timeout. */
     private static final Set<String> BLOCKED = Set.of("55P03", "40P01", "57014");
+    /** A connection error, a rollback by the server, a lack of resources, a shutdown, a timeout, or a read-only server. */
+    private static final Pattern TRANSIENT = Pattern.compile("(08|40|53|57)...|55P03|25P0[34]|25006");
+    /** The wallet function is broken, or does not accept spends. */
+    private static final Set<String> WALLET_SETUP = Set.of("wallet_function", "spends");
 
     /** An error that a function returned in a row, so that the other requests of its statement could succeed. */
     static final class Refusal extends SQLException {
@@ -33,6 +37,19 @@ final class SqlErrors {
 
     static boolean isBlocked(SQLException error) {
         return BLOCKED.contains(String.valueOf(error.getSQLState()));
+    }
+
+    static boolean isTransient(String state) {
+        return TRANSIENT.matcher(state).matches();
+    }
+
+    /** The server did not answer, as opposed to answering with an error. */
+    static boolean isConnectionFailure(SQLException error) {
+        return String.valueOf(error.getSQLState()).startsWith("08");
+    }
+
+    static boolean isReadOnly(Throwable error) {
+        return causes(error).anyMatch(cause -> "25006".equals(cause.getSQLState()));
     }
 
     static Stream<SQLException> causes(Throwable error) {
@@ -64,6 +81,8 @@ final class SqlErrors {
             case "FN003" -> conflict(cause);
             case "FN007" -> new TakeoverFailedException(message(cause), error);
             case "FN008" -> new WalletRejectedException(message(cause), constraint(cause), error);
+            case "FN010" -> new InsufficientBalanceException(message(cause), constraint(cause), error);
+            case "55000" -> WALLET_SETUP.contains(String.valueOf(constraint(cause))) ? new SchemaException(messageAndHint(cause), error) : null;
             case "25P02" -> new RolledBackException(
                 "a statement failed and its exception was caught, so PostgreSQL rolls the transaction back; catch it outside the transaction", error);
             default -> null;
@@ -73,6 +92,10 @@ final class SqlErrors {
     /** The server's message without the call stack of the ledger's functions. */
     static String message(SQLException error) {
         return serverField(error, "getMessage").orElse(error.getMessage());
+    }
+
+    private static String messageAndHint(SQLException error) {
+        return message(error) + serverField(error, "getHint").map(hint -> ". " + hint).orElse("");
     }
 
     private static ConflictException conflict(SQLException error) {

@@ -52,11 +52,11 @@ final class ThreadLeases {
     }
 
     /** Takes the player's lease, unless the grant is to be unfenced. It calls {@code onContention} before it waits for a holder. */
-    Use takeForGrant(Grant grant, LeaseOptions options, Runnable onContention) {
+    Use takeForPlayer(String player, LeaseOptions options, Runnable onContention) {
         if (client == null) {
             return Use.UNFENCED;
         }
-        List<String> names = List.of(Ledger.playerLease(grant.player));
+        List<String> names = List.of(Ledger.playerLease(player));
         try {
             return reuse(names).orElseGet(() -> hold(acquireForGrant(names, options, onContention), Lease::releaseInBackground));
         } catch (StoreUnavailableException | UnknownOutcomeException outage) {
@@ -79,6 +79,9 @@ final class ThreadLeases {
 
     private LeaseRequest request(List<String> names, LeaseOptions options) {
         LeaseRequest request = client.leases(names).scoped();
+        if (options.maxHold() != null) {
+            request = request.maxHold(options.maxHold());
+        }
         return options.ttl() == null ? request : request.ttl(options.ttl());
     }
 

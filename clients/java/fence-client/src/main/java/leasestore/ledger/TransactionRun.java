@@ -41,7 +41,12 @@ final class TransactionRun {
 
     /** Runs the work in the caller's transaction. */
     <T, E extends Exception> T inJoined(Transactions.Joined transaction, LedgerWork<T, E> work) throws E {
-        LedgerTransaction tx = attach(transaction);
+        return callInJoined(transaction, tx -> runWork(tx.takeOver(false), work));
+    }
+
+    /** Like {@link #inJoined}, for a call that fences the transaction itself, within its own time limit. */
+    <T, E extends Exception> T callInJoined(Transactions.Joined transaction, LedgerWork<T, E> work) throws E {
+        LedgerTransaction tx = watch(transaction);
         boolean returned = false;
         try {
             T result = work.run(tx);
@@ -50,6 +55,7 @@ final class TransactionRun {
         } catch (SQLException error) {
             throw SqlErrors.translate(error, lease);
         } catch (RuntimeException error) {
+            discardAfter(transaction, error);
             throw translate(error);
         } finally {
             tx.end();
@@ -61,16 +67,39 @@ final class TransactionRun {
 
     /** Fences the caller's transaction, and watches its end. */
     LedgerTransaction attach(Transactions.Joined transaction) {
+        try {
+            return watch(transaction).takeOver(false);
+        } catch (RuntimeException error) {
+            discardAfter(transaction, error);
+            throw error;
+        }
+    }
+
+    private LedgerTransaction watch(Transactions.Joined transaction) {
         Connection connection = transaction.connection();
         var tx = new LedgerTransaction(connection, database, lease);
         transaction.beforeCommit(() -> prepareCommit(connection));
         transaction.afterCompletion(tx::end);
-        Runnable forgetFences = database.openFences.add(lease, connection);
-        // Callbacks after the commit may run before afterCompletion.
-        transaction.beforeCommit(forgetFences);
-        transaction.afterCompletion(forgetFences);
+        transaction.onEnd(database.openFences.add(lease, connection));
         transaction.translateFailure(this::translate);
-        return tx.takeOver(false);
+        return tx;
+    }
+
+    /** Waits for the rollback, whose failure would hide the error. */
+    private static void discardAfter(Transactions.Joined transaction, RuntimeException error) {
+        if (SqlErrors.isReadOnly(error)) {
+            Connection connection = transaction.connection();
+            transaction.afterCompletion(() -> Jdbc.discardIfDemoted(connection));
+        }
+    }
+
+    private <T, E extends Exception> T runWork(LedgerTransaction tx, LedgerWork<T, E> work) throws E, SQLException {
+        RunningWork running = RunningWork.enter(database.transactions, tx.connection(), lease);
+        try {
+            return work.run(tx);
+        } finally {
+            running.leave();
+        }
     }
 
     private <T, E extends Exception> T runAndCommit(Transactions.Owned transaction, boolean allowStale, LedgerWork<T, E> work) throws E, SQLException {
@@ -80,7 +109,12 @@ final class TransactionRun {
         T result;
         try {
             database.useReadCommitted(connection);
-            result = work.run(tx.takeOver(allowStale));
+            result = runWork(tx.takeOver(allowStale), work);
+        } catch (SQLException | RuntimeException error) {
+            if (SqlErrors.isReadOnly(error)) {
+                Jdbc.discardIfDemoted(connection);
+            }
+            throw error;
         } finally {
             tx.end();
             forgetFences.run();
@@ -96,7 +130,8 @@ final class TransactionRun {
 
     /** The driver reports success when PostgreSQL turns a COMMIT into a rollback. In such a transaction, this query fails. */
     private void prepareCommit(Connection connection) {
-        committingId = new LedgerTransaction(connection, database, lease).query("SELECT txid_current()", row -> row.getLong(1)).get(0);
+        var tx = new LedgerTransaction(connection, database, lease);
+        committingId = tx.withCallTimeout(() -> tx.query("SELECT txid_current()", row -> row.getLong(1))).get(0);
     }
 
     private RuntimeException translate(RuntimeException error) {
@@ -122,7 +157,7 @@ final class TransactionRun {
     private boolean wasRolledBack() {
         try (Transactions.Owned transaction = database.transactions.begin()) {
             var tx = new LedgerTransaction(transaction.connection(), database, null);
-            return tx.query("SELECT txid_status(?) = 'aborted'", row -> row.getBoolean(1), committingId).get(0);
+            return tx.withCallTimeout(() -> tx.query("SELECT txid_status(?) = 'aborted'", row -> row.getBoolean(1), committingId)).get(0);
         } catch (SQLException | RuntimeException error) {
             LOG.debug("cannot read the status of transaction {}", committingId, error);
             return false;

@@ -4,6 +4,7 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.util.Optional;
+import java.util.function.Predicate;
 import java.util.function.Supplier;
 import java.util.function.UnaryOperator;
 import javax.sql.DataSource;
@@ -49,6 +50,12 @@ public interface Transactions {
         /** Runs an action after its commit or rollback. */
         void afterCompletion(Runnable action);
 
+        /** Runs an action at its end, before the application's callbacks that follow a commit or rollback. The action may run twice. */
+        default void onEnd(Runnable action) {
+            beforeCommit(action);
+            afterCompletion(action);
+        }
+
         /** Offers a replacement for the exception with which it fails. */
         void translateFailure(UnaryOperator<RuntimeException> translator);
     }
@@ -70,6 +77,17 @@ public interface Transactions {
     /** Gives up what this thread should not keep while it waits for a lease, such as an idle connection. */
     default void beforeWait() {}
 
+    /** Like {@link #beforeWait()}, before a read outside a transaction. */
+    default void beforeRead() {
+        beforeWait();
+    }
+
+    /** Runs a whole grant, spend or void outside a transaction. {@code guarded} asks a connection whether the ledger guards a balance. */
+    default <T> T callAlone(Predicate<Connection> guarded, Supplier<T> call) {
+        beforeWait();
+        return call.get();
+    }
+
     /** Returns the source of connections for calls outside a transaction. */
     default DataSource dataSource() {
         throw new UnsupportedOperationException(getClass().getName() + " must implement dataSource() for calls outside a transaction");
@@ -80,9 +98,12 @@ public interface Transactions {
         return Optional.empty();
     }
 
-    /** Returns whether another thread may run this thread's statement. It may not if the connection depends on the thread. */
+    /**
+     * Returns whether the framework lets another thread run this thread's statement. It must not if its choice of a connection
+     * depends on the thread. The ledger also requires a plain pool, or {@link Ledger#shareStatements}.
+     */
     default boolean canShareStatements() {
-        return true;
+        return false;
     }
 
     /** Returns the time until this thread's transaction times out, if it has a timeout. It may throw once that has passed. */
@@ -93,6 +114,11 @@ public interface Transactions {
     /** Runs a statement that calls the wallet function, which can change rows that the framework has cached. */
     default <T> T callWallet(Supplier<T> statement) {
         return statement.get();
+    }
+
+    /** Like {@link #callWallet(Supplier)}. {@code guarded} asks a connection whether the ledger guards a balance. */
+    default <T> T callWallet(Predicate<Connection> guarded, Supplier<T> statement) {
+        return callWallet(statement);
     }
 
     /** Notes that this thread's transaction has written or taken ledger entries, and so must not commit after an exception. */

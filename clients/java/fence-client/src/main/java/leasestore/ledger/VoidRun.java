@@ -6,7 +6,6 @@ import java.util.Optional;
 
 /** One void outside a transaction. Each try waits briefly, so that blocked voids do not fill the pool. */
 final class VoidRun {
-    private static final String NAME = "the void";
     private static final Duration FIRST_WAIT = Duration.ofMillis(10);
     private static final Duration LATER_WAIT = Duration.ofMillis(100);
 
@@ -23,21 +22,21 @@ final class VoidRun {
     VoidResult run() {
         try {
             Optional<VoidResult> result = send(FIRST_WAIT);
-            long deadline = System.nanoTime() + Lanes.MAX_BLOCKED.toNanos();
+            long deadline = System.nanoTime() + database.maxBlocked().toNanos();
             while (result.isEmpty()) {
                 Thread.sleep(Lanes.RETRY_PAUSE_MS);
-                result = lanes.retryAlone(NAME, deadline, () -> send(LATER_WAIT));
+                result = lanes.retryAlone(call, deadline, () -> send(LATER_WAIT));
             }
             return result.get();
         } catch (InterruptedException error) {
-            throw Lanes.interrupted(NAME, error);
+            throw Lanes.interrupted(call, error);
         }
     }
 
     /** Returns nothing if it was blocked. */
     private Optional<VoidResult> send(Duration wait) {
         try (var connection = new Autocommit(database)) {
-            return Optional.of(connection.run(call.waiting(wait)).get(0));
+            return Optional.of(call.run(connection, wait));
         } catch (SQLException error) {
             if (SqlErrors.isBlocked(error)) {
                 return Optional.empty();

@@ -81,11 +81,11 @@ class GrantTest extends WalletFixture {
     @Test
     void aTransactionGrantsAndVoids() {
         Grant pass = gold(player, EVENT).sourceKey("pass:1").sourceOnce(false).metadata("tier", "1");
-        var error = assertThrows(IllegalStateException.class, () -> ledger.transaction(Ledger.playerLease(player), tx -> {
+        assertThrows(ArithmeticException.class, () -> ledger.transaction(Ledger.playerLease(player), tx -> {
             assertTrue(tx.grant(pass).fenced());
-            return ledger.grant(pass);
+            assertFalse(ledger.grant(pass).applied());
+            throw new ArithmeticException();
         }));
-        assertTrue(error.getMessage().contains("tx.grant"));
         ledger.withoutLease(tx -> {
             assertEquals(Map.of("gold", 500L), tx.grant(pass).balances());
             assertFalse(tx.grant(gold(player, "tier-2").sourceKey("pass:1").sourceOnce(false)).fenced());

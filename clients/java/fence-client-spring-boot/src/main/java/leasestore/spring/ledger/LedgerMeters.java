@@ -4,6 +4,7 @@ import io.micrometer.core.instrument.Counter;
 import io.micrometer.core.instrument.MeterRegistry;
 import io.micrometer.core.instrument.composite.CompositeMeterRegistry;
 import java.time.Duration;
+import java.util.Map;
 import leasestore.ledger.LedgerListener;
 import org.springframework.beans.factory.ObjectProvider;
 import org.springframework.beans.factory.SmartInitializingSingleton;
@@ -13,6 +14,7 @@ final class LedgerMeters implements LedgerListener, SmartInitializingSingleton {
     private final CompositeMeterRegistry registry = new CompositeMeterRegistry();
     private final Counter unfenced = registry.counter("ledger.client.unfenced");
     private final Counter takeovers = registry.counter("ledger.client.takeovers");
+    private final Counter owed = registry.counter("ledger.client.owed");
     private final ObjectProvider<MeterRegistry> applicationRegistry;
 
     LedgerMeters(ObjectProvider<MeterRegistry> applicationRegistry) {
@@ -38,5 +40,10 @@ final class LedgerMeters implements LedgerListener, SmartInitializingSingleton {
     @Override
     public void onTakeover(int transactions) {
         takeovers.increment(transactions);
+    }
+
+    @Override
+    public void onOwed(Map<String, Long> amounts) {
+        owed.increment();
     }
 }

@@ -1,0 +1,24 @@
+package leasestore.ledger;
+
+import java.util.Map;
+
+/**
+ * The result of a spend. After either outcome, the player has paid.
+ *
+ * @param claimId the number of the spend's first entry
+ * @param balances what the wallet returned for each cost and item; empty unless this call applied the spend
+ * @param fenced whether this call ran under a lease
+ */
+public record SpendResult(Outcome outcome, long claimId, Map<String, Long> balances, boolean fenced) {
+    /** Whether this call applied the spend, or an earlier one did. */
+    public enum Outcome { APPLIED, REPLAYED }
+
+    /** Returns whether this call applied the spend. */
+    public boolean applied() {
+        return outcome == Outcome.APPLIED;
+    }
+
+    static SpendResult of(GrantResult result) {
+        return new SpendResult(Outcome.valueOf(result.outcome().name()), result.claimId(), result.balances(), result.fenced());
+    }
+}
