@@ -105,7 +105,7 @@ fn check_fence(view: &View, claim: &Claim) -> Option<Decision> {
 fn check_event(view: &View, claim: &Claim) -> Option<Decision> {
     let first = view.applied.as_ref()?;
     let fields: Vec<_> = [
-        (first.item() != claim.item(), ClaimField::Item),
+        (first.stored_item() != claim.stored_item(), ClaimField::Item),
         (first.amount() != claim.amount(), ClaimField::Amount),
     ]
     .into_iter()

@@ -37,7 +37,11 @@ struct AttemptRow {
     resource_hex: Option<ResourceHex>,
     player_id: Player,
     reward_event_id: StoredEvent,
+    #[serde(skip_serializing_if = "Option::is_none")]
     item: Option<Item>,
+    /// Replaces `item` for a cost.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cost_item: Option<Item>,
     amount: Amount,
     answer: Raw,
 }
@@ -71,7 +75,8 @@ pub(crate) fn write_archived(row: &Archived) -> Value {
             resource_hex: attempt.body.resource.clone().map(ResourceHex),
             player_id: Player(attempt.body.player),
             reward_event_id: StoredEvent(attempt.body.event.clone()),
-            item: Some(Item(attempt.body.item.clone())),
+            item: Some(Item(attempt.body.item.clone())).filter(|item| item.0.cost_item().is_none()),
+            cost_item: attempt.body.item.cost_item().map(Item),
             amount: Amount(attempt.body.amount),
             answer: Raw(write_answer(&attempt.answer)),
         }),
@@ -192,7 +197,11 @@ fn attempt(row: AttemptRow) -> Result<ArchivedAttempt, BadField> {
         },
         player: row.player_id.0,
         event: row.reward_event_id.0,
-        item: row.item.unwrap_or_default().0,
+        item: match (row.item, row.cost_item) {
+            (item, None) => item.unwrap_or_default().0,
+            (None, Some(item)) => item.0.to_cost(),
+            (Some(_), Some(_)) => return Err(contradicts("cost_item", "item")),
+        },
         amount: row.amount.0,
     };
     Ok(ArchivedAttempt {

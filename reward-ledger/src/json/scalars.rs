@@ -65,6 +65,7 @@ scalars! {
     Id(types::ClaimId) as Unsigned, |text| integer(text).map(types::ClaimId::new), ToString::to_string;
     Millis(types::UnixMillis) as Unsigned, |text| integer(text).map(types::UnixMillis::new), |at| at.get().to_string();
     Amount(types::Amount) as Positive, |text| Ok(types::Amount::new(integer(text)?)?), ToString::to_string;
+    SignedAmount(i64) as SignedAmount, integer, ToString::to_string;
     Token(FenceToken) as Positive, |text| Ok(FenceToken::new(integer(text)?)?), |token| token.get().to_string();
     Event(RewardEventId) as EventId, |text| Ok(RewardEventId::parse_untyped(text)?), |id| id.as_str().into();
     // An id that was granted stays readable even if today's rules would refuse it.
@@ -138,6 +139,7 @@ enum Format {
     SourceKey,
     Unsigned,
     Positive,
+    SignedAmount,
     EventId,
     Name,
     Item,
@@ -155,7 +157,10 @@ const _: () = assert!(
 
 impl Format {
     const fn accepts_integers(self) -> bool {
-        matches!(self, Self::PlayerId | Self::Unsigned | Self::Positive)
+        matches!(
+            self,
+            Self::PlayerId | Self::Unsigned | Self::Positive | Self::SignedAmount
+        )
     }
 
     fn schema(self) -> ObjectBuilder {
@@ -180,6 +185,8 @@ impl Format {
             Self::Unsigned => matching(&format!("0|{}", one_to(u64::MAX)))
                 .description(Some("An unsigned 64-bit integer as a decimal string")),
             Self::Positive => matching(&positive).description(Some("1 to 2^63 - 1 as a decimal string")),
+            Self::SignedAmount => matching(&format!("-?({positive})"))
+                .description(Some("1 to 2^63 - 1 as a decimal string, with a minus sign only for the cost of a spend")),
             Self::EventId => string()
                 .pattern(Some(r"^[^\x00-\x20\x7f-\xa0]*$"))
                 .min_length(Some(1))

@@ -11,12 +11,12 @@ use utoipa::openapi::{ObjectBuilder, Type};
 use super::fields::{BadField, Fields, UNKNOWN};
 use super::objects::objects;
 use super::scalars::{
-    Amount, Attempt, Count, Id, Item, Millis, Order, Player, Reason, Resource, ResourceHex, SourceKey,
-    StoredEvent, Token,
+    Amount, Attempt, Count, Id, Item, Millis, Order, Player, Reason, Resource, ResourceHex, SignedAmount,
+    SourceKey, StoredEvent, Token,
 };
 use crate::core::{BatchOutcome, ClaimOutcome, delivery};
 use crate::store;
-use crate::types::{self, Authority, Claim, DeliveryState, Extras, FoundBy, PaymentStatus};
+use crate::types::{self, Authority, Claim, DeliveryState, Extras, FoundBy, PaymentStatus, SpendPart};
 
 /// The value of `resource`, unless the name is not UTF-8.
 pub(super) fn resource(name: &LeaseName) -> Option<Resource> {
@@ -52,7 +52,9 @@ objects! {
         player_id: Player = Player(receipt.player()),
         #[schema(required, nullable = false)]
         item: Option<Item> = Some(Item(receipt.item().clone())),
-        amount: Amount = Amount(receipt.amount()),
+        amount: SignedAmount = SignedAmount(receipt.signed_amount()),
+        /// Present on each entry of a spend. Its costs have negative amounts
+        spend?: bool = receipt.is_spend().then_some(true),
         attempt_id: Attempt = Attempt(receipt.attempt().clone()),
         source_key?: SourceKey = receipt.source_key().map(|key| SourceKey(key.to_owned())),
         source_once?: bool = receipt.source_once().then_some(true),
@@ -222,7 +224,13 @@ impl Receipt {
             return Err(BadField::new(excess, UNKNOWN));
         }
         let receipt: Self = fields.read()?;
+        let (spend, amount) = match (receipt.spend, receipt.amount.0) {
+            (Some(true), amount @ ..0) => (Some(SpendPart::Cost), amount.wrapping_neg()),
+            (Some(true), amount) => (Some(SpendPart::Item), amount),
+            (Some(false) | None, amount) => (None, amount),
+        };
         let extras = Extras {
+            spend,
             source_key: receipt.source_key.map(|key| key.0),
             source_once: receipt.source_once == Some(true),
             metadata: receipt.metadata.unwrap_or_default(),
@@ -237,7 +245,7 @@ impl Receipt {
             player: receipt.player_id.0,
             event: receipt.reward_event_id.0,
             item: receipt.item.unwrap_or_default().0,
-            amount: receipt.amount.0,
+            amount: types::Amount::new(amount).map_err(|error| BadField::new("amount", error.to_string()))?,
             attempt: receipt.attempt_id.0,
         };
         Ok(types::Receipt::issue(

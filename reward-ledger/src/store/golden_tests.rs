@@ -392,3 +392,29 @@ fn text_players_and_purchases_are_stored_as_they_were() {
         },
     );
 }
+
+#[test]
+fn the_entries_of_a_spend_are_stored_as_they_were() {
+    use crate::types::SpendPart;
+
+    for (name, part, item, amount) in [
+        ("receipt-cost-v2", SpendPart::Cost, "cost\tgold", -100),
+        ("receipt-bought-v2", SpendPart::Item, "gold", 100),
+    ] {
+        let claim = Claim::unfenced_builder(42, RewardEventId::parse("shop").unwrap(), 100);
+        let mut claim = claim.item("gold").attempt("a").build().unwrap();
+        claim.extras.spend = Some(part);
+        let mut bytes = Receipt::issue(&claim, ClaimId::new(7), UnixMillis::new(9))
+            .as_bytes()
+            .to_vec();
+        matches_golden(name, &bytes);
+
+        let receipt = Receipt::from_bytes(&bytes).unwrap();
+        assert_eq!((receipt.claim(), receipt.signed_amount()), (&claim, amount));
+        assert_eq!(LedgerRow::of(&receipt).item, item);
+        assert_eq!(AttemptRow::of_grant(&receipt).body().unwrap(), claim.body());
+
+        *bytes.last_mut().unwrap() = 3;
+        assert!(Receipt::from_bytes(&bytes).is_err());
+    }
+}

@@ -256,7 +256,7 @@ impl LedgerRow {
     pub(crate) fn of(receipt: &Receipt) -> Self {
         Self {
             event: receipt.event().as_str().to_owned(),
-            item: receipt.item().as_str().to_owned(),
+            item: receipt.stored_item().as_str().to_owned(),
             amount: receipt.amount().get(),
         }
     }
@@ -372,7 +372,7 @@ impl AttemptRow {
             resource,
             player: PlayerId::new(self.player),
             event: RewardEventId::stored(&self.event)?,
-            item: Item::new(&self.item)?,
+            item: Item::stored(&self.item)?,
             amount: Amount::new(self.amount)?,
         })
     }

@@ -2,7 +2,7 @@ use std::fmt;
 
 use lease_core::{Fence, FenceToken, LeaseName};
 
-use super::{Amount, AttemptId, ClaimBuilder, Extras, Item, PlayerId};
+use super::{Amount, AttemptId, ClaimBuilder, Extras, Item, PlayerId, SpendPart};
 use crate::event_id::RewardEventId;
 use crate::types::InvalidField;
 
@@ -105,13 +105,25 @@ impl Claim {
         &self.attempt
     }
 
+    pub(crate) fn is_cost(&self) -> bool {
+        self.extras.spend == Some(SpendPart::Cost)
+    }
+
+    /// The item's name in ledger rows and attempts, which distinguishes a cost from a grant.
+    pub(crate) fn stored_item(&self) -> Item {
+        match self.is_cost() {
+            true => self.item.to_cost(),
+            false => self.item.clone(),
+        }
+    }
+
     /// What an attempt id is bound to.
     pub(crate) fn body(&self) -> ClaimBody {
         ClaimBody {
             resource: self.resource().cloned(),
             player: self.player.keyed(),
             event: self.event.clone(),
-            item: self.item.clone(),
+            item: self.stored_item(),
             amount: self.amount,
         }
     }
@@ -124,6 +136,7 @@ pub(crate) struct ClaimBody {
     /// Only its key.
     pub(crate) player: PlayerId,
     pub(crate) event: RewardEventId,
+    /// See [`Claim::stored_item`].
     pub(crate) item: Item,
     pub(crate) amount: Amount,
 }

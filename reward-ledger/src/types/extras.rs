@@ -13,6 +13,16 @@ pub(crate) struct Extras {
     pub(crate) metadata: BTreeMap<String, String>,
     /// The claim's position in its bundle, from 1, and the bundle's size.
     pub(crate) bundle: Option<(u8, u8)>,
+    pub(crate) spend: Option<SpendPart>,
+}
+
+/// The role of an entry in a spend. Receipts store the discriminant.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum SpendPart {
+    /// The player pays the amount.
+    Cost = 1,
+    /// The player receives the amount.
+    Item = 2,
 }
 
 impl Extras {

@@ -33,7 +33,7 @@ pub use claim::{Authority, Claim, ClaimField};
 pub use claim_builder::ClaimBuilder;
 pub use claim_id::ClaimId;
 pub use delivery::{Delivery, DeliveryProgress, DeliveryState, Doubt, Settled, Settlement, Verdict};
-pub(crate) use extras::{Extras, check_source_key};
+pub(crate) use extras::{Extras, SpendPart, check_source_key};
 pub use fence_state::{FenceReset, FenceState};
 pub use invalid::{InvalidClaim, InvalidField};
 pub(crate) use invalid::{check_length, check_text};

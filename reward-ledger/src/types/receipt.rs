@@ -150,10 +150,36 @@ impl Receipt {
         &self.claim().item
     }
 
-    /// The amount.
+    /// The amount, which is positive even for a [cost](Self::is_cost).
     #[must_use]
     pub fn amount(&self) -> Amount {
         self.claim().amount
+    }
+
+    /// The change of the player's balance: the amount, negated for a [cost](Self::is_cost).
+    #[must_use]
+    pub fn signed_amount(&self) -> i64 {
+        match self.is_cost() {
+            true => -self.amount().get(),
+            false => self.amount().get(),
+        }
+    }
+
+    /// Whether the player paid the amount in a spend, instead of receiving it.
+    #[must_use]
+    pub fn is_cost(&self) -> bool {
+        self.claim().is_cost()
+    }
+
+    /// Whether this is an entry of a spend: a cost, or an item that was bought.
+    #[must_use]
+    pub fn is_spend(&self) -> bool {
+        self.extras().spend.is_some()
+    }
+
+    /// See [`Claim::stored_item`].
+    pub(crate) fn stored_item(&self) -> Item {
+        self.claim().stored_item()
     }
 
     /// The id of the attempt that was granted.
@@ -205,6 +231,7 @@ impl fmt::Display for Receipt {
         if !self.item().as_str().is_empty() {
             write!(f, " {}", self.item())?;
         }
-        write!(f, " to player {} for {}", self.player(), self.event())
+        let direction = if self.is_cost() { "spent by" } else { "to" };
+        write!(f, " {direction} player {} for {}", self.player(), self.event())
     }
 }

@@ -11,7 +11,9 @@ use lease_core::{Fence, FenceToken, LeaseName};
 use thiserror::Error;
 
 use super::receipt::Grant;
-use super::{Amount, AttemptId, Authority, Claim, ClaimId, Extras, InvalidField, Item, PlayerId, UnixMillis};
+use super::{
+    Amount, AttemptId, Authority, Claim, ClaimId, Extras, InvalidField, Item, PlayerId, SpendPart, UnixMillis,
+};
 use crate::event_id::RewardEventId;
 use crate::limits::RECORD_BYTES_MAX;
 
@@ -26,6 +28,8 @@ const BUNDLE: u8 = 3;
 const METADATA: u8 = 4;
 /// No value.
 const SOURCE_ONCE: u8 = 5;
+/// The [`SpendPart`], in one byte. Releases without spends reject the tag as trailing bytes.
+const SPEND: u8 = 6;
 /// What stands in the token's place where there is none: no issuer gives out token 0.
 const NO_TOKEN: u64 = 0;
 
@@ -121,6 +125,9 @@ fn tagged(claim: &Claim) -> Vec<u8> {
     if claim.extras.source_once {
         put(SOURCE_ONCE, &[]);
     }
+    if let Some(part) = claim.extras.spend {
+        put(SPEND, &[&[part as u8]]);
+    }
     out
 }
 
@@ -188,6 +195,16 @@ fn authority(resource: &[u8], token: u64) -> Result<Authority, InvalidReceipt> {
     Ok(Authority::Fenced(Fence::new(resource, token)))
 }
 
+fn spend_part(value: &[u8]) -> Result<SpendPart, InvalidField> {
+    let mut parts = [SpendPart::Cost, SpendPart::Item].into_iter();
+    parts
+        .find(|part| value == [*part as u8])
+        .ok_or(InvalidField::Format {
+            what: "spend tag",
+            problem: "is unknown",
+        })
+}
+
 /// What is not yet read.
 struct Rest<'a>(&'a [u8]);
 
@@ -237,6 +254,9 @@ impl<'a> Rest<'a> {
             );
         }
         extras.source_once = self.has_tag(SOURCE_ONCE);
+        if self.has_tag(SPEND) {
+            extras.spend = Some(spend_part(self.counted()?)?);
+        }
         extras.check()?;
         Ok(extras)
     }

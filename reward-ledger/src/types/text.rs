@@ -87,11 +87,33 @@ impl AsRef<str> for AttemptId {
     }
 }
 
+/// Marks a cost in rows that have no receipt. No item contains a tab, so no reader can add a cost to that item's grants.
+const COST_PREFIX: &str = "cost\t";
+
 impl Item {
     /// Returns the empty item.
     #[must_use]
     pub fn none() -> Self {
         Self(Arc::from(""))
+    }
+
+    /// The name under which a cost in this item is stored.
+    pub(crate) fn to_cost(&self) -> Self {
+        Self(Arc::from(format!("{COST_PREFIX}{self}")))
+    }
+
+    /// The inverse of [`Item::to_cost`]; `None` for any other name.
+    #[cfg(feature = "server")]
+    pub(crate) fn cost_item(&self) -> Option<Self> {
+        self.0.strip_prefix(COST_PREFIX).map(|name| Self(Arc::from(name)))
+    }
+
+    /// Parses a stored name, which may be that of a cost.
+    pub(crate) fn stored(text: &str) -> Result<Self, InvalidField> {
+        match text.strip_prefix(COST_PREFIX) {
+            Some(name) => Ok(Self::new(name)?.to_cost()),
+            None => Self::new(text),
+        }
     }
 }
 

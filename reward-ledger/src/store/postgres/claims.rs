@@ -89,7 +89,7 @@ pub(super) async fn query(
         part_of(it.player()),
         it.event().as_str(),
         it.event().canonical(),
-        it.item().as_str(),
+        it.stored_item().to_string(),
         it.amount().get(),
         it.attempt().as_str(),
         it.source_key(),
