@@ -1,24 +1,22 @@
--- The public functions for transactions that apply their own entries, and for payments. docs/reference/ledger-sql.md describes them.
---
--- A fixed search path would name another schema after a rename. So each function finds its schema through the type
--- ledger_number of one of its results, which follows the schema.
+-- The public functions for transactions that apply their own entries, and for payments.
+-- docs/reference/compatibility.md describes them.
 
 CREATE OR REPLACE FUNCTION ledger_fence(resource text, token bigint, OUT highest ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(highest), 0)).schema || ', pg_temp', true);
+    unused text := @ENTER_SCHEMA_OF(highest)@;
 BEGIN
     highest := reward_fence_enter(resource, token);
     unused := reward_check_token(resource, token, highest);
 END
 $$;
 
-CREATE OR REPLACE FUNCTION ledger_claim(resource text, token bigint, player text, event text, item text, amount bigint, attempt text,
+CREATE OR REPLACE FUNCTION ledger_claim(resource text, token bigint, player @ANY_OF(text, bigint, uuid)@, event text, item text, amount bigint, attempt @ANY_OF(text, uuid)@,
     source_key text DEFAULT NULL, source_once boolean DEFAULT false, allow_random_look boolean DEFAULT false,
     OUT outcome text, OUT claim_id ledger_number, OUT receipt bytea, OUT reversed boolean)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    unused text := @ENTER_SCHEMA_OF(claim_id)@;
     claim  record := reward_claim_item(resource, token, player::text, event, item, amount, attempt::text,
         source_key, source_once, allow_random_look, NULL, false);
 BEGIN
@@ -29,13 +27,13 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION ledger_claim_items(resource text, token bigint, player text, event text, items jsonb,
+CREATE OR REPLACE FUNCTION ledger_claim_items(resource text, token bigint, player @ANY_OF(text, bigint, uuid)@, event text, items jsonb,
     credited boolean DEFAULT false, attempt text DEFAULT NULL,
     source_key text DEFAULT NULL, source_once boolean DEFAULT false, allow_random_look boolean DEFAULT false,
     OUT outcome text, OUT claim_id ledger_number, OUT reversed boolean)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    unused text := @ENTER_SCHEMA_OF(claim_id)@;
     claim  record := reward_claim_items(resource, token, player::text, event, items, attempt,
         source_key, source_once, allow_random_look, credited);
 BEGIN
@@ -45,11 +43,11 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION ledger_void(player text, event text, reason text, credited boolean DEFAULT false)
+CREATE OR REPLACE FUNCTION ledger_void(player @ANY_OF(text, bigint, uuid)@, event text, reason text, credited boolean DEFAULT false)
 RETURNS TABLE (id ledger_number, player_id text, event_id text, item text, amount bigint)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(id), 0)).schema || ', pg_temp', true);
+    unused text := @ENTER_SCHEMA_OF(id)@;
     ids    bigint[] := ARRAY(SELECT reward_void_event(player::text, event, reason, credited));
 BEGIN
     RETURN QUERY SELECT * FROM reward_entries(ids);
@@ -60,7 +58,7 @@ CREATE OR REPLACE FUNCTION ledger_void_source(source_key text, reason text, cred
 RETURNS TABLE (id ledger_number, player_id text, event_id text, item text, amount bigint)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(id), 0)).schema || ', pg_temp', true);
+    unused text := @ENTER_SCHEMA_OF(id)@;
     ids    bigint[] := ARRAY(SELECT reward_void_source(source_key, reason, credited));
 BEGIN
     RETURN QUERY SELECT * FROM reward_entries(ids);
@@ -71,7 +69,7 @@ CREATE OR REPLACE FUNCTION ledger_take_deliveries(max_rows integer DEFAULT 100)
 RETURNS TABLE (id ledger_number, player_id text, event_id text, item text, amount bigint)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(id), 0)).schema || ', pg_temp', true);
+    unused text := @ENTER_SCHEMA_OF(id)@;
     ids    bigint[] := ARRAY(SELECT reward_outbox_take(max_rows));
 BEGIN
     RETURN QUERY SELECT * FROM reward_entries(ids);
@@ -81,19 +79,19 @@ $$;
 CREATE OR REPLACE FUNCTION ledger_mark_credited(ids bigint[], OUT marked ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(marked), 0)).schema || ', pg_temp', true);
+    unused text := @ENTER_SCHEMA_OF(marked)@;
 BEGIN
     marked := reward_outbox_mark_credited(ids);
 END
 $$;
 
-CREATE OR REPLACE FUNCTION ledger_payment_start(resource text, token bigint, order_id text, currency text, amount bigint,
+CREATE OR REPLACE FUNCTION ledger_payment_start(resource text, token bigint, order_id @ANY_OF(text, bigint, uuid)@, currency text, amount bigint,
     attempt text DEFAULT NULL,
     OUT outcome text, OUT attempt_id text, OUT status text, OUT note text, OUT contradicted boolean, OUT stale_approval text,
     OUT started_at_ms ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+    unused text := @ENTER_SCHEMA_OF(started_at_ms)@;
     start  record := reward_payment_start(resource, token, order_id::text, currency, amount, attempt);
     p      record := start.p;
 BEGIN
@@ -113,11 +111,11 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION ledger_payment_report(resource text, token bigint, attempt text, result text, note text DEFAULT '',
+CREATE OR REPLACE FUNCTION ledger_payment_report(resource text, token bigint, attempt @ANY_OF(text, uuid)@, result text, note text DEFAULT '',
     OUT outcome text, OUT status text, OUT changed boolean, OUT contradicted boolean, OUT started_at_ms ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+    unused text := @ENTER_SCHEMA_OF(started_at_ms)@;
 BEGIN
     SELECT s.outcome, lower((p).status COLLATE "C"), s.changed, reward_payment_is_contradicted(p), (p).started_at_ms
     INTO outcome, status, changed, contradicted, started_at_ms
@@ -129,11 +127,11 @@ END
 $$;
 
 -- The clients' reportPayment. Unlike `pay` of version 0.3, which calls ledger_payment_report, it never runs `record`.
-CREATE OR REPLACE FUNCTION ledger_payment_report_only(resource text, token bigint, attempt text, result text, note text DEFAULT '',
+CREATE OR REPLACE FUNCTION ledger_payment_report_only(resource text, token bigint, attempt @ANY_OF(text, uuid)@, result text, note text DEFAULT '',
     OUT outcome text, OUT status text, OUT changed boolean, OUT contradicted boolean, OUT started_at_ms ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+    unused text := @ENTER_SCHEMA_OF(started_at_ms)@;
 BEGIN
     SELECT * INTO outcome, status, changed, contradicted, started_at_ms FROM ledger_payment_report(resource, token, attempt, result, note);
     IF changed AND status = 'approved' THEN
@@ -146,7 +144,7 @@ CREATE OR REPLACE FUNCTION ledger_unresolved_payments(older_than interval DEFAUL
 RETURNS TABLE (attempt_id text, order_id text, resource text, currency text, amount bigint, status text, started_at_ms ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+    unused text := @ENTER_SCHEMA_OF(started_at_ms)@;
     before bigint := reward_now_ms() - 1000 * date_part('epoch', older_than);
 BEGIN
     IF older_than IS NULL THEN

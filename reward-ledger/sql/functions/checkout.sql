@@ -279,7 +279,7 @@ CREATE OR REPLACE FUNCTION ledger_payment_step(resource text, token bigint, requ
     OUT step text, OUT outcome text, OUT payment jsonb, OUT started_at_ms ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+    unused text := @ENTER_SCHEMA_OF(started_at_ms)@;
 BEGIN
     SELECT s.step, s.outcome, CASE WHEN (p).attempt_id IS NOT NULL THEN reward_payment_json(p) END, (p).started_at_ms
     INTO step, outcome, payment, started_at_ms
@@ -291,7 +291,7 @@ CREATE OR REPLACE FUNCTION ledger_order_payments(order_id text, kind text DEFAUL
 RETURNS TABLE (payment jsonb, started_at_ms ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+    unused text := @ENTER_SCHEMA_OF(started_at_ms)@;
     key    pg_catalog.text := reward_order_key(reward_order_of_kind(kind, order_id));
 BEGIN
     PERFORM reward_check_order_keys();
@@ -304,7 +304,7 @@ CREATE OR REPLACE FUNCTION ledger_open_payments(older_than interval DEFAULT '5 m
 RETURNS TABLE (payment jsonb, started_at_ms ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+    unused text := @ENTER_SCHEMA_OF(started_at_ms)@;
     before bigint := reward_now_ms() - 1000 * date_part('epoch', older_than);
 BEGIN
     IF older_than IS NULL THEN

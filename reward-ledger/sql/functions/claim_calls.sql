@@ -16,8 +16,8 @@ DECLARE
 BEGIN
     PERFORM reward_check_token(resource, token, d.seen);
     SELECT string_agg(name, ', ' ORDER BY place) INTO differing
-    FROM unnest('{resource,player_id,reward_event_id,item,amount,source_key,items}'::text[]) WITH ORDINALITY AS f (name, place)
-    WHERE d.fields & (1 << (place::int - 1)) <> 0;
+    FROM unnest(reward_conflict_fields()) WITH ORDINALITY AS f (name, place)
+    WHERE d.fields & reward_conflict_in(name) <> 0;
     RAISE USING ERRCODE = 'FN003',
         CONSTRAINT = CASE d.outcome
             WHEN 'attempt' THEN 'attempt_id' WHEN 'source' THEN 'source_key' WHEN 'voided' THEN 'void' ELSE 'reward_event_id' END,
@@ -153,7 +153,7 @@ BEGIN
         item := names ->> (place - 1);
         suffix := CASE place WHEN 1 THEN '' ELSE '#' || place::text END;
         claim := reward_claim_item(resource, token, player, event || suffix, item, reward_item_amount(items, item), attempt || suffix,
-            source_key, source_once, allow_random_look, CASE WHEN size > 1 THEN 256 * place + size END, credited);
+            source_key, source_once, allow_random_look, reward_bundle_place(place, size), credited);
         outcome := coalesce(outcome, claim.outcome);
         claim_id := coalesce(claim_id, claim.claim_id);
         reversed := reversed IS true OR claim.reversed;

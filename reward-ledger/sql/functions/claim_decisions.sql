@@ -1,5 +1,13 @@
 -- Decides claims, and writes nothing.
 
+-- The fields in which a claim can conflict with another, in the order of their bits in reward_decision.fields.
+CREATE OR REPLACE FUNCTION reward_conflict_fields() RETURNS text[]
+LANGUAGE sql IMMUTABLE AS $$ SELECT '{resource,player_id,reward_event_id,item,amount,source_key,items}'::text[] $$;
+
+-- The bit of a field if it differs, and otherwise 0.
+CREATE OR REPLACE FUNCTION reward_conflict_in(field text, differs boolean DEFAULT true) RETURNS integer
+LANGUAGE sql IMMUTABLE AS $$ SELECT differs::integer << (array_position(reward_conflict_fields(), field) - 1) $$;
+
 -- The claim with exactly this spelling. Whole keys are compared, so that only reward_claim_once gives the order: with an
 -- equality, the planner may pick the index of events and walk through every player of an event.
 CREATE OR REPLACE FUNCTION reward_claim_of(player bigint, event text) RETURNS SETOF reward_claim
@@ -46,15 +54,15 @@ BEGIN
     IF FOUND THEN
         d.receipt := granted.receipt;
         extras := reward_receipt_extras(granted.receipt);
-        contradicted := 32 * (r.source_key IS NOT NULL AND r.source_key IS DISTINCT FROM extras.source_key)::int
-            + 64 * (r.bundle IS DISTINCT FROM extras.bundle)::int;
+        contradicted := reward_conflict_in('source_key', r.source_key IS NOT NULL AND r.source_key IS DISTINCT FROM extras.source_key)
+            | reward_conflict_in('items', r.bundle IS DISTINCT FROM extras.bundle);
         SELECT v.reversal_id, v.at_ms, v.reason INTO d.reversal_id, d.at_ms, d.reason
         FROM reward_reversal v WHERE v.claim_id = granted.claim_id;
     ELSE
         SELECT c.reward_event_id INTO d.earlier FROM reward_claim_first(r.player_id, r.event_key) c;
         -- A void of pack#2 concerns another purchase, not the second item of the bundle pack.
         SELECT v.player_text, v.reward_event_id, v.at_ms, v.reason INTO d.void_player, d.void_event, d.at_ms, d.reason
-        FROM reward_void v WHERE v.player_id = r.player_id AND v.event_key = r.event_key AND coalesce(r.bundle, 0) < 512;
+        FROM reward_void v WHERE v.player_id = r.player_id AND v.event_key = r.event_key AND NOT reward_is_later_item(r.bundle);
         IF NOT FOUND AND r.source_key IS NOT NULL THEN
             SELECT player, r.event, v.at_ms, v.reason INTO d.void_player, d.void_event, d.at_ms, d.reason
             FROM reward_void v WHERE v.player_id = 0 AND v.event_key = 'source_key ' || r.source_key;
@@ -65,7 +73,7 @@ BEGIN
     holder := coalesce(granted.player, d.void_player, player);
     IF holder <> player AND reward_player_canonical(holder) <> reward_player_canonical(player) THEN
         d.outcome := 'conflict';
-        d.fields := 2;
+        d.fields := reward_conflict_in('player_id');
         RETURN;
     END IF;
 
@@ -77,9 +85,12 @@ BEGIN
         IF (answer.outcome = 'accepted' OR answer.receipt_shown) AND d.receipt IS NULL THEN
             RAISE 'attempt % refers to a missing claim', r.attempt USING ERRCODE = 'XX001';
         END IF;
-        d.fields := (bound.resource IS DISTINCT FROM r.resource)::int + 2 * (bound.player_id <> r.player_id)::int
-            + 4 * (bound.reward_event_id <> r.event)::int + 8 * (bound.item <> r.item)::int
-            + 16 * (bound.amount <> r.amount)::int + CASE answer.outcome WHEN 'accepted' THEN contradicted ELSE 0 END;
+        d.fields := reward_conflict_in('resource', bound.resource IS DISTINCT FROM r.resource)
+            | reward_conflict_in('player_id', bound.player_id <> r.player_id)
+            | reward_conflict_in('reward_event_id', bound.reward_event_id <> r.event)
+            | reward_conflict_in('item', bound.item <> r.item)
+            | reward_conflict_in('amount', bound.amount <> r.amount)
+            | CASE answer.outcome WHEN 'accepted' THEN contradicted ELSE 0 END;
         IF d.fields <> 0 THEN
             d.outcome := 'attempt';
             d.bound_event := CASE bound.player_id WHEN r.player_id THEN bound.reward_event_id END;
@@ -102,7 +113,9 @@ BEGIN
 
     d.raises := true;
     IF granted.claim_id IS NOT NULL THEN
-        d.fields := nullif(8 * (granted.item <> r.item)::int + 16 * (granted.amount <> r.amount)::int + contradicted, 0);
+        d.fields := nullif(contradicted
+            | reward_conflict_in('item', granted.item <> r.item)
+            | reward_conflict_in('amount', granted.amount <> r.amount), 0);
         d.outcome := CASE WHEN d.fields IS NULL THEN 'replayed' ELSE 'conflict' END;
         d.answers := true;
         RETURN;
@@ -121,9 +134,11 @@ BEGIN
         d.redeems := NOT FOUND;
         d.fields := CASE
             WHEN d.redeems THEN NULL
-            WHEN redeemed.player_id <> r.player_id OR reward_player_canonical(redeemed.player) <> reward_player_canonical(player) THEN 2
-            WHEN (r.source_once OR (reward_receipt_extras(redeemed.receipt)).source_once) AND redeemed.reward_event_id
-                <> CASE WHEN r.bundle >= 512 THEN regexp_replace(r.event, '#[^#]*$', '') ELSE r.event END THEN 4 END;
+            WHEN redeemed.player_id <> r.player_id OR reward_player_canonical(redeemed.player) <> reward_player_canonical(player)
+                THEN reward_conflict_in('player_id')
+            WHEN (r.source_once OR (reward_receipt_extras(redeemed.receipt)).source_once)
+                AND redeemed.reward_event_id <> reward_bundle_event(r.event, r.bundle)
+                THEN reward_conflict_in('reward_event_id') END;
         IF d.fields IS NOT NULL THEN
             d.outcome := 'source';
             RETURN;

@@ -1,4 +1,4 @@
--- The settings, overloads and privileges of the functions.
+-- The settings and privileges of the functions.
 
 -- The schema may also hold an application's functions, so the public ones are recognized by their results.
 CREATE OR REPLACE FUNCTION reward_public_functions() RETURNS SETOF regprocedure
@@ -9,25 +9,10 @@ $$;
 
 DO $$
 DECLARE
-    existing   oid[] := current_setting('reward.existing_functions');
-    definition text;
-    routine    regprocedure;
-    grantee    text;
+    existing oid[] := current_setting('reward.existing_functions');
+    routine  regprocedure;
+    grantee  text;
 BEGIN
-    -- Drivers that send typed parameters find their overload. Untyped parameters resolve to text.
-    FOR definition IN
-        SELECT DISTINCT replace(replace(replace(pg_get_functiondef(f),
-            'player text,', format('player %s,', id)), 'order_id text, currency', format('order_id %s, currency', id)),
-            'attempt text,', format('attempt %s,', attempt))
-        FROM (
-            SELECT reward_public_functions() UNION
-            SELECT oid FROM pg_proc WHERE proname IN ('ledger_grant', 'ledger_void_event') AND 'ledger_number'::regtype = ANY (proallargtypes)
-        ) AS routines (f), unnest('{text,bigint,uuid}'::text[]) id, unnest('{text,uuid}'::text[]) attempt
-        WHERE pg_get_function_arguments(f) !~ '(player|order_id|attempt) (bigint|uuid)'
-    LOOP
-        EXECUTE definition;
-    END LOOP;
-
     -- Plans are kept, and may have been made while the tables were empty, so every lookup is forced to use its index.
     FOR routine IN SELECT reward_public_functions() LOOP
         EXECUTE format('ALTER FUNCTION %s SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off '

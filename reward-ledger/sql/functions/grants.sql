@@ -64,7 +64,7 @@ CREATE OR REPLACE FUNCTION ledger_internal_grant(requests jsonb, OUT size ledger
     OUT wallet text, OUT entries ledger_entry[], OUT owners integer[], OUT claims reward_request[])
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(size), 0)).schema || ', pg_temp', true);
+    unused  text := @ENTER_SCHEMA_OF(size)@;
     id_type text;
     -- The claims of a round, and the positions of their requests.
     round   claims%TYPE := '{}';
@@ -101,7 +101,7 @@ BEGIN
                     nullif(reward_grant_outcome(round[item], written.decisions[item]), 'voided'), outcomes[place], 'voided');
                 claim_ids[place] := coalesce(claim_ids[place], reward_receipt_id((written.decisions[item]).receipt));
             END IF;
-            IF (round[item]).bundle < 512 AND claim_ids[place] IS NOT NULL THEN
+            IF (round[item]).bundle IS NOT NULL AND NOT reward_is_later_item((round[item]).bundle) AND claim_ids[place] IS NOT NULL THEN
                 bundles := bundles || place;
             END IF;
         END LOOP;
@@ -138,14 +138,14 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION ledger_grant(player text, event text, items jsonb,
+CREATE OR REPLACE FUNCTION ledger_grant(player @ANY_OF(text, bigint, uuid)@, event text, items jsonb,
     resource text DEFAULT NULL, token bigint DEFAULT NULL, unfenced boolean DEFAULT false,
     source_key text DEFAULT NULL, source_once boolean DEFAULT NULL, metadata jsonb DEFAULT NULL, allow_random_look boolean DEFAULT false,
     OUT outcome text, OUT claim_id ledger_number, OUT delivery text, OUT balances jsonb)
 LANGUAGE plpgsql AS $$
 DECLARE
     path    text := current_setting('search_path');
-    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    unused  text := @ENTER_SCHEMA_OF(claim_id)@;
     granted record;
 BEGIN
     IF token IS NOT NULL THEN
@@ -187,7 +187,7 @@ RETURNS TABLE (outcome text, claim_id ledger_number, delivery text, balances jso
 LANGUAGE plpgsql SET lock_timeout = '100ms' AS $$
 DECLARE
     path    text := current_setting('search_path');
-    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    unused  text := @ENTER_SCHEMA_OF(claim_id)@;
     -- The groups that remain to be tried, in order.
     groups  jsonb[] := ARRAY[requests];
     size    integer := CASE jsonb_typeof(requests) WHEN 'array' THEN jsonb_array_length(requests) ELSE 0 END;

@@ -47,7 +47,7 @@ BEGIN
     PERFORM reward_check_player(NEW.player_id, NEW.player_text, value) FROM reward_setting WHERE name = 'player_id_type';
     PERFORM reward_lock_subject((reward_receipt_extras(NEW.receipt)).source_key), reward_lock_subject(NEW.player_id::text);
     PERFORM FROM reward_receipt_extras(NEW.receipt) extras, LATERAL (
-        SELECT FROM reward_void v WHERE v.player_id = NEW.player_id AND coalesce(extras.bundle, 0) < 512
+        SELECT FROM reward_void v WHERE v.player_id = NEW.player_id AND NOT reward_is_later_item(extras.bundle)
             AND v.event_key = split_part(reward_claim_key(NEW.player_id, NEW.reward_event_id, NEW.event_key), ' ', 2)
         UNION ALL
         SELECT FROM reward_void v WHERE v.player_id = 0 AND v.event_key = 'source_key ' || extras.source_key LIMIT 1) voided;

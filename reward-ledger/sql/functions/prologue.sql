@@ -6,6 +6,13 @@
 -- types: PL/pgSQL resolves those once per session, so a caller could otherwise plant its own before the owner runs them.
 --
 -- On the path of a claim, `unused := f()` replaces `PERFORM f()`, which would start the executor.
+--
+-- scripts/ledger-sql expands two macros:
+--
+-- @ENTER_SCHEMA_OF(result)@ sets the search path to the ledger's schema. A fixed path would name another schema after a
+-- rename, so the function finds it through one of its results, which must have the type ledger_number.
+--
+-- @ANY_OF(text, ...)@ makes an overload for each type, for drivers that send typed parameters. Untyped ones resolve to text.
 
 DO $$
 BEGIN

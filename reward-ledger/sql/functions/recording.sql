@@ -43,10 +43,10 @@ END
 $$;
 
 -- An operator's statement that an older call did not fulfil the order. `marked` is 1, or 0 if that was not in doubt.
-CREATE OR REPLACE FUNCTION ledger_payment_mark_due(attempt text, OUT marked ledger_number)
+CREATE OR REPLACE FUNCTION ledger_payment_mark_due(attempt @ANY_OF(text, uuid)@, OUT marked ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '5s' AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(marked), 0)).schema || ', pg_temp', true);
+    unused text := @ENTER_SCHEMA_OF(marked)@;
 BEGIN
     PERFORM reward_begin(true), reward_check_import();
     PERFORM reward_lock_order(order_key) FROM payment_attempt WHERE attempt_id = attempt::text;
@@ -57,10 +57,10 @@ END
 $$;
 
 -- Gives up recording a charge. `closed` is 1, or 0 if there is no such unrecorded attempt.
-CREATE OR REPLACE FUNCTION ledger_payment_close(attempt text, reason text, OUT closed ledger_number)
+CREATE OR REPLACE FUNCTION ledger_payment_close(attempt @ANY_OF(text, uuid)@, reason text, OUT closed ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '5s' AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(closed), 0)).schema || ', pg_temp', true);
+    unused text := @ENTER_SCHEMA_OF(closed)@;
 BEGIN
     IF btrim(reward_note(reason)) = '' THEN
         RAISE 'closing a payment attempt needs a reason' USING ERRCODE = '23514';

@@ -6,7 +6,7 @@ CREATE OR REPLACE FUNCTION ledger_internal_void(by_source boolean, subject text,
     OUT wallet text, OUT entries ledger_entry[], OUT held ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(held), 0)).schema || ', pg_temp', true);
+    unused text := @ENTER_SCHEMA_OF(held)@;
     ids    bigint[];
 BEGIN
     unused := reward_begin(true);
@@ -37,7 +37,7 @@ $$;
 CREATE OR REPLACE FUNCTION ledger_internal_hold(reversal bigint, problem text, OUT id ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(id), 0)).schema || ', pg_temp', true);
+    unused text := @ENTER_SCHEMA_OF(id)@;
 BEGIN
     unused := reward_outbox_hold(reversal, problem);
     id := reversal;
@@ -70,12 +70,12 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION ledger_void_event(player text, event text, reason text, wait interval DEFAULT '5 seconds',
+CREATE OR REPLACE FUNCTION ledger_void_event(player @ANY_OF(text, bigint, uuid)@, event text, reason text, wait interval DEFAULT '5 seconds',
     OUT outcome text, OUT reversals ledger_number, OUT delivery text, OUT balances jsonb, OUT problem text)
 LANGUAGE plpgsql AS $$
 DECLARE
     path   text := current_setting('search_path');
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(reversals), 0)).schema || ', pg_temp', true);
+    unused text := @ENTER_SCHEMA_OF(reversals)@;
 BEGIN
     SELECT * INTO outcome, reversals, delivery, balances, problem FROM reward_refund(false, player::text, event, reason, wait, path);
     unused := set_config('search_path', path, true);
@@ -87,7 +87,7 @@ CREATE OR REPLACE FUNCTION ledger_void_source_key(source_key text, reason text, 
 LANGUAGE plpgsql AS $$
 DECLARE
     path   text := current_setting('search_path');
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(reversals), 0)).schema || ', pg_temp', true);
+    unused text := @ENTER_SCHEMA_OF(reversals)@;
 BEGIN
     SELECT * INTO outcome, reversals, delivery, balances, problem FROM reward_refund(true, source_key, NULL, reason, wait, path);
     unused := set_config('search_path', path, true);
@@ -105,12 +105,12 @@ LANGUAGE sql STABLE AS $$
         'discarded')
 $$;
 
-CREATE OR REPLACE FUNCTION ledger_get(player text, event text)
+CREATE OR REPLACE FUNCTION ledger_get(player @ANY_OF(text, bigint, uuid)@, event text)
 RETURNS TABLE (status text, claim_id ledger_number, items jsonb, source_key text, metadata jsonb, granted_at_ms bigint,
     delivery text, reason text)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused    text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    unused    text := @ENTER_SCHEMA_OF(claim_id)@;
     parsed    record := reward_player(player::text, reward_player_id_type());
     canonical text := reward_event_key(event, parsed.canonical, true);
     granted   record;

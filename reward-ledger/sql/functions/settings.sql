@@ -19,7 +19,7 @@ $$;
 CREATE OR REPLACE FUNCTION ledger_set_player_id_type(id_type text, OUT changed ledger_number)
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(changed), 0)).schema || ', pg_temp', true);
+    unused text := @ENTER_SCHEMA_OF(changed)@;
     player text;
 BEGIN
     IF (id_type IN ('auto', 'integer', 'uuid', 'text')) IS NOT true THEN
@@ -55,7 +55,7 @@ $$;
 CREATE OR REPLACE FUNCTION ledger_set_name(ledger_name text, OUT changed ledger_number)
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(changed), 0)).schema || ', pg_temp', true);
+    unused text := @ENTER_SCHEMA_OF(changed)@;
 BEGIN
     PERFORM reward_receipt_text('name', ledger_name, 1, 128), reward_lock_settings();
     INSERT INTO reward_setting AS s VALUES ('name', ledger_name)

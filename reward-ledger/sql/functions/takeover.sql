@@ -57,7 +57,7 @@ CREATE OR REPLACE FUNCTION ledger_take_over(resource text, token bigint, wait in
     allow_stale boolean DEFAULT false, OUT highest ledger_number)
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET lock_timeout = '500ms' AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(highest), 0)).schema || ', pg_temp', true);
+    unused text := @ENTER_SCHEMA_OF(highest)@;
     began  timestamptz := clock_timestamp();
     hash   bigint := reward_mark_hash(resource);
     waited boolean := false;

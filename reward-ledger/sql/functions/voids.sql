@@ -48,9 +48,9 @@ LANGUAGE plpgsql STABLE STRICT AS $$
 BEGIN
     RETURN first_id || ARRAY(
         SELECT c.claim_id FROM reward_claim head, reward_receipt_extras(head.receipt) extras,
-            generate_series(2, extras.bundle % 256) place,
-            reward_claim_of(head.player_id, head.reward_event_id || '#' || place::text) c
-        WHERE head.claim_id = first_id AND (reward_receipt_extras(c.receipt)).bundle = 256 * place + extras.bundle % 256
+            reward_bundle_size(extras.bundle) size, generate_series(2, size) place,
+            reward_claim_of(head.player_id, reward_item_event(head.reward_event_id, place)) c
+        WHERE head.claim_id = first_id AND (reward_receipt_extras(c.receipt)).bundle = reward_bundle_place(place, size)
         ORDER BY place);
 END
 $$;
@@ -72,7 +72,7 @@ BEGIN
     IF reward_player_canonical(holder) <> reward_player_canonical(player) THEN
         RAISE 'the event id % was already used with a different player_id', event
             USING ERRCODE = 'FN003', CONSTRAINT = 'reward_event_id';
-    ELSIF granted.bundle >= 512 THEN
+    ELSIF reward_is_later_item(granted.bundle) THEN
         RAISE 'the event id % belongs to one item of a bundle; void the bundle', event
             USING ERRCODE = 'FN003', CONSTRAINT = 'reward_event_id';
     ELSIF granted.claim_id IS NOT NULL THEN

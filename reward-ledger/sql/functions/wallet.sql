@@ -118,7 +118,7 @@ CREATE OR REPLACE FUNCTION ledger_set_wallet(wallet text, pending text DEFAULT N
 LANGUAGE plpgsql AS $$
 DECLARE
     path     text := current_setting('search_path');
-    unused   text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(closed), 0)).schema || ', pg_temp', true);
+    unused   text := @ENTER_SCHEMA_OF(closed)@;
     resolved text := reward_resolve_wallet(wallet, 'ledger_entry', path);
     ids      bigint[] := '{}';
 BEGIN

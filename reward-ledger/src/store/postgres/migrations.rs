@@ -42,6 +42,8 @@ pub(super) const MIGRATIONS: &[Migration] = &[
     migration!(10, "settings", "0010_settings.sql"),
     migration!(11, "wallet and checkout", "0011_wallet_and_checkout.sql"),
     migration!(12, "functions", "0012_functions.sql"),
+    migration!(13, "result types", "0013_result_types.sql"),
+    migration!(14, "functions", "0014_functions.sql"),
 ];
 
 /// Locks, applies and records the migrations. Other migration tools run the same statement.
