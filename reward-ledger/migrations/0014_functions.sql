@@ -8,6 +8,55 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_is_canonical_uuid(id text) RETURNS boolean
+LANGUAGE sql IMMUTABLE AS $$ SELECT id LIKE '________-____-____-____-____________' AND id ~ '^[0-9a-f]+(?:-[0-9a-f]+){4}$' $$;
+
+CREATE OR REPLACE FUNCTION reward_player(id text, id_type text, OUT canonical text, OUT key bigint)
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    -- The usual spellings are canonical already.
+    IF id_type <> 'uuid' AND id ~ '^[1-9][0-9]*$' AND octet_length(id) < 19 THEN
+        canonical := id;
+        key := id::bigint;
+        RETURN;
+    ELSIF id_type <> 'integer' AND reward_is_canonical_uuid(id) THEN
+        canonical := id;
+    ELSE
+        canonical := reward_player_of_type(id, id_type);
+        key := CASE WHEN reward_bigint(canonical)::text = canonical THEN reward_bigint(canonical) END;
+    END IF;
+    IF canonical IS NULL THEN
+        RAISE 'invalid player id %', concat(quote_nullable(left(id, 80)), ': the player ids of this ledger have the type ' || nullif(id_type, 'auto'))
+            USING ERRCODE = '23514', CONSTRAINT = 'player_id', HINT = CASE id_type
+                WHEN 'integer' THEN 'Send a 64-bit integer without a plus sign or leading zeros.'
+                WHEN 'uuid' THEN 'Send all 32 hexadecimal digits of the UUID.'
+                WHEN 'text' THEN 'Send 1 to 64 ASCII letters, digits and - _ . : @ | + ='
+                ELSE 'Send an integer without leading zeros, a UUID, or 1 to 64 ASCII letters, digits and - _ . : @ | + =' END;
+    END IF;
+    key := coalesce(key, ('x' || left(encode(sha256(convert_to(canonical, 'UTF8')), 'hex'), 16))::bit(64)::bigint);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_player_spellings(player_key bigint) RETURNS text[]
+LANGUAGE sql STABLE AS $$
+    SELECT ARRAY(SELECT coalesce(player_text, player_id::text) FROM reward_claim WHERE player_id = player_key
+        GROUP BY 1 ORDER BY min(claim_id))
+$$;
+
+CREATE OR REPLACE FUNCTION reward_wallet_spelling(id text) RETURNS text
+LANGUAGE plpgsql AS $$
+DECLARE
+    parsed pg_catalog.record := reward_player(id, 'uuid');
+BEGIN
+    IF reward_wallet() IS NULL OR EXISTS (SELECT FROM reward_claim WHERE player_id = parsed.key AND player_text = id) THEN
+        RETURN id;
+    END IF;
+    RETURN coalesce((
+        SELECT known FROM unnest(reward_player_spellings(parsed.key)) WITH ORDINALITY AS spellings (known, place)
+        WHERE reward_player_canonical(known) = parsed.canonical ORDER BY known <> parsed.canonical, place LIMIT 1), id);
+END
+$$;
+
 CREATE OR REPLACE FUNCTION reward_bundle_place(place integer, size integer) RETURNS integer
 LANGUAGE sql IMMUTABLE AS $$ SELECT CASE WHEN size > 1 THEN 256 * place + size END $$;
 
@@ -23,6 +72,171 @@ LANGUAGE sql IMMUTABLE AS $$ SELECT CASE place WHEN 1 THEN event ELSE event || '
 CREATE OR REPLACE FUNCTION reward_bundle_event(event text, bundle integer) RETURNS text
 LANGUAGE sql IMMUTABLE AS $$
     SELECT CASE WHEN reward_is_later_item(bundle) THEN regexp_replace(event, '#[^#]*$', '') ELSE event END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_cost_prefix() RETURNS text
+LANGUAGE sql IMMUTABLE AS $$ SELECT E'cost\t' $$;
+
+CREATE OR REPLACE FUNCTION reward_is_cost(item text) RETURNS boolean
+LANGUAGE sql IMMUTABLE AS $$ SELECT starts_with(item, reward_cost_prefix()) $$;
+
+CREATE OR REPLACE FUNCTION reward_item_name(item text) RETURNS text
+LANGUAGE sql IMMUTABLE AS $$ SELECT replace(item, reward_cost_prefix(), '') $$;
+
+CREATE OR REPLACE FUNCTION reward_wallet_amount(item text, amount bigint) RETURNS bigint
+LANGUAGE sql IMMUTABLE AS $$ SELECT CASE WHEN reward_is_cost(item) THEN -amount ELSE amount END $$;
+
+CREATE OR REPLACE FUNCTION reward_spend_field(is_cost boolean) RETURNS bytea
+LANGUAGE sql IMMUTABLE AS $$ SELECT CASE WHEN is_cost THEN decode('06000101', 'hex') ELSE decode('06000102', 'hex') END $$;
+
+CREATE OR REPLACE FUNCTION reward_is_of_spend(receipt bytea) RETURNS boolean
+LANGUAGE sql IMMUTABLE AS $$
+    SELECT substr(receipt, length(receipt) - 3) IN (reward_spend_field(true), reward_spend_field(false))
+$$;
+
+CREATE OR REPLACE FUNCTION reward_spend_claim(r reward_request, is_cost boolean) RETURNS reward_request
+LANGUAGE plpgsql IMMUTABLE AS $$
+BEGIN
+    r.receipt := set_byte(r.receipt, 0, 2) || reward_spend_field(is_cost);
+    IF is_cost THEN
+        r.item := reward_cost_prefix() || r.item;
+    END IF;
+    RETURN r;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_check_spends(wallet text) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF (wallet = reward_wallet_setting('wallet_spends')) IS NOT true THEN
+        RAISE 'a spend and its void need a wallet function that subtracts a cost in full, even below zero; '
+            'register it with ledger_set_wallet(%, spends => true)', coalesce(quote_literal(wallet), 'its name')
+            USING ERRCODE = '55000', CONSTRAINT = 'spends';
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_check_spend_reversed(claim reward_claim) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    event pg_catalog.text := reward_bundle_event(claim.reward_event_id, (reward_receipt_extras(claim.receipt)).bundle);
+BEGIN
+    PERFORM FROM reward_claim_of(claim.player_id, event) head, unnest(reward_claims_of_bundle(head.claim_id)) id
+    WHERE (SELECT true FROM reward_reversal WHERE claim_id = id) IS NULL;
+    IF FOUND THEN
+        RAISE 'the cost and items of a spend are only reversed together; void the event %', event
+            USING ERRCODE = 'FN003', CONSTRAINT = 'reward_event_id';
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_receipt_with_attempt(r reward_request) RETURNS bytea
+LANGUAGE sql STABLE AS $$
+    SELECT overlay(r.receipt PLACING int2send(length(r.attempt)::smallint) || convert_to(r.attempt, 'UTF8')
+        FROM 48 + coalesce(length(r.resource), 0) + length(convert_to(r.event || reward_item_name(r.item), 'UTF8')) FOR 2)
+$$;
+
+CREATE OR REPLACE FUNCTION reward_lock_named_player(resource text) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    unused  pg_catalog.text;
+    place   integer := strpos(':' || translate(resource, '-_/.', '::::'), ':player:');
+    player  bigint;
+    timeout pg_catalog.text := nullif(current_setting('reward.callers_lock_timeout', true), '');
+BEGIN
+    IF place = 0 THEN
+        RETURN;
+    END IF;
+    BEGIN
+        player := (reward_player(substr(resource, place + 7), reward_player_id_type())).key;
+    EXCEPTION WHEN check_violation THEN
+        RETURN;
+    END;
+    -- The short waits of ledger_take_over are for the fence. No takeover can free a player who is locked under another lease.
+    IF timeout IS NOT NULL THEN
+        unused := set_config('lock_timeout', timeout, true);
+    END IF;
+    unused := reward_lock_subject(player::text);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_lock_player(player text, OUT player_key ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(player_key), 0)).schema || ', pg_temp', true);
+BEGIN
+    unused := reward_begin(true);
+    player_key := (reward_player(player::text)).key;
+    unused := reward_lock_subject(player_key::text);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_lock_player(player bigint, OUT player_key ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(player_key), 0)).schema || ', pg_temp', true);
+BEGIN
+    unused := reward_begin(true);
+    player_key := (reward_player(player::text)).key;
+    unused := reward_lock_subject(player_key::text);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_lock_player(player uuid, OUT player_key ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(player_key), 0)).schema || ', pg_temp', true);
+BEGIN
+    unused := reward_begin(true);
+    player_key := (reward_player(player::text)).key;
+    unused := reward_lock_subject(player_key::text);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_take_over(resource text, token bigint, wait interval, allow_stale boolean, OUT highest bigint)
+LANGUAGE plpgsql SET lock_timeout = '500ms' AS $$
+DECLARE
+    unused pg_catalog.text;
+    began  pg_catalog.timestamptz := clock_timestamp();
+    hash   bigint := reward_mark_hash(resource);
+    waited boolean := false;
+BEGIN
+    unused := pg_advisory_xact_lock_shared((hash >> 32)::integer, (token >> 32)::integer);
+    unused := pg_advisory_xact_lock_shared(hash::bit(32)::integer, token::bit(32)::integer);
+    LOOP
+        BEGIN
+            IF waited THEN
+                PERFORM reward_end_earlier_holders(resource, token, hash);
+            END IF;
+            highest := ledger_fence(resource, token);
+            RETURN;
+        EXCEPTION
+            WHEN SQLSTATE 'FN001' THEN
+                IF allow_stale THEN
+                    RETURN;
+                END IF;
+                RAISE;
+            WHEN lock_not_available THEN
+                EXIT WHEN waited AND (clock_timestamp() < began + wait) IS NOT true;
+                waited := true;
+        END;
+    END LOOP;
+    RAISE 'the fence of % is still locked: by a transaction with the same token, one that did not call ledger_take_over, '
+        'one that locked its player for longer than lock_timeout, or a migration; retry, or end that transaction', resource USING ERRCODE = 'FN007';
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_take_over(resource text, token bigint, wait interval DEFAULT '5 seconds',
+    allow_stale boolean DEFAULT false, OUT highest ledger_number)
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(highest), 0)).schema || ', pg_temp', true);
+BEGIN
+    -- For reward_lock_named_player.
+    unused := set_config('reward.callers_lock_timeout', current_setting('lock_timeout'), true);
+    highest := reward_take_over(resource, token, wait, allow_stale);
+    unused := set_config('reward.callers_lock_timeout', '', true);
+END
 $$;
 
 CREATE OR REPLACE FUNCTION reward_conflict_fields() RETURNS text[]
@@ -144,6 +358,358 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_entries(ids bigint[])
+RETURNS TABLE (id ledger_number, player_id text, event_id text, item text, amount bigint)
+LANGUAGE sql STABLE AS $$
+    SELECT l.id::ledger_number, coalesce(c.player_text, c.player_id::text), l.reward_event_id,
+        reward_item_name(l.item), reward_wallet_amount(l.item, l.amount)
+    FROM reward_ledger l, reward_claim_of(l.player_id, l.reward_event_id) c WHERE l.id = ANY (ids) ORDER BY l.id
+$$;
+
+CREATE OR REPLACE FUNCTION reward_bound_settings() RETURNS jsonb
+LANGUAGE sql STABLE AS $$ SELECT '{}'::jsonb $$;
+
+CREATE OR REPLACE FUNCTION reward_unbound_wallet(wallet text, entry ledger_entry, path text, OUT balance bigint)
+LANGUAGE plpgsql AS $$
+DECLARE
+    -- The name may come from an imported file, so it is quoted again.
+    call   pg_catalog.text := format('SELECT %I.%I($1)', VARIADIC parse_ident(wallet));
+    unused pg_catalog.text := set_config('search_path', path, true);
+BEGIN
+    EXECUTE call INTO balance USING entry;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_bound_wallet(wallet text, entry ledger_entry, path text) RETURNS bigint
+LANGUAGE sql AS $$ SELECT reward_unbound_wallet(wallet, entry, path) $$;
+
+CREATE OR REPLACE FUNCTION reward_bind_wallet(wallet text, wallet_spends text) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    settings pg_catalog.jsonb := jsonb_strip_nulls(jsonb_build_object('wallet', wallet, 'wallet_spends', wallet_spends));
+    body     pg_catalog.text := $body$
+        DECLARE
+            unused pg_catalog.text;
+        BEGIN
+            IF wallet <> %L THEN
+                RETURN reward_unbound_wallet(wallet, entry, path);
+            END IF;
+            unused := set_config('search_path', path, true);
+            RETURN %I.%I(entry);
+        END $body$;
+BEGIN
+    IF settings = reward_bound_settings() THEN
+        RETURN;
+    END IF;
+    EXECUTE format('CREATE OR REPLACE FUNCTION reward_bound_settings() RETURNS jsonb LANGUAGE sql STABLE AS %L',
+        format('SELECT %L::jsonb', settings));
+    IF wallet IS NOT NULL THEN
+        EXECUTE format('CREATE OR REPLACE FUNCTION reward_bound_wallet(wallet text, entry ledger_entry, path text) '
+            'RETURNS bigint LANGUAGE plpgsql AS %L', format(body, VARIADIC wallet || parse_ident(wallet)));
+    END IF;
+EXCEPTION WHEN insufficient_privilege THEN
+    -- An owner without CREATE on the schema can do without the copy, but must not leave a wrong one.
+    IF reward_bound_settings() <> '{}' THEN
+        RAISE;
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_wallet_setting(setting text) RETURNS text
+LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN coalesce((SELECT value FROM reward_setting WHERE name = setting), reward_bound_settings() ->> setting);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_wallet() RETURNS text
+LANGUAGE sql AS $$ SELECT reward_wallet_setting('wallet') $$;
+
+CREATE OR REPLACE FUNCTION reward_store_wallet(wallet text, wallet_spends text) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    DELETE FROM reward_setting WHERE name IN ('wallet', 'wallet_spends');
+    INSERT INTO reward_setting
+    SELECT * FROM (VALUES ('wallet', wallet), ('wallet_spends', wallet_spends)) settings (name, value) WHERE value IS NOT NULL;
+    PERFORM reward_bind_wallet(wallet, wallet_spends);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_wallet_candidates() RETURNS TABLE (schema text, name text)
+LANGUAGE sql STABLE AS $$
+    SELECT nspname::text, proname::text FROM pg_proc JOIN pg_namespace n ON n.oid = pronamespace
+    WHERE proargtypes[0] = 'ledger_entry'::regtype AND pronargs - pronargdefaults <= 1
+$$;
+
+CREATE OR REPLACE FUNCTION reward_restore_wallet() RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF reward_wallet() IS NOT NULL THEN
+        PERFORM reward_store_wallet(reward_wallet(), reward_wallet_setting('wallet_spends'));
+    ELSIF EXISTS (SELECT FROM reward_wallet_candidates()) THEN
+        PERFORM reward_store_wallet(format('%I.%I', current_schema(), 'not in the dump; call ledger_set_wallet'), NULL);
+        RAISE WARNING 'the dump does not name the wallet function; entries are refused until you call ledger_set_wallet'
+            USING ERRCODE = '01FN0';
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_wallet_problem() RETURNS text
+LANGUAGE sql AS $$
+    SELECT format('the wallet function %s does not exist; create it, or register another with ledger_set_wallet', wallet)
+    FROM reward_wallet() wallet
+    WHERE wallet IS NOT NULL AND NOT EXISTS (SELECT FROM reward_wallet_candidates() WHERE ARRAY[schema, name] = parse_ident(wallet))
+$$;
+
+CREATE OR REPLACE FUNCTION reward_set_wallet(wallet text, spends boolean, pending text, path text, OUT closed bigint)
+LANGUAGE plpgsql AS $$
+DECLARE
+    resolved pg_catalog.text := reward_resolve_wallet(wallet, 'ledger_entry', path);
+    spender  pg_catalog.text := CASE WHEN coalesce(spends, resolved = reward_wallet_setting('wallet_spends')) THEN resolved END;
+    ids      bigint[] := '{}';
+BEGIN
+    IF pending NOT IN ('credit', 'skip') THEN
+        RAISE 'pending must be credit or skip, not %', quote_literal(pending) USING ERRCODE = '23514';
+    END IF;
+    -- A program may register its wallet at every start, which must not stall the other writers.
+    IF (resolved, spender) IS DISTINCT FROM (reward_wallet(), reward_wallet_setting('wallet_spends'))
+        OR resolved IS DISTINCT FROM (SELECT value FROM reward_setting WHERE name = 'wallet')
+        OR (resolved IS NOT NULL AND EXISTS (SELECT FROM reward_outbox_head)) THEN
+        PERFORM reward_lock_settings(), reward_begin(true);
+        PERFORM reward_check_import();
+        PERFORM reward_store_wallet(resolved, spender);
+        ids := ARRAY(SELECT claim_id FROM reward_outbox WHERE due_ms IS NOT NULL AND resolved IS NOT NULL);
+    END IF;
+    closed := cardinality(ids);
+    IF closed > 0 AND pending IS NULL THEN
+        RAISE 'the outbox has % undelivered rows, which your application may have credited already; deliver them first, '
+            'or pass pending => ''credit'' to credit them now, or pending => ''skip'' if they are all in the wallet', closed
+            USING ERRCODE = '55000', CONSTRAINT = 'pending';
+    ELSIF closed > 0 THEN
+        PERFORM reward_outbox_mark_credited(ids) WHERE pending = 'skip';
+        PERFORM reward_credit_outbox(ids, path);
+        IF EXISTS (SELECT FROM reward_outbox WHERE claim_id = ANY (ids) AND state = 'dead') THEN
+            RAISE WARNING 'some rows could not be credited, and became dead letters; see reward-ledger outbox list';
+        END IF;
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_set_wallet(wallet text, pending text DEFAULT NULL, OUT closed ledger_number)
+LANGUAGE plpgsql AS $$
+DECLARE
+    path   text := current_setting('search_path');
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(closed), 0)).schema || ', pg_temp', true);
+BEGIN
+    closed := reward_set_wallet(wallet, NULL, pending, path);
+    unused := set_config('search_path', path, true);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_set_wallet(wallet text, spends boolean, pending text DEFAULT NULL, OUT closed ledger_number)
+LANGUAGE plpgsql AS $$
+DECLARE
+    path   text := current_setting('search_path');
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(closed), 0)).schema || ', pg_temp', true);
+BEGIN
+    closed := reward_set_wallet(wallet, spends, pending, path);
+    unused := set_config('search_path', path, true);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_has_wallet(OUT registered ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(registered), 0)).schema || ', pg_temp', true);
+BEGIN
+    unused := pg_advisory_xact_lock_shared(reward_ledger_lock());
+    registered := num_nonnulls(reward_wallet());
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_entry(id bigint, r reward_request) RETURNS ledger_entry
+LANGUAGE sql IMMUTABLE AS $$
+    SELECT ROW(id, coalesce(r.player_text, r.player_id::text), r.event,
+        reward_item_name(r.item), reward_wallet_amount(r.item, r.amount))::ledger_entry
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_entry_kind() RETURNS text
+LANGUAGE sql STABLE AS $$ SELECT nullif(pg_catalog.current_setting('reward.entry_kind', true), '') $$;
+
+CREATE OR REPLACE FUNCTION reward_wallet_path(wallet text, path text) RETURNS text
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    home text := (parse_ident(wallet))[1];
+BEGIN
+    path := set_config('search_path', path, true);
+    IF home IS NULL OR home = ANY (current_schemas(false)) THEN
+        RETURN path;
+    ELSIF starts_with(path, '"$user", public') OR EXISTS (
+        SELECT FROM pg_catalog.pg_db_role_setting JOIN pg_catalog.pg_database d ON setdatabase IN (0, d.oid)
+        WHERE datname = current_database() AND setrole = 0 AND 'search_path=' || path = ANY (setconfig)
+    ) THEN
+        RETURN format('%I, %s', home, path);
+    END IF;
+    RETURN path;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_check_deferred(mode text, path text) RETURNS void
+LANGUAGE plpgsql STRICT AS $$
+DECLARE
+    unused pg_catalog.text := set_config('search_path', path, true);
+BEGIN
+    IF mode = 'settle' THEN
+        SET CONSTRAINTS ALL IMMEDIATE;
+        SET CONSTRAINTS ALL DEFERRED;
+        RETURN;
+    END IF;
+    BEGIN
+        SET CONSTRAINTS ALL IMMEDIATE;
+        RAISE SQLSTATE 'FN0OK';
+    EXCEPTION WHEN SQLSTATE 'FN0OK' THEN
+        NULL;
+    END;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_wallet_failure(wallet text, cost ledger_entry, code text, message text, violated text,
+    OUT result reward_wallet_result)
+LANGUAGE plpgsql AS $$
+BEGIN
+    -- These classes concern objects, privileges, connections and the server, whatever the entry.
+    result.is_broken := left(code, 2) IN ('08', '0A', '25', '28', '2D', '3D', '3F', '42', '54', '55', 'F0', 'HV', 'XX');
+    IF cost.amount IS NOT NULL AND code IN ('FN010', '23514') THEN
+        result.error_code := 'FN010';
+        result.error_constraint := cost.item;
+        result.error_message := format('insufficient balance of %s: player %s cannot pay %s (%s)',
+            to_json(cost.item), cost.player_id, -cost.amount, message);
+    ELSE
+        result.error_code := 'FN008';
+        result.error_constraint := violated;
+        result.error_message := format('the wallet function %s rejected an entry: %s (SQLSTATE %s)', wallet, message, code);
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_wallet_apply(wallet text, entries ledger_entry[], kinds text[], path text, deferred text,
+    OUT result reward_wallet_result)
+LANGUAGE plpgsql AS $$
+DECLARE
+    unused     pg_catalog.text;
+    own_path   pg_catalog.text := current_setting('search_path');
+    -- A wallet function may call the ledger itself.
+    outer_kind pg_catalog.text := current_setting('reward.entry_kind', true);
+    balances   bigint[] := '{}';
+    balance    bigint;
+    cost_place integer;
+    violated   pg_catalog.text;
+BEGIN
+    FOR place IN 1 .. cardinality(entries) LOOP
+        cost_place := CASE WHEN kinds[place] = 'spend' AND (entries[place]).amount < 0 THEN place END;
+        unused := set_config('reward.entry_kind', kinds[place], true);
+        balance := reward_bound_wallet(wallet, entries[place], path);
+        unused := set_config('search_path', own_path, true);
+        IF balance IS NULL THEN
+            RAISE 'it returned null instead of the new balance' USING ERRCODE = 'null_value_not_allowed';
+        ELSIF cost_place IS NOT NULL AND balance < 0 THEN
+            RAISE 'the balance would be %', balance USING ERRCODE = 'FN010';
+        END IF;
+        balances[place] := balance;
+    END LOOP;
+    cost_place := NULL;
+    unused := reward_check_deferred(deferred, path);
+    unused := set_config('search_path', own_path, true);
+    unused := set_config('reward.entry_kind', outer_kind, true);
+    result.balances := balances;
+EXCEPTION
+    WHEN lock_not_available OR transaction_rollback OR insufficient_resources OR operator_intervention OR system_error THEN
+        RAISE;
+    WHEN OTHERS OR assert_failure THEN
+        GET STACKED DIAGNOSTICS violated = CONSTRAINT_NAME;
+        result := reward_wallet_failure(wallet, entries[cost_place], SQLSTATE, SQLERRM, violated);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_check_applied(result reward_wallet_result) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF result.error_code IS NOT NULL THEN
+        RAISE USING ERRCODE = result.error_code, MESSAGE = result.error_message, CONSTRAINT = result.error_constraint;
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_check_holdable(result reward_wallet_result, kind text) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF result.is_broken THEN
+        RAISE '%; nothing was stored, so repair the function or its privileges, and repeat the call', result.error_message
+            USING ERRCODE = '55000', CONSTRAINT = 'wallet_function';
+    ELSIF kind = 'spend_reversal' THEN
+        PERFORM reward_check_applied(result);
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_wallet_apply_with_defaults(wallet text, entries ledger_entry[], kind text, path text DEFAULT NULL)
+RETURNS reward_wallet_result
+LANGUAGE plpgsql SET enable_seqscan = on SET enable_bitmapscan = on SET enable_hashjoin = on SET enable_mergejoin = on
+SET jit = off SET plan_cache_mode = auto AS $$
+BEGIN
+    PERFORM set_config(name, NULL, true)
+    FROM unnest('{enable_seqscan,enable_bitmapscan,enable_hashjoin,enable_mergejoin,jit,plan_cache_mode}'::text[]) name;
+    RETURN reward_wallet_apply(wallet, entries, array_fill(kind, ARRAY[cardinality(entries)]), reward_wallet_path(wallet, path),
+        CASE WHEN path IS NULL THEN 'settle' END);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_credit_outbox(ids bigint[], path text DEFAULT NULL) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    wallet pg_catalog.text := reward_wallet();
+    next   pg_catalog.record;
+    kind   pg_catalog.text;
+    result pg_catalog.record;
+BEGIN
+    FOR next IN
+        SELECT o.claim_id AS id, o.about, o.player_id, (SELECT c FROM reward_claim c WHERE c.claim_id = o.about) AS claim
+        FROM reward_outbox o WHERE o.claim_id = ANY (ids) AND o.state IN ('pending', 'leased') ORDER BY 1
+    LOOP
+        kind := CASE next.id WHEN next.about THEN 'grant' ELSE 'reversal' END;
+        IF reward_is_of_spend((next.claim).receipt) THEN
+            kind := 'spend_reversal';
+            PERFORM reward_check_spends(wallet), reward_check_spend_reversed(next.claim);
+        END IF;
+        CONTINUE WHEN wallet IS NULL;
+        PERFORM reward_lock_subject(next.player_id::text);
+        CONTINUE WHEN NOT reward_outbox_close(next.id);
+        result := reward_wallet_apply_with_defaults(
+            wallet, ARRAY(SELECT ROW(e.*)::ledger_entry FROM reward_entries(ARRAY[next.id]) e), kind, path);
+        IF result.error_code IS NOT NULL THEN
+            PERFORM reward_check_holdable(result, kind), reward_outbox_hold(next.id, result.error_message);
+        END IF;
+    END LOOP;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_claim_and_credit(requests reward_request[], round_ends integer[], forget_before_ms bigint,
+    allow_fsync_off boolean)
+RETURNS TABLE (claim_id bigint, decision reward_decision)
+LANGUAGE plpgsql AS $$
+DECLARE
+    unused  pg_catalog.text := reward_begin(allow_fsync_off);
+    wallet  pg_catalog.text := reward_wallet();
+    written pg_catalog.record := reward_claim_rounds(requests, round_ends, forget_before_ms, reward_delivery(wallet));
+BEGIN
+    IF wallet IS NOT NULL THEN
+        PERFORM reward_check_applied(reward_wallet_apply_with_defaults(wallet, array_agg(reward_entry(id, r)), 'grant'))
+        FROM (SELECT unnest(written.ids) AS id, unnest(requests) AS r) pairs WHERE id IS NOT NULL HAVING count(*) > 0;
+    END IF;
+    RETURN QUERY SELECT unnest(written.ids), unnest(written.decisions);
+END
+$$;
+
 CREATE OR REPLACE FUNCTION reward_claim_refuse(resource text, token bigint, event text, attempt text, d reward_decision) RETURNS void
 LANGUAGE plpgsql AS $$
 DECLARE
@@ -191,18 +757,129 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_is_spend(request jsonb) RETURNS boolean
+LANGUAGE sql IMMUTABLE AS $$ SELECT request -> 'cost' IS NOT NULL $$;
+
+CREATE OR REPLACE FUNCTION reward_spend_entries(request jsonb, OUT names jsonb, OUT amounts jsonb, OUT costs integer)
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    items pg_catalog.jsonb := request -> 'items';
+BEGIN
+    amounts := request -> 'cost';
+    IF jsonb_typeof(amounts) <> 'object' OR amounts = '{}' THEN
+        RAISE 'cost must be a JSON object with at least one entry, such as {"gold": 100}' USING ERRCODE = '23514';
+    ELSIF request ->> 'source_key' IS NOT NULL THEN
+        RAISE 'a spend cannot have a source key' USING ERRCODE = '23514';
+    END IF;
+    names := reward_item_names(amounts);
+    costs := jsonb_array_length(names);
+    IF items IS NULL OR items IN ('null', '{}') THEN
+        RETURN;
+    END IF;
+    FOR place IN 0 .. costs - 1 LOOP
+        IF items -> (names ->> place) IS NOT NULL THEN
+            RAISE 'the item % is in both cost and items', left((names -> place)::text, 130) USING ERRCODE = '23514';
+        END IF;
+    END LOOP;
+    names := names || reward_item_names(items);
+    amounts := amounts || items;
+    IF jsonb_array_length(names) > 32 THEN
+        RAISE 'cost and items must have at most 32 entries together' USING ERRCODE = '23514';
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_grant_claims(request jsonb, id_type text, OUT claims reward_request[])
+LANGUAGE plpgsql AS $$
+DECLARE
+    unused        pg_catalog.text;
+    resource      pg_catalog.text := request ->> 'resource';
+    token         bigint := request ->> 'token';
+    player        pg_catalog.text := request ->> 'player';
+    event         pg_catalog.text := request ->> 'event';
+    source_key    pg_catalog.text := request ->> 'source_key';
+    source_once   boolean := coalesce((request ->> 'source_once')::boolean, source_key IS NOT NULL);
+    is_spend      boolean := reward_is_spend(request);
+    -- A source key that pays once also stops a retry under a new event id. A spend is often named by its order's UUID.
+    may_be_random boolean := source_once OR is_spend OR (request ->> 'allow_random_look')::boolean;
+    amounts       pg_catalog.jsonb := request -> 'items';
+    names         pg_catalog.jsonb;
+    spend         pg_catalog.record;
+    unknown       pg_catalog.jsonb := request
+        - '{player,event,cost,items,resource,token,unfenced,source_key,source_once,metadata,allow_random_look,blocked_ms}'::text[];
+BEGIN
+    IF is_spend THEN
+        spend := reward_spend_entries(request);
+        names := spend.names;
+        amounts := spend.amounts;
+    ELSE
+        names := reward_item_names(amounts);
+    END IF;
+    IF unknown <> '{}' THEN
+        RAISE 'the grant has unknown fields: %', left(unknown::text, 200) USING ERRCODE = '23514';
+    ELSIF amounts -> 'undefined' IS NOT NULL THEN
+        RAISE 'the item name undefined seems to be built from a missing value' USING ERRCODE = '23514';
+    ELSIF token IS NOT NULL THEN
+        unused := reward_check_token(resource, token, NULL);
+    ELSIF (request ->> 'unfenced')::boolean THEN
+        resource := NULL;
+        token := 0;
+    ELSE
+        RAISE 'a grant needs the resource and token of its lease, or unfenced => true' USING ERRCODE = 'FN002';
+    END IF;
+    unused := reward_check_complete('event id', event, may_be_random, player);
+    IF source_key IS NOT NULL THEN
+        unused := reward_check_complete('source key', source_key, true, NULL);
+    END IF;
+    IF id_type = 'uuid' AND NOT reward_is_canonical_uuid(player) THEN
+        player := reward_wallet_spelling(player);
+    END IF;
+
+    FOR place IN 1 .. jsonb_array_length(names) LOOP
+        claims[place] := reward_claim_request(resource, token, player, id_type,
+            event => reward_item_event(event, place),
+            item => names ->> (place - 1),
+            amount => reward_item_amount(amounts, names ->> (place - 1)),
+            attempt => NULL,
+            source_key => source_key,
+            source_once => source_once,
+            allow_random_look => may_be_random,
+            bundle => reward_bundle_place(place, jsonb_array_length(names)),
+            metadata => nullif(request -> 'metadata', 'null'));
+        IF is_spend THEN
+            claims[place] := reward_spend_claim(claims[place], is_cost => place <= spend.costs);
+        END IF;
+    END LOOP;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_grant_outcome(r reward_request, d reward_decision) RETURNS text
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF d.outcome = 'replayed' AND d.reversal_id IS NOT NULL THEN
+        d.outcome := 'voided';
+    END IF;
+    IF d.outcome NOT IN ('applied', 'replayed', 'voided') OR (d.outcome = 'voided' AND reward_is_cost(r.item)) THEN
+        PERFORM reward_claim_refuse(convert_from(r.resource, 'UTF8'), greatest(r.token, 1), r.event, NULL, d);
+    END IF;
+    RETURN d.outcome;
+END
+$$;
+
 CREATE OR REPLACE FUNCTION ledger_internal_grant(requests jsonb, OUT size ledger_number, OUT outcomes text[], OUT claim_ids bigint[],
     OUT wallet text, OUT entries ledger_entry[], OUT owners integer[], OUT claims reward_request[])
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(size), 0)).schema || ', pg_temp', true);
-    id_type text;
-    -- The claims of a round, and the positions of their requests.
-    round   claims%TYPE := '{}';
-    places  integer[] := '{}';
-    bundles integer[];
-    place   integer;
-    written record;
+    unused       text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(size), 0)).schema || ', pg_temp', true);
+    id_type      text;
+    -- The claims to write next, and the positions of their requests.
+    round        claims%TYPE := '{}';
+    places       integer[] := '{}';
+    -- A bundle's first item decides whether it is voided, so its other items wait for a second round.
+    later        claims%TYPE := '{}';
+    later_places integer[] := '{}';
+    place        integer;
+    written      record;
 BEGIN
     unused := reward_begin(true);
     unused := reward_check_numbering();
@@ -210,15 +887,21 @@ BEGIN
     id_type := reward_player_id_type();
     size := jsonb_array_length(requests);
     FOR place IN 1 .. size LOOP
-        round := round || (reward_grant_claims(requests -> (place - 1), id_type))[1];
-        places := places || place;
+        claims := reward_grant_claims(requests -> (place - 1), id_type);
+        round[place] := claims[1];
+        places[place] := place;
+        FOR item IN 2 .. cardinality(claims) LOOP
+            later := later || claims[item];
+            later_places := later_places || place;
+        END LOOP;
     END LOOP;
+    IF jsonb_path_exists(requests, '$[*].cost') THEN
+        unused := reward_check_spends(wallet);
+    END IF;
     unused := reward_claim_lock(round, 0);
 
-    -- A bundle's first item decides whether it is voided, so its other items follow in a second round.
     WHILE cardinality(round) > 0 LOOP
         written := reward_claim_write(round, NULL, reward_delivery(wallet));
-        bundles := '{}';
         FOR item IN 1 .. cardinality(round) LOOP
             place := places[item];
             IF written.ids[item] IS NOT NULL THEN
@@ -232,17 +915,386 @@ BEGIN
                     nullif(reward_grant_outcome(round[item], written.decisions[item]), 'voided'), outcomes[place], 'voided');
                 claim_ids[place] := coalesce(claim_ids[place], reward_receipt_id((written.decisions[item]).receipt));
             END IF;
-            IF (round[item]).bundle IS NOT NULL AND NOT reward_is_later_item((round[item]).bundle) AND claim_ids[place] IS NOT NULL THEN
-                bundles := bundles || place;
-            END IF;
         END LOOP;
         round := '{}';
         places := '{}';
-        FOREACH place IN ARRAY bundles LOOP
-            claims := (reward_grant_claims(requests -> (place - 1), id_type))[2:];
-            round := round || claims;
-            places := places || array_fill(place, ARRAY[cardinality(claims)]);
+        FOR item IN 1 .. cardinality(later) LOOP
+            CONTINUE WHEN claim_ids[later_places[item]] IS NULL;
+            round := round || later[item];
+            places := places || later_places[item];
         END LOOP;
+        later := '{}';
+    END LOOP;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_grant_refusal(code text, message text, violated text) RETURNS reward_grant_result
+LANGUAGE sql AS $$ SELECT ROW('refused', NULL, NULL, NULL, code, message, nullif(violated, ''), 0)::reward_grant_result $$;
+
+CREATE OR REPLACE FUNCTION reward_grant_together(requests jsonb, path text, deferred text,
+    OUT results reward_grant_result[], OUT applied reward_wallet_result)
+LANGUAGE plpgsql AS $$
+DECLARE
+    granted  pg_catalog.record := ledger_internal_grant(requests);
+    owners   integer[] := granted.owners;
+    outcomes pg_catalog.text[] := granted.outcomes;
+    kinds    pg_catalog.text[];
+    balances pg_catalog.jsonb[];
+BEGIN
+    IF granted.wallet IS NOT NULL AND owners IS NOT NULL THEN
+        FOR entry IN 1 .. cardinality(owners) LOOP
+            kinds[entry] := CASE WHEN reward_is_spend(requests -> (owners[entry] - 1)) THEN 'spend' ELSE 'grant' END;
+        END LOOP;
+        path := reward_wallet_path(granted.wallet, path);
+        applied := reward_wallet_apply(granted.wallet, granted.entries, kinds, path, deferred);
+        IF applied.error_code IS NOT NULL THEN
+            IF granted.size > 1 THEN
+                results := reward_wallet_refusals(granted.wallet, granted.entries, kinds, owners, path, deferred);
+            END IF;
+            RETURN;
+        END IF;
+        FOR entry IN 1 .. cardinality(owners) LOOP
+            balances[owners[entry]] := coalesce(balances[owners[entry]], '{}')
+                || jsonb_build_object((granted.entries[entry]).item, applied.balances[entry]::text);
+        END LOOP;
+    END IF;
+    FOR place IN 1 .. granted.size LOOP
+        results[place] := ROW(outcomes[place], granted.claim_ids[place],
+            CASE outcomes[place] WHEN 'applied' THEN reward_delivery(granted.wallet) END,
+            balances[place], NULL, NULL, NULL, 0)::reward_grant_result;
+    END LOOP;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_grant_one(request jsonb, path text) RETURNS reward_grant_result
+LANGUAGE plpgsql AS $$
+DECLARE
+    unused  pg_catalog.text;
+    granted pg_catalog.record;
+BEGIN
+    IF request ->> 'token' IS NOT NULL THEN
+        unused := ledger_take_over(request ->> 'resource', (request ->> 'token')::bigint);
+    END IF;
+    granted := reward_grant_together(jsonb_build_array(request), path, NULL);
+    unused := reward_check_applied(granted.applied);
+    RETURN granted.results[1];
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_grant(player text, event text, items jsonb,
+    resource text DEFAULT NULL, token bigint DEFAULT NULL, unfenced boolean DEFAULT false,
+    source_key text DEFAULT NULL, source_once boolean DEFAULT NULL, metadata jsonb DEFAULT NULL, allow_random_look boolean DEFAULT false,
+    OUT outcome text, OUT claim_id ledger_number, OUT delivery text, OUT balances jsonb)
+LANGUAGE plpgsql AS $$
+DECLARE
+    path   text := current_setting('search_path');
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    result record := reward_grant_one(jsonb_build_object(
+        'player', player, 'event', event, 'items', items, 'resource', resource, 'token', token, 'unfenced', unfenced,
+        'source_key', source_key, 'source_once', source_once, 'metadata', metadata, 'allow_random_look', allow_random_look), path);
+BEGIN
+    outcome := result.outcome;
+    claim_id := result.claim_id;
+    delivery := result.delivery;
+    balances := result.balances;
+    unused := set_config('search_path', path, true);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_grant(player bigint, event text, items jsonb,
+    resource text DEFAULT NULL, token bigint DEFAULT NULL, unfenced boolean DEFAULT false,
+    source_key text DEFAULT NULL, source_once boolean DEFAULT NULL, metadata jsonb DEFAULT NULL, allow_random_look boolean DEFAULT false,
+    OUT outcome text, OUT claim_id ledger_number, OUT delivery text, OUT balances jsonb)
+LANGUAGE plpgsql AS $$
+DECLARE
+    path   text := current_setting('search_path');
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    result record := reward_grant_one(jsonb_build_object(
+        'player', player, 'event', event, 'items', items, 'resource', resource, 'token', token, 'unfenced', unfenced,
+        'source_key', source_key, 'source_once', source_once, 'metadata', metadata, 'allow_random_look', allow_random_look), path);
+BEGIN
+    outcome := result.outcome;
+    claim_id := result.claim_id;
+    delivery := result.delivery;
+    balances := result.balances;
+    unused := set_config('search_path', path, true);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_grant(player uuid, event text, items jsonb,
+    resource text DEFAULT NULL, token bigint DEFAULT NULL, unfenced boolean DEFAULT false,
+    source_key text DEFAULT NULL, source_once boolean DEFAULT NULL, metadata jsonb DEFAULT NULL, allow_random_look boolean DEFAULT false,
+    OUT outcome text, OUT claim_id ledger_number, OUT delivery text, OUT balances jsonb)
+LANGUAGE plpgsql AS $$
+DECLARE
+    path   text := current_setting('search_path');
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    result record := reward_grant_one(jsonb_build_object(
+        'player', player, 'event', event, 'items', items, 'resource', resource, 'token', token, 'unfenced', unfenced,
+        'source_key', source_key, 'source_once', source_once, 'metadata', metadata, 'allow_random_look', allow_random_look), path);
+BEGIN
+    outcome := result.outcome;
+    claim_id := result.claim_id;
+    delivery := result.delivery;
+    balances := result.balances;
+    unused := set_config('search_path', path, true);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_spend(player text, event text, cost jsonb, items jsonb DEFAULT NULL,
+    resource text DEFAULT NULL, token bigint DEFAULT NULL, unfenced boolean DEFAULT false, metadata jsonb DEFAULT NULL,
+    OUT outcome text, OUT claim_id ledger_number, OUT delivery text, OUT balances jsonb)
+LANGUAGE plpgsql AS $$
+DECLARE
+    path   text := current_setting('search_path');
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    result record := reward_grant_one(jsonb_build_object('player', player, 'event', event, 'cost', cost, 'items', items,
+        'resource', resource, 'token', token, 'unfenced', unfenced, 'metadata', metadata), path);
+BEGIN
+    outcome := result.outcome;
+    claim_id := result.claim_id;
+    delivery := result.delivery;
+    balances := result.balances;
+    unused := set_config('search_path', path, true);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_spend(player bigint, event text, cost jsonb, items jsonb DEFAULT NULL,
+    resource text DEFAULT NULL, token bigint DEFAULT NULL, unfenced boolean DEFAULT false, metadata jsonb DEFAULT NULL,
+    OUT outcome text, OUT claim_id ledger_number, OUT delivery text, OUT balances jsonb)
+LANGUAGE plpgsql AS $$
+DECLARE
+    path   text := current_setting('search_path');
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    result record := reward_grant_one(jsonb_build_object('player', player, 'event', event, 'cost', cost, 'items', items,
+        'resource', resource, 'token', token, 'unfenced', unfenced, 'metadata', metadata), path);
+BEGIN
+    outcome := result.outcome;
+    claim_id := result.claim_id;
+    delivery := result.delivery;
+    balances := result.balances;
+    unused := set_config('search_path', path, true);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_spend(player uuid, event text, cost jsonb, items jsonb DEFAULT NULL,
+    resource text DEFAULT NULL, token bigint DEFAULT NULL, unfenced boolean DEFAULT false, metadata jsonb DEFAULT NULL,
+    OUT outcome text, OUT claim_id ledger_number, OUT delivery text, OUT balances jsonb)
+LANGUAGE plpgsql AS $$
+DECLARE
+    path   text := current_setting('search_path');
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    result record := reward_grant_one(jsonb_build_object('player', player, 'event', event, 'cost', cost, 'items', items,
+        'resource', resource, 'token', token, 'unfenced', unfenced, 'metadata', metadata), path);
+BEGIN
+    outcome := result.outcome;
+    claim_id := result.claim_id;
+    delivery := result.delivery;
+    balances := result.balances;
+    unused := set_config('search_path', path, true);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_record_paid(player text, event text, items jsonb DEFAULT NULL,
+    cost jsonb DEFAULT NULL, source_key text DEFAULT NULL, OUT outcome text, OUT claim_id ledger_number)
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    request jsonb := jsonb_build_object('player', player, 'event', event, 'items', items, 'source_key', source_key,
+        'unfenced', true, 'allow_random_look', true);
+    granted record;
+BEGIN
+    IF cost IS NOT NULL THEN
+        request := request || jsonb_build_object('cost', cost);
+    END IF;
+    granted := ledger_internal_grant(jsonb_build_array(request));
+    IF granted.wallet IS NULL THEN
+        RAISE 'the outbox would deliver this event again; first register the wallet function with ledger_set_wallet'
+            USING ERRCODE = '55000', CONSTRAINT = 'wallet_function';
+    END IF;
+    outcome := granted.outcomes[1];
+    claim_id := granted.claim_ids[1];
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_record_paid(player bigint, event text, items jsonb DEFAULT NULL,
+    cost jsonb DEFAULT NULL, source_key text DEFAULT NULL, OUT outcome text, OUT claim_id ledger_number)
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    request jsonb := jsonb_build_object('player', player, 'event', event, 'items', items, 'source_key', source_key,
+        'unfenced', true, 'allow_random_look', true);
+    granted record;
+BEGIN
+    IF cost IS NOT NULL THEN
+        request := request || jsonb_build_object('cost', cost);
+    END IF;
+    granted := ledger_internal_grant(jsonb_build_array(request));
+    IF granted.wallet IS NULL THEN
+        RAISE 'the outbox would deliver this event again; first register the wallet function with ledger_set_wallet'
+            USING ERRCODE = '55000', CONSTRAINT = 'wallet_function';
+    END IF;
+    outcome := granted.outcomes[1];
+    claim_id := granted.claim_ids[1];
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_record_paid(player uuid, event text, items jsonb DEFAULT NULL,
+    cost jsonb DEFAULT NULL, source_key text DEFAULT NULL, OUT outcome text, OUT claim_id ledger_number)
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    request jsonb := jsonb_build_object('player', player, 'event', event, 'items', items, 'source_key', source_key,
+        'unfenced', true, 'allow_random_look', true);
+    granted record;
+BEGIN
+    IF cost IS NOT NULL THEN
+        request := request || jsonb_build_object('cost', cost);
+    END IF;
+    granted := ledger_internal_grant(jsonb_build_array(request));
+    IF granted.wallet IS NULL THEN
+        RAISE 'the outbox would deliver this event again; first register the wallet function with ledger_set_wallet'
+            USING ERRCODE = '55000', CONSTRAINT = 'wallet_function';
+    END IF;
+    outcome := granted.outcomes[1];
+    claim_id := granted.claim_ids[1];
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_wallet_refusals(wallet text, entries ledger_entry[], kinds text[], owners integer[], path text,
+    deferred text, OUT refusals reward_grant_result[])
+LANGUAGE plpgsql AS $$
+DECLARE
+    request pg_catalog.record;
+    result  pg_catalog.record;
+BEGIN
+    FOR request IN
+        SELECT owners[n] AS place, array_agg(entries[n] ORDER BY n) AS entries, array_agg(kinds[n]) AS kinds
+        FROM generate_subscripts(owners, 1) n GROUP BY 1 ORDER BY 1
+    LOOP
+        result := reward_wallet_apply(wallet, request.entries, request.kinds, path, deferred);
+        IF result.error_code IS NOT NULL THEN
+            refusals[request.place] := reward_grant_refusal(result.error_code, result.error_message, result.error_constraint);
+        END IF;
+    END LOOP;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_grant_group(requests jsonb, path text, deferred text, OUT results reward_grant_result[])
+LANGUAGE plpgsql AS $$
+DECLARE
+    unused   pg_catalog.text;
+    size     integer := jsonb_array_length(requests);
+    granted  pg_catalog.record;
+    hint     pg_catalog.text;
+    violated pg_catalog.text;
+    -- The requests that the wallet has not refused, with their positions and results.
+    rest     pg_catalog.jsonb;
+    places   integer[];
+    retried  results%TYPE;
+BEGIN
+    BEGIN
+        granted := reward_grant_together(requests, path, deferred);
+        results := granted.results;
+        unused := reward_check_applied(granted.applied);
+        RETURN;
+    EXCEPTION
+        WHEN lock_not_available OR deadlock_detected THEN
+            -- From now on the statement collects locks one request at a time, so it must not wait for more. 0 would mean no limit.
+            unused := set_config('lock_timeout', '1ms', true);
+            IF size = 1 THEN
+                results := ARRAY(
+                    SELECT ROW(CASE WHEN error_code IS NULL THEN 'blocked' ELSE 'refused' END, NULL, NULL, NULL,
+                        error_code, error_message, NULL, takeovers)::reward_grant_result
+                    FROM reward_grant_take_over(requests -> 0));
+                RETURN;
+            END IF;
+        WHEN SQLSTATE 'FN000' OR data_exception OR integrity_constraint_violation OR program_limit_exceeded
+            OR SQLSTATE '55000' THEN
+            GET STACKED DIAGNOSTICS hint = PG_EXCEPTION_HINT, violated = CONSTRAINT_NAME;
+            IF starts_with(SQLSTATE, '55') AND violated <> 'spends' THEN
+                RAISE;
+            ELSIF size = 1 THEN
+                results[1] := reward_grant_refusal(SQLSTATE, concat_ws('. ', SQLERRM, nullif(hint, '')), violated);
+                RETURN;
+            END IF;
+    END;
+
+    IF results IS NULL THEN
+        FOR place IN 1 .. size LOOP
+            results[place] := (reward_grant_group(jsonb_build_array(requests -> (place - 1)), path, deferred))[1];
+        END LOOP;
+        RETURN;
+    END IF;
+
+    SELECT jsonb_agg(requests -> (place - 1) ORDER BY place), array_agg(place ORDER BY place) INTO rest, places
+    FROM generate_series(1, size) place WHERE (results[place]).outcome IS NULL;
+    IF rest IS NOT NULL THEN
+        retried := reward_grant_group(rest, path, deferred);
+        FOR n IN 1 .. cardinality(places) LOOP
+            results[places[n]] := retried[n];
+        END LOOP;
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_grant_many(requests jsonb)
+RETURNS TABLE (outcome text, claim_id ledger_number, delivery text, balances jsonb,
+    error_code text, error_message text, error_constraint text, takeovers integer)
+LANGUAGE plpgsql SET lock_timeout = '100ms' AS $$
+DECLARE
+    path   text := current_setting('search_path');
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    size   integer := CASE jsonb_typeof(requests) WHEN 'array' THEN jsonb_array_length(requests) ELSE 0 END;
+    -- A single request may be part of the caller's transaction, whose earlier writes need not satisfy deferred constraints yet.
+    checks text := CASE WHEN size > 1 THEN 'settle' WHEN txid_current_if_assigned() IS NULL THEN 'probe' END;
+BEGIN
+    IF size NOT BETWEEN 1 AND 1000 THEN
+        RAISE 'requests must be a JSON array of 1 to 1000 grants' USING ERRCODE = '23514';
+    END IF;
+    FOREACH outcome, claim_id, delivery, balances, error_code, error_message, error_constraint, takeovers
+        IN ARRAY reward_grant_group(requests, path, checks)
+    LOOP
+        RETURN NEXT;
+    END LOOP;
+    unused := set_config('search_path', path, true);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_reverse(claim_ids bigint[], reason text, at_ms bigint, credited boolean) RETURNS SETOF bigint
+LANGUAGE plpgsql AS $$
+DECLARE
+    claim      pg_catalog.record;
+    new_id     bigint;
+    is_debited boolean;
+    is_held    boolean;
+BEGIN
+    FOR claim IN
+        SELECT * FROM reward_claim c
+        WHERE c.claim_id = ANY (claim_ids) AND (SELECT true FROM reward_reversal v WHERE v.claim_id = c.claim_id) IS NULL
+        ORDER BY array_position(claim_ids, c.claim_id)
+    LOOP
+        IF reward_is_cost(claim.item) THEN
+            PERFORM reward_check_spends(reward_wallet());
+            IF credited THEN
+                RAISE 'the event % is a spend, which only the wallet function reverses; use voidEvent (ledger_void_event)',
+                    claim.reward_event_id USING ERRCODE = '55000', CONSTRAINT = 'wallet';
+            END IF;
+        END IF;
+        new_id := nextval('reward_claim_number');
+        INSERT INTO reward_reversal (claim_id, reversal_id, player_id, reward_event_id, at_ms, reason)
+        VALUES (claim.claim_id, new_id, claim.player_id, claim.reward_event_id, at_ms, reason);
+        INSERT INTO reward_ledger (id, player_id, reward_event_id, item, amount, created_at)
+        VALUES (new_id, claim.player_id, claim.reward_event_id, claim.item, -claim.amount,
+            timestamptz 'epoch' + at_ms * interval '1 millisecond');
+        is_debited := credited AND reward_outbox_state(claim.claim_id) = 'delivered';
+        is_held := credited AND NOT is_debited AND reward_wallet() IS NOT NULL;
+        PERFORM reward_outbox_add(new_id, claim.claim_id, claim.player_id, claim.reward_event_id, at_ms, is_debited OR is_held);
+        IF is_held THEN
+            PERFORM reward_outbox_hold(new_id, reward_undelivered_grant_note());
+        ELSIF is_debited OR credited IS NOT true THEN
+            RETURN NEXT new_id;
+        END IF;
     END LOOP;
 END
 $$;
@@ -285,6 +1337,359 @@ BEGIN
         INSERT INTO reward_void (player_id, event_key, player_text, reward_event_id, at_ms, reason)
         VALUES (parsed.key, canonical, player, event, reward_now_ms(), reason);
     END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_internal_reversals(by_source boolean, subject text, event text,
+    OUT reversals ledger_number, OUT delivery text, OUT problem text)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(reversals), 0)).schema || ', pg_temp', true);
+    claims bigint[] := CASE WHEN by_source THEN ARRAY(SELECT reward_claims_of_source(subject)) ELSE reward_claims_of_event(subject, event) END;
+    ids    bigint[] := reward_reversals_of(claims);
+BEGIN
+    reversals := cardinality(ids);
+    delivery := reward_least_delivery(ids);
+    IF delivery = 'delivered' THEN
+        delivery := 'outbox';
+    ELSIF delivery IN ('dead_letter', 'discarded') THEN
+        problem := coalesce(
+            (SELECT 'still owed: ' || string_agg(format('%s %s', -o.amount, o.item), ', ') || '; ' || min(o.problem) FROM reward_owed(ids) o),
+            (SELECT min(note) FROM reward_outbox WHERE claim_id = ANY (ids) AND state = 'dead'),
+            'the reversal was discarded');
+        delivery := 'dead_letter';
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_refund(by_source boolean, subject text, event text, reason text, wait interval, path text,
+    OUT outcome text, OUT reversals bigint, OUT delivery text, OUT balances jsonb, OUT problem text)
+LANGUAGE plpgsql SET lock_timeout = 0 AS $$
+DECLARE
+    unused pg_catalog.text := set_config('lock_timeout', greatest(1, 1000 * date_part('epoch', wait))::integer::text, true);
+    -- The caller's own earlier writes may not satisfy their deferred constraints yet.
+    checks pg_catalog.text := CASE WHEN txid_current_if_assigned() IS NULL THEN 'probe' END;
+    voided pg_catalog.record := ledger_internal_void(by_source, subject, event, reason);
+    -- A spend begins with a cost, whose reversal raises the balance.
+    kind   pg_catalog.text := CASE WHEN (voided.entries[1]).amount > 0 THEN 'spend_reversal' ELSE 'reversal' END;
+    result pg_catalog.record;
+BEGIN
+    path := reward_wallet_path(voided.wallet, path);
+    FOR place IN 1 .. cardinality(voided.entries) LOOP
+        EXIT WHEN voided.wallet IS NULL;
+        result := reward_wallet_apply(voided.wallet, voided.entries[place:place], ARRAY[kind], path, checks);
+        IF result.error_code IS NULL THEN
+            balances := coalesce(balances, '{}') || jsonb_build_object((voided.entries[place]).item, result.balances[1]::text);
+        ELSE
+            PERFORM reward_check_holdable(result, kind), ledger_internal_hold((voided.entries[place]).id, result.error_message);
+        END IF;
+    END LOOP;
+    reversals := cardinality(voided.entries) + voided.held;
+    outcome := CASE reversals WHEN 0 THEN 'voided' ELSE 'reversed' END;
+    SELECT r.delivery, r.problem INTO delivery, problem FROM ledger_internal_reversals(by_source, subject, event) r;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_least_delivery(ids bigint[]) RETURNS text
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT state FROM unnest(ids) id, reward_delivery_of(id) state
+        ORDER BY array_position('{dead_letter,discarded,outbox,delivered,wallet}', state) LIMIT 1);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_claims_of_event(player text, event text) RETURNS bigint[]
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    parsed    pg_catalog.record := reward_player(player, reward_player_id_type());
+    canonical pg_catalog.text := reward_event_key(event, parsed.canonical, true);
+BEGIN
+    RETURN (SELECT reward_claims_of_bundle(c.claim_id) FROM reward_claim_spelled(parsed.key, event, canonical) c
+        WHERE reward_player_canonical(coalesce(c.player_text, c.player_id::text)) = reward_player_canonical(player));
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_reversals_of(claims bigint[]) RETURNS bigint[]
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN ARRAY(SELECT reversal_id FROM reward_reversal WHERE claim_id = ANY (claims));
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_owed(ids bigint[])
+RETURNS TABLE (id ledger_number, player_id text, event_id text, item text, amount bigint, problem text)
+LANGUAGE sql STABLE AS $$
+    SELECT e.*, o.note FROM reward_outbox o, reward_entries(ARRAY[o.claim_id]) e
+    WHERE o.claim_id = ANY (ids) AND o.state = 'dead'
+        AND CASE o.claim_id WHEN o.about THEN reward_reversals_of(ARRAY[o.about]) = '{}' ELSE reward_outbox_state(o.about) = 'delivered' END
+    ORDER BY o.claim_id
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_owed(player text DEFAULT NULL, event text DEFAULT NULL, source_key text DEFAULT NULL)
+RETURNS TABLE (id ledger_number, player_id text, event_id text, item text, amount bigint, problem text)
+LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(id), 0)).schema || ', pg_temp', true);
+    ids    bigint[];
+BEGIN
+    IF num_nonnulls(player, event, source_key) = 0 THEN
+        ids := ARRAY(SELECT claim_id FROM reward_outbox WHERE state = 'dead');
+    ELSIF num_nonnulls(player, event) = 0 THEN
+        ids := ARRAY(SELECT reward_claims_of_source(source_key));
+    ELSIF num_nonnulls(player, event) = 2 AND source_key IS NULL THEN
+        ids := reward_claims_of_event(player, event);
+    ELSE
+        RAISE 'pass a player and an event, or a source key, or nothing' USING ERRCODE = '23514';
+    END IF;
+    ids := ids || reward_reversals_of(ids);
+    RETURN QUERY SELECT * FROM reward_owed(ids);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_get(player text, event text, OUT status text, OUT claim_id ledger_number, OUT items jsonb,
+    OUT source_key text, OUT metadata jsonb, OUT granted_at_ms bigint, OUT delivery text, OUT reason text)
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    unused pg_catalog.text := reward_check_import();
+    ids    bigint[] := reward_claims_of_event(player, event);
+BEGIN
+    IF ids IS NULL THEN
+        unused := reward_check_complete('event id', event, true, NULL);
+        SELECT 'voided', v.reason INTO status, reason FROM reward_player(player, reward_player_id_type()) p, LATERAL (
+            SELECT * FROM reward_void WHERE player_id = p.key AND event_key = reward_event_key(event, p.canonical, true) LIMIT 1) v;
+        RETURN;
+    END IF;
+
+    SELECT c.claim_id, (reward_receipt_extras(c.receipt)).source_key, reward_receipt_metadata(c.receipt), c.recorded_at_ms
+    INTO claim_id, source_key, metadata, granted_at_ms FROM reward_claim c WHERE c.claim_id = ids[1];
+
+    SELECT CASE WHEN bool_and(v.reason IS NOT NULL) THEN 'voided' ELSE 'granted' END, min(v.reason),
+        jsonb_object_agg(reward_item_name(c.item), reward_wallet_amount(c.item, c.amount)::text)
+    INTO status, reason, items
+    FROM reward_claim c LEFT JOIN LATERAL (SELECT * FROM reward_reversal v WHERE v.claim_id = c.claim_id LIMIT 1) v ON true
+    WHERE c.claim_id = ANY (ids);
+
+    delivery := reward_least_delivery(ids || reward_reversals_of(ids));
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_get(player text, event text)
+RETURNS TABLE (status text, claim_id ledger_number, items jsonb, source_key text, metadata jsonb, granted_at_ms bigint,
+    delivery text, reason text)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+BEGIN
+    RETURN QUERY SELECT * FROM reward_get(player::text, event) g WHERE g.status IS NOT NULL;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_get(player bigint, event text)
+RETURNS TABLE (status text, claim_id ledger_number, items jsonb, source_key text, metadata jsonb, granted_at_ms bigint,
+    delivery text, reason text)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+BEGIN
+    RETURN QUERY SELECT * FROM reward_get(player::text, event) g WHERE g.status IS NOT NULL;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_get(player uuid, event text)
+RETURNS TABLE (status text, claim_id ledger_number, items jsonb, source_key text, metadata jsonb, granted_at_ms bigint,
+    delivery text, reason text)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+BEGIN
+    RETURN QUERY SELECT * FROM reward_get(player::text, event) g WHERE g.status IS NOT NULL;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_refuse_balance_write() RETURNS trigger
+LANGUAGE plpgsql AS $$
+BEGIN
+    -- A data-only dump is loaded while the triggers exist. Every dump begins with these settings.
+    IF TG_OP = 'INSERT' AND current_setting('search_path') = '' AND current_setting('check_function_bodies') = 'off' THEN
+        RETURN NULL;
+    END IF;
+    RAISE 'only the ledger may write the balance %; use grant, spend or a void, create a row with the balance 0, and leave '
+        'the column out of your updates (in JPA, with @Column(updatable = false))', format('%I.%I', TG_TABLE_NAME, TG_ARGV[0])
+        USING ERRCODE = 'FN011', SCHEMA = TG_TABLE_SCHEMA, TABLE = TG_TABLE_NAME, COLUMN = TG_ARGV[0];
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_guard_triggers()
+RETURNS TABLE (relation regclass, column_name text, column_number smallint, trigger_name text, is_enabled boolean)
+LANGUAGE sql STABLE AS $$
+    SELECT tgrelid::regclass, attname::text, attnum, member.tgname::text, member.tgenabled IN ('O', 'A')
+    FROM pg_trigger listing JOIN pg_trigger member USING (tgrelid, tgfoid, tgargs)
+        JOIN pg_attribute ON attrelid = tgrelid AND attnum = listing.tgattr[0]
+    WHERE tgfoid = 'reward_refuse_balance_write'::regproc
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_guarded_balances() RETURNS TABLE (relation regclass, column_name text, column_number ledger_number)
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(column_number), 0)).schema || ', pg_temp', true);
+BEGIN
+    RETURN QUERY SELECT t.relation, t.column_name, t.column_number::ledger_number FROM reward_guard_triggers() t
+        GROUP BY 1, 2, 3 HAVING bool_and(t.is_enabled);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_create_guard(relation regclass, column_name text) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    -- A change of the primary key would move the balance to another player or item.
+    is_moved pg_catalog.text := (
+        SELECT coalesce(string_agg(format('OLD.%1$I::text <> NEW.%1$I::text', attname), ' OR '), 'false')
+        FROM pg_constraint JOIN pg_attribute ON attrelid = conrelid AND attnum = ANY (conkey)
+        WHERE conrelid = relation AND contype = 'p');
+    rule     pg_catalog.record;
+BEGIN
+    FOR rule IN
+        SELECT * FROM (VALUES
+            ('insert', 'INSERT', format('NEW.%I <> 0', column_name)),
+            -- Even with the same value, so that a program that writes back what it has read fails without a race.
+            ('set', format('UPDATE OF %I', column_name), 'true'),
+            -- Another trigger can change a column that the statement does not list.
+            ('change', 'UPDATE', format('OLD.%1$I IS DISTINCT FROM NEW.%1$I OR (OLD.%1$I <> 0 AND (%2$s))', column_name, is_moved))
+        ) rules (name, event, condition)
+    LOOP
+        EXECUTE format('CREATE TRIGGER %I AFTER %s ON %s FOR EACH ROW WHEN (reward_is_outside_wallet() AND (%s)) '
+            'EXECUTE FUNCTION reward_refuse_balance_write(%L)',
+            format('ledger_guard_%s_%s', rule.name, column_name), rule.event, relation, rule.condition, column_name);
+    END LOOP;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_is_outside_wallet() RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN coalesce(current_setting('reward.entry_kind', true), '') = '';
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_guard_balance(relation regclass, column_name text, enabled boolean DEFAULT true,
+    OUT changed ledger_number)
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(changed), 0)).schema || ', pg_temp', true);
+    earlier text;
+BEGIN
+    PERFORM FROM pg_attribute JOIN pg_type t ON t.oid = atttypid
+    WHERE attrelid = relation AND attname = column_name AND attnum > 0 AND typcategory = 'N';
+    IF NOT FOUND THEN
+        RAISE 'table % has no numeric column %', relation, quote_nullable(column_name) USING ERRCODE = 'undefined_column';
+    ELSIF enabled IS NULL THEN
+        RAISE 'enabled must not be null' USING ERRCODE = '23514';
+    END IF;
+    -- Several processes may run this as they start.
+    PERFORM pg_advisory_xact_lock(x'7265776700000000'::bigint + relation::oid::bigint);
+    changed := 0;
+    IF enabled AND (relation, column_name) IN (SELECT g.relation, g.column_name FROM ledger_guarded_balances() g) THEN
+        RETURN;
+    END IF;
+    FOR earlier IN SELECT t.trigger_name FROM reward_guard_triggers() t WHERE t.relation = $1 AND t.column_name = $2 LOOP
+        EXECUTE format('DROP TRIGGER %I ON %s', earlier, relation);
+        changed := 1;
+    END LOOP;
+    IF enabled THEN
+        PERFORM reward_create_guard(relation, column_name);
+        changed := 1;
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_wallet_rows(balances text, path text) RETURNS TABLE (player text, item text, balance numeric)
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    source text := btrim(balances, E'; \t\r\n');
+    unused text := set_config('search_path', path, true);
+BEGIN
+    IF source ~ '^("[^"]*"|[^[:space:]"(])+$' THEN
+        source := 'TABLE ' || source;
+    END IF;
+    -- The union refuses a fourth column. The line break ends a comment in the query.
+    RETURN QUERY EXECUTE format(
+        E'SELECT p::text, i::text, b::numeric FROM ((%s\n) UNION ALL SELECT NULL, NULL, NULL WHERE false) wallet (p, i, b)', source);
+EXCEPTION WHEN syntax_error_or_access_rule_violation OR data_exception THEN
+    RAISE 'cannot read the wallet: %; pass a query, table or view with the three columns player, item and balance', SQLERRM
+        USING ERRCODE = SQLSTATE;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_applied_amounts() RETURNS TABLE (player text, item text, amount bigint)
+LANGUAGE sql STABLE AS $$
+    SELECT coalesce(player_text, player_id::text), reward_item_name(item), reward_wallet_amount(item, amount)
+    FROM (
+        SELECT claim_id AS id, player_id, player_text, item, amount FROM reward_claim
+        UNION ALL
+        SELECT reversal_id, c.player_id, player_text, item, -amount FROM reward_reversal JOIN reward_claim c USING (claim_id)
+    ) entries
+    WHERE NOT EXISTS (SELECT FROM reward_outbox o WHERE o.claim_id = id AND o.state <> 'delivered')
+$$;
+
+CREATE OR REPLACE FUNCTION reward_wallet_differences(balances text, path text)
+RETURNS TABLE (player text, item text, wallet numeric, ledger numeric, wallet_rows ledger_number)
+LANGUAGE plpgsql STABLE
+SET enable_seqscan = on SET enable_hashjoin = on SET enable_mergejoin = on SET enable_hashagg = off SET jit = off AS $$
+DECLARE
+    unused  pg_catalog.text := reward_check_import();
+    id_type pg_catalog.text := reward_player_id_type();
+BEGIN
+    path := reward_wallet_path(reward_wallet(), path);
+    RETURN QUERY
+        WITH amounts (id, name, held, recorded) AS (
+            SELECT w.player COLLATE "C", w.item COLLATE "C", coalesce(w.balance, 0), 0 FROM reward_wallet_rows(balances, path) w
+            UNION ALL
+            SELECT a.player COLLATE "C", a.item COLLATE "C", 0, a.amount FROM reward_applied_amounts() a
+        )
+        SELECT coalesce(min(id) FILTER (WHERE held <> 0), min(id)), name, sum(held), sum(recorded),
+            (count(*) FILTER (WHERE held <> 0))::ledger_number
+        FROM amounts
+        GROUP BY CASE WHEN (id ~ '^[1-9][0-9]*$' AND octet_length(id) < 19) OR reward_is_canonical_uuid(id) THEN id
+            ELSE coalesce(reward_player_of_type(id, id_type), id) END, name
+        HAVING sum(held) <> sum(recorded) OR count(*) FILTER (WHERE held <> 0) > 1;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_audit_wallet(balances text)
+RETURNS TABLE (player text, item text, wallet numeric, ledger numeric, wallet_rows ledger_number)
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    path   text := current_setting('search_path');
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(wallet_rows), 0)).schema || ', pg_temp', true);
+BEGIN
+    RETURN QUERY SELECT * FROM reward_wallet_differences(balances, path);
+    unused := set_config('search_path', path, true);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_clear_for_test(database text, OUT cleared ledger_number)
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused   text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(cleared), 0)).schema || ', pg_temp', true);
+    relation regclass;
+BEGIN
+    IF database IS DISTINCT FROM current_database() THEN
+        RAISE 'this is the database %, not %; nothing was cleared', quote_literal(current_database()), quote_nullable(database)
+            USING ERRCODE = '55000', CONSTRAINT = 'test_database';
+    ELSIF database !~* '(^|[^a-z])test([^a-z]|$)' THEN
+        RAISE 'only a database with the word test in its name, such as game_test, can be cleared'
+            USING ERRCODE = '55000', CONSTRAINT = 'test_database';
+    ELSIF NOT (SELECT pg_has_role(relowner, 'USAGE') FROM pg_class WHERE oid = 'reward_claim'::regclass) THEN
+        RAISE 'only the owner of the ledger can clear it' USING ERRCODE = 'insufficient_privilege';
+    END IF;
+    PERFORM reward_begin(true);
+    cleared := (SELECT count(*) FROM reward_claim);
+    FOREACH relation IN ARRAY '{reward_outbox, reward_outbox_head, reward_outbox_pruned, reward_reversal, reward_ledger,
+        reward_claim, reward_void, claim_answer, claim_attempt, payment_attempt_unrecorded, payment_attempt, resource_fence,
+        reward_import}'::regclass[]
+    LOOP
+        EXECUTE format('DELETE FROM %s WHERE true', relation);
+    END LOOP;
 END
 $$;
 
@@ -333,14 +1738,21 @@ BEGIN
         EXECUTE format('GRANT EXECUTE ON FUNCTION %s TO PUBLIC', routine);
     END LOOP;
 
-    -- A role that could pay can still do so after its client is upgraded.
+    -- A role that could call a function can also call the new ones that a client uses with it.
     FOR routine, grantee IN
-        SELECT DISTINCT p.oid, CASE acl.grantee WHEN 0 THEN 'PUBLIC' ELSE acl.grantee::regrole::text END
-        FROM reward_public_functions() f JOIN pg_proc p ON p.oid = f, pg_proc report, aclexplode(report.proacl) acl
-        WHERE p.oid <> ALL (existing) AND p.proname IN ('ledger_payment_step', 'ledger_open_payments', 'ledger_payment_report_only')
-            AND report.oid = 'ledger_payment_report(text, bigint, text, text, text)'::regprocedure
+        SELECT DISTINCT added.oid, CASE acl.grantee WHEN 0 THEN 'PUBLIC' ELSE acl.grantee::regrole::text END
+        FROM pg_proc added, pg_proc released, aclexplode(released.proacl) acl
+        WHERE ARRAY[added.oid, released.oid] <@ ARRAY(SELECT reward_public_functions()::oid) AND added.oid <> ALL (existing)
+            AND (added.proname, released.proname) IN (
+                ('ledger_has_wallet', 'ledger_void_source'),
+                ('ledger_lock_player', 'ledger_fence'),
+                ('ledger_internal_reversals', 'ledger_internal_void'),
+                ('ledger_owed', 'ledger_internal_void'),
+                ('ledger_owed', 'ledger_get'))
     LOOP
         EXECUTE format('GRANT EXECUTE ON FUNCTION %s TO %s', routine, grantee);
     END LOOP;
+
+    PERFORM reward_bind_wallet(reward_wallet(), reward_wallet_setting('wallet_spends'));
 END
 $$;

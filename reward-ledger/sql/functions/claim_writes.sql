@@ -184,8 +184,8 @@ DECLARE
     written pg_catalog.record := reward_claim_rounds(requests, round_ends, forget_before_ms, reward_delivery(wallet));
 BEGIN
     IF wallet IS NOT NULL THEN
-        PERFORM reward_call_wallet_with_defaults(wallet, ARRAY(
-            SELECT reward_entry(id, r) FROM (SELECT unnest(written.ids) AS id, unnest(requests) AS r) pairs WHERE id IS NOT NULL));
+        PERFORM reward_check_applied(reward_wallet_apply_with_defaults(wallet, array_agg(reward_entry(id, r)), 'grant'))
+        FROM (SELECT unnest(written.ids) AS id, unnest(requests) AS r) pairs WHERE id IS NOT NULL HAVING count(*) > 0;
     END IF;
     RETURN QUERY SELECT unnest(written.ids), unnest(written.decisions);
 END

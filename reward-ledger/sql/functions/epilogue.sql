@@ -34,14 +34,21 @@ BEGIN
         EXECUTE format('GRANT EXECUTE ON FUNCTION %s TO PUBLIC', routine);
     END LOOP;
 
-    -- A role that could pay can still do so after its client is upgraded.
+    -- A role that could call a function can also call the new ones that a client uses with it.
     FOR routine, grantee IN
-        SELECT DISTINCT p.oid, CASE acl.grantee WHEN 0 THEN 'PUBLIC' ELSE acl.grantee::regrole::text END
-        FROM reward_public_functions() f JOIN pg_proc p ON p.oid = f, pg_proc report, aclexplode(report.proacl) acl
-        WHERE p.oid <> ALL (existing) AND p.proname IN ('ledger_payment_step', 'ledger_open_payments', 'ledger_payment_report_only')
-            AND report.oid = 'ledger_payment_report(text, bigint, text, text, text)'::regprocedure
+        SELECT DISTINCT added.oid, CASE acl.grantee WHEN 0 THEN 'PUBLIC' ELSE acl.grantee::regrole::text END
+        FROM pg_proc added, pg_proc released, aclexplode(released.proacl) acl
+        WHERE ARRAY[added.oid, released.oid] <@ ARRAY(SELECT reward_public_functions()::oid) AND added.oid <> ALL (existing)
+            AND (added.proname, released.proname) IN (
+                ('ledger_has_wallet', 'ledger_void_source'),
+                ('ledger_lock_player', 'ledger_fence'),
+                ('ledger_internal_reversals', 'ledger_internal_void'),
+                ('ledger_owed', 'ledger_internal_void'),
+                ('ledger_owed', 'ledger_get'))
     LOOP
         EXECUTE format('GRANT EXECUTE ON FUNCTION %s TO %s', routine, grantee);
     END LOOP;
+
+    PERFORM reward_bind_wallet(reward_wallet(), reward_wallet_setting('wallet_spends'));
 END
 $$;

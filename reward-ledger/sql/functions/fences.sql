@@ -36,9 +36,10 @@ $$;
 CREATE OR REPLACE FUNCTION reward_lock_named_player(resource text) RETURNS void
 LANGUAGE plpgsql AS $$
 DECLARE
-    unused pg_catalog.text;
-    place  integer := strpos(':' || translate(resource, '-_/.', '::::'), ':player:');
-    player bigint;
+    unused  pg_catalog.text;
+    place   integer := strpos(':' || translate(resource, '-_/.', '::::'), ':player:');
+    player  bigint;
+    timeout pg_catalog.text := nullif(current_setting('reward.callers_lock_timeout', true), '');
 BEGIN
     IF place = 0 THEN
         RETURN;
@@ -48,7 +49,23 @@ BEGIN
     EXCEPTION WHEN check_violation THEN
         RETURN;
     END;
+    -- The short waits of ledger_take_over are for the fence. No takeover can free a player who is locked under another lease.
+    IF timeout IS NOT NULL THEN
+        unused := set_config('lock_timeout', timeout, true);
+    END IF;
     unused := reward_lock_subject(player::text);
+END
+$$;
+
+-- Locks a player, whatever the lease is named. Returns the player's key in the tables.
+CREATE OR REPLACE FUNCTION ledger_lock_player(player @ANY_OF(text, bigint, uuid)@, OUT player_key ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := @ENTER_SCHEMA_OF(player_key)@;
+BEGIN
+    unused := reward_begin(true);
+    player_key := (reward_player(player::text)).key;
+    unused := reward_lock_subject(player_key::text);
 END
 $$;
 

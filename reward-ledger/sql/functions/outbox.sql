@@ -78,11 +78,12 @@ LANGUAGE sql STABLE AS $$
         'discarded')
 $$;
 
--- Ledger rows as an application applies them. A reversal has a negative amount.
+-- Ledger rows as an application applies them. Each amount is the change of the balance.
 CREATE OR REPLACE FUNCTION reward_entries(ids bigint[])
 RETURNS TABLE (id ledger_number, player_id text, event_id text, item text, amount bigint)
 LANGUAGE sql STABLE AS $$
-    SELECT l.id::ledger_number, coalesce(c.player_text, c.player_id::text), l.reward_event_id, l.item, l.amount
+    SELECT l.id::ledger_number, coalesce(c.player_text, c.player_id::text), l.reward_event_id,
+        reward_item_name(l.item), reward_wallet_amount(l.item, l.amount)
     FROM reward_ledger l, reward_claim_of(l.player_id, l.reward_event_id) c WHERE l.id = ANY (ids) ORDER BY l.id
 $$;
 

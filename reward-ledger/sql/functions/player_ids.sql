@@ -84,6 +84,9 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_is_canonical_uuid(id text) RETURNS boolean
+LANGUAGE sql IMMUTABLE AS $$ SELECT id LIKE '________-____-____-____-____________' AND id ~ '^[0-9a-f]+(?:-[0-9a-f]+){4}$' $$;
+
 -- Validates a player id. `key` is its player_id in the tables.
 CREATE OR REPLACE FUNCTION reward_player(id text, id_type text, OUT canonical text, OUT key bigint)
 LANGUAGE plpgsql STABLE AS $$
@@ -93,7 +96,7 @@ BEGIN
         canonical := id;
         key := id::bigint;
         RETURN;
-    ELSIF id_type <> 'integer' AND id LIKE '________-____-____-____-____________' AND id ~ '^[0-9a-f]+(?:-[0-9a-f]+){4}$' THEN
+    ELSIF id_type <> 'integer' AND reward_is_canonical_uuid(id) THEN
         canonical := id;
     ELSE
         canonical := reward_player_of_type(id, id_type);
@@ -131,6 +134,29 @@ BEGIN
         RAISE 'this process did not read player id % as the type %; upgrade it, or retry if the type has just changed',
             player_text, id_type USING ERRCODE = '23514', CONSTRAINT = 'player_id';
     END IF;
+END
+$$;
+
+-- The spellings in a player's claims, oldest first.
+CREATE OR REPLACE FUNCTION reward_player_spellings(player_key bigint) RETURNS text[]
+LANGUAGE sql STABLE AS $$
+    SELECT ARRAY(SELECT coalesce(player_text, player_id::text) FROM reward_claim WHERE player_id = player_key
+        GROUP BY 1 ORDER BY min(claim_id))
+$$;
+
+-- The spelling under which to credit a UUID that is not canonical. A new spelling of a known player would open a second
+-- wallet in a text column.
+CREATE OR REPLACE FUNCTION reward_wallet_spelling(id text) RETURNS text
+LANGUAGE plpgsql AS $$
+DECLARE
+    parsed pg_catalog.record := reward_player(id, 'uuid');
+BEGIN
+    IF reward_wallet() IS NULL OR EXISTS (SELECT FROM reward_claim WHERE player_id = parsed.key AND player_text = id) THEN
+        RETURN id;
+    END IF;
+    RETURN coalesce((
+        SELECT known FROM unnest(reward_player_spellings(parsed.key)) WITH ORDINALITY AS spellings (known, place)
+        WHERE reward_player_canonical(known) = parsed.canonical ORDER BY known <> parsed.canonical, place LIMIT 1), id);
 END
 $$;
 

@@ -97,7 +97,7 @@ LANGUAGE sql STABLE AS $$ SELECT ('x' || encode(substr(receipt, 2, 8), 'hex'))::
 CREATE OR REPLACE FUNCTION reward_receipt_with_attempt(r reward_request) RETURNS bytea
 LANGUAGE sql STABLE AS $$
     SELECT overlay(r.receipt PLACING int2send(length(r.attempt)::smallint) || convert_to(r.attempt, 'UTF8')
-        FROM 48 + coalesce(length(r.resource), 0) + length(convert_to(r.event || r.item, 'UTF8')) FOR 2)
+        FROM 48 + coalesce(length(r.resource), 0) + length(convert_to(r.event || reward_item_name(r.item), 'UTF8')) FOR 2)
 $$;
 
 -- The receipt of a claim, with claim id 0.

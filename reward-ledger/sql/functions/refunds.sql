@@ -1,4 +1,4 @@
--- Voids whose reversals the ledger applies itself, and the read of one event. They are split by privilege as in grants.sql.
+-- Voids whose reversals the ledger applies itself. They are split by privilege as in grants.sql.
 
 -- Voids an event, or a source key if `by_source`. With a wallet, the caller must pass `entries` to it. `held` counts the
 -- reversals that became dead letters instead.
@@ -44,6 +44,29 @@ BEGIN
 END
 $$;
 
+-- Where the reversals of an event or a source key are, including earlier ones. `delivery` is null if there are none.
+CREATE OR REPLACE FUNCTION ledger_internal_reversals(by_source boolean, subject text, event text,
+    OUT reversals ledger_number, OUT delivery text, OUT problem text)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := @ENTER_SCHEMA_OF(reversals)@;
+    claims bigint[] := CASE WHEN by_source THEN ARRAY(SELECT reward_claims_of_source(subject)) ELSE reward_claims_of_event(subject, event) END;
+    ids    bigint[] := reward_reversals_of(claims);
+BEGIN
+    reversals := cardinality(ids);
+    delivery := reward_least_delivery(ids);
+    IF delivery = 'delivered' THEN
+        delivery := 'outbox';
+    ELSIF delivery IN ('dead_letter', 'discarded') THEN
+        problem := coalesce(
+            (SELECT 'still owed: ' || string_agg(format('%s %s', -o.amount, o.item), ', ') || '; ' || min(o.problem) FROM reward_owed(ids) o),
+            (SELECT min(note) FROM reward_outbox WHERE claim_id = ANY (ids) AND state = 'dead'),
+            'the reversal was discarded');
+        delivery := 'dead_letter';
+    END IF;
+END
+$$;
+
 CREATE OR REPLACE FUNCTION reward_refund(by_source boolean, subject text, event text, reason text, wait interval, path text,
     OUT outcome text, OUT reversals bigint, OUT delivery text, OUT balances jsonb, OUT problem text)
 LANGUAGE plpgsql SET lock_timeout = 0 AS $$
@@ -52,21 +75,23 @@ DECLARE
     -- The caller's own earlier writes may not satisfy their deferred constraints yet.
     checks pg_catalog.text := CASE WHEN txid_current_if_assigned() IS NULL THEN 'probe' END;
     voided pg_catalog.record := ledger_internal_void(by_source, subject, event, reason);
+    -- A spend begins with a cost, whose reversal raises the balance.
+    kind   pg_catalog.text := CASE WHEN (voided.entries[1]).amount > 0 THEN 'spend_reversal' ELSE 'reversal' END;
+    result pg_catalog.record;
 BEGIN
-    reversals := cardinality(voided.entries) + voided.held;
-    problem := CASE WHEN voided.held > 0 THEN reward_undelivered_grant_note() END;
+    path := reward_wallet_path(voided.wallet, path);
     FOR place IN 1 .. cardinality(voided.entries) LOOP
         EXIT WHEN voided.wallet IS NULL;
-        BEGIN
-            balances := coalesce(balances, '{}') || jsonb_build_object(
-                (voided.entries[place]).item, (reward_call_wallet(voided.wallet, voided.entries[place:place], path, checks))[1]::text);
-        EXCEPTION WHEN SQLSTATE 'FN008' THEN
-            problem := SQLERRM;
-            PERFORM ledger_internal_hold((voided.entries[place]).id, problem);
-        END;
+        result := reward_wallet_apply(voided.wallet, voided.entries[place:place], ARRAY[kind], path, checks);
+        IF result.error_code IS NULL THEN
+            balances := coalesce(balances, '{}') || jsonb_build_object((voided.entries[place]).item, result.balances[1]::text);
+        ELSE
+            PERFORM reward_check_holdable(result, kind), ledger_internal_hold((voided.entries[place]).id, result.error_message);
+        END IF;
     END LOOP;
+    reversals := cardinality(voided.entries) + voided.held;
     outcome := CASE reversals WHEN 0 THEN 'voided' ELSE 'reversed' END;
-    delivery := CASE WHEN problem IS NOT NULL THEN 'dead_letter' WHEN reversals > 0 THEN reward_delivery(voided.wallet) END;
+    SELECT r.delivery, r.problem INTO delivery, problem FROM ledger_internal_reversals(by_source, subject, event) r;
 END
 $$;
 
@@ -91,53 +116,5 @@ DECLARE
 BEGIN
     SELECT * INTO outcome, reversals, delivery, balances, problem FROM reward_refund(true, source_key, NULL, reason, wait, path);
     unused := set_config('search_path', path, true);
-END
-$$;
-
--- Where an entry is, in the words of ledger_get.
-CREATE OR REPLACE FUNCTION reward_delivery_of(id bigint) RETURNS text
-LANGUAGE sql STABLE AS $$
-    SELECT coalesce(
-        (SELECT CASE WHEN due_ms IS NOT NULL THEN 'outbox' WHEN state = 'dead' THEN 'dead_letter'
-            WHEN state = 'delivered' AND note = 'credited' THEN 'wallet' ELSE state END FROM reward_outbox WHERE claim_id = id),
-        (SELECT CASE WHEN first_id > id THEN NULL WHEN credited THEN 'wallet' ELSE 'delivered' END
-            FROM reward_outbox_pruned WHERE last_id >= id ORDER BY last_id LIMIT 1),
-        'discarded')
-$$;
-
-CREATE OR REPLACE FUNCTION ledger_get(player @ANY_OF(text, bigint, uuid)@, event text)
-RETURNS TABLE (status text, claim_id ledger_number, items jsonb, source_key text, metadata jsonb, granted_at_ms bigint,
-    delivery text, reason text)
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-    unused    text := @ENTER_SCHEMA_OF(claim_id)@;
-    parsed    record := reward_player(player::text, reward_player_id_type());
-    canonical text := reward_event_key(event, parsed.canonical, true);
-    granted   record;
-BEGIN
-    unused := reward_check_import();
-    SELECT * INTO granted FROM reward_claim_spelled(parsed.key, event, canonical) c
-    WHERE reward_player_canonical(coalesce(c.player_text, c.player_id::text)) = reward_player_canonical(player::text);
-    IF NOT FOUND THEN
-        unused := reward_check_complete('event id', event, true, NULL);
-        SELECT 'voided', v.reason INTO status, reason FROM reward_void v WHERE v.player_id = parsed.key AND v.event_key = canonical;
-        IF FOUND THEN
-            RETURN NEXT;
-        END IF;
-        RETURN;
-    END IF;
-
-    -- A bundle has the delivery of the item that is furthest from the player.
-    SELECT CASE WHEN bool_and(v.reason IS NOT NULL) THEN 'voided' ELSE 'granted' END, jsonb_object_agg(c.item, c.amount::text), min(v.reason),
-        (array_agg(state ORDER BY array_position('{dead_letter,discarded,outbox}', state)))[1]
-    INTO status, items, reason, delivery
-    FROM unnest(reward_claims_of_bundle(granted.claim_id)) id, reward_delivery_of(id) state,
-        LATERAL (SELECT * FROM reward_claim c WHERE c.claim_id = id LIMIT 1) c
-        LEFT JOIN LATERAL (SELECT * FROM reward_reversal v WHERE v.claim_id = id LIMIT 1) v ON true;
-    claim_id := granted.claim_id;
-    source_key := (reward_receipt_extras(granted.receipt)).source_key;
-    metadata := reward_receipt_metadata(granted.receipt);
-    granted_at_ms := granted.recorded_at_ms;
-    RETURN NEXT;
 END
 $$;

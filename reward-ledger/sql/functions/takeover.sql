@@ -53,12 +53,11 @@ $$;
 
 -- Like ledger_fence, but ends the transactions with lower tokens whenever it has waited for 500 ms.
 -- With allow_stale, a stale token returns null and leaves the transaction usable.
-CREATE OR REPLACE FUNCTION ledger_take_over(resource text, token bigint, wait interval DEFAULT '5 seconds',
-    allow_stale boolean DEFAULT false, OUT highest ledger_number)
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET lock_timeout = '500ms' AS $$
+CREATE OR REPLACE FUNCTION reward_take_over(resource text, token bigint, wait interval, allow_stale boolean, OUT highest bigint)
+LANGUAGE plpgsql SET lock_timeout = '500ms' AS $$
 DECLARE
-    unused text := @ENTER_SCHEMA_OF(highest)@;
-    began  timestamptz := clock_timestamp();
+    unused pg_catalog.text;
+    began  pg_catalog.timestamptz := clock_timestamp();
     hash   bigint := reward_mark_hash(resource);
     waited boolean := false;
 BEGIN
@@ -83,6 +82,19 @@ BEGIN
         END;
     END LOOP;
     RAISE 'the fence of % is still locked: by a transaction with the same token, one that did not call ledger_take_over, '
-        'or a migration; retry, or end that transaction', resource USING ERRCODE = 'FN007';
+        'one that locked its player for longer than lock_timeout, or a migration; retry, or end that transaction', resource USING ERRCODE = 'FN007';
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_take_over(resource text, token bigint, wait interval DEFAULT '5 seconds',
+    allow_stale boolean DEFAULT false, OUT highest ledger_number)
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := @ENTER_SCHEMA_OF(highest)@;
+BEGIN
+    -- For reward_lock_named_player.
+    unused := set_config('reward.callers_lock_timeout', current_setting('lock_timeout'), true);
+    highest := reward_take_over(resource, token, wait, allow_stale);
+    unused := set_config('reward.callers_lock_timeout', '', true);
 END
 $$;

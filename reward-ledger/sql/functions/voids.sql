@@ -17,6 +17,13 @@ BEGIN
         WHERE c.claim_id = ANY (claim_ids) AND (SELECT true FROM reward_reversal v WHERE v.claim_id = c.claim_id) IS NULL
         ORDER BY array_position(claim_ids, c.claim_id)
     LOOP
+        IF reward_is_cost(claim.item) THEN
+            PERFORM reward_check_spends(reward_wallet());
+            IF credited THEN
+                RAISE 'the event % is a spend, which only the wallet function reverses; use voidEvent (ledger_void_event)',
+                    claim.reward_event_id USING ERRCODE = '55000', CONSTRAINT = 'wallet';
+            END IF;
+        END IF;
         new_id := nextval('reward_claim_number');
         INSERT INTO reward_reversal (claim_id, reversal_id, player_id, reward_event_id, at_ms, reason)
         VALUES (claim.claim_id, new_id, claim.player_id, claim.reward_event_id, at_ms, reason);

@@ -1,150 +1,186 @@
 -- The application's wallet function. It runs with its caller's privileges and settings, so no SECURITY DEFINER function may
 -- call it.
 
--- The function's qualified name, or null. Read it after reward_begin, whose lock keeps it from changing.
-CREATE OR REPLACE FUNCTION reward_wallet() RETURNS text
-LANGUAGE plpgsql AS $$
-BEGIN
-    RETURN (SELECT value FROM reward_setting WHERE name = 'wallet');
-END
-$$;
-
 CREATE OR REPLACE FUNCTION reward_delivery(wallet text) RETURNS text
 LANGUAGE sql IMMUTABLE AS $$ SELECT CASE WHEN wallet IS NULL THEN 'outbox' ELSE 'wallet' END $$;
 
 CREATE OR REPLACE FUNCTION reward_entry(id bigint, r reward_request) RETURNS ledger_entry
 LANGUAGE sql IMMUTABLE AS $$
-    SELECT ROW(id, coalesce(r.player_text, r.player_id::text), r.event, r.item, r.amount)::ledger_entry
+    SELECT ROW(id, coalesce(r.player_text, r.player_id::text), r.event,
+        reward_item_name(r.item), reward_wallet_amount(r.item, r.amount))::ledger_entry
 $$;
 
--- Passes entries to the wallet in order, under the search path `path`, and returns their balances. Raises FN008 if the wallet
--- rejects one. Errors that a retry may cure pass unchanged.
+-- The kind of the entry that the wallet function is applying, or null outside that function.
+CREATE OR REPLACE FUNCTION ledger_entry_kind() RETURNS text
+LANGUAGE sql STABLE AS $$ SELECT nullif(pg_catalog.current_setting('reward.entry_kind', true), '') $$;
+
+-- The wallet's search path, for a caller whose own is `path`. Null stands for the session's initial one.
 --
--- A deferred constraint would fail the whole transaction at its commit, so `deferred` can check those here. 'settle' is for
--- the ledger's own transactions. 'probe' leaves the caller's constraint modes unchanged, and the commit checks them again.
-CREATE OR REPLACE FUNCTION reward_call_wallet(wallet text, entries ledger_entry[], path text, deferred text, OUT balances bigint[])
+-- The database's default path does not say which of several wallets is meant, so the function's own schema is put before it.
+CREATE OR REPLACE FUNCTION reward_wallet_path(wallet text, path text) RETURNS text
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    -- The statement is planned at every call, so one entry gets a simpler one.
-    template text := CASE cardinality(entries)
-        WHEN 1 THEN 'SELECT ARRAY[%I.%I($1[1])::bigint]' ELSE 'SELECT ARRAY(SELECT %I.%I(pg_catalog.unnest($1))::bigint)' END;
-    -- The name may come from an imported file, so it is quoted again.
-    call     text := format(template, VARIADIC parse_ident(wallet));
-    unused   text := set_config('search_path', path, true);
-    violated text;
+    home text := (parse_ident(wallet))[1];
 BEGIN
-    EXECUTE call INTO balances USING entries;
-    IF array_position(balances, NULL) IS NOT NULL THEN
-        RAISE 'it returned null instead of the new balance' USING ERRCODE = 'null_value_not_allowed';
-    ELSIF deferred = 'settle' THEN
+    path := set_config('search_path', path, true);
+    IF home IS NULL OR home = ANY (current_schemas(false)) THEN
+        RETURN path;
+    ELSIF starts_with(path, '"$user", public') OR EXISTS (
+        SELECT FROM pg_catalog.pg_db_role_setting JOIN pg_catalog.pg_database d ON setdatabase IN (0, d.oid)
+        WHERE datname = current_database() AND setrole = 0 AND 'search_path=' || path = ANY (setconfig)
+    ) THEN
+        RETURN format('%I, %s', home, path);
+    END IF;
+    RETURN path;
+END
+$$;
+
+-- Checks deferred constraints, which would otherwise fail the whole transaction at its commit. The mode 'settle' is for the
+-- ledger's own transactions. 'probe' leaves the caller's constraint modes unchanged, and the commit checks them again.
+-- Like reward_bound_wallet, it leaves the search path at `path`.
+CREATE OR REPLACE FUNCTION reward_check_deferred(mode text, path text) RETURNS void
+LANGUAGE plpgsql STRICT AS $$
+DECLARE
+    unused pg_catalog.text := set_config('search_path', path, true);
+BEGIN
+    IF mode = 'settle' THEN
         SET CONSTRAINTS ALL IMMEDIATE;
         SET CONSTRAINTS ALL DEFERRED;
-    ELSIF deferred = 'probe' THEN
-        BEGIN
-            SET CONSTRAINTS ALL IMMEDIATE;
-            RAISE SQLSTATE 'FN0OK';
-        EXCEPTION WHEN SQLSTATE 'FN0OK' THEN
-            NULL;
-        END;
+        RETURN;
     END IF;
+    BEGIN
+        SET CONSTRAINTS ALL IMMEDIATE;
+        RAISE SQLSTATE 'FN0OK';
+    EXCEPTION WHEN SQLSTATE 'FN0OK' THEN
+        NULL;
+    END;
+END
+$$;
+
+-- Describes an error of the wallet function. `cost` is the entry at which it occurred, if that is a cost.
+CREATE OR REPLACE FUNCTION reward_wallet_failure(wallet text, cost ledger_entry, code text, message text, violated text,
+    OUT result reward_wallet_result)
+LANGUAGE plpgsql AS $$
+BEGIN
+    -- These classes concern objects, privileges, connections and the server, whatever the entry.
+    result.is_broken := left(code, 2) IN ('08', '0A', '25', '28', '2D', '3D', '3F', '42', '54', '55', 'F0', 'HV', 'XX');
+    IF cost.amount IS NOT NULL AND code IN ('FN010', '23514') THEN
+        result.error_code := 'FN010';
+        result.error_constraint := cost.item;
+        result.error_message := format('insufficient balance of %s: player %s cannot pay %s (%s)',
+            to_json(cost.item), cost.player_id, -cost.amount, message);
+    ELSE
+        result.error_code := 'FN008';
+        result.error_constraint := violated;
+        result.error_message := format('the wallet function %s rejected an entry: %s (SQLSTATE %s)', wallet, message, code);
+    END IF;
+END
+$$;
+
+-- Passes entries to the wallet in order, and applies all or none. Errors that a retry may cure are raised unchanged.
+-- `kinds` has each entry's ledger_entry_kind, `path` is from reward_wallet_path, and `deferred` is for reward_check_deferred.
+CREATE OR REPLACE FUNCTION reward_wallet_apply(wallet text, entries ledger_entry[], kinds text[], path text, deferred text,
+    OUT result reward_wallet_result)
+LANGUAGE plpgsql AS $$
+DECLARE
+    unused     pg_catalog.text;
+    own_path   pg_catalog.text := current_setting('search_path');
+    -- A wallet function may call the ledger itself.
+    outer_kind pg_catalog.text := current_setting('reward.entry_kind', true);
+    balances   bigint[] := '{}';
+    balance    bigint;
+    cost_place integer;
+    violated   pg_catalog.text;
+BEGIN
+    FOR place IN 1 .. cardinality(entries) LOOP
+        cost_place := CASE WHEN kinds[place] = 'spend' AND (entries[place]).amount < 0 THEN place END;
+        unused := set_config('reward.entry_kind', kinds[place], true);
+        balance := reward_bound_wallet(wallet, entries[place], path);
+        unused := set_config('search_path', own_path, true);
+        IF balance IS NULL THEN
+            RAISE 'it returned null instead of the new balance' USING ERRCODE = 'null_value_not_allowed';
+        ELSIF cost_place IS NOT NULL AND balance < 0 THEN
+            RAISE 'the balance would be %', balance USING ERRCODE = 'FN010';
+        END IF;
+        balances[place] := balance;
+    END LOOP;
+    cost_place := NULL;
+    unused := reward_check_deferred(deferred, path);
+    unused := set_config('search_path', own_path, true);
+    unused := set_config('reward.entry_kind', outer_kind, true);
+    result.balances := balances;
 EXCEPTION
     WHEN lock_not_available OR transaction_rollback OR insufficient_resources OR operator_intervention OR system_error THEN
         RAISE;
     WHEN OTHERS OR assert_failure THEN
         GET STACKED DIAGNOSTICS violated = CONSTRAINT_NAME;
-        RAISE 'the wallet function % rejected an entry: % (SQLSTATE %)', wallet, SQLERRM, SQLSTATE
-            USING ERRCODE = 'FN008', CONSTRAINT = violated;
+        result := reward_wallet_failure(wallet, entries[cost_place], SQLSTATE, SQLERRM, violated);
 END
 $$;
 
--- Like reward_call_wallet, with the session's defaults in place of the settings that the service makes for its own statements.
--- The SET clauses restore those afterwards. The service passes no path.
-CREATE OR REPLACE FUNCTION reward_call_wallet_with_defaults(wallet text, entries ledger_entry[], path text DEFAULT NULL) RETURNS void
-LANGUAGE plpgsql SET enable_seqscan = on SET enable_bitmapscan = on SET enable_hashjoin = on SET enable_mergejoin = on
-SET jit = off SET plan_cache_mode = auto AS $$
+CREATE OR REPLACE FUNCTION reward_check_applied(result reward_wallet_result) RETURNS void
+LANGUAGE plpgsql AS $$
 BEGIN
-    IF cardinality(entries) > 0 THEN
-        PERFORM set_config(name, NULL, true)
-        FROM unnest('{enable_seqscan,enable_bitmapscan,enable_hashjoin,enable_mergejoin,jit,plan_cache_mode}'::text[]) name;
-        PERFORM reward_call_wallet(wallet, entries, path, CASE WHEN path IS NULL THEN 'settle' END);
+    IF result.error_code IS NOT NULL THEN
+        RAISE USING ERRCODE = result.error_code, MESSAGE = result.error_message, CONSTRAINT = result.error_constraint;
     END IF;
 END
 $$;
 
--- Credits the open outbox rows among `ids`, if a wallet is registered. A rejected row becomes a dead letter.
+-- Raises the wallet's error for an entry that has an outbox row, unless that row is to become a dead letter instead.
+CREATE OR REPLACE FUNCTION reward_check_holdable(result reward_wallet_result, kind text) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF result.is_broken THEN
+        RAISE '%; nothing was stored, so repair the function or its privileges, and repeat the call', result.error_message
+            USING ERRCODE = '55000', CONSTRAINT = 'wallet_function';
+    ELSIF kind = 'spend_reversal' THEN
+        PERFORM reward_check_applied(result);
+    END IF;
+END
+$$;
+
+-- Like reward_wallet_apply, with the session's defaults in place of the settings that the service makes for its own
+-- statements. The SET clauses restore those afterwards. The service passes no path.
+CREATE OR REPLACE FUNCTION reward_wallet_apply_with_defaults(wallet text, entries ledger_entry[], kind text, path text DEFAULT NULL)
+RETURNS reward_wallet_result
+LANGUAGE plpgsql SET enable_seqscan = on SET enable_bitmapscan = on SET enable_hashjoin = on SET enable_mergejoin = on
+SET jit = off SET plan_cache_mode = auto AS $$
+BEGIN
+    PERFORM set_config(name, NULL, true)
+    FROM unnest('{enable_seqscan,enable_bitmapscan,enable_hashjoin,enable_mergejoin,jit,plan_cache_mode}'::text[]) name;
+    RETURN reward_wallet_apply(wallet, entries, array_fill(kind, ARRAY[cardinality(entries)]), reward_wallet_path(wallet, path),
+        CASE WHEN path IS NULL THEN 'settle' END);
+END
+$$;
+
+-- Credits the open outbox rows among `ids`, if a wallet is registered. A rejected row becomes a dead letter, except that the
+-- reversals of a spend must all be applied now.
 CREATE OR REPLACE FUNCTION reward_credit_outbox(ids bigint[], path text DEFAULT NULL) RETURNS void
 LANGUAGE plpgsql AS $$
 DECLARE
     wallet pg_catalog.text := reward_wallet();
     next   pg_catalog.record;
+    kind   pg_catalog.text;
+    result pg_catalog.record;
 BEGIN
     FOR next IN
-        SELECT claim_id AS id, player_id FROM reward_outbox
-        WHERE wallet IS NOT NULL AND claim_id = ANY (ids) AND state IN ('pending', 'leased') ORDER BY 1
+        SELECT o.claim_id AS id, o.about, o.player_id, (SELECT c FROM reward_claim c WHERE c.claim_id = o.about) AS claim
+        FROM reward_outbox o WHERE o.claim_id = ANY (ids) AND o.state IN ('pending', 'leased') ORDER BY 1
     LOOP
+        kind := CASE next.id WHEN next.about THEN 'grant' ELSE 'reversal' END;
+        IF reward_is_of_spend((next.claim).receipt) THEN
+            kind := 'spend_reversal';
+            PERFORM reward_check_spends(wallet), reward_check_spend_reversed(next.claim);
+        END IF;
+        CONTINUE WHEN wallet IS NULL;
         PERFORM reward_lock_subject(next.player_id::text);
         CONTINUE WHEN NOT reward_outbox_close(next.id);
-        BEGIN
-            PERFORM reward_call_wallet_with_defaults(wallet, ARRAY(SELECT ROW(e.*)::ledger_entry FROM reward_entries(ARRAY[next.id]) e), path);
-        EXCEPTION WHEN SQLSTATE 'FN008' THEN
-            PERFORM reward_outbox_hold(next.id, SQLERRM);
-        END;
-    END LOOP;
-END
-$$;
-
--- The qualified name of a valid wallet function, which is looked up under the search path `path`.
-CREATE OR REPLACE FUNCTION reward_resolve_wallet(wallet text, entry_type regtype, path text) RETURNS text
-LANGUAGE plpgsql STRICT SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-    signature text := format('%s(%s)', wallet, entry_type);
-    unused    text := set_config('search_path', path, true);
-    routine   record;
-BEGIN
-    PERFORM parse_ident(wallet);
-    SELECT * INTO routine FROM pg_proc WHERE oid = to_regprocedure(signature) AND pronamespace <> pg_my_temp_schema();
-    IF NOT FOUND THEN
-        RAISE 'function % does not exist', signature USING ERRCODE = 'undefined_function';
-    ELSIF routine.prorettype <> ALL ('{bigint,integer}'::regtype[]) OR routine.proretset OR routine.provolatile <> 'v' THEN
-        RAISE 'function % must be VOLATILE, and return the new balance as one bigint', signature
-            USING ERRCODE = 'invalid_function_definition';
-    END IF;
-    RETURN format('%s.%I', routine.pronamespace::regnamespace, routine.proname);
-END
-$$;
-
--- Registers the wallet function, or removes it if `wallet` is null. Returns the number of open outbox rows that it closed.
-CREATE OR REPLACE FUNCTION ledger_set_wallet(wallet text, pending text DEFAULT NULL, OUT closed ledger_number)
-LANGUAGE plpgsql AS $$
-DECLARE
-    path     text := current_setting('search_path');
-    unused   text := @ENTER_SCHEMA_OF(closed)@;
-    resolved text := reward_resolve_wallet(wallet, 'ledger_entry', path);
-    ids      bigint[] := '{}';
-BEGIN
-    IF pending NOT IN ('credit', 'skip') THEN
-        RAISE 'pending must be credit or skip, not %', quote_literal(pending) USING ERRCODE = '23514';
-    END IF;
-    -- A program may register its wallet at every start, which must not stall the other writers.
-    IF resolved IS DISTINCT FROM reward_wallet() OR (resolved IS NOT NULL AND EXISTS (SELECT FROM reward_outbox_head)) THEN
-        PERFORM reward_lock_settings(), reward_begin(true);
-        PERFORM reward_check_import();
-        DELETE FROM reward_setting WHERE name = 'wallet';
-        INSERT INTO reward_setting SELECT 'wallet', resolved WHERE resolved IS NOT NULL;
-        ids := ARRAY(SELECT claim_id FROM reward_outbox WHERE due_ms IS NOT NULL AND resolved IS NOT NULL);
-    END IF;
-    closed := cardinality(ids);
-    IF closed > 0 AND pending IS NULL THEN
-        RAISE 'the outbox has % undelivered rows, which your application may have credited already; deliver them first, '
-            'or pass pending => ''credit'' to credit them now, or pending => ''skip'' if they are all in the wallet', closed
-            USING ERRCODE = '55000', CONSTRAINT = 'pending';
-    ELSIF closed > 0 THEN
-        PERFORM reward_outbox_mark_credited(ids) WHERE pending = 'skip';
-        PERFORM reward_credit_outbox(ids, path);
-        IF EXISTS (SELECT FROM reward_outbox WHERE claim_id = ANY (ids) AND state = 'dead') THEN
-            RAISE WARNING 'some rows could not be credited, and became dead letters; see reward-ledger outbox list';
+        result := reward_wallet_apply_with_defaults(
+            wallet, ARRAY(SELECT ROW(e.*)::ledger_entry FROM reward_entries(ARRAY[next.id]) e), kind, path);
+        IF result.error_code IS NOT NULL THEN
+            PERFORM reward_check_holdable(result, kind), reward_outbox_hold(next.id, result.error_message);
         END IF;
-    END IF;
-    unused := set_config('search_path', path, true);
+    END LOOP;
 END
 $$;

@@ -1,0 +1,122 @@
+-- Independent grants and spends that share a statement. Each fails only by itself.
+
+-- Passes each request's entries to the wallet in turn, and returns the refusals at the positions of their requests.
+CREATE OR REPLACE FUNCTION reward_wallet_refusals(wallet text, entries ledger_entry[], kinds text[], owners integer[], path text,
+    deferred text, OUT refusals reward_grant_result[])
+LANGUAGE plpgsql AS $$
+DECLARE
+    request pg_catalog.record;
+    result  pg_catalog.record;
+BEGIN
+    FOR request IN
+        SELECT owners[n] AS place, array_agg(entries[n] ORDER BY n) AS entries, array_agg(kinds[n]) AS kinds
+        FROM generate_subscripts(owners, 1) n GROUP BY 1 ORDER BY 1
+    LOOP
+        result := reward_wallet_apply(wallet, request.entries, request.kinds, path, deferred);
+        IF result.error_code IS NOT NULL THEN
+            refusals[request.place] := reward_grant_refusal(result.error_code, result.error_message, result.error_constraint);
+        END IF;
+    END LOOP;
+END
+$$;
+
+-- Ends the earlier holders of a request that has been blocked for as long as ledger_take_over waits. Returns their number, or
+-- the error that refuses the request.
+CREATE OR REPLACE FUNCTION reward_grant_take_over(request jsonb, OUT takeovers integer, OUT error_code text, OUT error_message text)
+LANGUAGE plpgsql AS $$
+DECLARE
+    earlier integer := reward_takeovers();
+BEGIN
+    takeovers := 0;
+    IF (request ->> 'blocked_ms')::numeric >= 500 AND request ->> 'token' IS NOT NULL THEN
+        PERFORM reward_end_earlier_holders(request ->> 'resource', (request ->> 'token')::bigint, reward_mark_hash(request ->> 'resource'));
+        takeovers := reward_takeovers() - earlier;
+    END IF;
+EXCEPTION WHEN SQLSTATE 'FN000' OR data_exception THEN
+    error_code := SQLSTATE;
+    error_message := SQLERRM;
+END
+$$;
+
+-- Returns the result of each request. The group is tried together. If the wallet refuses some requests, the others are tried
+-- together again. After any other failure, each is tried once by itself.
+CREATE OR REPLACE FUNCTION reward_grant_group(requests jsonb, path text, deferred text, OUT results reward_grant_result[])
+LANGUAGE plpgsql AS $$
+DECLARE
+    unused   pg_catalog.text;
+    size     integer := jsonb_array_length(requests);
+    granted  pg_catalog.record;
+    hint     pg_catalog.text;
+    violated pg_catalog.text;
+    -- The requests that the wallet has not refused, with their positions and results.
+    rest     pg_catalog.jsonb;
+    places   integer[];
+    retried  results%TYPE;
+BEGIN
+    BEGIN
+        granted := reward_grant_together(requests, path, deferred);
+        results := granted.results;
+        unused := reward_check_applied(granted.applied);
+        RETURN;
+    EXCEPTION
+        WHEN lock_not_available OR deadlock_detected THEN
+            -- From now on the statement collects locks one request at a time, so it must not wait for more. 0 would mean no limit.
+            unused := set_config('lock_timeout', '1ms', true);
+            IF size = 1 THEN
+                results := ARRAY(
+                    SELECT ROW(CASE WHEN error_code IS NULL THEN 'blocked' ELSE 'refused' END, NULL, NULL, NULL,
+                        error_code, error_message, NULL, takeovers)::reward_grant_result
+                    FROM reward_grant_take_over(requests -> 0));
+                RETURN;
+            END IF;
+        WHEN SQLSTATE 'FN000' OR data_exception OR integrity_constraint_violation OR program_limit_exceeded
+            OR SQLSTATE '55000' THEN
+            GET STACKED DIAGNOSTICS hint = PG_EXCEPTION_HINT, violated = CONSTRAINT_NAME;
+            IF starts_with(SQLSTATE, '55') AND violated <> 'spends' THEN
+                RAISE;
+            ELSIF size = 1 THEN
+                results[1] := reward_grant_refusal(SQLSTATE, concat_ws('. ', SQLERRM, nullif(hint, '')), violated);
+                RETURN;
+            END IF;
+    END;
+
+    IF results IS NULL THEN
+        FOR place IN 1 .. size LOOP
+            results[place] := (reward_grant_group(jsonb_build_array(requests -> (place - 1)), path, deferred))[1];
+        END LOOP;
+        RETURN;
+    END IF;
+
+    SELECT jsonb_agg(requests -> (place - 1) ORDER BY place), array_agg(place ORDER BY place) INTO rest, places
+    FROM generate_series(1, size) place WHERE (results[place]).outcome IS NULL;
+    IF rest IS NOT NULL THEN
+        retried := reward_grant_group(rest, path, deferred);
+        FOR n IN 1 .. cardinality(places) LOOP
+            results[places[n]] := retried[n];
+        END LOOP;
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_grant_many(requests jsonb)
+RETURNS TABLE (outcome text, claim_id ledger_number, delivery text, balances jsonb,
+    error_code text, error_message text, error_constraint text, takeovers integer)
+LANGUAGE plpgsql SET lock_timeout = '100ms' AS $$
+DECLARE
+    path   text := current_setting('search_path');
+    unused text := @ENTER_SCHEMA_OF(claim_id)@;
+    size   integer := CASE jsonb_typeof(requests) WHEN 'array' THEN jsonb_array_length(requests) ELSE 0 END;
+    -- A single request may be part of the caller's transaction, whose earlier writes need not satisfy deferred constraints yet.
+    checks text := CASE WHEN size > 1 THEN 'settle' WHEN txid_current_if_assigned() IS NULL THEN 'probe' END;
+BEGIN
+    IF size NOT BETWEEN 1 AND 1000 THEN
+        RAISE 'requests must be a JSON array of 1 to 1000 grants' USING ERRCODE = '23514';
+    END IF;
+    FOREACH outcome, claim_id, delivery, balances, error_code, error_message, error_constraint, takeovers
+        IN ARRAY reward_grant_group(requests, path, checks)
+    LOOP
+        RETURN NEXT;
+    END LOOP;
+    unused := set_config('search_path', path, true);
+END
+$$;

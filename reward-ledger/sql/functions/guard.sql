@@ -1,0 +1,102 @@
+-- Triggers on an application's table that make the wallet function the only writer of a balance.
+
+-- The triggers' conditions select the writes to refuse. The argument is the balance's column.
+CREATE OR REPLACE FUNCTION reward_refuse_balance_write() RETURNS trigger
+LANGUAGE plpgsql AS $$
+BEGIN
+    -- A data-only dump is loaded while the triggers exist. Every dump begins with these settings.
+    IF TG_OP = 'INSERT' AND current_setting('search_path') = '' AND current_setting('check_function_bodies') = 'off' THEN
+        RETURN NULL;
+    END IF;
+    RAISE 'only the ledger may write the balance %; use grant, spend or a void, create a row with the balance 0, and leave '
+        'the column out of your updates (in JPA, with @Column(updatable = false))', format('%I.%I', TG_TABLE_NAME, TG_ARGV[0])
+        USING ERRCODE = 'FN011', SCHEMA = TG_TABLE_SCHEMA, TABLE = TG_TABLE_NAME, COLUMN = TG_ARGV[0];
+END
+$$;
+
+-- The guard's triggers, each with the column that it was created for. That is the one in its UPDATE OF clause, or in that of
+-- the trigger with the same argument, so it follows a rename.
+CREATE OR REPLACE FUNCTION reward_guard_triggers()
+RETURNS TABLE (relation regclass, column_name text, column_number smallint, trigger_name text, is_enabled boolean)
+LANGUAGE sql STABLE AS $$
+    SELECT tgrelid::regclass, attname::text, attnum, member.tgname::text, member.tgenabled IN ('O', 'A')
+    FROM pg_trigger listing JOIN pg_trigger member USING (tgrelid, tgfoid, tgargs)
+        JOIN pg_attribute ON attrelid = tgrelid AND attnum = listing.tgattr[0]
+    WHERE tgfoid = 'reward_refuse_balance_write'::regproc
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_guarded_balances() RETURNS TABLE (relation regclass, column_name text, column_number ledger_number)
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := @ENTER_SCHEMA_OF(column_number)@;
+BEGIN
+    RETURN QUERY SELECT t.relation, t.column_name, t.column_number::ledger_number FROM reward_guard_triggers() t
+        GROUP BY 1, 2, 3 HAVING bool_and(t.is_enabled);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_create_guard(relation regclass, column_name text) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    -- A change of the primary key would move the balance to another player or item.
+    is_moved pg_catalog.text := (
+        SELECT coalesce(string_agg(format('OLD.%1$I::text <> NEW.%1$I::text', attname), ' OR '), 'false')
+        FROM pg_constraint JOIN pg_attribute ON attrelid = conrelid AND attnum = ANY (conkey)
+        WHERE conrelid = relation AND contype = 'p');
+    rule     pg_catalog.record;
+BEGIN
+    FOR rule IN
+        SELECT * FROM (VALUES
+            ('insert', 'INSERT', format('NEW.%I <> 0', column_name)),
+            -- Even with the same value, so that a program that writes back what it has read fails without a race.
+            ('set', format('UPDATE OF %I', column_name), 'true'),
+            -- Another trigger can change a column that the statement does not list.
+            ('change', 'UPDATE', format('OLD.%1$I IS DISTINCT FROM NEW.%1$I OR (OLD.%1$I <> 0 AND (%2$s))', column_name, is_moved))
+        ) rules (name, event, condition)
+    LOOP
+        EXECUTE format('CREATE TRIGGER %I AFTER %s ON %s FOR EACH ROW WHEN (reward_is_outside_wallet() AND (%s)) '
+            'EXECUTE FUNCTION reward_refuse_balance_write(%L)',
+            format('ledger_guard_%s_%s', rule.name, column_name), rule.event, relation, rule.condition, column_name);
+    END LOOP;
+END
+$$;
+
+-- A trigger's condition is prepared again for every statement, but this function's body only once in each session.
+CREATE OR REPLACE FUNCTION reward_is_outside_wallet() RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN coalesce(current_setting('reward.entry_kind', true), '') = '';
+END
+$$;
+
+-- Adds or removes the guard. `changed` is 1, or 0 if there was nothing to do, in which case the table is not locked.
+CREATE OR REPLACE FUNCTION ledger_guard_balance(relation regclass, column_name text, enabled boolean DEFAULT true,
+    OUT changed ledger_number)
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused  text := @ENTER_SCHEMA_OF(changed)@;
+    earlier text;
+BEGIN
+    PERFORM FROM pg_attribute JOIN pg_type t ON t.oid = atttypid
+    WHERE attrelid = relation AND attname = column_name AND attnum > 0 AND typcategory = 'N';
+    IF NOT FOUND THEN
+        RAISE 'table % has no numeric column %', relation, quote_nullable(column_name) USING ERRCODE = 'undefined_column';
+    ELSIF enabled IS NULL THEN
+        RAISE 'enabled must not be null' USING ERRCODE = '23514';
+    END IF;
+    -- Several processes may run this as they start.
+    PERFORM pg_advisory_xact_lock(x'7265776700000000'::bigint + relation::oid::bigint);
+    changed := 0;
+    IF enabled AND (relation, column_name) IN (SELECT g.relation, g.column_name FROM ledger_guarded_balances() g) THEN
+        RETURN;
+    END IF;
+    FOR earlier IN SELECT t.trigger_name FROM reward_guard_triggers() t WHERE t.relation = $1 AND t.column_name = $2 LOOP
+        EXECUTE format('DROP TRIGGER %I ON %s', earlier, relation);
+        changed := 1;
+    END LOOP;
+    IF enabled THEN
+        PERFORM reward_create_guard(relation, column_name);
+        changed := 1;
+    END IF;
+END
+$$;

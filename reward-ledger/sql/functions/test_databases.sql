@@ -1,0 +1,29 @@
+-- Empties the ledger of a test database, and keeps its settings. `cleared` is the number of claims that it had.
+--
+-- The caller names the database that it means, so a test with the wrong connection fails. The rows are deleted, because
+-- TRUNCATE would block the test's other connections until its transaction ends.
+CREATE OR REPLACE FUNCTION ledger_clear_for_test(database text, OUT cleared ledger_number)
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused   text := @ENTER_SCHEMA_OF(cleared)@;
+    relation regclass;
+BEGIN
+    IF database IS DISTINCT FROM current_database() THEN
+        RAISE 'this is the database %, not %; nothing was cleared', quote_literal(current_database()), quote_nullable(database)
+            USING ERRCODE = '55000', CONSTRAINT = 'test_database';
+    ELSIF database !~* '(^|[^a-z])test([^a-z]|$)' THEN
+        RAISE 'only a database with the word test in its name, such as game_test, can be cleared'
+            USING ERRCODE = '55000', CONSTRAINT = 'test_database';
+    ELSIF NOT (SELECT pg_has_role(relowner, 'USAGE') FROM pg_class WHERE oid = 'reward_claim'::regclass) THEN
+        RAISE 'only the owner of the ledger can clear it' USING ERRCODE = 'insufficient_privilege';
+    END IF;
+    PERFORM reward_begin(true);
+    cleared := (SELECT count(*) FROM reward_claim);
+    FOREACH relation IN ARRAY '{reward_outbox, reward_outbox_head, reward_outbox_pruned, reward_reversal, reward_ledger,
+        reward_claim, reward_void, claim_answer, claim_attempt, payment_attempt_unrecorded, payment_attempt, resource_fence,
+        reward_import}'::regclass[]
+    LOOP
+        EXECUTE format('DELETE FROM %s WHERE true', relation);
+    END LOOP;
+END
+$$;

@@ -1,0 +1,197 @@
+-- The registration of the application's wallet function.
+--
+-- It has two settings: `wallet` is the function's qualified name, and `wallet_spends` is the same name if it takes spends.
+-- reward_bind_wallet also writes them into reward_bound_settings and reward_bound_wallet.
+
+-- A copy of the settings that a schema-only dump and TRUNCATE keep.
+CREATE OR REPLACE FUNCTION reward_bound_settings() RETURNS jsonb
+LANGUAGE sql STABLE AS $$ SELECT '{}'::jsonb $$;
+
+-- Sets the search path to `path`, and passes an entry to the wallet function. The caller must restore the search path.
+CREATE OR REPLACE FUNCTION reward_unbound_wallet(wallet text, entry ledger_entry, path text, OUT balance bigint)
+LANGUAGE plpgsql AS $$
+DECLARE
+    -- The name may come from an imported file, so it is quoted again.
+    call   pg_catalog.text := format('SELECT %I.%I($1)', VARIADIC parse_ident(wallet));
+    unused pg_catalog.text := set_config('search_path', path, true);
+BEGIN
+    EXECUTE call INTO balance USING entry;
+END
+$$;
+
+-- The same, with a static call once it is bound. That is planned only once in each session.
+CREATE OR REPLACE FUNCTION reward_bound_wallet(wallet text, entry ledger_entry, path text) RETURNS bigint
+LANGUAGE sql AS $$ SELECT reward_unbound_wallet(wallet, entry, path) $$;
+
+-- An import or replication can change the setting without binding it, so the static call first compares the names.
+CREATE OR REPLACE FUNCTION reward_bind_wallet(wallet text, wallet_spends text) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    settings pg_catalog.jsonb := jsonb_strip_nulls(jsonb_build_object('wallet', wallet, 'wallet_spends', wallet_spends));
+    body     pg_catalog.text := $body$
+        DECLARE
+            unused pg_catalog.text;
+        BEGIN
+            IF wallet <> %L THEN
+                RETURN reward_unbound_wallet(wallet, entry, path);
+            END IF;
+            unused := set_config('search_path', path, true);
+            RETURN %I.%I(entry);
+        END $body$;
+BEGIN
+    IF settings = reward_bound_settings() THEN
+        RETURN;
+    END IF;
+    EXECUTE format('CREATE OR REPLACE FUNCTION reward_bound_settings() RETURNS jsonb LANGUAGE sql STABLE AS %L',
+        format('SELECT %L::jsonb', settings));
+    IF wallet IS NOT NULL THEN
+        EXECUTE format('CREATE OR REPLACE FUNCTION reward_bound_wallet(wallet text, entry ledger_entry, path text) '
+            'RETURNS bigint LANGUAGE plpgsql AS %L', format(body, VARIADIC wallet || parse_ident(wallet)));
+    END IF;
+EXCEPTION WHEN insufficient_privilege THEN
+    -- An owner without CREATE on the schema can do without the copy, but must not leave a wrong one.
+    IF reward_bound_settings() <> '{}' THEN
+        RAISE;
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_wallet_setting(setting text) RETURNS text
+LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN coalesce((SELECT value FROM reward_setting WHERE name = setting), reward_bound_settings() ->> setting);
+END
+$$;
+
+-- The function's qualified name, or null. Read it after reward_begin, whose lock keeps it from changing.
+CREATE OR REPLACE FUNCTION reward_wallet() RETURNS text
+LANGUAGE sql AS $$ SELECT reward_wallet_setting('wallet') $$;
+
+CREATE OR REPLACE FUNCTION reward_store_wallet(wallet text, wallet_spends text) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    DELETE FROM reward_setting WHERE name IN ('wallet', 'wallet_spends');
+    INSERT INTO reward_setting
+    SELECT * FROM (VALUES ('wallet', wallet), ('wallet_spends', wallet_spends)) settings (name, value) WHERE value IS NOT NULL;
+    PERFORM reward_bind_wallet(wallet, wallet_spends);
+END
+$$;
+
+-- The functions that take one entry.
+CREATE OR REPLACE FUNCTION reward_wallet_candidates() RETURNS TABLE (schema text, name text)
+LANGUAGE sql STABLE AS $$
+    SELECT nspname::text, proname::text FROM pg_proc JOIN pg_namespace n ON n.oid = pronamespace
+    WHERE proargtypes[0] = 'ledger_entry'::regtype AND pronargs - pronargdefaults <= 1
+$$;
+
+-- Restores the settings after a schema-only dump. A dump of version 0.4.0 does not say whether a wallet function was
+-- registered. If it has one, the name of a missing function makes the ledger refuse entries until its owner decides.
+CREATE OR REPLACE FUNCTION reward_restore_wallet() RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF reward_wallet() IS NOT NULL THEN
+        PERFORM reward_store_wallet(reward_wallet(), reward_wallet_setting('wallet_spends'));
+    ELSIF EXISTS (SELECT FROM reward_wallet_candidates()) THEN
+        PERFORM reward_store_wallet(format('%I.%I', current_schema(), 'not in the dump; call ledger_set_wallet'), NULL);
+        RAISE WARNING 'the dump does not name the wallet function; entries are refused until you call ledger_set_wallet'
+            USING ERRCODE = '01FN0';
+    END IF;
+END
+$$;
+
+-- For `migrate --check`. It reads the catalog directly, which needs no privilege on the function's schema.
+CREATE OR REPLACE FUNCTION reward_wallet_problem() RETURNS text
+LANGUAGE sql AS $$
+    SELECT format('the wallet function %s does not exist; create it, or register another with ledger_set_wallet', wallet)
+    FROM reward_wallet() wallet
+    WHERE wallet IS NOT NULL AND NOT EXISTS (SELECT FROM reward_wallet_candidates() WHERE ARRAY[schema, name] = parse_ident(wallet))
+$$;
+
+-- The qualified name of a valid wallet function, which is looked up under the search path `path`.
+CREATE OR REPLACE FUNCTION reward_resolve_wallet(wallet text, entry_type regtype, path text) RETURNS text
+LANGUAGE plpgsql STRICT SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    signature text := format('%s(%s)', wallet, entry_type);
+    unused    text := set_config('search_path', path, true);
+    routine   record;
+BEGIN
+    PERFORM parse_ident(wallet);
+    SELECT * INTO routine FROM pg_proc WHERE oid = to_regprocedure(signature) AND pronamespace <> pg_my_temp_schema();
+    IF NOT FOUND THEN
+        RAISE 'function % does not exist', signature USING ERRCODE = 'undefined_function';
+    ELSIF routine.prorettype <> ALL ('{bigint,integer}'::regtype[]) OR routine.proretset OR routine.provolatile <> 'v' THEN
+        RAISE 'function % must be VOLATILE, and return the new balance as one bigint', signature
+            USING ERRCODE = 'invalid_function_definition';
+    END IF;
+    RETURN format('%s.%I', routine.pronamespace::regnamespace, routine.proname);
+END
+$$;
+
+-- Registers the wallet function, or removes it if `wallet` is null. Returns the number of open outbox rows that it closed.
+-- If `spends` is null, a function that is registered already keeps its choice.
+CREATE OR REPLACE FUNCTION reward_set_wallet(wallet text, spends boolean, pending text, path text, OUT closed bigint)
+LANGUAGE plpgsql AS $$
+DECLARE
+    resolved pg_catalog.text := reward_resolve_wallet(wallet, 'ledger_entry', path);
+    spender  pg_catalog.text := CASE WHEN coalesce(spends, resolved = reward_wallet_setting('wallet_spends')) THEN resolved END;
+    ids      bigint[] := '{}';
+BEGIN
+    IF pending NOT IN ('credit', 'skip') THEN
+        RAISE 'pending must be credit or skip, not %', quote_literal(pending) USING ERRCODE = '23514';
+    END IF;
+    -- A program may register its wallet at every start, which must not stall the other writers.
+    IF (resolved, spender) IS DISTINCT FROM (reward_wallet(), reward_wallet_setting('wallet_spends'))
+        OR resolved IS DISTINCT FROM (SELECT value FROM reward_setting WHERE name = 'wallet')
+        OR (resolved IS NOT NULL AND EXISTS (SELECT FROM reward_outbox_head)) THEN
+        PERFORM reward_lock_settings(), reward_begin(true);
+        PERFORM reward_check_import();
+        PERFORM reward_store_wallet(resolved, spender);
+        ids := ARRAY(SELECT claim_id FROM reward_outbox WHERE due_ms IS NOT NULL AND resolved IS NOT NULL);
+    END IF;
+    closed := cardinality(ids);
+    IF closed > 0 AND pending IS NULL THEN
+        RAISE 'the outbox has % undelivered rows, which your application may have credited already; deliver them first, '
+            'or pass pending => ''credit'' to credit them now, or pending => ''skip'' if they are all in the wallet', closed
+            USING ERRCODE = '55000', CONSTRAINT = 'pending';
+    ELSIF closed > 0 THEN
+        PERFORM reward_outbox_mark_credited(ids) WHERE pending = 'skip';
+        PERFORM reward_credit_outbox(ids, path);
+        IF EXISTS (SELECT FROM reward_outbox WHERE claim_id = ANY (ids) AND state = 'dead') THEN
+            RAISE WARNING 'some rows could not be credited, and became dead letters; see reward-ledger outbox list';
+        END IF;
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_set_wallet(wallet text, pending text DEFAULT NULL, OUT closed ledger_number)
+LANGUAGE plpgsql AS $$
+DECLARE
+    path   text := current_setting('search_path');
+    unused text := @ENTER_SCHEMA_OF(closed)@;
+BEGIN
+    closed := reward_set_wallet(wallet, NULL, pending, path);
+    unused := set_config('search_path', path, true);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_set_wallet(wallet text, spends boolean, pending text DEFAULT NULL, OUT closed ledger_number)
+LANGUAGE plpgsql AS $$
+DECLARE
+    path   text := current_setting('search_path');
+    unused text := @ENTER_SCHEMA_OF(closed)@;
+BEGIN
+    closed := reward_set_wallet(wallet, spends, pending, path);
+    unused := set_config('search_path', path, true);
+END
+$$;
+
+-- `registered` is 1 or 0. It cannot change until the commit.
+CREATE OR REPLACE FUNCTION ledger_has_wallet(OUT registered ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := @ENTER_SCHEMA_OF(registered)@;
+BEGIN
+    unused := pg_advisory_xact_lock_shared(reward_ledger_lock());
+    registered := num_nonnulls(reward_wallet());
+END
+$$;
