@@ -5648,6 +5648,20 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_check_complete(what text, id text, may_be_random boolean, player text) RETURNS void
+LANGUAGE plpgsql IMMUTABLE AS $$
+BEGIN
+    -- Most ids have none of the parts that the slower patterns below look for.
+    IF ':' || id || ':' !~ 'undefined|NaN|null|NULL|None|<nil>|[-_/#:]:' THEN
+        RETURN;
+    END IF;
+    IF id ~ '^:|:$|(?:^|[^A-Za-z])undefined(?:[^A-Za-z]|$)|(?:^|[^A-Za-z0-9])(?:NaN|null|NULL|None|<nil>)(?::|$)'
+        OR (may_be_random IS NOT true AND replace(id, player, '0') ~ '[-_/#](?::|$)|(?:^|[^A-Za-z])(?:NaN|null)[^A-Za-z]+(?:[0-9]|$)') THEN
+        RAISE 'the % % seems to be built from a missing value', what, quote_literal(left(id, 256)) USING ERRCODE = '23514';
+    END IF;
+END
+$$;
+
 CREATE OR REPLACE FUNCTION reward_bundle_place(place integer, size integer) RETURNS integer
 LANGUAGE sql IMMUTABLE AS $$ SELECT CASE WHEN size > 1 THEN 256 * place + size END $$;
 
@@ -5960,19 +5974,19 @@ $$;
 CREATE OR REPLACE FUNCTION reward_bound_settings() RETURNS jsonb
 LANGUAGE sql STABLE AS $$ SELECT '{}'::jsonb $$;
 
-CREATE OR REPLACE FUNCTION reward_unbound_wallet(wallet text, entry ledger_entry, path text, OUT balance bigint)
+CREATE OR REPLACE FUNCTION reward_unbound_wallet(wallet text, entries ledger_entry[], path text, OUT balances bigint[])
 LANGUAGE plpgsql AS $$
 DECLARE
     -- The name may come from an imported file, so it is quoted again.
-    call   pg_catalog.text := format('SELECT %I.%I($1)', VARIADIC parse_ident(wallet));
+    call   pg_catalog.text := format('SELECT ARRAY(SELECT %I.%I(pg_catalog.unnest($1))::bigint)', VARIADIC parse_ident(wallet));
     unused pg_catalog.text := set_config('search_path', path, true);
 BEGIN
-    EXECUTE call INTO balance USING entry;
+    EXECUTE call INTO balances USING entries;
 END
 $$;
 
-CREATE OR REPLACE FUNCTION reward_bound_wallet(wallet text, entry ledger_entry, path text) RETURNS bigint
-LANGUAGE sql AS $$ SELECT reward_unbound_wallet(wallet, entry, path) $$;
+CREATE OR REPLACE FUNCTION reward_bound_wallet(wallet text, entries ledger_entry[], path text) RETURNS bigint[]
+LANGUAGE sql AS $$ SELECT reward_unbound_wallet(wallet, entries, path) $$;
 
 CREATE OR REPLACE FUNCTION reward_bind_wallet(wallet text, wallet_spends text) RETURNS void
 LANGUAGE plpgsql AS $$
@@ -5980,13 +5994,17 @@ DECLARE
     settings pg_catalog.jsonb := jsonb_strip_nulls(jsonb_build_object('wallet', wallet, 'wallet_spends', wallet_spends));
     body     pg_catalog.text := $body$
         DECLARE
-            unused pg_catalog.text;
+            unused   pg_catalog.text;
+            balances bigint[];
         BEGIN
             IF wallet <> %L THEN
-                RETURN reward_unbound_wallet(wallet, entry, path);
+                RETURN reward_unbound_wallet(wallet, entries, path);
             END IF;
             unused := set_config('search_path', path, true);
-            RETURN %I.%I(entry);
+            FOR place IN 1 .. cardinality(entries) LOOP
+                balances[place] := %I.%I(entries[place]);
+            END LOOP;
+            RETURN balances;
         END $body$;
 BEGIN
     IF settings = reward_bound_settings() THEN
@@ -5995,8 +6013,8 @@ BEGIN
     EXECUTE format('CREATE OR REPLACE FUNCTION reward_bound_settings() RETURNS jsonb LANGUAGE sql STABLE AS %L',
         format('SELECT %L::jsonb', settings));
     IF wallet IS NOT NULL THEN
-        EXECUTE format('CREATE OR REPLACE FUNCTION reward_bound_wallet(wallet text, entry ledger_entry, path text) '
-            'RETURNS bigint LANGUAGE plpgsql AS %L', format(body, VARIADIC wallet || parse_ident(wallet)));
+        EXECUTE format('CREATE OR REPLACE FUNCTION reward_bound_wallet(wallet text, entries ledger_entry[], path text) '
+            'RETURNS bigint[] LANGUAGE plpgsql AS %L', format(body, VARIADIC wallet || parse_ident(wallet)));
     END IF;
 EXCEPTION WHEN insufficient_privilege THEN
     -- An owner without CREATE on the schema can do without the copy, but must not leave a wrong one.
@@ -6127,7 +6145,7 @@ $$;
 CREATE OR REPLACE FUNCTION ledger_entry_kind() RETURNS text
 LANGUAGE sql STABLE AS $$ SELECT nullif(pg_catalog.current_setting('reward.entry_kind', true), '') $$;
 
-CREATE OR REPLACE FUNCTION reward_wallet_path(wallet text, path text) RETURNS text
+CREATE OR REPLACE FUNCTION reward_choose_wallet_path(wallet text, path text) RETURNS text
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     home text := (parse_ident(wallet))[1];
@@ -6143,6 +6161,11 @@ BEGIN
     END IF;
     RETURN path;
 END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_wallet_path(wallet text, path text) RETURNS text
+LANGUAGE sql AS $$
+    SELECT CASE WHEN path = '"$user", public' AND starts_with(wallet, 'public.') THEN path ELSE reward_choose_wallet_path(wallet, path) END
 $$;
 
 CREATE OR REPLACE FUNCTION reward_check_deferred(mode text, path text) RETURNS void
@@ -6191,22 +6214,22 @@ DECLARE
     own_path   pg_catalog.text := current_setting('search_path');
     -- A wallet function may call the ledger itself.
     outer_kind pg_catalog.text := current_setting('reward.entry_kind', true);
-    balances   bigint[] := '{}';
-    balance    bigint;
+    -- The refusal of a spend must name its item, so those entries are passed singly. The others all have one kind.
+    step       integer := CASE WHEN 'spend' = ANY (kinds) THEN 1 ELSE cardinality(entries) END;
+    balances   bigint[];
     cost_place integer;
     violated   pg_catalog.text;
 BEGIN
-    FOR place IN 1 .. cardinality(entries) LOOP
+    FOR place IN 1 .. cardinality(entries) BY step LOOP
         cost_place := CASE WHEN kinds[place] = 'spend' AND (entries[place]).amount < 0 THEN place END;
         unused := set_config('reward.entry_kind', kinds[place], true);
-        balance := reward_bound_wallet(wallet, entries[place], path);
+        balances := balances || reward_bound_wallet(wallet, entries[place:place + step - 1], path);
         unused := set_config('search_path', own_path, true);
-        IF balance IS NULL THEN
+        IF array_position(balances, NULL, place) IS NOT NULL THEN
             RAISE 'it returned null instead of the new balance' USING ERRCODE = 'null_value_not_allowed';
-        ELSIF cost_place IS NOT NULL AND balance < 0 THEN
-            RAISE 'the balance would be %', balance USING ERRCODE = 'FN010';
+        ELSIF balances[cost_place] < 0 THEN
+            RAISE 'the balance would be %', balances[cost_place] USING ERRCODE = 'FN010';
         END IF;
-        balances[place] := balance;
     END LOOP;
     cost_place := NULL;
     unused := reward_check_deferred(deferred, path);
@@ -6281,6 +6304,17 @@ BEGIN
             PERFORM reward_check_holdable(result, kind), reward_outbox_hold(next.id, result.error_message);
         END IF;
     END LOOP;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_claim_lock_one(r reward_request) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    INSERT INTO resource_fence AS f (resource, token) VALUES (r.resource, r.token)
+    ON CONFLICT (resource) DO UPDATE SET token = excluded.token WHERE f.token < excluded.token;
+    INSERT INTO reward_subject_lock
+    SELECT reward_subject_hash(r.player_id::text) WHERE NOT EXISTS (SELECT FROM reward_claim_of(r.player_id, r.event))
+    ON CONFLICT (hash) DO UPDATE SET hash = 0 WHERE false;
 END
 $$;
 
@@ -6489,7 +6523,11 @@ BEGIN
     IF jsonb_path_exists(requests, '$[*].cost') THEN
         unused := reward_check_spends(wallet);
     END IF;
-    unused := reward_claim_lock(round, 0);
+    IF size = 1 AND (round[1]).token > 0 AND (round[1]).source_key IS NULL THEN
+        unused := reward_claim_lock_one(round[1]);
+    ELSE
+        unused := reward_claim_lock(round, 0);
+    END IF;
 
     WHILE cardinality(round) > 0 LOOP
         written := reward_claim_write(round, NULL, reward_delivery(wallet));
@@ -6787,8 +6825,10 @@ BEGIN
     BEGIN
         granted := reward_grant_together(requests, path, deferred);
         results := granted.results;
+        IF (granted.applied).error_code IS NULL THEN
+            RETURN;
+        END IF;
         unused := reward_check_applied(granted.applied);
-        RETURN;
     EXCEPTION
         WHEN lock_not_available OR deadlock_detected THEN
             -- From now on the statement collects locks one request at a time, so it must not wait for more. 0 would mean no limit.

@@ -46,6 +46,18 @@ BEGIN
 END
 $$;
 
+-- The same for one fenced claim without an attempt id or a source key. Starting the sorts above would cost more than the locks.
+CREATE OR REPLACE FUNCTION reward_claim_lock_one(r reward_request) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    INSERT INTO resource_fence AS f (resource, token) VALUES (r.resource, r.token)
+    ON CONFLICT (resource) DO UPDATE SET token = excluded.token WHERE f.token < excluded.token;
+    INSERT INTO reward_subject_lock
+    SELECT reward_subject_hash(r.player_id::text) WHERE NOT EXISTS (SELECT FROM reward_claim_of(r.player_id, r.event))
+    ON CONFLICT (hash) DO UPDATE SET hash = 0 WHERE false;
+END
+$$;
+
 -- Inserts the rows of new grants. `delivery` says who applies them: the 'outbox', the 'caller' or the 'wallet' function.
 CREATE OR REPLACE FUNCTION reward_claim_insert(grants reward_request[], ids bigint[], sources text[], delivery text) RETURNS void
 LANGUAGE plpgsql AS $$

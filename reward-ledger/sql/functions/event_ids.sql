@@ -154,6 +154,10 @@ $$;
 CREATE OR REPLACE FUNCTION reward_check_complete(what text, id text, may_be_random boolean, player text) RETURNS void
 LANGUAGE plpgsql IMMUTABLE AS $$
 BEGIN
+    -- Most ids have none of the parts that the slower patterns below look for.
+    IF ':' || id || ':' !~ 'undefined|NaN|null|NULL|None|<nil>|[-_/#:]:' THEN
+        RETURN;
+    END IF;
     IF id ~ '^:|:$|(?:^|[^A-Za-z])undefined(?:[^A-Za-z]|$)|(?:^|[^A-Za-z0-9])(?:NaN|null|NULL|None|<nil>)(?::|$)'
         OR (may_be_random IS NOT true AND replace(id, player, '0') ~ '[-_/#](?::|$)|(?:^|[^A-Za-z])(?:NaN|null)[^A-Za-z]+(?:[0-9]|$)') THEN
         RAISE 'the % % seems to be built from a missing value', what, quote_literal(left(id, 256)) USING ERRCODE = '23514';

@@ -56,8 +56,10 @@ BEGIN
     BEGIN
         granted := reward_grant_together(requests, path, deferred);
         results := granted.results;
+        IF (granted.applied).error_code IS NULL THEN
+            RETURN;
+        END IF;
         unused := reward_check_applied(granted.applied);
-        RETURN;
     EXCEPTION
         WHEN lock_not_available OR deadlock_detected THEN
             -- From now on the statement collects locks one request at a time, so it must not wait for more. 0 would mean no limit.

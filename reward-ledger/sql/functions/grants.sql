@@ -52,7 +52,11 @@ BEGIN
     IF jsonb_path_exists(requests, '$[*].cost') THEN
         unused := reward_check_spends(wallet);
     END IF;
-    unused := reward_claim_lock(round, 0);
+    IF size = 1 AND (round[1]).token > 0 AND (round[1]).source_key IS NULL THEN
+        unused := reward_claim_lock_one(round[1]);
+    ELSE
+        unused := reward_claim_lock(round, 0);
+    END IF;
 
     WHILE cardinality(round) > 0 LOOP
         written := reward_claim_write(round, NULL, reward_delivery(wallet));

@@ -17,7 +17,7 @@ LANGUAGE sql STABLE AS $$ SELECT nullif(pg_catalog.current_setting('reward.entry
 -- The wallet's search path, for a caller whose own is `path`. Null stands for the session's initial one.
 --
 -- The database's default path does not say which of several wallets is meant, so the function's own schema is put before it.
-CREATE OR REPLACE FUNCTION reward_wallet_path(wallet text, path text) RETURNS text
+CREATE OR REPLACE FUNCTION reward_choose_wallet_path(wallet text, path text) RETURNS text
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     home text := (parse_ident(wallet))[1];
@@ -33,6 +33,12 @@ BEGIN
     END IF;
     RETURN path;
 END
+$$;
+
+-- The same, without a call in the usual case.
+CREATE OR REPLACE FUNCTION reward_wallet_path(wallet text, path text) RETURNS text
+LANGUAGE sql AS $$
+    SELECT CASE WHEN path = '"$user", public' AND starts_with(wallet, 'public.') THEN path ELSE reward_choose_wallet_path(wallet, path) END
 $$;
 
 -- Checks deferred constraints, which would otherwise fail the whole transaction at its commit. The mode 'settle' is for the
@@ -87,22 +93,22 @@ DECLARE
     own_path   pg_catalog.text := current_setting('search_path');
     -- A wallet function may call the ledger itself.
     outer_kind pg_catalog.text := current_setting('reward.entry_kind', true);
-    balances   bigint[] := '{}';
-    balance    bigint;
+    -- The refusal of a spend must name its item, so those entries are passed singly. The others all have one kind.
+    step       integer := CASE WHEN 'spend' = ANY (kinds) THEN 1 ELSE cardinality(entries) END;
+    balances   bigint[];
     cost_place integer;
     violated   pg_catalog.text;
 BEGIN
-    FOR place IN 1 .. cardinality(entries) LOOP
+    FOR place IN 1 .. cardinality(entries) BY step LOOP
         cost_place := CASE WHEN kinds[place] = 'spend' AND (entries[place]).amount < 0 THEN place END;
         unused := set_config('reward.entry_kind', kinds[place], true);
-        balance := reward_bound_wallet(wallet, entries[place], path);
+        balances := balances || reward_bound_wallet(wallet, entries[place:place + step - 1], path);
         unused := set_config('search_path', own_path, true);
-        IF balance IS NULL THEN
+        IF array_position(balances, NULL, place) IS NOT NULL THEN
             RAISE 'it returned null instead of the new balance' USING ERRCODE = 'null_value_not_allowed';
-        ELSIF cost_place IS NOT NULL AND balance < 0 THEN
-            RAISE 'the balance would be %', balance USING ERRCODE = 'FN010';
+        ELSIF balances[cost_place] < 0 THEN
+            RAISE 'the balance would be %', balances[cost_place] USING ERRCODE = 'FN010';
         END IF;
-        balances[place] := balance;
     END LOOP;
     cost_place := NULL;
     unused := reward_check_deferred(deferred, path);

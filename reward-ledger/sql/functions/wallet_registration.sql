@@ -7,21 +7,21 @@
 CREATE OR REPLACE FUNCTION reward_bound_settings() RETURNS jsonb
 LANGUAGE sql STABLE AS $$ SELECT '{}'::jsonb $$;
 
--- Sets the search path to `path`, and passes an entry to the wallet function. The caller must restore the search path.
-CREATE OR REPLACE FUNCTION reward_unbound_wallet(wallet text, entry ledger_entry, path text, OUT balance bigint)
+-- Sets the search path to `path`, and passes entries to the wallet function. The caller must restore the search path.
+CREATE OR REPLACE FUNCTION reward_unbound_wallet(wallet text, entries ledger_entry[], path text, OUT balances bigint[])
 LANGUAGE plpgsql AS $$
 DECLARE
     -- The name may come from an imported file, so it is quoted again.
-    call   pg_catalog.text := format('SELECT %I.%I($1)', VARIADIC parse_ident(wallet));
+    call   pg_catalog.text := format('SELECT ARRAY(SELECT %I.%I(pg_catalog.unnest($1))::bigint)', VARIADIC parse_ident(wallet));
     unused pg_catalog.text := set_config('search_path', path, true);
 BEGIN
-    EXECUTE call INTO balance USING entry;
+    EXECUTE call INTO balances USING entries;
 END
 $$;
 
 -- The same, with a static call once it is bound. That is planned only once in each session.
-CREATE OR REPLACE FUNCTION reward_bound_wallet(wallet text, entry ledger_entry, path text) RETURNS bigint
-LANGUAGE sql AS $$ SELECT reward_unbound_wallet(wallet, entry, path) $$;
+CREATE OR REPLACE FUNCTION reward_bound_wallet(wallet text, entries ledger_entry[], path text) RETURNS bigint[]
+LANGUAGE sql AS $$ SELECT reward_unbound_wallet(wallet, entries, path) $$;
 
 -- An import or replication can change the setting without binding it, so the static call first compares the names.
 CREATE OR REPLACE FUNCTION reward_bind_wallet(wallet text, wallet_spends text) RETURNS void
@@ -30,13 +30,17 @@ DECLARE
     settings pg_catalog.jsonb := jsonb_strip_nulls(jsonb_build_object('wallet', wallet, 'wallet_spends', wallet_spends));
     body     pg_catalog.text := $body$
         DECLARE
-            unused pg_catalog.text;
+            unused   pg_catalog.text;
+            balances bigint[];
         BEGIN
             IF wallet <> %L THEN
-                RETURN reward_unbound_wallet(wallet, entry, path);
+                RETURN reward_unbound_wallet(wallet, entries, path);
             END IF;
             unused := set_config('search_path', path, true);
-            RETURN %I.%I(entry);
+            FOR place IN 1 .. cardinality(entries) LOOP
+                balances[place] := %I.%I(entries[place]);
+            END LOOP;
+            RETURN balances;
         END $body$;
 BEGIN
     IF settings = reward_bound_settings() THEN
@@ -45,8 +49,8 @@ BEGIN
     EXECUTE format('CREATE OR REPLACE FUNCTION reward_bound_settings() RETURNS jsonb LANGUAGE sql STABLE AS %L',
         format('SELECT %L::jsonb', settings));
     IF wallet IS NOT NULL THEN
-        EXECUTE format('CREATE OR REPLACE FUNCTION reward_bound_wallet(wallet text, entry ledger_entry, path text) '
-            'RETURNS bigint LANGUAGE plpgsql AS %L', format(body, VARIADIC wallet || parse_ident(wallet)));
+        EXECUTE format('CREATE OR REPLACE FUNCTION reward_bound_wallet(wallet text, entries ledger_entry[], path text) '
+            'RETURNS bigint[] LANGUAGE plpgsql AS %L', format(body, VARIADIC wallet || parse_ident(wallet)));
     END IF;
 EXCEPTION WHEN insufficient_privilege THEN
     -- An owner without CREATE on the schema can do without the copy, but must not leave a wrong one.
