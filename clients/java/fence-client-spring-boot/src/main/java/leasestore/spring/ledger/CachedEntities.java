@@ -2,53 +2,97 @@ package leasestore.spring.ledger;
 
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
-import java.util.Locale;
-import java.util.Set;
+import java.sql.Connection;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.Predicate;
 import java.util.function.Supplier;
-import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.hibernate.engine.spi.SessionImplementor;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+import org.springframework.jdbc.core.ConnectionCallback;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
-/** Keeps a transaction's JPA entities from overwriting what the wallet function writes. */
+/** Decides what a grant, spend or void does to the thread's JPA entities. With a guarded balance, they stay as they are. */
 final class CachedEntities {
-    /** The ledger does not know the wallet's tables, but they are among those that the transaction has locked for writing. */
-    private static final String WRITTEN_TABLES = """
-        SELECT lower(relname) FROM pg_locks JOIN pg_class ON pg_class.oid = relation
-        WHERE pid = pg_backend_pid() AND mode = 'RowExclusiveLock'""";
+    private static final Logger LOG = LoggerFactory.getLogger(CachedEntities.class);
 
     private final EntityManagerFactory factory;
-    private final JdbcTemplate jdbc;
+    private final DataSource database;
+    private final OpenInView view;
+    private final AtomicBoolean warned = new AtomicBoolean();
 
-    CachedEntities(EntityManagerFactory factory, DataSource database) {
+    CachedEntities(EntityManagerFactory factory, DataSource database, OpenInView view) {
         this.factory = factory;
-        jdbc = new JdbcTemplate(database);
+        this.database = database;
+        this.view = view;
     }
 
-    /** Flushes before the statement and, with Hibernate, refreshes afterwards. */
-    <T> T synchronizeAround(Supplier<T> statement) {
+    <T> T inTransaction(Predicate<Connection> guarded, Supplier<T> statement) {
         if (!(TransactionSynchronizationManager.getResource(factory) instanceof EntityManagerHolder holder)) {
             return statement.get();
         }
         EntityManager entities = holder.getEntityManager();
+        // The wallet function may need a member that this transaction has just created.
         entities.flush();
-        T result = statement.get();
-        if (OpenInView.HAS_HIBERNATE && entities.getDelegate() instanceof SessionImplementor session && session.getStatistics().getEntityCount() > 0) {
-            Set<String> written = Set.copyOf(jdbc.queryForList(WRITTEN_TABLES, String.class));
-            for (var entry : session.getPersistenceContextInternal().reentrantSafeEntityEntries()) {
-                Stream<String> tables = Stream.of(entry.getValue().getPersister().getQuerySpaces()).map(CachedEntities::bareName);
-                if (tables.anyMatch(written::contains) && entities.contains(entry.getKey())) {
-                    entities.refresh(entry.getKey());
-                }
-            }
+        if (areAtRisk(entities, guarded) && OpenInView.HAS_HIBERNATE && entities.getDelegate() instanceof SessionImplementor session) {
+            return new UnguardedEntities(session).reloadAfter(statement);
         }
-        return result;
+        return statement.get();
     }
 
-    private static String bareName(Object table) {
-        String name = table.toString();
-        return name.substring(name.lastIndexOf('.') + 1).replace("\"", "").toLowerCase(Locale.ROOT);
+    <T> T outsideTransaction(Predicate<Connection> guarded, Supplier<T> call) {
+        EntityManagerHolder holder = view.idleHolder();
+        if (holder == null || !areAtRisk(holder.getEntityManager(), guarded)) {
+            view.disconnect();
+            return call.get();
+        }
+        view.refuseUnsavedChanges();
+        view.disconnect();
+        boolean fresh = false;
+        try {
+            T result = call.get();
+            fresh = reload(holder.getEntityManager());
+            return result;
+        } finally {
+            if (!fresh) {
+                holder.getEntityManager().clear();
+            }
+        }
+    }
+
+    /** A failure here must not hide the result of a committed call. */
+    private boolean reload(EntityManager entities) {
+        try {
+            try {
+                return OpenInView.HAS_HIBERNATE && entities.getDelegate() instanceof SessionImplementor session && new UnguardedEntities(session).reload();
+            } finally {
+                view.disconnect();
+            }
+        } catch (RuntimeException error) {
+            LOG.warn("cannot reload the request's entities after a ledger call, so they are detached", error);
+            return false;
+        }
+    }
+
+    /** The answer is not cached: tenants differ, and a guard can be added or dropped while the application runs. */
+    private boolean areAtRisk(EntityManager entities, Predicate<Connection> guarded) {
+        if (!OpenInView.mayHaveEntities(entities) || ask(entities, guarded)) {
+            return false;
+        }
+        if (!warned.getAndSet(true)) {
+            LOG.warn("the wallet has no guard, so a JPA entity that another request has read can overwrite a credit. Change balances only through"
+                + " the ledger, map them with @Column(updatable = false), and call ledger_guard_balance(table, column) in a migration");
+        }
+        return true;
+    }
+
+    private boolean ask(EntityManager entities, Predicate<Connection> question) {
+        if (OpenInView.HAS_HIBERNATE && entities.getDelegate() instanceof SessionImplementor session) {
+            return question.test(session.getJdbcCoordinator().getLogicalConnection().getPhysicalConnection());
+        }
+        return new JdbcTemplate(database).execute((ConnectionCallback<Boolean>) question::test);
     }
 }

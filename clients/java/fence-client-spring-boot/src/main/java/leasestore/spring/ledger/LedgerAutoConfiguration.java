@@ -48,9 +48,10 @@ public class LedgerAutoConfiguration {
     @ConditionalOnSingleCandidate(PlatformTransactionManager.class)
     @DependsOnDatabaseInitialization
     Ledger leaseStoreLedger(ObjectProvider<FenceClient> client, PlatformTransactionManager manager, LedgerProperties properties,
-                            ObjectProvider<LedgerListener> listeners, Environment environment) {
+                            ObjectProvider<LedgerListener> listeners, ObjectProvider<TestSlice> slice, Environment environment) {
         var transactions = new SpringTransactions(manager);
-        boolean hasStore = environment.getProperty("lease-store.client.enabled", Boolean.class, true);
+        boolean isSliceWithoutClient = slice.getIfAvailable() != null && client.getIfAvailable() == null;
+        boolean hasStore = !isSliceWithoutClient && environment.getProperty("lease-store.client.enabled", Boolean.class, true);
         Ledger ledger = hasStore ? Ledger.create(client.getObject(), transactions) : Ledger.withoutStore(transactions);
         for (LedgerListener listener : listeners.orderedStream().toList()) {
             ledger = ledger.listener(listener);
@@ -94,8 +95,8 @@ public class LedgerAutoConfiguration {
     @ConditionalOnClass(name = "org.flywaydb.core.Flyway")
     static class Migration {
         @Bean
-        Callback leaseStoreLedgerMigration(LedgerProperties properties) {
-            return new LedgerMigration(properties).asCallback();
+        Callback leaseStoreLedgerMigration(LedgerProperties properties, ObjectProvider<TestSlice> slice) {
+            return new LedgerMigration(properties, slice.getIfAvailable() != null).asCallback();
         }
 
         @Bean

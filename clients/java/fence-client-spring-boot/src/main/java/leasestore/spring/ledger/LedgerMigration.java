@@ -27,8 +27,11 @@ final class LedgerMigration {
     private final LedgerProperties properties;
     /** Null if Flyway does not install the ledger. */
     private final Event installAt;
+    /** A test slice may replace the application's database with an embedded one. */
+    private final boolean inTestSlice;
 
-    LedgerMigration(LedgerProperties properties) {
+    LedgerMigration(LedgerProperties properties, boolean inTestSlice) {
+        this.inTestSlice = inTestSlice;
         this.properties = properties;
         installAt = switch (properties.flyway().strip().toLowerCase(Locale.ROOT)) {
             case "first" -> Event.BEFORE_MIGRATE;
@@ -58,7 +61,7 @@ final class LedgerMigration {
         try {
             String product = context.getConnection().getMetaData().getDatabaseProductName();
             if (!product.equals("PostgreSQL")) {
-                if (installAt != null) {
+                if (installAt != null && !inTestSlice) {
                     throw new FlywayException("the ledger supports only PostgreSQL, and this database is " + product + "; remove lease-store.ledger.flyway");
                 }
             } else if (event == Event.BEFORE_VALIDATE) {

@@ -6,12 +6,16 @@ import leasestore.ledger.WhenStoreUnavailable;
 import org.springframework.boot.context.properties.ConfigurationProperties;
 import org.springframework.boot.context.properties.bind.DefaultValue;
 
-/** The properties under {@code lease-store.ledger}. The first two are null unless they are set. */
+/** The properties under {@code lease-store.ledger}. Those without a default are null unless they are set. */
 @ConfigurationProperties("lease-store.ledger")
-record LedgerProperties(String schema, Duration waitUpTo, @DefaultValue("fail") WhenStoreUnavailable whenStoreUnavailable,
+record LedgerProperties(String schema, Duration waitUpTo, Duration callTimeout, Boolean shareStatements,
+                        @DefaultValue("fail") WhenStoreUnavailable whenStoreUnavailable,
                         @DefaultValue("false") String flyway, @DefaultValue("1m") Duration finishPaymentsEvery) {
     Ledger configure(Ledger ledger) {
-        Ledger located = schema == null ? ledger : ledger.schema(schema);
-        return (waitUpTo == null ? located : located.waitUpTo(waitUpTo)).whenStoreUnavailable(whenStoreUnavailable);
+        Ledger configured = ledger.whenStoreUnavailable(whenStoreUnavailable);
+        configured = schema == null ? configured : configured.schema(schema);
+        configured = waitUpTo == null ? configured : configured.waitUpTo(waitUpTo);
+        configured = callTimeout == null ? configured : configured.callTimeout(callTimeout);
+        return shareStatements == null ? configured : configured.shareStatements(shareStatements);
     }
 }

@@ -25,18 +25,24 @@ final class OpenInView {
     /** Detaches the request's entities, and returns its connection to the pool. The EntityManager stays usable. */
     void release() {
         EntityManagerHolder holder = idleHolder();
-        if (holder == null) {
-            return;
+        if (holder != null) {
+            refuseUnsavedChanges();
+            disconnect();
+            holder.getEntityManager().clear();
         }
-        EntityManager entities = holder.getEntityManager();
-        if (HAS_HIBERNATE && entities.getDelegate() instanceof SessionImplementor session) {
-            if (UnsavedChanges.existIn(session)) {
-                throw new IllegalStateException("the EntityManager of open-in-view has unsaved changes, which a ledger call would discard; "
-                    + "save them first, make them inside the ledger's transaction, or set spring.jpa.open-in-view=false");
-            }
+    }
+
+    void disconnect() {
+        if (HAS_HIBERNATE && idleDelegate() instanceof SessionImplementor session) {
             session.getJdbcCoordinator().getLogicalConnection().manualDisconnect();
         }
-        entities.clear();
+    }
+
+    void refuseUnsavedChanges() {
+        if (HAS_HIBERNATE && idleDelegate() instanceof SessionImplementor session && UnsavedChanges.existIn(session)) {
+            throw new IllegalStateException("the EntityManager of open-in-view has unsaved changes, which a ledger call would discard; "
+                + "save them first, make them inside the ledger's transaction, or set spring.jpa.open-in-view=false");
+        }
     }
 
     /** Makes the next transaction use an EntityManager of its own. Returns the action that undoes this. */
@@ -60,14 +66,20 @@ final class OpenInView {
         }
     }
 
-    private static boolean mayHaveEntities(EntityManager entities) {
+    static boolean mayHaveEntities(EntityManager entities) {
         if (HAS_HIBERNATE && entities.getDelegate() instanceof SessionImplementor session) {
             return session.getStatistics().getEntityCount() > 0;
         }
         return true;
     }
 
-    private EntityManagerHolder idleHolder() {
+    private Object idleDelegate() {
+        EntityManagerHolder holder = idleHolder();
+        return holder == null ? null : holder.getEntityManager().getDelegate();
+    }
+
+    /** Returns null in a transaction, and without open-in-view. */
+    EntityManagerHolder idleHolder() {
         return TransactionSynchronizationManager.isActualTransactionActive()
             ? null
             : (EntityManagerHolder) TransactionSynchronizationManager.getResource(factory);

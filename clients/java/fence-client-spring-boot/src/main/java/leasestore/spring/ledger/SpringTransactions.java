@@ -4,6 +4,7 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.util.Optional;
+import java.util.function.Predicate;
 import java.util.function.Supplier;
 import java.util.function.UnaryOperator;
 import java.util.stream.Stream;
@@ -44,6 +45,8 @@ public final class SpringTransactions implements Transactions {
     private final OpenInView view;
     /** Null without JPA. */
     private final CachedEntities entities;
+    /** Null unless Hibernate chooses connections by tenant. */
+    private final TenantConnections tenants;
 
     /** Takes the JDBC or JPA transaction manager of the ledger's database. */
     public SpringTransactions(PlatformTransactionManager manager) {
@@ -52,16 +55,18 @@ public final class SpringTransactions implements Transactions {
             database = jdbc.getDataSource();
             view = null;
             entities = null;
+            tenants = null;
         } else if (HAS_JPA && manager instanceof JpaTransactionManager jpa && jpa.getDataSource() != null) {
             database = jpa.getDataSource();
             view = new OpenInView(jpa.getEntityManagerFactory());
-            entities = new CachedEntities(jpa.getEntityManagerFactory(), database);
+            entities = new CachedEntities(jpa.getEntityManagerFactory(), database, view);
+            tenants = OpenInView.HAS_HIBERNATE ? TenantConnections.of(jpa.getEntityManagerFactory()) : null;
         } else {
             throw new IllegalArgumentException("the ledger needs a JDBC or JPA transaction manager with a data source, not " + manager
                 + "; define a bean with Ledger.create(client, new SpringTransactions(manager))");
         }
         if (HAS_LISTENERS) {
-            FinishedTransactions.watch(manager, database);
+            TransactionProgress.watch(manager, database);
         }
     }
 
@@ -107,8 +112,22 @@ public final class SpringTransactions implements Transactions {
     }
 
     @Override
+    public void beforeRead() {
+        checkTenant();
+        if (view != null) {
+            view.disconnect();
+        }
+    }
+
+    @Override
+    public <T> T callAlone(Predicate<Connection> guarded, Supplier<T> call) {
+        checkTenant();
+        return entities == null ? call.get() : entities.outsideTransaction(guarded, call);
+    }
+
+    @Override
     public DataSource dataSource() {
-        return database;
+        return tenants == null ? database : tenants;
     }
 
     /** Callbacks after a commit still hold the transaction's connection, so enough of them would hold the whole pool. */
@@ -118,7 +137,8 @@ public final class SpringTransactions implements Transactions {
             return Optional.empty();
         }
         Connection connection = holder().get().getConnection();
-        if (isFinished() || connection.getAutoCommit()) {
+        // A connection that JdbcTemplate has bound does not come from Hibernate, so it has no tenant.
+        if (isFinished() || tenants == null && connection.getAutoCommit()) {
             return Optional.of(connection);
         }
         if (isAnyTransactionOpen()) {
@@ -130,7 +150,7 @@ public final class SpringTransactions implements Transactions {
 
     @Override
     public boolean canShareStatements() {
-        return holder().isEmpty() && !isRouted(database);
+        return holder().isEmpty() && tenants == null && !isRouted(database);
     }
 
     @Override
@@ -140,7 +160,12 @@ public final class SpringTransactions implements Transactions {
 
     @Override
     public <T> T callWallet(Supplier<T> statement) {
-        return entities != null && isActive() ? entities.synchronizeAround(statement) : statement.get();
+        return callWallet(connection -> false, statement);
+    }
+
+    @Override
+    public <T> T callWallet(Predicate<Connection> guarded, Supplier<T> statement) {
+        return entities != null && isActive() ? entities.inTransaction(guarded, statement) : statement.get();
     }
 
     @Override
@@ -156,7 +181,18 @@ public final class SpringTransactions implements Transactions {
     }
 
     private boolean isFinished() {
-        return HAS_LISTENERS && FinishedTransactions.includeCurrent(database);
+        return HAS_LISTENERS && progress().filter(TransactionProgress::isFinished).isPresent();
+    }
+
+    /** Empty before Spring 6.1, and in a transaction that is older than this object. */
+    private Optional<TransactionProgress> progress() {
+        return HAS_LISTENERS ? TransactionProgress.current(database) : Optional.empty();
+    }
+
+    private void checkTenant() {
+        if (tenants != null) {
+            tenants.checkBoundSession();
+        }
     }
 
     private Optional<ConnectionHolder> holder() {
@@ -253,6 +289,15 @@ public final class SpringTransactions implements Transactions {
 
         @Override
         public void beforeCommit(Runnable check) {
+            progress().ifPresentOrElse(progress -> progress.checkBeforeCommit(check), () -> synchronizeBeforeCommit(check));
+        }
+
+        @Override
+        public void onEnd(Runnable action) {
+            progress().ifPresentOrElse(progress -> progress.onEnd(action), () -> Joined.super.onEnd(action));
+        }
+
+        private void synchronizeBeforeCommit(Runnable check) {
             TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
                 @Override
                 public void beforeCommit(boolean readOnly) {

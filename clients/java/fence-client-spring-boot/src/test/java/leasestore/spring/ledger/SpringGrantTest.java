@@ -8,11 +8,13 @@ import io.micrometer.core.instrument.MeterRegistry;
 import io.micrometer.core.instrument.simple.SimpleMeterRegistry;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
+import java.sql.SQLException;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Phaser;
+import java.util.concurrent.atomic.AtomicReference;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
 import leasestore.client.TestStore;
@@ -21,8 +23,12 @@ import leasestore.ledger.Grant;
 import leasestore.ledger.GrantResult;
 import leasestore.ledger.Ledger;
 import leasestore.ledger.LedgerException;
+import leasestore.ledger.LedgerWork;
+import leasestore.ledger.RolledBackException;
+import leasestore.ledger.Spend;
 import leasestore.ledger.WalletRejectedException;
 import leasestore.spring.Fixtures;
+import leasestore.spring.Leases;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.BeforeEach;
@@ -31,13 +37,18 @@ import org.junit.jupiter.api.TestInstance;
 import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
 import org.junit.jupiter.api.extension.RegisterExtension;
 import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.boot.builder.SpringApplicationBuilder;
 import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.context.PayloadApplicationEvent;
+import org.springframework.dao.DataAccessException;
+import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DataSourceTransactionManager;
-import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.transaction.TransactionDefinition;
+import org.springframework.transaction.event.TransactionPhase;
+import org.springframework.transaction.event.TransactionalApplicationListener;
 import org.springframework.transaction.support.DefaultTransactionDefinition;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
@@ -68,7 +79,7 @@ class SpringGrantTest {
             CREATE TABLE wallet AS SELECT generate_series(1, 100)::bigint AS player, 1000::bigint AS gold;
             CREATE FUNCTION credit(entry ledger_entry) RETURNS bigint LANGUAGE sql AS $$
                 UPDATE wallet SET gold = gold + entry.amount WHERE player = entry.player_id::bigint RETURNING gold $$;
-            SELECT ledger_set_wallet('credit')"""));
+            SELECT ledger_set_wallet('credit', spends => true)"""));
     }
 
     @BeforeEach
@@ -107,18 +118,60 @@ class SpringGrantTest {
         assertEquals(1_390, gold());
     }
 
-    @Test
-    void aRefundWaitsForASpend() {
-        ledger.grant(Grant.of(player, "pack-1").item("gold", 500).sourceKey("store:1"));
-        ledger.transaction(Ledger.playerLease(player), tx -> {
+    @ParameterizedTest
+    @ValueSource(strings = {"lease name", "playerTransaction", "lockPlayer"})
+    void aRefundWaitsForThePlayersTransaction(String form) {
+        ledger.grant(Grant.of(player, "pack-1").item("gold", 500).sourceKey("store:" + player));
+        LedgerWork<CompletableFuture<Void>, RuntimeException> work = tx -> {
             Wallet wallet = entities.find(Wallet.class, player);
-            var refund = inBackground(() -> ledger.voidSource("store:1", "refund"));
+            var refund = inBackground(() -> ledger.voidSource("store:" + player, "refund"));
             String waiters = "SELECT FROM pg_locks WHERE NOT granted AND pg_backend_pid() = ANY (pg_blocking_pids(pid))";
             Fixtures.await(() -> refund.isDone() || !tx.query(waiters, row -> null).isEmpty());
             wallet.gold -= 100;
             return refund;
-        }).join();
+        };
+        var refund = new AtomicReference<CompletableFuture<Void>>();
+        context.getBean(SpringLedgerContract.Annotated.class).inTransaction(() -> refund.set(switch (form) {
+            case "lease name" -> ledger.transaction(Ledger.playerLease(player), work);
+            case "playerTransaction" -> ledger.playerTransaction(player, "wallet", work);
+            default -> {
+                ledger.fence(Leases.current()).lockPlayer(player);
+                yield ledger.withoutLease(work);
+            }
+        }));
+        refund.get().join();
         assertEquals(900, gold());
+    }
+
+    @Test
+    void aConnectionThatBecameReadOnlyIsDiscarded() throws SQLException {
+        var pool = context.getBean(DataSource.class);
+        try (var first = pool.getConnection(); var second = pool.getConnection()) {
+            for (var connection : List.of(first, second)) {
+                connection.createStatement().execute("SET default_transaction_read_only = on");
+                connection.commit();
+            }
+        }
+        // Both connections must fail once, so each transaction keeps its own until the other has begun.
+        var both = new Phaser(2);
+        Stream.of(player, 99L).map(id -> inBackground(() -> assertThrows(RuntimeException.class, () -> template.executeWithoutResult(status -> {
+            both.arriveAndAwaitAdvance();
+            ledger.grant(Grant.of(id, "quest-1").item("gold", 500));
+        })))).toList().forEach(CompletableFuture::join);
+        template.execute(status -> grant("quest-1"));
+        assertEquals(1_500, gold());
+    }
+
+    @Test
+    void aJoinedCallOnASilentConnectionEndsAndReleasesItsLease() {
+        try (var other = application().properties("lease-store.ledger.call-timeout=500ms",
+            "spring.datasource.hikari.data-source-properties.socketFactory=" + MutedSockets.class.getName()).run()) {
+            var transactions = other.getBean(TransactionTemplate.class);
+            assertThrows(RuntimeException.class, () -> transactions.executeWithoutResult(status -> MutedSockets.during(() ->
+                other.getBean(Ledger.class).grant(Grant.of(player, "quest-1").item("gold", 500)))));
+            assertTrue(grant("quest-1").applied());
+            assertEquals(1_500, gold());
+        }
     }
 
     @ParameterizedTest
@@ -158,18 +211,64 @@ class SpringGrantTest {
         Fixtures.assertContains("READ COMMITTED", assertThrows(LedgerException.class, () -> strict.execute(status -> grant("quest-1"))).getMessage());
     }
 
+    @ParameterizedTest
+    @CsvSource({"BEFORE_COMMIT, AFTER_COMMIT", "BEFORE_COMMIT, AFTER_COMPLETION", "BEFORE_COMMIT, BEFORE_COMMIT", "AFTER_COMMIT, AFTER_COMPLETION"})
+    void listenersOfOneTransactionCanPayOnePlayer(TransactionPhase first, TransactionPhase second) {
+        template.executeWithoutResult(status -> {
+            listen(first, () -> makeEveryCall("first"));
+            listen(second, () -> makeEveryCall("second"));
+        });
+        assertEquals(2_000, gold());
+    }
+
     @Test
-    void aRoutingDataSourceSeesTheCallersThread() {
-        var shards = new AbstractRoutingDataSource() {
-            @Override
-            protected Object determineCurrentLookupKey() {
-                return Thread.currentThread();
-            }
-        };
-        shards.setTargetDataSources(Map.of(Thread.currentThread(), context.getBean(DataSource.class)));
-        shards.afterPropertiesSet();
-        Ledger routed = Ledger.withoutStore(new SpringTransactions(new DataSourceTransactionManager(shards))).schema(schema);
-        assertTrue(routed.grant(Grant.of(player, "quest-1").item("gold", 1)).applied());
+    void everyCallbackOfASynchronizationCanPay() {
+        ledger.withoutLease(tx -> {
+            TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+                @Override
+                public void beforeCommit(boolean readOnly) {
+                    makeEveryCall("first");
+                }
+
+                @Override
+                public void beforeCompletion() {
+                    makeEveryCall("second");
+                }
+
+                @Override
+                public void afterCommit() {
+                    makeEveryCall("third");
+                }
+
+                @Override
+                public void afterCompletion(int status) {
+                    ledger.withoutLease(apart -> grant("fourth"));
+                }
+            });
+            return null;
+        });
+        assertEquals(3_000, gold());
+    }
+
+    @Test
+    void aListenerCanPayAfterARollback() {
+        template.executeWithoutResult(status -> {
+            listen(TransactionPhase.AFTER_ROLLBACK, () -> makeEveryCall("apology"));
+            grant("quest-1");
+            status.setRollbackOnly();
+        });
+        assertEquals(1_500, gold());
+    }
+
+    /** The driver reports the commit of a failed transaction as a success. */
+    @Test
+    void anErrorThatAListenerSwallowsFailsTheCommit() {
+        var jdbc = context.getBean(JdbcTemplate.class);
+        assertThrows(RolledBackException.class, () -> template.executeWithoutResult(status -> listen(TransactionPhase.BEFORE_COMMIT, () -> {
+            grant("quest-1");
+            assertThrows(DataAccessException.class, () -> jdbc.execute("SELECT 1 / 0"));
+        })));
+        assertEquals(1_000, gold());
     }
 
     @ParameterizedTest
@@ -201,6 +300,20 @@ class SpringGrantTest {
 
     private GrantResult grant(String event) {
         return ledger.grant(Grant.of(player, event).item("gold", 500));
+    }
+
+    /** Adds 500 gold in all. */
+    private void makeEveryCall(String event) {
+        ledger.grant(Grant.of(player, event + "-pack").item("gold", 7).sourceKey(event + ":" + player));
+        ledger.voidSource(event + ":" + player, "refund");
+        ledger.spend(Spend.of(player, event + "-sale").cost("gold", 30));
+        ledger.voidEvent(player, event + "-sale", "mistake");
+        assertTrue(ledger.get(player, event + "-pack").isPresent());
+        grant(event);
+    }
+
+    private void listen(TransactionPhase phase, Runnable listener) {
+        TransactionalApplicationListener.forPayload(phase, Runnable::run).onApplicationEvent(new PayloadApplicationEvent<>(this, listener));
     }
 
     private long gold() {

@@ -1,0 +1,107 @@
+package leasestore.spring.ledger;
+
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.WeakHashMap;
+import javax.sql.DataSource;
+import org.springframework.transaction.ConfigurableTransactionManager;
+import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.TransactionExecution;
+import org.springframework.transaction.TransactionExecutionListener;
+import org.springframework.transaction.UnexpectedRollbackException;
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+
+/**
+ * Follows a transaction from its start, because a synchronization that is registered later misses the phase in progress.
+ * Spring also reports a finished transaction as active while its callbacks run, but work that joins it may never commit.
+ */
+final class TransactionProgress implements TransactionSynchronization {
+    /** By Spring's connection holder. A holder that the application has bound can serve several transactions in turn. */
+    private static final Map<Object, TransactionProgress> LATEST = Collections.synchronizedMap(new WeakHashMap<>());
+
+    private record Listener(DataSource database) implements TransactionExecutionListener {
+        @Override
+        public void afterBegin(TransactionExecution transaction, Throwable failure) {
+            Object holder = TransactionSynchronizationManager.getResource(database);
+            if (failure == null && holder != null && transaction.isNewTransaction() && TransactionSynchronizationManager.isSynchronizationActive()) {
+                var progress = new TransactionProgress();
+                LATEST.put(holder, progress);
+                TransactionSynchronizationManager.registerSynchronization(progress);
+            }
+        }
+
+        /** Runs after every synchronization's beforeCommit and beforeCompletion. */
+        @Override
+        public void beforeCommit(TransactionExecution transaction) {
+            if (transaction.isNewTransaction()) {
+                current(database).ifPresent(progress -> progress.check(transaction));
+            }
+        }
+    }
+
+    private final List<Runnable> checks = new ArrayList<>();
+    private final List<Runnable> endActions = new ArrayList<>();
+    private boolean finished;
+
+    private TransactionProgress() {}
+
+    static synchronized void watch(PlatformTransactionManager manager, DataSource database) {
+        var configurable = (ConfigurableTransactionManager) manager;
+        // The manager's own collection may be immutable, or in use.
+        var listeners = new ArrayList<>(configurable.getTransactionExecutionListeners());
+        if (listeners.stream().noneMatch(Listener.class::isInstance)) {
+            listeners.add(new Listener(database));
+            configurable.setTransactionExecutionListeners(listeners);
+        }
+    }
+
+    static Optional<TransactionProgress> current(DataSource database) {
+        return Optional.ofNullable(LATEST.get(TransactionSynchronizationManager.getResource(database)));
+    }
+
+    boolean isFinished() {
+        return finished;
+    }
+
+    void checkBeforeCommit(Runnable check) {
+        checks.add(check);
+    }
+
+    void onEnd(Runnable action) {
+        endActions.add(action);
+    }
+
+    @Override
+    public int getOrder() {
+        return HIGHEST_PRECEDENCE;
+    }
+
+    @Override
+    public void afterCommit() {
+        finish();
+    }
+
+    @Override
+    public void afterCompletion(int status) {
+        finish();
+    }
+
+    private void check(TransactionExecution transaction) {
+        checks.forEach(Runnable::run);
+        // Spring's JDBC manager commits a transaction that was marked during the callbacks, and then reports a rollback.
+        if (!checks.isEmpty() && transaction.isRollbackOnly()) {
+            throw new UnexpectedRollbackException("a callback before the commit marked the transaction as rollback-only");
+        }
+    }
+
+    private void finish() {
+        finished = true;
+        endActions.forEach(Runnable::run);
+        endActions.clear();
+        checks.clear();
+    }
+}

@@ -1,0 +1,229 @@
+package leasestore.spring.ledger;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import com.zaxxer.hikari.HikariDataSource;
+import jakarta.persistence.EntityManager;
+import jakarta.persistence.EntityManagerFactory;
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.util.List;
+import java.util.Map;
+import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
+import java.util.function.Consumer;
+import java.util.function.Supplier;
+import java.util.stream.IntStream;
+import javax.sql.DataSource;
+import leasestore.ledger.Grant;
+import leasestore.ledger.Ledger;
+import leasestore.spring.Fixtures;
+import org.hibernate.context.spi.CurrentTenantIdentifierResolver;
+import org.hibernate.engine.jdbc.connections.spi.AbstractDataSourceBasedMultiTenantConnectionProviderImpl;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.TestInstance;
+import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
+import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jdbc.datasource.DataSourceTransactionManager;
+import org.springframework.jdbc.datasource.DelegatingDataSource;
+import org.springframework.jdbc.datasource.DriverManagerDataSource;
+import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
+import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
+import org.springframework.orm.jpa.EntityManagerHolder;
+import org.springframework.orm.jpa.JpaTransactionManager;
+import org.springframework.orm.jpa.LocalContainerEntityManagerFactoryBean;
+import org.springframework.orm.jpa.vendor.HibernateJpaVendorAdapter;
+import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.TransactionDefinition;
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.transaction.support.TransactionTemplate;
+
+/** Two tenants, each with a ledger and a wallet in its own schema. Both use the same player and event ids. */
+@EnabledIfEnvironmentVariable(named = "JDBC_URL", matches = ".+")
+@TestInstance(TestInstance.Lifecycle.PER_CLASS)
+class TenantTest {
+    private static final List<String> TENANTS = List.of("north", "south");
+    private static final ThreadLocal<String> TENANT = ThreadLocal.withInitial(() -> "north");
+
+    private final String name = "test_" + UUID.randomUUID().toString().replace("-", "");
+    private final JdbcTemplate server = new JdbcTemplate(new DriverManagerDataSource(System.getenv("JDBC_URL")));
+    private final HikariDataSource pool = new HikariDataSource();
+    private final JdbcTemplate jdbc = new JdbcTemplate(pool);
+    private EntityManagerFactory factory;
+    private JpaTransactionManager hibernate;
+    private long player;
+
+    @BeforeAll
+    void start() {
+        server.execute("CREATE DATABASE " + name);
+        pool.setJdbcUrl(System.getenv("JDBC_URL").replaceFirst("(//[^/]*/)[^?]*", "$1" + name));
+        pool.setMaximumPoolSize(3);
+        for (String tenant : TENANTS) {
+            Ledger.withoutStore(pool).schema(tenant).installSchema();
+            new JdbcTemplate(inSchema(() -> tenant)).execute("""
+                CREATE TABLE wallet AS SELECT generate_series(1, 20)::bigint AS player, 0::bigint AS gold;
+                CREATE FUNCTION credit(entry ledger_entry) RETURNS bigint LANGUAGE sql AS $$
+                    UPDATE wallet SET gold = gold + entry.amount WHERE player = entry.player_id::bigint RETURNING gold $$;
+                SELECT ledger_set_wallet('credit')""");
+        }
+        var bean = new LocalContainerEntityManagerFactoryBean();
+        bean.setDataSource(pool);
+        bean.setPackagesToScan(Wallet.class.getPackageName());
+        bean.setJpaVendorAdapter(new HibernateJpaVendorAdapter());
+        bean.setJpaPropertyMap(Map.of("hibernate.multi_tenant_connection_provider", new Provider(), "hibernate.tenant_identifier_resolver", new Resolver()));
+        bean.afterPropertiesSet();
+        factory = bean.getObject();
+        hibernate = new JpaTransactionManager(factory);
+    }
+
+    @AfterAll
+    void stop() {
+        factory.close();
+        pool.close();
+        server.execute("DROP DATABASE " + name);
+    }
+
+    @Test
+    void outsideATransaction() {
+        assertEachTenantIsPaid(hibernate, Runnable::run);
+    }
+
+    @Test
+    void inATransaction() {
+        assertEachTenantIsPaid(hibernate, calls -> new TransactionTemplate(hibernate).executeWithoutResult(status -> calls.run()));
+    }
+
+    @Test
+    void afterACommit() {
+        assertEachTenantIsPaid(hibernate, calls -> new TransactionTemplate(hibernate).executeWithoutResult(status ->
+            TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+                @Override
+                public void afterCommit() {
+                    calls.run();
+                }
+            })));
+    }
+
+    @Test
+    void withOpenInView() {
+        assertEachTenantIsPaid(hibernate, this::inView);
+    }
+
+    @Test
+    void aConnectionThatJdbcBoundToTheThreadIsNotTheTenants() {
+        var supports = new TransactionTemplate(hibernate);
+        supports.setPropagationBehavior(TransactionDefinition.PROPAGATION_SUPPORTS);
+        player++;
+        supports.executeWithoutResult(status -> {
+            jdbc.execute("SET search_path = south");
+            Ledger.withoutStore(new SpringTransactions(hibernate)).grant(Grant.of(player, "quest-1").item("gold", 500));
+        });
+        assertEquals(List.of(500L, 0L), balances());
+    }
+
+    @Test
+    void aTenantThatDiffersFromTheRequestsIsRefused() {
+        Ledger ledger = Ledger.withoutStore(new SpringTransactions(hibernate));
+        player++;
+        as("north", () -> inView(() -> {
+            TENANT.set("south");
+            var error = assertThrows(IllegalStateException.class, () -> ledger.grant(Grant.of(player, "quest-1").item("gold", 500)));
+            Fixtures.assertContains("south", error.getMessage());
+        })).join();
+        assertEquals(List.of(0L, 0L), balances());
+    }
+
+    @Test
+    void withADataSourceThatSetsTheSchema() {
+        assertEachTenantIsPaid(new DataSourceTransactionManager(inSchema(TENANT::get)), Runnable::run);
+    }
+
+    @Test
+    void withARoutingDataSource() {
+        var routing = new AbstractRoutingDataSource() {
+            @Override
+            protected Object determineCurrentLookupKey() {
+                return TENANT.get();
+            }
+        };
+        routing.setTargetDataSources(Map.of("north", inSchema(() -> "north"), "south", inSchema(() -> "south")));
+        routing.afterPropertiesSet();
+        assertEachTenantIsPaid(new DataSourceTransactionManager(new LazyConnectionDataSourceProxy(routing)), Runnable::run);
+    }
+
+    private void assertEachTenantIsPaid(PlatformTransactionManager manager, Consumer<Runnable> scope) {
+        Ledger ledger = Ledger.withoutStore(new SpringTransactions(manager));
+        player++;
+        IntStream.range(0, 12).mapToObj(i -> as(TENANTS.get(i % 2), () -> scope.accept(() -> {
+            String event = "quest-" + i / 2;
+            Map<String, Long> items = Map.of("gold", i % 2 == 0 ? 1L : 100L);
+            assertTrue(ledger.grant(Grant.of(player, event).items(items)).applied());
+            assertEquals(items, ledger.get(player, event).orElseThrow().items());
+            ledger.voidEvent(player, i < 2 ? event : "other", "mistake");
+        }))).toList().forEach(CompletableFuture::join);
+        assertEquals(List.of(5L, 500L), balances());
+        assertEquals(0, pool.getHikariPoolMXBean().getActiveConnections());
+    }
+
+    private List<Long> balances() {
+        return TENANTS.stream().map(tenant -> jdbc.queryForObject("SELECT gold FROM " + tenant + ".wallet WHERE player = ?", Long.class, player)).toList();
+    }
+
+    private void inView(Runnable request) {
+        try (EntityManager entities = factory.createEntityManager()) {
+            TransactionSynchronizationManager.bindResource(factory, new EntityManagerHolder(entities));
+            entities.find(Wallet.class, player);
+            request.run();
+        } finally {
+            TransactionSynchronizationManager.unbindResource(factory);
+        }
+    }
+
+    private static CompletableFuture<Void> as(String tenant, Runnable request) {
+        return CompletableFuture.runAsync(() -> {
+            TENANT.set(tenant);
+            request.run();
+        }, task -> new Thread(task).start());
+    }
+
+    private DataSource inSchema(Supplier<String> schema) {
+        return new DelegatingDataSource(pool) {
+            @Override
+            public Connection getConnection() throws SQLException {
+                Connection connection = super.getConnection();
+                connection.setSchema(schema.get());
+                return connection;
+            }
+        };
+    }
+
+    @SuppressWarnings("serial")
+    private final class Provider extends AbstractDataSourceBasedMultiTenantConnectionProviderImpl<String> {
+        @Override
+        protected DataSource selectAnyDataSource() {
+            return pool;
+        }
+
+        @Override
+        protected DataSource selectDataSource(String tenant) {
+            return inSchema(() -> tenant);
+        }
+    }
+
+    private static final class Resolver implements CurrentTenantIdentifierResolver<String> {
+        @Override
+        public String resolveCurrentTenantIdentifier() {
+            return TENANT.get();
+        }
+
+        @Override
+        public boolean validateExistingCurrentSessions() {
+            return false;
+        }
+    }
+}
