@@ -8,7 +8,7 @@ import org.springframework.boot.autoconfigure.SpringBootApplication;
 public class RewardsApplication {
     public static void main(String[] args) {
         try (var context = SpringApplication.run(RewardsApplication.class)) {
-            System.out.println(context.getBean(Rewards.class).grant(Long.parseLong(args[0]), args[1]));
+            System.out.println(context.getBean(Shop.class).reward(Long.parseLong(args[0]), args[1]));
         }
     }
 }

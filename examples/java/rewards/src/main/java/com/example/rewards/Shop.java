@@ -1,47 +1,33 @@
 package com.example.rewards;
 
+import java.util.Map;
 import leasestore.ledger.Grant;
 import leasestore.ledger.GrantResult;
 import leasestore.ledger.Ledger;
-import leasestore.spring.Leases;
-import leasestore.spring.WithLease;
-import org.springframework.jdbc.core.simple.JdbcClient;
+import leasestore.ledger.Spend;
+import leasestore.ledger.SpendResult;
+import leasestore.ledger.VoidResult;
 import org.springframework.stereotype.Service;
-import org.springframework.transaction.annotation.Transactional;
 
-/** Writes other than rewards, in both forms of a fenced transaction. */
 @Service
-public class Shop {
-    private final Ledger ledger;
-    private final JdbcClient jdbc;
-
-    Shop(Ledger ledger, JdbcClient jdbc) {
-        this.ledger = ledger;
-        this.jdbc = jdbc;
+public record Shop(Ledger ledger) {
+    public GrantResult reward(long player, String event) {
+        return ledger.grant(Grant.of(player, event).item("gold", 500));
     }
 
-    public GrantResult buySword(long player, String order) {
-        return ledger.transaction(Ledger.playerLease(player), tx -> {
-            GrantResult sword = tx.grant(Grant.of(player, "shop:" + order).item("sword", 1));
-            if (sword.applied()) {
-                takeGold(player, 100);
-            }
-            return sword;
-        });
+    public SpendResult sellSword(long player, String order) {
+        return ledger.spend(Spend.of(player, "shop:" + order).cost("gold", 100).item("sword", 1));
     }
 
-    @WithLease(name = "lock:player-#{#player}", waitUpTo = "10s")
-    @Transactional
-    public void spend(long player, long gold) {
-        ledger.fence(Leases.current());
-        takeGold(player, gold);
+    public VoidResult takeBack(long player, String order) {
+        return ledger.voidEvent(player, "shop:" + order, "returned to the shop");
     }
 
-    private void takeGold(long player, long gold) {
-        int changed = jdbc.sql("UPDATE wallet SET balance = balance - :gold WHERE player = :player AND item = 'gold' AND balance >= :gold")
-            .param("player", player).param("gold", gold).update();
-        if (changed == 0) {
-            throw new IllegalStateException("player " + player + " has less than " + gold + " gold");
-        }
+    public GrantResult purchase(long player, String purchase, Map<String, Long> items) {
+        return ledger.grant(Grant.of(player, "purchase:" + purchase).items(items).sourceKey(purchase));
+    }
+
+    public VoidResult refund(String purchase) {
+        return ledger.voidSource(purchase, "refunded by the store");
     }
 }

@@ -7,6 +7,7 @@ import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
+import leasestore.spring.ledger.LedgerAutoConfiguration;
 import org.flywaydb.core.Flyway;
 import org.flywaydb.core.api.callback.Callback;
 import org.flywaydb.core.api.configuration.FluentConfiguration;
@@ -15,7 +16,10 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
 import org.junit.jupiter.api.io.TempDir;
 import org.springframework.boot.SpringApplication;
+import org.springframework.boot.autoconfigure.ImportAutoConfiguration;
+import org.springframework.boot.flyway.autoconfigure.FlywayAutoConfiguration;
 import org.springframework.boot.flyway.autoconfigure.FlywayConfigurationCustomizer;
+import org.springframework.boot.jdbc.autoconfigure.DataSourceAutoConfiguration;
 import org.springframework.jdbc.core.simple.JdbcClient;
 import org.springframework.jdbc.datasource.DriverManagerDataSource;
 
@@ -27,6 +31,7 @@ class FlywayRollbackTest {
         VALUES (2, 'lease-store ledger', 'JDBC', 'leasestore.spring.ledger.LedgerMigration', 1, 'postgres', 1, true)""";
 
     /** Drops the callback beans, as an application does that sets its own callbacks. */
+    @ImportAutoConfiguration({DataSourceAutoConfiguration.class, FlywayAutoConfiguration.class, LedgerAutoConfiguration.class})
     static class OwnCallbacks implements FlywayConfigurationCustomizer {
         @Override
         public void customize(FluentConfiguration configuration) {
@@ -62,7 +67,7 @@ class FlywayRollbackTest {
     }
 
     private static void start(String url, String mode, String locations) {
-        new SpringApplication(RewardsApplication.class, OwnCallbacks.class).run("--spring.datasource.url=" + url,
+        new SpringApplication(OwnCallbacks.class).run("--spring.datasource.url=" + url,
             "--lease-store.client.enabled=false", "--lease-store.ledger.flyway=" + mode, "--spring.flyway.locations=" + locations).close();
     }
 }

@@ -133,7 +133,7 @@ class ShopTest {
 
     @Test
     void aChargeThatCannotBeRecordedIsKeptUntilItIsClosed() {
-        jdbc.sql("INSERT INTO wallet VALUES (?, 'gold', ?)").params(player, Long.MAX_VALUE).update();
+        jdbc.sql("ALTER TABLE wallet ADD CHECK (player <> " + player + ")").update();
         assertThrows(RuntimeException.class, () -> checkout.pay(order, toss.authenticate(order, "DONE")));
         assertEquals(List.of(PaymentOutcome.UNRECORDED), states());
         assertTrue(checkout.closeUnrecorded(checkout.finishAbandoned(Duration.ZERO).get(0).attempt().attemptId(), "refunded"));
