@@ -7,13 +7,12 @@ import { BlockedError, Ledger } from "fence-client";
 import pg from "pg";
 
 import { client, newId } from "./fixture.js";
-import { createGame, emptyDatabase, goldOf, quest, until } from "./game.js";
+import { createGame, emptyDatabase, goldOf, newPlayers, quest, until } from "./game.js";
 
 const CHECKS_TIMES = process.env.LEASE_TEST_CHECK_TIMES === "1";
 const game = await createGame();
 const ledger = new Ledger(client, game.pool, { waitMs: Infinity });
 
-const newPlayers = (length: number): string[] => Array.from({ length }, newId);
 const grantAll = (players: string[], event?: string): Promise<unknown> =>
     Promise.all(players.map((player) => ledger.grant(quest(player, event))));
 

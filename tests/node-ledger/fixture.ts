@@ -85,7 +85,7 @@ export function terminatingRelay(t: TestContext, when: "before" | "after"): Prom
     });
 }
 
-async function startRelay(t: TestContext, forward: (front: Socket, back: Socket) => void): Promise<string> {
+export async function startRelay(t: TestContext, forward: (front: Socket, back: Socket) => void): Promise<string> {
     const server = createServer({ noDelay: true }, (front) => {
         const back = connect({ host: "127.0.0.1", port: Number(new URL(url).port), noDelay: true });
         forward(front, back);

@@ -5,20 +5,21 @@ import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import type { TestContext } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { Ledger, type Reward } from "fence-client";
+import { Ledger, type Reward, type Spend } from "fence-client";
 import pg from "pg";
 
 import { newId, pool, servers, url } from "./fixture.js";
 
 /** It rejects a negative balance, and every entry of a banned player. */
 const WALLET = `
-    CREATE TABLE wallet (player text, item text, balance bigint CONSTRAINT solvent CHECK (balance >= 0), PRIMARY KEY (player, item));
+    CREATE TABLE wallet (player text, item text, balance bigint CONSTRAINT solvent CHECK (balance >= 0),
+        written_by bigint DEFAULT txid_current(), PRIMARY KEY (player, item));
     CREATE TABLE banned (player text);
     CREATE FUNCTION credit(entry ledger.ledger_entry) RETURNS bigint LANGUAGE sql AS $$
-        INSERT INTO wallet SELECT entry.player_id, entry.item, greatest(entry.amount, 0)
-        WHERE entry.player_id NOT IN (TABLE banned)
-        ON CONFLICT (player, item) DO UPDATE SET balance = wallet.balance + entry.amount RETURNING balance $$;
-    SELECT ledger.ledger_set_wallet('credit')`;
+        INSERT INTO wallet VALUES (entry.player_id, entry.item, 0) ON CONFLICT DO NOTHING;
+        UPDATE wallet SET balance = balance + entry.amount
+        WHERE player = entry.player_id AND item = entry.item AND player NOT IN (TABLE banned) RETURNING balance $$;
+    SELECT ledger.ledger_set_wallet('credit', spends => true)`;
 
 export interface Game {
     readonly url: string;
@@ -41,6 +42,36 @@ export async function createGame(): Promise<Game> {
 
 export function quest(player = newId(), event = "quest-1"): Reward & { player: string } {
     return { player, event, items: { gold: 500 } };
+}
+
+export function sword(player: string, event = "shop:1"): Spend & { player: string } {
+    return { player, event, cost: { gold: 100 }, items: { sword: 1 } };
+}
+
+export function newPlayers(length: number): string[] {
+    return Array.from({ length }, newId);
+}
+
+/** The call's outcome, or the name of its error. */
+export function outcomeOf(call: Promise<{ outcome: string }>): Promise<string> {
+    return call.then(
+        ({ outcome }) => outcome,
+        (error: unknown) => (error as Error).name,
+    );
+}
+
+/** Counts the calls by `outcomeOf`. */
+export async function tally(calls: Promise<{ outcome: string }>[]): Promise<Record<string, number>> {
+    const counts: Record<string, number> = {};
+    for (const outcome of await Promise.all(calls.map(outcomeOf)))
+        counts[outcome] = outcome in counts ? counts[outcome] + 1 : 1;
+    return counts;
+}
+
+/** The number of transactions that created these players' wallets. */
+export async function commitsOf({ pool }: Game, players: string[]): Promise<number> {
+    const commits = "SELECT DISTINCT written_by FROM wallet WHERE player = ANY ($1)";
+    return (await pool.query(commits, [players])).rows.length;
 }
 
 export async function goldOf({ pool }: Game, ...players: string[]): Promise<number> {

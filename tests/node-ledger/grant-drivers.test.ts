@@ -8,7 +8,7 @@ import { type Database, Ledger, OutcomeUnknownError, type QueryFunction, WalletR
 
 import { DRIVERS, prisma6, QUERY_DRIVERS } from "./drivers.js";
 import { client, newId, oddSchema, relay, url as sharedUrl } from "./fixture.js";
-import { createGame, goldOf, quest } from "./game.js";
+import { commitsOf, createGame, goldOf, newPlayers, quest, sword, tally } from "./game.js";
 import { behindPgBouncer, PGBOUNCER } from "./pgbouncer.js";
 
 const BIGINT_MAX = 2n ** 63n - 1n;
@@ -44,7 +44,15 @@ for (const [name, connect] of Object.entries(ALL_DRIVERS)) {
         });
         await assert.rejects(ledger.grant({ ...purchase, event: "other" }), { constraint: "source_key" });
         const { grantedAt, ...record } = (await ledger.get(key)) ?? assert.fail();
-        assert.deepEqual(record, { status: "granted", claimId, delivery: "wallet", reason: null, ...details });
+        assert.deepEqual(record, {
+            status: "granted",
+            claimId,
+            delivery: "wallet",
+            reason: null,
+            cost: null,
+            owed: null,
+            ...details,
+        });
         assert(Math.abs(Number(grantedAt) - Date.now()) < 600_000);
 
         assert.deepEqual(await ledger.voidSource({ sourceKey: details.sourceKey, reason: "refunded" }), {
@@ -53,11 +61,43 @@ for (const [name, connect] of Object.entries(ALL_DRIVERS)) {
             delivery: "wallet",
             balances: { gold: 0n, rare_gems: 0n },
             problem: null,
+            wasGranted: true,
+            owed: null,
         });
         assert.equal((await ledger.voidEvent({ ...key, reason: "again" })).outcome, "voided");
         assert.equal((await ledger.grant(purchase)).outcome, "voided");
         await assert.rejects(ledger.voidEvent({ ...key, event: "quest:NaN", reason: "refunded" }), RangeError);
         assert.equal(await goldOf(game, key.player), 0);
+    });
+
+    test(`${name}: sells an item, takes it back, and reports what a refund leaves owed`, async (t) => {
+        const ledger = await open(t);
+        const player = newId();
+        const key = { player, event: "shop:1" };
+        await ledger.grant({ ...quest(player), sourceKey: player });
+        const item = '보석"\\';
+        await assert.rejects(ledger.spend({ ...key, cost: { gold: 1, [item]: 1 } }), {
+            name: "InsufficientBalanceError",
+            item,
+        });
+        assert.deepEqual((await ledger.spend(sword(player))).balances, { gold: 400n, sword: 1n });
+        const { cost, items } = (await ledger.get(key)) ?? assert.fail();
+        assert.deepEqual([cost, items], [{ gold: 100n }, { sword: 1n }]);
+        assert.deepEqual((await ledger.voidSource({ sourceKey: player, reason: "refunded" })).owed, { gold: 500n });
+        assert.deepEqual((await ledger.voidEvent({ ...key, reason: "support" })).balances, { gold: 500n, sword: 0n });
+        await assert.rejects(ledger.spend(sword(player)), { name: "ClaimVoidedError" });
+        assert.equal(await goldOf(game, player), 500);
+    });
+
+    test(`${name}: shares statements only if the ledger recognizes it`, async (t) => {
+        const driver = await connect(game.url);
+        t.after(() => driver.close());
+        for (const db of [driver.db, new Proxy(driver.db, {})]) {
+            const ledger = new Ledger(null, db);
+            const players = newPlayers(4);
+            await Promise.all(players.map((player) => ledger.grant(quest(player))));
+            assert.equal(await commitsOf(game, players), db === driver.db && !(name in QUERY_DRIVERS) ? 1 : 4);
+        }
     });
 
     test(`${name}: a lost reply is an unknown outcome`, async (t) => {
@@ -91,12 +131,25 @@ for (const [name, connect] of Object.entries(ALL_DRIVERS)) {
                 await tx.grant({ ...reward, event: "quest-2", items: { gold: BIGINT_MAX } });
             });
             await assert.rejects(overflow, WalletRejectedError);
-            await assert.rejects(
-                ledger.transaction(lease, () => ledger.grant(reward)),
-                /use tx.grant/,
-            );
             assert.deepEqual((await ledger.transaction(lease, (tx) => tx.grant(reward))).balances, { gold: 500n });
             assert.equal(await goldOf(game, reward.player), 500);
+        });
+
+        test(`${name}: calls on the ledger join its transaction`, async (t) => {
+            const ledger = await open(t);
+            const player = newId();
+            const work = async (): Promise<void> => {
+                assert.deepEqual(await tally([ledger.spend(sword(player))]), { InsufficientBalanceError: 1 });
+                await ledger.grant(quest(player));
+                assert.equal((await ledger.spend(sword(player))).balances?.gold, 400n);
+            };
+            await assert.rejects(
+                ledger.playerTransaction(player, () => work().then(() => assert.fail("undo"))),
+                /undo/,
+            );
+            assert.equal(await goldOf(game, player), 0);
+            await ledger.playerTransaction(player, work);
+            assert.equal(await goldOf(game, player), 400);
         });
     } else {
         test(`${name}: installs a ledger, whose grants go to the outbox`, async (t) => {

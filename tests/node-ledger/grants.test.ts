@@ -11,6 +11,7 @@ import {
     StaleTokenError,
     StoreUnavailableError,
 } from "fence-client";
+import pg from "pg";
 
 import { client, newId, servers } from "./fixture.js";
 import { createGame, goldOf, quest, storeRelay, until } from "./game.js";
@@ -36,6 +37,7 @@ test("concurrent calls share a statement, and keep their own outcomes", async ()
     const storeless = new Ledger(
         null,
         before(() => statements++),
+        { shareStatements: true },
     );
     const [paid, refunded] = [quest(), quest()];
     await ledger.voidEvent({ player: refunded.player, event: refunded.event, reason: "refunded" });
@@ -67,44 +69,24 @@ test("a reward that the caller changes after the call is granted as it was", asy
     assert.deepEqual((await call).balances, { gold: 1n });
 });
 
-test("a rejected reversal leaves the void in force", async () => {
-    const { player, event } = quest();
-    await ledger.grant(quest(player));
-    await game.pool.query("UPDATE wallet SET balance = 100 WHERE player = $1", [player]);
-    const { delivery, problem } = await ledger.voidEvent({ player, event, reason: "refunded" });
-    assert.equal(delivery, "dead_letter");
-    assert.match(String(problem), /solvent/);
-    assert.equal((await ledger.grant(quest(player))).outcome, "voided");
-});
+for (const shareStatements of [true, false]) {
+    test(`a grant acquires again only if it lost its lease (shareStatements: ${String(shareStatements)})`, async () => {
+        const reward = quest();
+        const name = ledger.playerLease(reward.player);
+        let statements = 0;
+        const pauseOnce = async (): Promise<void> => {
+            if (statements++ > 0) return;
+            Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 600);
+            await ledger.transaction(name, () => undefined);
+        };
+        const pausing = new Ledger(client, before(pauseOnce), { ttlMs: 500, shareStatements });
+        assert.equal((await pausing.grant(reward)).outcome, "applied");
+        assert.equal(statements, 2);
 
-test("a call does not wait for the transaction that awaits it, but does for any other", async () => {
-    const { player, event } = quest();
-    const [later] = await ledger.transaction(ledger.playerLease(player), async () => {
-        await assert.rejects(ledger.voidEvent({ player, event, reason: "refunded" }), /after the transaction/);
-        await assert.rejects(ledger.voidSource({ sourceKey: player, reason: "refunded" }), /after the transaction/);
-        await assert.rejects(Promise.all([ledger.grant(quest(player))]), /use tx.grant/);
-        const unawaited = ledger.grant(quest(player));
-        await ledger.grant(quest());
-        return [unawaited];
+        await game.pool.query("SELECT ledger.ledger_fence($1, $2)", [name, Number.MAX_SAFE_INTEGER]);
+        await assert.rejects(pausing.grant(quest(reward.player, "quest-2")), StaleTokenError);
     });
-    assert.equal((await later).outcome, "applied");
-});
-
-test("a grant acquires again after it lost its lease, but not if the store's tokens are behind", async () => {
-    const reward = quest();
-    const name = ledger.playerLease(reward.player);
-    let statements = 0;
-    const pauseOnce = async (): Promise<void> => {
-        if (statements++ > 0) return;
-        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 600);
-        await ledger.transaction(name, () => undefined);
-    };
-    assert.equal((await new Ledger(client, before(pauseOnce), { ttlMs: 500 }).grant(reward)).outcome, "applied");
-    assert.equal(statements, 2);
-
-    await game.pool.query("SELECT ledger.ledger_fence($1, $2)", [name, Number.MAX_SAFE_INTEGER]);
-    await assert.rejects(ledger.grant(quest(reward.player, "quest-2")), StaleTokenError);
-});
+}
 
 test("close() waits for a grant that has its lease, and releases it", async () => {
     const closing = await FenceClient.connect(servers);
@@ -113,7 +95,7 @@ test("close() waits for a grant that has its lease, and releases it", async () =
     const own = new Ledger(
         closing,
         before(() => void (closed = closing.close())),
-        { ttlMs: 600_000 },
+        { ttlMs: 600_000, shareStatements: true },
     );
     const call = own.grant(reward);
     await until(() => closed !== undefined);
@@ -156,7 +138,8 @@ test("a short outage neither fails nor opens a call", async (t) => {
 
 test("metrics report outcomes, takeovers and latency", async () => {
     const metrics: CallMetric[] = [];
-    const measured = new Ledger(client, game.pool, { onMetric: (metric) => metrics.push(metric) });
+    const successors = new pg.Pool({ connectionString: game.url, allowExitOnIdle: true });
+    const measured = new Ledger(client, successors, { onMetric: (metric) => metrics.push(metric) });
     const reward = quest();
     const name = ledger.playerLease(reward.player);
     for (const succeed of [() => measured.grant(reward), () => measured.transaction(name, (tx) => tx.grant(reward))]) {

@@ -5,7 +5,7 @@ import { FenceClient, type Lease, Ledger } from "fence-client";
 import pg from "pg";
 
 import { newId, pool, servers, url } from "./fixture.js";
-import { quest, until } from "./game.js";
+import { until } from "./game.js";
 
 type Call = (ledger: Ledger, lease: Lease, player: string) => Promise<unknown>;
 
@@ -23,7 +23,6 @@ describe("a call inside a transaction warns, and runs after it", { concurrency: 
         ["on its name", (ledger, { name }) => ledger.transaction(name, nothing)],
         ["on its lease", (ledger, lease) => ledger.transaction(lease, nothing)],
         ["on its connection", (ledger) => ledger.withoutLease(nothing), true],
-        ["a grant that it does not await", (ledger, _lease, player) => ledger.grant(quest(player))],
         ["a payment", pay],
     ];
     for (const [title, call, sharesConnection] of cases) {

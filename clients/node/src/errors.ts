@@ -1,6 +1,8 @@
 /** The base class of the client's errors. Invalid arguments throw a `TypeError` or a `RangeError` instead. */
 export class FenceError extends Error {
     override readonly name: string = "FenceError";
+    /** Whether the same call can succeed later, without a change to the program, its setup or its data. */
+    readonly retryable: boolean = false;
 }
 
 /** The holder of a lease, as the store reported it. */
@@ -18,6 +20,7 @@ export interface Holder {
 /** Another holder still had the lease when the wait ended. */
 export class LeaseHeldError extends FenceError {
     override readonly name = "LeaseHeldError";
+    override readonly retryable: boolean = true;
 
     constructor(
         message: string,
@@ -30,6 +33,7 @@ export class LeaseHeldError extends FenceError {
 /** The lease is no longer held, and the work that it protects must stop. */
 export class LeaseLostError extends FenceError {
     override readonly name = "LeaseLostError";
+    override readonly retryable: boolean = true;
 
     constructor(
         readonly leaseName: string,
@@ -47,16 +51,21 @@ export class LeaseLostError extends FenceError {
 /** No node could serve the request. It was not applied. */
 export class StoreUnavailableError extends FenceError {
     override readonly name = "StoreUnavailableError";
+    override readonly retryable: boolean = true;
 }
 
 /** The request got no answer and may have been applied. After an acquire, the client cancels it in the background. */
 export class OutcomeUnknownError extends FenceError {
     override readonly name = "OutcomeUnknownError";
+    override readonly retryable: boolean = true;
 }
+
+const PASSING_REFUSALS = ["HOLDOFF", "LIMIT"];
 
 /** The store refused the request. It was not applied. */
 export class RequestRefusedError extends FenceError {
     override readonly name = "RequestRefusedError";
+    override readonly retryable: boolean;
 
     constructor(
         message: string,
@@ -64,12 +73,14 @@ export class RequestRefusedError extends FenceError {
         readonly code: string,
     ) {
         super(message);
+        this.retryable = PASSING_REFUSALS.includes(code);
     }
 }
 
-/** The client was closed before or during the call. */
+/** The client was closed before or during the call. Another client can retry it. */
 export class ClientClosedError extends FenceError {
     override readonly name = "ClientClosedError";
+    override readonly retryable: boolean = true;
 }
 
 /** @internal Names leases in a message. */

@@ -8,6 +8,7 @@ export class LedgerError extends FenceError {
 /** The database refused the token, or the session ended after the lease was lost. Retry only under a new lease. */
 export class StaleTokenError extends LedgerError {
     override readonly name = "StaleTokenError";
+    override readonly retryable: boolean = true;
 }
 
 export type Constraint = "attempt_id" | "reward_event_id" | "source_key" | "void";
@@ -25,7 +26,7 @@ export class ConflictError extends LedgerError {
     }
 }
 
-/** The purchase was refunded before its claim arrived. Nothing is owed, so acknowledge the message. */
+/** The event of a claim or spend was voided. Nothing is owed, so acknowledge the message. */
 export class ClaimVoidedError extends ConflictError {
     override readonly name = "ClaimVoidedError";
 }
@@ -33,9 +34,10 @@ export class ClaimVoidedError extends ConflictError {
 /** Another transaction holds the fence and could not be ended. The message names the remedy. */
 export class TakeoverFailedError extends LedgerError {
     override readonly name = "TakeoverFailedError";
+    override readonly retryable: boolean = true;
 }
 
-/** The ledger's schema is missing, too old or not granted to this role. The message names the remedy. */
+/** The ledger's schema is missing, too old or not granted, or its wallet is unusable. The message names the remedy. */
 export class SchemaError extends LedgerError {
     override readonly name = "SchemaError";
 }
@@ -67,4 +69,19 @@ export class WalletRejectedError extends LedgerError {
 /** Another transaction kept the player's rows locked. Nothing was stored, and the call can be repeated. */
 export class BlockedError extends LedgerError {
     override readonly name = "BlockedError";
+    override readonly retryable: boolean = true;
+}
+
+/** The player cannot pay. Nothing was stored, so the spend can be repeated once the balance has risen. */
+export class InsufficientBalanceError extends LedgerError {
+    override readonly name = "InsufficientBalanceError";
+
+    constructor(
+        message: string,
+        /** The item of which the player has too little. */
+        readonly item: string,
+        options?: { cause?: unknown },
+    ) {
+        super(message, options);
+    }
 }

@@ -6,6 +6,7 @@ import {
     ClaimVoidedError,
     ConflictError,
     type Constraint,
+    InsufficientBalanceError,
     LedgerError,
     NoTransactionError,
     RolledBackError,
@@ -89,9 +90,8 @@ export function isBlocked(error: unknown): boolean {
     return /^(55P03|40P01|57014)$/.test(serverErrorOf(error)?.state ?? "");
 }
 
-/** The database's encoding lacks a character. That fails the whole statement before it runs. */
-export function isUntranslatable(error: unknown): boolean {
-    return serverErrorOf(error)?.state === "22P05";
+export function isReadOnly(error: unknown): boolean {
+    return serverErrorOf(error)?.state === "25006";
 }
 
 function hasExpired(error: unknown): boolean {
@@ -115,6 +115,11 @@ function conflict(message: string, cause: unknown): ConflictError {
     return new ConflictError(message, constraint, { cause });
 }
 
+function insufficientBalance({ message, constraint = "" }: ServerError, cause: unknown): InsufficientBalanceError {
+    const quoted = /insufficient balance of ("(?:[^"\\]|\\.)*")/.exec(message)?.[1];
+    return new InsufficientBalanceError(message, quoted ? (JSON.parse(quoted) as string) : constraint, { cause });
+}
+
 /** For any statement, since an application may also call the SQL functions itself. */
 export function statementFailure(cause: unknown): unknown {
     if (cause instanceof FenceError) return cause;
@@ -131,6 +136,8 @@ export function statementFailure(cause: unknown): unknown {
             return new TakeoverFailedError(error.message, { cause });
         case "FN008":
             return new WalletRejectedError(error.message, error.constraint || undefined, { cause });
+        case "FN010":
+            return insufficientBalance(error, cause);
         default:
             return cause;
     }
@@ -148,9 +155,15 @@ function invalidArgument(problem: string, hint: string | undefined, cause: unkno
 }
 
 /** For a request that `ledger_grant_many` refused. */
-export function refusal(player: string, code: string, message: string, constraint: string | null): unknown {
+export function refusal(action: string, code: string, message: string, constraint: string | null): unknown {
     const cause = Object.assign(new Error(message), { code, constraint });
-    const named = `cannot grant to player ${player}: ${message}`;
+    const named = `cannot ${action}: ${message}`;
+    if (code === "55000") return new SchemaError(named, { cause });
+    if (message.startsWith('the grant has unknown fields: {"cost"')) {
+        return new SchemaError(`cannot ${action}: the ledger's schema is too old; call ledger.installSchema()`, {
+            cause,
+        });
+    }
     if (code === "FN008") return new WalletRejectedError(named, constraint ?? undefined, { cause });
     return /^(22|23514)/.test(code) ? invalidArgument(named, undefined, cause) : statementFailure(cause);
 }
@@ -168,6 +181,11 @@ export function functionFailure(cause: unknown, schema: string): unknown {
             const grants = `USAGE ON SCHEMA ${schema} and EXECUTE ON ALL FUNCTIONS IN SCHEMA ${schema}`;
             return new SchemaError(`${error.message}; grant this role ${grants}`, { cause });
         }
+        case "55000":
+            // Prisma drops the constraint's name. An older call that would bypass the wallet keeps the driver's error.
+            return /wallet/.test(error.message) && !error.message.includes("would bypass")
+                ? new SchemaError(error.message, { cause })
+                : cause;
         case "23514":
             return invalidArgument(error.message, error.hint, cause);
         default:

@@ -1,29 +1,41 @@
 import type { FenceClient } from "../client.js";
 import type { Fence, Lease, MultiLease } from "../lease.js";
-import { LEASE_RULES, type LeaseOptions, type } from "../options.js";
+import { LEASE_RULES, type LeaseOptions, range, type } from "../options.js";
 import { callback, fields, flag, oneOf, sqlText } from "./arguments.js";
 import { checkCheckout, CheckoutFlow } from "./checkout/flow.js";
 import type { Checkout, CheckoutOptions } from "./checkout/types.js";
+import { Dispatcher } from "./dispatcher.js";
 import type { Transact } from "./drivers/driver.js";
 import { driverOf } from "./drivers/index.js";
 import type { PaymentOptions, Payments } from "./payment-types.js";
 import { PaymentFlow } from "./payments.js";
+import { Calls } from "./rewards/calls.js";
 import * as encoding from "./rewards/encoding.js";
-import { Grants } from "./rewards/grants.js";
-import { PlayerLeases } from "./rewards/player-leases.js";
-import type { Granting, GrantResult, Reward, RewardKey, RewardRecord, VoidResult } from "./rewards/types.js";
-import { Voids } from "./rewards/voids.js";
-import { Writer } from "./rewards/writer.js";
+import { PoolTargets } from "./rewards/targets.js";
+import type {
+    EventRefund,
+    GrantResult,
+    Reward,
+    RewardCalls,
+    RewardKey,
+    RewardReport,
+    SourceRefund,
+    Spend,
+    SpendResult,
+    VoidReport,
+} from "./rewards/types.js";
 import { Runner } from "./runner.js";
 import { Schema } from "./schema.js";
 import type { Held } from "./scope.js";
-import { outcomeOf, Telemetry } from "./telemetry.js";
+import { Telemetry } from "./telemetry.js";
+import { unresolvedPayments } from "./transaction.js";
 import type {
     Database,
     FencedTransaction,
     Id,
     LedgerOptions,
     LedgerTransaction,
+    PlayerTransactionOptions,
     QueryFunction,
     TransactionOf,
     UnresolvedPayment,
@@ -31,7 +43,8 @@ import type {
 
 type Names = string | readonly string[];
 type LeaseOf<N> = N extends string ? Lease : N extends Names ? MultiLease : N;
-type Work<D, N, T> = (tx: FencedTransaction<TransactionOf<D>> & Granting, lease: LeaseOf<N>) => T | Promise<T>;
+type Work<D, N, T> = (tx: RewardCalls & FencedTransaction<TransactionOf<D>>, lease: LeaseOf<N>) => T | Promise<T>;
+type PlayerWork<D, T> = (tx: RewardCalls & LedgerTransaction<TransactionOf<D>>) => T | Promise<T>;
 
 const checkLedgerOptions = fields(
     "cannot create a ledger",
@@ -42,16 +55,14 @@ const checkLedgerOptions = fields(
         ttlMs: LEASE_RULES.ttlMs,
         waitMs: LEASE_RULES.waitMs,
         whenStoreUnavailable: oneOf("fail", "grant-unfenced"),
+        shareStatements: flag,
+        callTimeoutMs: range(1, 2 ** 31 - 1),
         onMetric: callback,
     },
 );
+const checkPlayerOptions = fields("cannot run a transaction", {}, { ...LEASE_RULES, lease: type("string", "object") });
 
 const committed = (): string => "committed";
-const voidOutcome = ({ outcome, delivery }: VoidResult): string => (delivery === "dead_letter" ? delivery : outcome);
-
-function nestedError(call: string, remedy = "call it after the transaction"): TypeError {
-    return new TypeError(`ledger.${call} could wait for the ledger transaction that awaits it; ${remedy}`);
-}
 
 /** The reward ledger in your PostgreSQL database. It opens no connection of its own, and needs no closing. */
 export class Ledger<D extends Database | QueryFunction = Database> {
@@ -59,8 +70,9 @@ export class Ledger<D extends Database | QueryFunction = Database> {
     readonly #telemetry: Telemetry;
     readonly #schema: Schema;
     readonly #runner: Runner<TransactionOf<D>>;
-    readonly #grants: Grants;
-    readonly #voids: Voids;
+    readonly #dispatcher: Dispatcher;
+    readonly #calls: Calls;
+    readonly #hasClient: boolean;
 
     /**
      * @param client With `null`, grants take no lease, and only the unique key makes them pay once.
@@ -75,14 +87,16 @@ export class Ledger<D extends Database | QueryFunction = Database> {
         const driver = driverOf(db);
         if (!driver.autocommit)
             throw new TypeError("cannot create a ledger on a transaction; pass that to ledger.fence");
-        const { ttlMs, waitMs = 30_000 } = options;
+        const { ttlMs, waitMs = 30_000, shareStatements } = options;
+        const isShared = (): boolean => shareStatements ?? driver.isPlain?.() ?? false;
+        this.#hasClient = client !== null;
         this.#transact = driver.transact;
         this.#telemetry = new Telemetry(client, options.onMetric);
-        this.#schema = new Schema(driver.autocommit, this.#telemetry, options);
+        this.#schema = new Schema(driver.autocommit, isShared, this.#telemetry, options);
         this.#runner = new Runner(client, driver, this.#schema, this.#telemetry, { ttlMs, waitMs });
-        const leases = client ? new PlayerLeases(client, options) : undefined;
-        this.#grants = new Grants(leases, new Writer(this.#schema), waitMs);
-        this.#voids = new Voids(this.#schema);
+        const pool = new PoolTargets(client, this.#schema, options, waitMs);
+        this.#dispatcher = new Dispatcher(driver, this.#schema, pool, shareStatements === true);
+        this.#calls = new Calls((name, call) => this.#dispatcher.run(name, call), this.#telemetry);
     }
 
     /** Installs or upgrades the ledger's tables and functions. It is safe to repeat, also from several processes. */
@@ -91,11 +105,11 @@ export class Ledger<D extends Database | QueryFunction = Database> {
     }
 
     /** The name of the ledger's schema, without quotes. */
-    async schema(): Promise<string> {
-        return (await this.#schema.statements()).schema;
+    schema(): Promise<string> {
+        return this.#dispatcher.schemaName();
     }
 
-    /** The name of the lease that `grant` takes. Use it for the player's other writes. */
+    /** The name of the lease that `grant` takes. `playerTransaction` takes it too. */
     playerLease(player: Id): string {
         encoding.player(player, "the player");
         return encoding.playerLease(player);
@@ -103,45 +117,51 @@ export class Ledger<D extends Database | QueryFunction = Database> {
 
     /** Grants an event to a player once, and credits the registered wallet. It is safe to repeat after any error. */
     grant(reward: Reward): Promise<GrantResult> {
-        return this.#telemetry.measure("grant", outcomeOf, async (trace) => {
-            encoding.checkReward(reward);
-            const player = String(reward.player);
-            const members = encoding.requestMembers(reward);
-            const isNested = this.#runner.open.awaitCaller(encoding.playerLease(player));
-            if (isNested && (await isNested)) throw nestedError("grant", "use tx.grant");
-            return this.#grants.add(player, members, trace);
-        });
+        return this.#calls.grant(reward);
     }
 
-    /** Voids an event before or after its grant, and takes its items back from the wallet. It is safe to repeat. */
-    voidEvent(request: RewardKey & { reason: string }): Promise<VoidResult> {
-        return this.#telemetry.measure("voidEvent", voidOutcome, async () => {
-            encoding.checkEventVoid(request);
-            const { event, reason } = request;
-            const player = String(request.player);
-            if (await this.#runner.open.awaitCaller()) throw nestedError("voidEvent");
-            return this.#voids.run("void_event", [player, event, reason], `an event of player ${player}`);
-        });
+    /**
+     * Takes the cost from the wallet and grants the items, together and once. Rejects with an `InsufficientBalanceError`
+     * if the player cannot pay, and with a `ClaimVoidedError` if the event was voided. It is safe to repeat after any error.
+     */
+    spend(spend: Spend): Promise<SpendResult> {
+        return this.#calls.spend(spend);
+    }
+
+    /** Voids an event before or after it happens: takes its items back, and returns its cost. It is safe to repeat. */
+    voidEvent(request: EventRefund): Promise<VoidReport> {
+        return this.#calls.voidEvent(request);
     }
 
     /** Like `voidEvent`, for every grant with the source key. */
-    voidSource(request: { sourceKey: string; reason: string }): Promise<VoidResult> {
-        return this.#telemetry.measure("voidSource", voidOutcome, async () => {
-            encoding.checkSourceVoid(request);
-            const { sourceKey, reason } = request;
-            if (await this.#runner.open.awaitCaller()) throw nestedError("voidSource");
-            return this.#voids.run("void_source_key", [sourceKey, reason], `the source key ${sourceKey}`);
-        });
+    voidSource(request: SourceRefund): Promise<VoidReport> {
+        return this.#calls.voidSource(request);
     }
 
-    /** Reads a reward. Returns `null` if it was neither granted nor voided. */
-    async get(key: RewardKey): Promise<RewardRecord | null> {
-        encoding.checkKey(key);
-        const values = [String(key.player), key.event];
-        const { open } = this.#runner;
-        if (open.shareConnection && (await open.awaitCaller())) throw nestedError("get");
-        const [row] = await this.#schema.call<encoding.RecordRow>("get", values);
-        return row ? encoding.rewardRecord(row) : null;
+    /** Reads a reward or a spend. Returns `null` if the event was neither applied nor voided. */
+    get(key: RewardKey): Promise<RewardReport | null> {
+        return this.#calls.get(key);
+    }
+
+    /** Like `transaction` under the player's lease. It also locks the player, so that even a void waits for it. */
+    playerTransaction<T>(player: Id, work: PlayerWork<D, T>): Promise<T>;
+    playerTransaction<T>(player: Id, options: PlayerTransactionOptions | undefined, work: PlayerWork<D, T>): Promise<T>;
+    async playerTransaction<T>(player: Id, second: unknown, third?: unknown): Promise<T> {
+        const [options = {}, work] = third === undefined ? [undefined, second] : [second, third];
+        checkPlayerOptions(options as object);
+        callback(work, "the last argument of ledger.playerTransaction");
+        const ownLease = this.playerLease(player);
+        const { lease, ...leaseOptions } = options as PlayerTransactionOptions;
+        const locked: PlayerWork<D, T> = async (tx) => {
+            await tx.lockPlayer(player);
+            return (work as PlayerWork<D, T>)(tx);
+        };
+        if (lease === undefined && !this.#hasClient) return this.withoutLease(locked);
+        return this.#transaction(
+            lease ?? ownLease,
+            Object.keys(leaseOptions).length > 0 ? leaseOptions : undefined,
+            locked,
+        );
     }
 
     /**
@@ -156,9 +176,12 @@ export class Ledger<D extends Database | QueryFunction = Database> {
         const [options, work] = third === undefined ? [undefined, second] : [second as LeaseOptions | undefined, third];
         type("string", "object")(target, "the lease or its name");
         callback(work, "the last argument of ledger.transaction");
+        return this.#transaction(target, options, work as Work<D, Held, T>);
+    }
+
+    #transaction<T>(target: Names | Held, options: LeaseOptions | undefined, work: Work<D, Held, T>): Promise<T> {
         return this.#telemetry.measure("transaction", committed, (trace) => {
-            const run = (lease: Held): Promise<T> =>
-                this.#runner.fenced(lease, (tx) => (work as Work<D, Held, T>)(tx, lease), { trace });
+            const run = (lease: Held): Promise<T> => this.#runner.fenced(lease, (tx) => work(tx, lease), { trace });
             if (typeof target === "string" || Array.isArray(target))
                 return this.#runner.leased(target, options ?? {}, run);
             if (options) throw new TypeError("lease options do not apply to a lease that is already held");
@@ -167,7 +190,7 @@ export class Ledger<D extends Database | QueryFunction = Database> {
     }
 
     /** Runs `work` in a transaction that is not fenced. */
-    async withoutLease<T>(work: (tx: LedgerTransaction<TransactionOf<D>> & Granting) => T | Promise<T>): Promise<T> {
+    async withoutLease<T>(work: (tx: RewardCalls & LedgerTransaction<TransactionOf<D>>) => T | Promise<T>): Promise<T> {
         callback(work, "the argument of ledger.withoutLease");
         return this.#telemetry.measure("transaction", committed, () => this.#runner.unfenced(work));
     }
@@ -176,29 +199,29 @@ export class Ledger<D extends Database | QueryFunction = Database> {
     async fence<Db extends Database>(
         transaction: Db,
         lease: Fence | MultiLease,
-    ): Promise<FencedTransaction<Db> & Granting> {
+    ): Promise<RewardCalls & FencedTransaction<Db>> {
         type("object")(lease, "the lease");
         return this.#runner.joined(driverOf(transaction), lease);
     }
 
     /** Like `fence`, without a lease. */
-    async join<Db extends Database>(transaction: Db): Promise<LedgerTransaction<Db> & Granting> {
+    async join<Db extends Database>(transaction: Db): Promise<RewardCalls & LedgerTransaction<Db>> {
         return this.#runner.joined(driverOf(transaction));
     }
 
     /** Charges orders once through one gateway. */
     checkout(options: CheckoutOptions<TransactionOf<D>>): Checkout {
         checkCheckout(options);
-        return new CheckoutFlow(this.#runner, this.#schema, this.#telemetry, options);
+        return new CheckoutFlow(this.#runner, this.#dispatcher, this.#telemetry, options);
     }
 
-    /** The older form of `checkout`, without webhooks or pending attempts. */
+    /** @deprecated Use `checkout`, which also handles webhooks and pending attempts. */
     payments(options: PaymentOptions<TransactionOf<D>>): Payments & { orderLease(order: Id): string } {
-        return new PaymentFlow(this.#runner, this.#schema, this.#telemetry, options);
+        return new PaymentFlow(this.#runner, this.#dispatcher, this.#telemetry, options);
     }
 
     /** Lists the payment attempts of at least this age that have no final result, oldest first. */
     unresolvedPayments(olderThanMs = 0): Promise<UnresolvedPayment[]> {
-        return this.#runner.unfenced((tx) => tx.unresolvedPayments(olderThanMs));
+        return this.#dispatcher.run("unresolvedPayments", ({ sql }) => unresolvedPayments(sql, olderThanMs));
     }
 }

@@ -5,10 +5,10 @@ import { callback, checkPayment, fields, flag } from "./arguments.js";
 import { CheckoutFlow, duration } from "./checkout/flow.js";
 import type { Hooks } from "./checkout/run.js";
 import type { CheckoutResult } from "./checkout/types.js";
+import type { Dispatcher } from "./dispatcher.js";
 import { LedgerError } from "./errors.js";
 import type { AbandonedResult, GatewayReply, PaymentOptions, PaymentResult, Payments } from "./payment-types.js";
 import type { Runner } from "./runner.js";
-import type { Schema } from "./schema.js";
 import type { Telemetry } from "./telemetry.js";
 import type { Id, PaymentRequest } from "./types.js";
 
@@ -69,13 +69,13 @@ function hooksOf<Db>(options: PaymentOptions<Db>): Hooks<Db> {
 export class PaymentFlow<Db> implements Payments {
     readonly #checkout: CheckoutFlow<Db>;
 
-    constructor(runner: Runner<Db>, schema: Schema, telemetry: Telemetry, options: PaymentOptions<Db>) {
+    constructor(runner: Runner<Db>, dispatcher: Dispatcher, telemetry: Telemetry, options: PaymentOptions<Db>) {
         checkCallbacks(options);
         if (options.keyLifetimeMs === undefined && !warned.has(telemetry)) {
             warned.add(telemetry);
             telemetry.warn(new LedgerError(NO_LIFETIME));
         }
-        this.#checkout = new CheckoutFlow(runner, schema, telemetry, hooksOf(options));
+        this.#checkout = new CheckoutFlow(runner, dispatcher, telemetry, hooksOf(options));
     }
 
     async pay(request: PaymentRequest, options?: LeaseOptions): Promise<PaymentResult> {

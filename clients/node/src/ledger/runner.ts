@@ -7,6 +7,7 @@ import type { Driver, Statement, Transact } from "./drivers/driver.js";
 import { LedgerError, NoTransactionError } from "./errors.js";
 import { failureAfterLoss, ISOLATION_REMEDY } from "./failures.js";
 import { OpenTransactions } from "./open-transactions.js";
+import { RunningWork } from "./running-work.js";
 import type { Schema } from "./schema.js";
 import { type Held, NO_TRANSACTION, Scope } from "./scope.js";
 import { columnsOf } from "./statements.js";
@@ -24,8 +25,8 @@ const NO_TRANSACTIONS =
 
 /** Runs work under leases and in transactions, for `Ledger` and its payments. */
 export class Runner<Db> {
-    readonly open: OpenTransactions;
-    #isolationCheck: Promise<void> | undefined;
+    readonly #open: OpenTransactions;
+    #hasCheckedIsolation = false;
 
     constructor(
         private readonly client: FenceClient | null,
@@ -34,7 +35,7 @@ export class Runner<Db> {
         private readonly telemetry: Telemetry,
         private readonly defaults: Pick<LeaseOptions, "ttlMs" | "waitMs">,
     ) {
-        this.open = new OpenTransactions(driver.connection !== undefined);
+        this.#open = new OpenTransactions(driver.connection !== undefined);
     }
 
     /** Like `withLease`, but the work's result stands even if the lease was lost: the database has decided. */
@@ -61,20 +62,23 @@ export class Runner<Db> {
     async fenced<T>(lease: Held, work: Work<Db, T>, options: { allowStale?: boolean; trace?: Trace } = {}): Promise<T> {
         const { allowStale, trace = { fenced: true, takeovers: 0 } } = options;
         const transact = await this.#transact();
-        const scope = new Scope(await this.schema.statements(), lease);
+        const scope = new Scope(await this.schema.statements(), this.schema.timeoutMs, lease);
         return await this.#run(transact, scope, work, () => scope.takeOver(trace, allowStale));
     }
 
     async unfenced<T>(work: Work<Db, T>): Promise<T> {
         const transact = await this.#transact();
-        const scope = new Scope(await this.schema.statements());
+        const scope = new Scope(await this.schema.statements(), this.schema.timeoutMs);
         return await this.#run(transact, scope, work);
     }
 
     /** Uses a transaction that the caller has begun. */
     async joined<Own>({ connection }: Driver, lease?: Held): Promise<Transaction<Own>> {
         if (!connection) throw new NoTransactionError(NO_TRANSACTION);
-        const scope = new Scope(await this.schema.statements(connection.call.bind(connection)), lease);
+        const statements = await this.schema.statements((statement, values) =>
+            this.schema.deadline().run(() => connection.call(statement, values)),
+        );
+        const scope = new Scope(statements, this.schema.timeoutMs, lease);
         await scope.join(connection);
         if (lease)
             await this.telemetry.measure(
@@ -86,13 +90,18 @@ export class Runner<Db> {
     }
 
     async #run<T>(transact: Transact, scope: Scope, work: Work<Db, T>, fence?: () => Promise<unknown>): Promise<T> {
-        const endWait = this.open.watchWait(scope.fences, (warning) => this.telemetry.warn(warning));
+        const endWait = this.#open.watchWait(scope.fences, (warning) => this.telemetry.warn(warning));
+        const place = this.#open.arrive();
+        const running = new RunningWork(this.driver.source?.(), scope, () => result);
+        const plan = { startsWithCall: fence !== undefined };
+        const result: Promise<T> = scope.run(transact, plan, this.#open.watchQueue(place), async () => {
+            await fence?.();
+            endWait?.();
+            const tx = new Transaction<Db>(scope, this.telemetry);
+            return this.#open.run(place, scope.fences, () => running.run(() => work(tx)));
+        });
         try {
-            return await scope.run(transact, { startsWithCall: fence !== undefined }, async () => {
-                await fence?.();
-                endWait?.();
-                return this.open.run(scope.fences, () => work(new Transaction(scope, this.telemetry)));
-            });
+            return await result;
         } finally {
             endWait?.();
         }
@@ -100,18 +109,19 @@ export class Runner<Db> {
 
     async #transact(): Promise<Transact> {
         if (!this.driver.transact) throw new TypeError(NO_TRANSACTIONS);
-        this.#isolationCheck ??= this.#checkIsolation().catch((error: unknown) => {
-            this.#isolationCheck = undefined;
-            throw error;
-        });
-        await this.#isolationCheck;
+        if (!this.#hasCheckedIsolation) {
+            this.#hasCheckedIsolation = true;
+            await this.#checkIsolation().catch((error: unknown) => {
+                this.#hasCheckedIsolation = false;
+                throw error;
+            });
+        }
         return this.driver.transact;
     }
 
     /** The application's own statements may rely on a higher level than the one that the ledger requires. */
     async #checkIsolation(): Promise<void> {
-        const { isolation, autocommit } = this.driver;
-        const level = isolation ?? columnsOf((await autocommit?.(DEFAULT_ISOLATION, [])) ?? [])[0]?.[0];
+        const level = this.driver.isolation ?? columnsOf(await this.schema.send(DEFAULT_ISOLATION, []))[0]?.[0];
         if (!level || /^read/i.test(level)) return;
         const problem = `the ledger's transactions run at READ COMMITTED, not at your default level (${level})`;
         this.telemetry.warn(new LedgerError(`${problem}; lock the rows that they read, and ${ISOLATION_REMEDY}`));

@@ -1,8 +1,9 @@
+import { Deadline } from "./deadline.js";
 import type { Call, Parameter, Statement, Transact } from "./drivers/driver.js";
 import { LedgerError } from "./errors.js";
 import { autocommitFailure, dialectFailure, installFailure } from "./failures.js";
 import { FIND_LEDGER, INSTALLER } from "./sql.js";
-import { columnsOf, type FunctionName, Statements } from "./statements.js";
+import { columnsOf, encodedText, type FunctionName, type Sql, Statements } from "./statements.js";
 import type { Telemetry } from "./telemetry.js";
 import type { LedgerOptions } from "./types.js";
 
@@ -16,8 +17,7 @@ const FIND: Statement = {
 
 /** The schema's name is encoded, because a DO block has no parameters. */
 function installSettings(schema = ""): string {
-    const name = `convert_from(decode('${Buffer.from(schema).toString("hex")}', 'hex'), 'UTF8')`;
-    return `PERFORM set_config('reward.schema', ${name}, true),
+    return `PERFORM set_config('reward.schema', ${encodedText(schema)}, true),
         set_config('reward.default_schema', '${DEFAULT_SCHEMA}', true),
         set_config('client_min_messages', 'warning', true);`;
 }
@@ -26,33 +26,57 @@ function installSettings(schema = ""): string {
 export class Schema {
     readonly #named: string | undefined;
     readonly #prepare: boolean | undefined;
+    readonly timeoutMs: number;
+    /** The installed ledgers that callers have found. */
+    readonly #found = new Map<string, Statements>();
+    /** The ledger of every caller. */
     #known: Statements | undefined;
     #finding: Promise<Statements> | undefined;
 
+    /** @param isShared Whether one caller's statement can serve another. If not, each may have its own search path. */
     constructor(
         private readonly autocommit: Call,
+        readonly isShared: () => boolean,
         private readonly telemetry: Telemetry,
-        { schema, prepare }: LedgerOptions,
+        { schema, prepare, callTimeoutMs = 30_000 }: LedgerOptions,
     ) {
         this.#named = schema;
         this.#prepare = prepare;
+        this.timeoutMs = callTimeoutMs;
         if (schema !== undefined) this.#known = new Statements(schema, prepare);
     }
 
-    /** A caller that holds a connection passes its own `call`, because the pool may have no other. */
-    statements(call?: Call): Statements | Promise<Statements> {
-        if (this.#known) return this.#known;
-        if (call) return this.#find(call);
-        return (this.#finding ??= this.#find(this.autocommit).finally(() => (this.#finding = undefined)));
+    deadline(): Deadline {
+        return new Deadline(this.timeoutMs);
     }
 
-    async call<Columns extends Parameter[]>(name: FunctionName, values: Parameter[]): Promise<Columns[]> {
-        const statements = await this.statements();
-        try {
-            return columnsOf(await this.autocommit(statements.get(name), values));
-        } catch (error) {
-            throw autocommitFailure(error, statements.quotedSchema);
-        }
+    /** A caller that holds a connection passes its own `call`, because the pool may have no other. */
+    statements(call?: Call, deadline = this.deadline()): Statements | Promise<Statements> {
+        if (this.#known && (this.#named !== undefined || this.isShared())) return this.#known;
+        if (call) return this.#find(call);
+        const find = (): Promise<Statements> =>
+            this.#find((statement, values) => this.send(statement, values, deadline));
+        if (!this.isShared()) return find();
+        return (this.#finding ??= find().finally(() => (this.#finding = undefined)));
+    }
+
+    send(statement: Statement, values: Parameter[], deadline = this.deadline()): ReturnType<Call> {
+        return deadline.run((expiry) => this.autocommit(statement, values, expiry));
+    }
+
+    /** Runs the statements of one call. */
+    within(deadline: Deadline): Sql {
+        let statements: Statements | undefined;
+        return {
+            call: async <Columns extends Parameter[]>(name: FunctionName, values: Parameter[]) => {
+                statements ??= await this.statements(undefined, deadline);
+                try {
+                    return columnsOf<Columns>(await this.send(statements.get(name), values, deadline));
+                } catch (error) {
+                    throw autocommitFailure(error, statements.quotedSchema);
+                }
+            },
+        };
     }
 
     /** A transaction is preferred, because it sets the isolation level, and its errors do not quote the installer. */
@@ -84,12 +108,11 @@ export class Schema {
             throw dialectFailure(error);
         });
         const [schema, installed, warning] = columnsOf(rows)[0] as [string, string, string | null];
-        const statements = new Statements(schema, this.#prepare);
+        const statements = this.#found.get(schema) ?? new Statements(schema, this.#prepare);
         // Until a ledger exists, another program may create it in another schema.
-        if (installed === "true" && !this.#known) {
-            this.#known = statements;
-            if (warning !== null) this.telemetry.warn(new LedgerError(warning));
-        }
-        return this.#known ?? statements;
+        if (installed !== "true") return statements;
+        if (warning !== null && !this.#found.has(schema)) this.telemetry.warn(new LedgerError(warning));
+        this.#found.set(schema, statements);
+        return this.isShared() ? (this.#known ??= statements) : statements;
     }
 }

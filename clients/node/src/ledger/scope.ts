@@ -1,8 +1,10 @@
 // The life of one transaction: its start, the statements that may still run in it, and its end.
 
+import { startTimeout } from "../clock.js";
 import type { Fence, MultiLease } from "../lease.js";
 import { fencesOf } from "./arguments.js";
-import type { Connection, Parameter, Transact, TransactionPlan } from "./drivers/driver.js";
+import { type Expiry, timeoutError } from "./deadline.js";
+import type { Connection, Parameter, Row, Statement, Transact, TransactionPlan } from "./drivers/driver.js";
 import { NoTransactionError, RolledBackError } from "./errors.js";
 import {
     commitFailure,
@@ -18,7 +20,7 @@ import type { Trace } from "./telemetry.js";
 import { WatchedPromise } from "./watched-promise.js";
 
 export type Held = Fence | MultiLease;
-type Argument = string | number | bigint | boolean | undefined;
+type Argument = string | number | bigint | boolean | null | undefined;
 
 const TAKEOVER_WAIT = "5 seconds";
 export const NO_TRANSACTION =
@@ -47,7 +49,6 @@ async function isRolledBack(transact: Transact, transactionId: string | undefine
 
 export class Scope {
     readonly fences: readonly Fence[];
-    readonly #statements: Statements;
     readonly #lease: Held | undefined;
     /** Set while the transaction is usable. */
     #connection: Connection | undefined;
@@ -58,27 +59,62 @@ export class Scope {
     #running = 0;
     readonly #results: WatchedPromise<unknown>[] = [];
     #firstFailure: unknown;
+    readonly #expiry: Expiry = {};
+    /** Ends the wait for the driver's transaction. */
+    #abandon: ((error: Error) => void) | undefined;
 
-    constructor(statements: Statements, lease?: Held) {
-        this.#statements = statements;
+    /** @param timeoutMs Limits each of the ledger's own statements, including BEGIN and COMMIT. */
+    constructor(
+        readonly statements: Statements,
+        private readonly timeoutMs: number,
+        lease?: Held,
+    ) {
         this.#lease = lease;
         this.fences = lease ? fencesOf(lease) : [];
     }
 
     get connection(): Connection {
+        if (this.#expiry.error) throw this.#expiry.error;
         if (!this.#connection) throw new NoTransactionError("the transaction has ended");
         return this.#connection;
     }
 
-    /** Runs `work` in a new transaction. */
-    async run<T>(transact: Transact, plan: TransactionPlan, work: () => T | Promise<T>): Promise<T> {
-        const progress: { work?: Promise<T>; isCommitting?: true } = {};
-        try {
-            await transact(async (connection) => {
+    /**
+     * Runs `work` in a new transaction.
+     *
+     * @param isQueued Whether a busy pool explains why the transaction has not begun.
+     */
+    async run<T>(
+        transact: Transact,
+        plan: TransactionPlan,
+        isQueued: () => boolean,
+        work: () => T | Promise<T>,
+    ): Promise<T> {
+        const progress: { work?: Promise<T>; isCommitting?: true; hasEnded?: true } = {};
+        const onTimeout = (): void => {
+            if (!progress.work && isQueued()) stopTimeout = startTimeout(this.timeoutMs, onTimeout);
+            else this.#expire();
+        };
+        let stopTimeout = startTimeout(this.timeoutMs, onTimeout);
+        const runWork = async (connection: Connection): Promise<void> => {
+            stopTimeout();
+            if (this.#expiry.error) throw this.#expiry.error;
+            try {
                 progress.work = this.#runUntilCommit(connection, work);
                 await progress.work;
                 progress.isCommitting = true;
-            }, plan);
+            } finally {
+                if (!progress.hasEnded) stopTimeout = startTimeout(this.timeoutMs, onTimeout);
+            }
+        };
+        try {
+            await new Promise((resolve, reject) => {
+                this.#abandon = reject;
+                transact(runWork, { ...plan, expiry: this.#expiry }).then(resolve, reject);
+            }).finally(() => {
+                progress.hasEnded = true;
+                stopTimeout();
+            });
             return await (progress.work as Promise<T>);
         } catch (error) {
             const failure = this.#translate(progress.isCommitting ? await this.#commitFailure(error, transact) : error);
@@ -91,7 +127,7 @@ export class Scope {
     /** Uses a transaction that the caller has begun. */
     async join(connection: Connection): Promise<void> {
         this.#connection = connection;
-        this.#transactionId = await this.send(transactionIdOf);
+        this.#transactionId = await this.#inTime(this.send(transactionIdOf));
     }
 
     async takeOver(trace: Trace, allowStale = false): Promise<void> {
@@ -109,12 +145,19 @@ export class Scope {
     }
 
     /** Calls a ledger function. */
-    call<Columns extends Parameter[]>(name: FunctionName, values: Argument[]): Promise<Columns[]> {
+    async call<Columns extends Parameter[]>(
+        name: FunctionName,
+        values: Argument[],
+        statements = this.statements,
+    ): Promise<Columns[]> {
         const parameters = values.map((value) => value?.toString() ?? null);
-        return this.send(
-            async (connection) => columnsOf<Columns>(await connection.call(this.#statements.get(name), parameters)),
-            (error) => functionFailure(error, this.#statements.quotedSchema),
-        );
+        const translate = (error: unknown): unknown => functionFailure(error, statements.quotedSchema);
+        return columnsOf<Columns>(await this.execute(statements.get(name), parameters, translate));
+    }
+
+    /** Runs one of the ledger's own statements. */
+    execute(statement: Statement, values: Parameter[], translate = statementFailure): Promise<Row[]> {
+        return this.#inTime(this.send((connection) => connection.call(statement, values), translate));
     }
 
     /** Runs a call whose result the work must apply. Unless the work awaits it, the transaction rolls back. */
@@ -141,6 +184,20 @@ export class Scope {
         }
     }
 
+    #inTime<T>(statement: Promise<T>): Promise<T> {
+        return new Promise((resolve, reject) => {
+            const stopTimeout = startTimeout(this.timeoutMs, () => reject(this.#expire()));
+            statement.finally(stopTimeout).then(resolve, reject);
+        });
+    }
+
+    #expire(): Error {
+        const error = (this.#expiry.error ??= timeoutError(this.timeoutMs));
+        this.#abandon?.(error);
+        this.#expiry.discard?.();
+        return error;
+    }
+
     async #runUntilCommit<T>(connection: Connection, work: () => T | Promise<T>): Promise<T> {
         let result: T;
         this.#connection = connection;
@@ -149,14 +206,16 @@ export class Scope {
         } finally {
             this.#connection = undefined;
         }
+        if (this.#expiry.error) throw this.#expiry.error;
         // A claim would otherwise commit without the wallet update that follows it.
         if (this.#running > 0 || this.#results.some((result) => !result.wasAwaited)) {
             throw new RolledBackError("the transaction was rolled back, because the work did not await a statement");
         }
         try {
-            await connection.checkBeforeCommit?.();
+            const check = connection.checkBeforeCommit?.();
+            if (check) await this.#inTime(check);
             // A takeover is likely now. If COMMIT discovered it, the outcome could be unknown.
-            if (this.#isLeaseLost()) await connection.query("SELECT 1", []);
+            if (this.#isLeaseLost()) await this.#inTime(connection.query("SELECT 1", []));
         } catch (error) {
             throw isAbortedTransaction(error) ? rolledBack(this.#firstFailure) : error;
         }
@@ -166,7 +225,8 @@ export class Scope {
     async #commitFailure(error: unknown, transact: Transact): Promise<unknown> {
         // postgres.js throws a caught error again instead of committing.
         if (error === this.#firstFailure || error instanceof RolledBackError) return rolledBack(this.#firstFailure);
-        return wasTerminated(error) && (await isRolledBack(transact, this.#fencedId)) ? error : commitFailure(error);
+        const isUndone = wasTerminated(error) && (await this.#inTime(isRolledBack(transact, this.#fencedId)));
+        return isUndone ? error : commitFailure(error);
     }
 
     #isLeaseLost(): boolean {

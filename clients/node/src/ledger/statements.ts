@@ -13,12 +13,17 @@ const REWARD_FUNCTIONS = {
     void_event: ["text text text interval", VOID],
     void_source_key: ["text text interval", VOID],
     get: ["text text", "status claim_id items source_key metadata granted_at_ms delivery reason"],
+    owed: ["text text", "item amount"],
+    owed_by_source: ["text", "item amount"],
+    has_function: ["text", "proname"],
 } as const;
 
 /** For each function, the types of its arguments and the columns to read. */
 const FUNCTIONS = {
     ...REWARD_FUNCTIONS,
     take_over: ["text bigint interval boolean", "txid_current() current_setting('reward.takeovers',true)"],
+    lock_player: ["text", "txid_current()"],
+    has_wallet: ["", "registered"],
     claim_items: ["text bigint text text jsonb boolean text text boolean boolean", "outcome claim_id reversed"],
     void: ["text text text boolean", ENTRY],
     void_source: ["text text boolean", ENTRY],
@@ -33,6 +38,21 @@ const FUNCTIONS = {
 } as const;
 
 export type FunctionName = keyof typeof FUNCTIONS;
+
+/** Calls the ledger's functions, in a transaction or outside one. */
+export interface Sql {
+    call<Columns extends Parameter[]>(name: FunctionName, values: Parameter[]): Promise<Columns[]>;
+}
+
+/** Lets a released call keep working until the schema is upgraded. An error would abort the caller's transaction. */
+export async function hasFunction(sql: Sql, name: FunctionName): Promise<boolean> {
+    return (await sql.call("has_function", [`ledger_${name}`])).length > 0;
+}
+
+/** An expression for any text, which needs neither a parameter nor escaping. */
+export function encodedText(text: string): string {
+    return `convert_from(decode('${Buffer.from(text).toString("hex")}', 'hex'), 'UTF8')`;
+}
 
 /** Columns are read by position, because a driver may rename them. */
 export function columnsOf<Columns extends Parameter[]>(rows: readonly Row[]): Columns[] {
@@ -57,12 +77,18 @@ export class Statements {
         return (this.#built[name] ??= this.#build(name));
     }
 
+    #from(name: FunctionName, parameters: string): string {
+        if (name === "owed_by_source") return `${this.quotedSchema}.ledger_owed(source_key => ${parameters})`;
+        if (name !== "has_function") return `${this.quotedSchema}.ledger_${name}(${parameters})`;
+        return `pg_proc WHERE proname = ${parameters} AND pronamespace = to_regnamespace(${encodedText(this.quotedSchema)})`;
+    }
+
     #build(name: FunctionName): Statement {
         const [types, results] = FUNCTIONS[name];
-        const parameters = types.split(" ").map((type, index) => `$${index + 1}::text::${type}`);
+        const parameters = (types.match(/\w+/g) ?? []).map((type, index) => `$${index + 1}::text::${type}`);
         const columns = results.split(" ");
         const list = columns.map((column) => `${column}::text`).join(", ");
-        const text = `SELECT ${list} FROM ${this.quotedSchema}.ledger_${name}(${parameters.join(", ")})`;
+        const text = `SELECT ${list} FROM ${this.#from(name, parameters.join(", "))}`;
         // Ledgers in different schemas may share a connection.
         const hash = createHash("sha256").update(text).digest("hex").slice(0, 16);
         const prepare = this.#prepare ?? !(name in REWARD_FUNCTIONS);

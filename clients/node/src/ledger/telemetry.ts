@@ -2,12 +2,14 @@ import type { FenceClient } from "../client.js";
 import { now } from "../clock.js";
 import { emitWarning } from "../settings.js";
 import { LedgerError } from "./errors.js";
+import type { Amounts } from "./rewards/types.js";
 import type { LedgerOptions } from "./types.js";
 
 /** What a call records about itself while it runs. */
 export interface Trace {
     fenced: boolean;
     takeovers: number;
+    owed?: Amounts;
 }
 
 /** Reports warnings and metrics to the application. */

@@ -2,15 +2,28 @@
 
 import { range, type } from "../options.js";
 import { anyText, checkPayment, complete, fields, flag, id, items } from "./arguments.js";
-import { checkReward, grantResult, type GrantRow, itemsAsText } from "./rewards/encoding.js";
-import type { Granting, GrantResult, Reward } from "./rewards/types.js";
+import { Calls, type Target } from "./rewards/calls.js";
+import { checkReward, grantResult, type GrantRow, itemsAsText, player as checkPlayer } from "./rewards/encoding.js";
+import { transactionTarget } from "./rewards/targets.js";
+import type {
+    GrantResult,
+    Reward,
+    RewardCalls,
+    RewardKey,
+    RewardReport,
+    Spend,
+    SpendResult,
+    VoidReport,
+} from "./rewards/types.js";
 import type { Scope } from "./scope.js";
+import { hasFunction, type Sql } from "./statements.js";
 import { outcomeOf, type Telemetry } from "./telemetry.js";
 import type {
     Claim,
     ClaimResult,
     EventVoid,
     FencedTransaction,
+    Id,
     LedgerEntry,
     PaymentReport,
     PaymentRequest,
@@ -47,13 +60,30 @@ function checkStatement(text: string, values: readonly unknown[]): void {
     if (!Array.isArray(values)) throw new TypeError("the statement's values must be an array");
 }
 
-export class Transaction<Db> implements FencedTransaction<Db>, Granting {
+async function hasWallet(sql: Sql): Promise<boolean> {
+    if (!(await hasFunction(sql, "has_wallet"))) return false;
+    const [row] = await sql.call<[string]>("has_wallet", []);
+    return row?.[0] === "1";
+}
+
+export async function unresolvedPayments(sql: Sql, olderThanMs: number): Promise<UnresolvedPayment[]> {
+    range(0, Number.MAX_SAFE_INTEGER)(olderThanMs, "cannot list payments: olderThanMs");
+    const rows = await sql.call<UnresolvedRow>("unresolved_payments", [`${olderThanMs / 1000} seconds`]);
+    return rows.map(([attemptId, order, leaseName, currency, amount, status, startedAtMs]) => {
+        const startedAt = new Date(Number(startedAtMs));
+        return { attemptId, order, leaseName, currency, amount: BigInt(amount), status, startedAt };
+    });
+}
+
+export class Transaction<Db> implements FencedTransaction<Db>, RewardCalls {
     readonly #scope: Scope;
     readonly #telemetry: Telemetry;
+    readonly #calls: Calls;
 
     constructor(scope: Scope, telemetry: Telemetry) {
         this.#scope = scope;
         this.#telemetry = telemetry;
+        this.#calls = this.#callsOn(transactionTarget(scope, scope.fences[0]));
     }
 
     get db(): Db {
@@ -90,6 +120,19 @@ export class Transaction<Db> implements FencedTransaction<Db>, Granting {
         });
     }
 
+    spend(spend: Spend): Promise<SpendResult> {
+        return this.#scope.requireAwait(() => this.#calls.spend(spend));
+    }
+
+    get(key: RewardKey): Promise<RewardReport | null> {
+        return this.#calls.get(key);
+    }
+
+    async lockPlayer(player: Id): Promise<void> {
+        checkPlayer(player, "the player");
+        await this.#scope.call("lock_player", [player]);
+    }
+
     claim(claim: Claim): Promise<ClaimResult> {
         return this.#measured("tx.claim", async () => {
             checkClaim(claim);
@@ -109,19 +152,27 @@ export class Transaction<Db> implements FencedTransaction<Db>, Granting {
         });
     }
 
+    voidEvent(request: EventVoid & { credited?: false }): Promise<VoidReport & LedgerEntry[]>;
+    voidEvent(request: EventVoid): Promise<LedgerEntry[]>;
     voidEvent(request: EventVoid): Promise<LedgerEntry[]> {
         return this.#scope.requireAwait(async () => {
             checkEventVoid(request);
             const { player, event, reason, credited = false } = request;
-            return (await this.#scope.call<EntryRow>("void", [player, event, reason, credited])).map(entryOf);
+            return this.#void("void", [player, event, reason], credited, (calls) =>
+                calls.voidEvent({ player, event, reason }),
+            );
         });
     }
 
+    voidSource(request: SourceVoid & { credited?: false }): Promise<VoidReport & LedgerEntry[]>;
+    voidSource(request: SourceVoid): Promise<LedgerEntry[]>;
     voidSource(request: SourceVoid): Promise<LedgerEntry[]> {
         return this.#scope.requireAwait(async () => {
             checkSourceVoid(request);
             const { sourceKey, reason, credited = false } = request;
-            return (await this.#scope.call<EntryRow>("void_source", [sourceKey, reason, credited])).map(entryOf);
+            return this.#void("void_source", [sourceKey, reason], credited, (calls) =>
+                calls.voidSource({ sourceKey, reason }),
+            );
         });
     }
 
@@ -160,13 +211,31 @@ export class Transaction<Db> implements FencedTransaction<Db>, Granting {
         return { outcome, status, changed: changed === "true", contradicted: contradicted === "true" };
     }
 
-    async unresolvedPayments(olderThanMs: number): Promise<UnresolvedPayment[]> {
-        range(0, Number.MAX_SAFE_INTEGER)(olderThanMs, "cannot list payments: olderThanMs");
-        const rows = await this.#scope.call<UnresolvedRow>("unresolved_payments", [`${olderThanMs / 1000} seconds`]);
-        return rows.map(([attemptId, order, leaseName, currency, amount, status, startedAtMs]) => {
-            const startedAt = new Date(Number(startedAtMs));
-            return { attemptId, order, leaseName, currency, amount: BigInt(amount), status, startedAt };
-        });
+    /** Without a wallet, callers need the entries, which only the older function `name` returns. */
+    async #void(
+        name: "void" | "void_source",
+        values: Id[],
+        credited: boolean,
+        report: (calls: Calls) => Promise<VoidReport>,
+    ): Promise<LedgerEntry[]> {
+        if (!credited && (await hasWallet(this.#scope))) return Object.assign([], await report(this.#calls));
+        const entries = (await this.#scope.call<EntryRow>(name, [...values, credited])).map(entryOf);
+        if (credited) return entries;
+        const target = transactionTarget(this.#scope, this.#scope.fences[0]);
+        // A repeat changes nothing, and returns the rest of the result.
+        const repeat: Target["void"] = async (request, trace) => {
+            const [, , ...rest] = await target.void(request, trace);
+            return [entries.length > 0 ? "reversed" : "voided", String(entries.length), ...rest];
+        };
+        const result = await report(this.#callsOn({ ...target, void: repeat }));
+        // The fields are not enumerable, so that the result still equals a plain array.
+        for (const [field, value] of Object.entries<unknown>({ ...result }))
+            Object.defineProperty(entries, field, { value });
+        return entries;
+    }
+
+    #callsOn(target: Target): Calls {
+        return new Calls((_, call) => call(target), this.#telemetry, "tx.");
     }
 
     #measured<T extends { outcome: string }>(operation: string, call: () => Promise<T>): Promise<T> {

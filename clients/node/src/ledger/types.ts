@@ -1,3 +1,4 @@
+import type { Fence, MultiLease } from "../lease.js";
 import type { LeaseOptions } from "../options.js";
 
 type Method = (...args: never[]) => unknown;
@@ -6,7 +7,7 @@ type Method = (...args: never[]) => unknown;
 export type Database = { query: Method } | { unsafe: Method } | { transaction: Method } | { $queryRawUnsafe: Method };
 
 /**
- * Runs one statement with the parameters `$1`, `$2` and so on, outside any transaction. It returns the rows, or an object
+ * Runs one statement with the parameters `$1`, `$2` and so on. It returns the rows, or an object
  * that has them as `rows`.
  */
 export type QueryFunction = (text: string, values: (string | null)[]) => PromiseLike<unknown>;
@@ -39,8 +40,20 @@ export interface LedgerOptions extends Pick<LeaseOptions, "ttlMs"> {
     prepare?: boolean | undefined;
     /** What `ledger.grant` does during an outage of the store. The default is `fail`. */
     whenStoreUnavailable?: "fail" | "grant-unfenced" | undefined;
-    /** Called at the end of each grant, void and transaction. */
+    /**
+     * Whether concurrent grants and spends share statements. By default, they do only on a driver's unchanged pool. Set it
+     * only if the database is the same for every caller, and never a caller's transaction.
+     */
+    shareStatements?: boolean | undefined;
+    /** Limits a call's wait for the database, after which its outcome is unknown. The default is 30,000. */
+    callTimeoutMs?: number | undefined;
+    /** Called at the end of each grant, spend, void and transaction. */
     onMetric?: ((metric: CallMetric) => void) | undefined;
+}
+
+export interface PlayerTransactionOptions extends LeaseOptions {
+    /** Replaces the player's lease: other names, or a lease that you hold. */
+    lease?: string | readonly string[] | Fence | MultiLease | undefined;
 }
 
 export interface CallMetric {
@@ -52,6 +65,8 @@ export interface CallMetric {
     readonly fenced: boolean;
     /** The number of earlier holders' transactions that the call ended. */
     readonly takeovers: number;
+    /** What the wallet has not given back after a void. */
+    readonly owed?: Readonly<Record<string, bigint>>;
     /** Includes the wait for the lease. */
     readonly durationMs: number;
 }
@@ -178,10 +193,21 @@ export interface LedgerTransaction<Db = unknown> {
 
 /** A transaction whose fencing token the database has accepted. */
 export interface FencedTransaction<Db = unknown> extends LedgerTransaction<Db> {
-    /** Grants an event to a player once. Rejects with a `ClaimVoidedError` if its refund arrived first. */
+    /**
+     * Records a grant for a wallet in application code, which this transaction credits. With a registered wallet or the
+     * outbox, use `grant`. Rejects with a `ClaimVoidedError` if its refund arrived first.
+     */
     claim(claim: Claim): Promise<ClaimResult>;
-    /** Adopts the order's active attempt, or starts one. Commit before you charge. `ledger.payments` does both. */
+    /**
+     * Adopts the order's active attempt, or starts one. Commit before you charge.
+     *
+     * @deprecated Use `pay` of `ledger.checkout`.
+     */
     startPayment(request: PaymentRequest): Promise<PaymentStart>;
-    /** Records the gateway's result. Commit after every outcome. */
+    /**
+     * Records the gateway's result. Commit after every outcome.
+     *
+     * @deprecated Use `pay` or `notify` of `ledger.checkout`.
+     */
     reportPayment(report: PaymentReport): Promise<ReportResult>;
 }

@@ -1,9 +1,11 @@
 import { LeaseHeldError } from "../../errors.js";
 import { type LeaseOptions, range, type Rule, type } from "../../options.js";
 import { anyText, callback, complete, fields, id } from "../arguments.js";
+import type { Dispatcher } from "../dispatcher.js";
 import { LedgerError } from "../errors.js";
 import type { Runner } from "../runner.js";
-import { DEFAULT_SCHEMA, type Schema } from "../schema.js";
+import { DEFAULT_SCHEMA } from "../schema.js";
+import type { FunctionName } from "../statements.js";
 import { outcomeOf, type Telemetry } from "../telemetry.js";
 import type { Id } from "../types.js";
 import { attemptOf, canonical, findingOf, type Request } from "./encoding.js";
@@ -44,7 +46,7 @@ function textOf(order: Id): string {
 export class CheckoutFlow<Db> implements Checkout {
     constructor(
         private readonly runner: Runner<Db>,
-        private readonly schema: Schema,
+        private readonly dispatcher: Dispatcher,
         private readonly telemetry: Telemetry,
         private readonly hooks: Hooks<Db>,
     ) {}
@@ -69,7 +71,7 @@ export class CheckoutFlow<Db> implements Checkout {
     async finishAbandoned(olderThanMs = 300_000): Promise<(CheckoutResult & { attempt: Attempt })[]> {
         duration(olderThanMs, "cannot list payments: olderThanMs");
         const results = [];
-        for (const [json] of await this.schema.call<[string]>("open_payments", [`${olderThanMs / 1000} seconds`])) {
+        for (const [json] of await this.#call("finishAbandoned", "open_payments", [`${olderThanMs / 1000} seconds`])) {
             const attempt = attemptOf(json);
             const result = await this.#finish(attempt);
             results.push({ ...result, attempt: result.attempt ?? attempt });
@@ -78,19 +80,18 @@ export class CheckoutFlow<Db> implements Checkout {
     }
 
     async attempts(order: Id): Promise<Attempt[]> {
-        const rows = await this.schema.call<[string]>("order_payments", [textOf(order), this.hooks.kind ?? null]);
+        const rows = await this.#call("attempts", "order_payments", [textOf(order), this.hooks.kind ?? null]);
         return rows.map(([json]) => attemptOf(json));
     }
 
     async closeUnrecorded(request: { attemptId: string; reason: string }): Promise<boolean> {
         checkClose(request);
-        const [row] = await this.schema.call<[string]>("payment_close", [request.attemptId, request.reason]);
+        const [row] = await this.#call("closeUnrecorded", "payment_close", [request.attemptId, request.reason]);
         return row?.[0] === "1";
     }
 
     async orderLease(order: Id): Promise<string> {
-        const { schema } = await this.schema.statements();
-        return this.leaseName(order, schema);
+        return this.leaseName(order, await this.dispatcher.schemaName());
     }
 
     leaseName(order: Id, schema = DEFAULT_SCHEMA): string {
@@ -115,6 +116,10 @@ export class CheckoutFlow<Db> implements Checkout {
             const result = await under(own);
             return result.addLease ? under(result.addLease, [result.addLease, own]) : result;
         });
+    }
+
+    #call(method: string, name: FunctionName, values: (string | null)[]): Promise<[string][]> {
+        return this.dispatcher.run(method, ({ sql }) => sql.call<[string]>(name, values));
     }
 
     async #finish(attempt: Attempt): Promise<CheckoutResult> {

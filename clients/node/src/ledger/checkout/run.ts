@@ -81,7 +81,7 @@ export class PaymentRun<Db> {
                 request = first;
             } else if (first.intent === "notify" && this.#cause !== undefined) {
                 const problem = `cannot look up the payment of order ${first.order_id}; have the webhook sent again`;
-                throw new LedgerError(problem, { cause: this.#cause });
+                throw Object.assign(new LedgerError(problem, { cause: this.#cause }), { retryable: true });
             } else {
                 return { outcome, attempt, recorded, cause: this.#cause };
             }

@@ -1,3 +1,5 @@
+import type { Expiry } from "../deadline.js";
+
 export type Row = Record<string, unknown>;
 
 /** One of the ledger's statements. Its parameters and columns are all text, which no driver converts. */
@@ -10,7 +12,7 @@ export interface Statement {
 
 export type Parameter = string | null;
 
-export type Call = (statement: Statement, values: Parameter[]) => Promise<Row[]>;
+export type Call = (statement: Statement, values: Parameter[], expiry?: Expiry) => Promise<Row[]>;
 
 /** Replaces `$1`, `$2` and so on, except in the schema's quoted name. */
 export function replaceParameters(text: string, replacement: (index: number) => string): string {
@@ -35,13 +37,25 @@ export interface TransactionPlan {
     readonly startsWithCall?: boolean;
     /** Replaces the driver's own limit on the transaction's length, if it has one. */
     readonly timeoutMs?: number;
+    readonly expiry?: Expiry;
 }
 
 /** Runs `work` in a new READ COMMITTED transaction, and commits unless it rejects. */
 export type Transact = (work: (connection: Connection) => Promise<void>, plan: TransactionPlan) => Promise<unknown>;
 
+/** Where the caller's statements go. Both values are only compared. */
+export interface Source {
+    /** The same for all objects that are known to draw on one pool. */
+    readonly pool: object;
+    /** The same for objects that can use each other's connections. Absent if a wrapper may choose the connection. */
+    readonly route: object | undefined;
+}
+
 /** Adapts one of a driver's objects. */
 export interface Driver {
+    /** Whether a statement is known to mean the same in every async context. A pool can be patched at any time. */
+    readonly isPlain?: () => boolean;
+    readonly source?: () => Source;
     /** Runs one statement outside any transaction. Absent if the object is a transaction already. */
     readonly autocommit?: Call;
     /** The driver's own default isolation level, if one is configured. */

@@ -44,5 +44,26 @@ export function drizzle(db: Drizzle, underlying: Driver): Driver {
     if (db.rollback || !begin) return { connection };
     const transact: Transact = (work, plan) =>
         begin(async (opened) => work(withDb(opened, await transactionOn(db.session, opened.db))), plan);
-    return { connection, transact, autocommit: underlying.autocommit };
+    return { ...underlying, connection, transact };
+}
+
+/** For a proxy, which can stand for another database or for a transaction at each call. */
+export function drizzleProxy(proxy: Drizzle, current: () => Driver): Driver {
+    const initial = current();
+    if (!initial.autocommit) return initial;
+    return {
+        connection: initial.connection,
+        source: () => current().source?.() ?? { pool: proxy, route: undefined },
+        autocommit(statement, values, expiry) {
+            const { autocommit, connection } = current();
+            return autocommit
+                ? autocommit(statement, values, expiry)
+                : (connection as Connection).call(statement, values);
+        },
+        transact(work, plan) {
+            const { transact } = current();
+            if (!transact) throw new TypeError("the database is already in a transaction; use ledger.fence(db, lease)");
+            return transact(work, plan);
+        },
+    };
 }

@@ -1,9 +1,11 @@
 // Recognizes the drivers by their shape, so that the package depends on none of them.
 
+import { types } from "node:util";
+
 import { POSTGRESQL_ONLY } from "../failures.js";
 import type { QueryFunction } from "../types.js";
 import type { Driver } from "./driver.js";
-import { type Drizzle, drizzle } from "./drizzle.js";
+import { type Drizzle, drizzle, drizzleProxy } from "./drizzle.js";
 import { type PgClient, pgClient, type PgPool, pgPool } from "./pg.js";
 import { type PostgresJs, postgresJs } from "./postgres-js.js";
 import { type Prisma, prisma } from "./prisma.js";
@@ -17,7 +19,10 @@ export function driverOf(db: unknown): Driver {
     if (has("unsafe") && typeof db === "function") return postgresJs(db as PostgresJs);
     if (has("totalCount")) return pgPool(db as PgPool);
     if (has("escapeLiteral") && has("query")) return pgClient(db as PgClient);
-    if (has("session") && has("dialect")) return drizzle(db as Drizzle, driverOf((db as Drizzle).session.client));
+    if (has("session") && has("dialect")) {
+        const current = (): Driver => drizzle(db as Drizzle, driverOf((db as Drizzle).session.client));
+        return types.isProxy(db) ? drizzleProxy(db as Drizzle, current) : current();
+    }
     if (has("orm") && has("raw")) return prisma8(db as Prisma8);
     if (has("escapeId")) throw new TypeError(POSTGRESQL_ONLY);
     // A Knex instance is a function too.

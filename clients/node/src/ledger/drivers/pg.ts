@@ -1,14 +1,17 @@
 import { withRealTicks } from "../../timers.js";
-import { isSessionEnd, rolledBack, serverErrorOf } from "../failures.js";
+import type { Expiry } from "../deadline.js";
+import { isReadOnly, isSessionEnd, rolledBack, serverErrorOf } from "../failures.js";
 import {
     type Connection,
     type Driver,
     type Parameter,
     replaceParameters,
     type Row,
+    type Source,
     type Statement,
     type Transact,
 } from "./driver.js";
+import { mentions, replaces } from "./recognition.js";
 
 type Query = string | Pick<Statement, "name" | "text">;
 
@@ -32,11 +35,18 @@ export interface PgClient extends Emitter {
 
 export interface PgPool extends Emitter {
     connect(): Promise<PgClient & { release(destroy: boolean): void }>;
+    query(text: string, values: unknown[]): Promise<Result>;
+    listenerCount(event: string): number;
+    readonly options?: object;
+    readonly Client?: { readonly prototype: object };
+    readonly _clients?: readonly object[];
 }
 
 interface State {
     /** Why the connection is unusable. */
     failure?: Error;
+    /** Set once the server has refused a write, as a former primary does. */
+    isReadOnly?: boolean;
     /** Settles when a single client has finished its queued calls. */
     idle?: Promise<unknown>;
 }
@@ -69,6 +79,7 @@ class PgConnection implements Connection {
             await work(this);
             if ((await this.#send("COMMIT")).command !== "COMMIT") throw rolledBack();
         } catch (error) {
+            this.#state.isReadOnly ||= isReadOnly(error);
             await this.#send("ROLLBACK").catch((failure: unknown) => (this.#state.failure ??= failure as Error));
             throw error;
         }
@@ -104,8 +115,13 @@ class PgConnection implements Connection {
 
     async #send(config: Query, values?: unknown[]): Promise<Result> {
         if (this.#state.failure) throw this.#state.failure;
-        const result = await this.db.query(config, values);
-        return Array.isArray(result) ? (result.at(-1) as Result) : result;
+        try {
+            const result = await this.db.query(config, values);
+            return Array.isArray(result) ? (result.at(-1) as Result) : result;
+        } catch (error) {
+            this.#state.isReadOnly ||= isReadOnly(error);
+            throw error;
+        }
     }
 
     /** A message with two statements cannot have parameters. */
@@ -118,32 +134,72 @@ class PgConnection implements Connection {
 }
 
 /** Gives `use` a connection to itself, outside any transaction. */
-type Borrow = <T>(use: (connection: PgConnection) => Promise<T>) => Promise<T>;
+type Borrow = <T>(expiry: Expiry | undefined, use: (connection: PgConnection) => Promise<T>) => Promise<T>;
+
+const isPoolConnect = mentions("._pendingQueue");
+const isClientQuery = mentions("._pulseQueryQueue");
+const hasPgQuery = (client: object): boolean => isClientQuery(Reflect.get(client, "query"));
+const overrides = (pool: PgPool, method: string): boolean => replaces(pool, method, "_pulseQueue");
+const isWrapped = (pool: PgPool): boolean => overrides(pool, "connect") || overrides(pool, "query");
+
+/** A listener for `acquire` can configure a connection for its caller, and so can a patch of pg's classes. */
+export function isPlainPool(pool: PgPool): boolean {
+    if (isWrapped(pool) || !isPoolConnect(Reflect.get(pool, "connect")) || pool.listenerCount("acquire") > 0)
+        return false;
+    return hasPgQuery(pool.Client?.prototype ?? {}) && pool._clients?.every(hasPgQuery) === true;
+}
+
+/** A proxy returns the options of the pool behind it. */
+export function poolSource(pool: PgPool): Source {
+    return { pool: pool.options ?? pool, route: isWrapped(pool) ? undefined : pool };
+}
 
 export function pgPool(pool: PgPool): Driver {
     watch(pool);
-    const borrow: Borrow = async (use) => {
+    const borrow: Borrow = async (expiry = {}, use) => {
         const client = await withRealTicks(() => pool.connect());
+        const state = watch(client);
+        let isReleased = false;
+        const release = (): void => {
+            if (!isReleased) client.release(state.failure !== undefined || state.isReadOnly === true);
+            isReleased = true;
+            expiry.discard = undefined;
+        };
+        expiry.discard = () => {
+            state.failure ??= expiry.error;
+            release();
+        };
         try {
+            if (expiry.error) throw expiry.error;
             return await use(new PgConnection(client));
         } finally {
-            client.release(watch(client).failure !== undefined);
+            release();
         }
     };
     return {
-        transact: (work, plan) => borrow((connection) => connection.transact(work, plan)),
-        autocommit: (statement, values) => borrow((connection) => connection.callOrDiscard(statement, values)),
+        isPlain: () => isPlainPool(pool),
+        source: () => poolSource(pool),
+        transact: (work, plan) => borrow(plan.expiry, (connection) => connection.transact(work, plan)),
+        autocommit(statement, values, expiry) {
+            // Such a pool finds the caller's tenant or transaction only in `query`.
+            if (overrides(pool, "query") && !overrides(pool, "connect")) {
+                return withRealTicks(() => pool.query(statement.text, values)).then(({ rows }) => rows);
+            }
+            return borrow(expiry, (connection) => connection.callOrDiscard(statement, values));
+        },
     };
 }
 
+/** A single client cannot reconnect, so it is never discarded. */
 export function pgClient(client: PgClient): Driver {
     const state = watch(client);
-    const borrow: Borrow = async (use) => {
+    const borrow: Borrow = async (expiry, use) => {
         const previous = state.idle;
         let finish: (() => void) | undefined;
         state.idle = new Promise<void>((resolve) => (finish = resolve));
         try {
             await previous;
+            if (expiry?.error) throw expiry.error;
             if (state.failure) throw state.failure;
             if ((client.getTransactionStatus?.() ?? "I") !== "I") {
                 throw new TypeError("the client is already in a transaction; use ledger.fence(client, lease)");
@@ -153,9 +209,12 @@ export function pgClient(client: PgClient): Driver {
             finish?.();
         }
     };
+    const isOwn = (): boolean => !replaces(client, "query", "_pulseQueryQueue");
     return {
+        isPlain: () => isOwn() && hasPgQuery(client),
+        source: () => ({ pool: client, route: isOwn() ? client : undefined }),
         connection: new PgConnection(client),
-        transact: (work, plan) => borrow((connection) => connection.transact(work, plan)),
-        autocommit: (statement, values) => borrow((connection) => connection.call(statement, values)),
+        transact: (work, plan) => borrow(plan.expiry, (connection) => connection.transact(work, plan)),
+        autocommit: (statement, values, expiry) => borrow(expiry, (connection) => connection.call(statement, values)),
     };
 }

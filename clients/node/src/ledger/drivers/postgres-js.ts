@@ -1,17 +1,42 @@
-import { nextTurn } from "../../timers.js";
-import type { Connection, Driver, Row } from "./driver.js";
+import { types } from "node:util";
 
-export interface PostgresJs {
+import { nextTurn } from "../../timers.js";
+import type { Expiry } from "../deadline.js";
+import type { Call, Connection, Driver, Row, Transact } from "./driver.js";
+import { endingReadOnly } from "./read-only.js";
+import { mentions } from "./recognition.js";
+
+interface Cancellable {
+    cancel?(): Promise<unknown> | undefined;
+}
+
+export interface PostgresJs extends Cancellable {
     (...template: unknown[]): unknown;
-    unsafe(text: string, values: unknown[], options?: { prepare: boolean }): Promise<Row[] & { count: number | null }>;
+    unsafe(
+        text: string,
+        values: unknown[],
+        options?: { prepare: boolean },
+    ): Promise<Row[] & { count: number | null }> & Cancellable;
     begin(mode: string, work: (sql: PostgresJs) => Promise<void>): Promise<unknown>;
     /** Only a pool has it. */
     readonly end?: unknown;
+    readonly options?: { readonly max: number; readonly cancel_timeout?: number };
 }
 
 interface State {
     /** Why the transaction ended before its work did. */
     failure?: Error;
+}
+
+const isOwnUnsafe = mentions(".simple");
+
+/**
+ * Version 4 closes a connection that does not answer a cancellation. Version 3 cannot, and a cancellation that fails
+ * ends the process, but it avoids a busy connection while it has another.
+ */
+function cancelAt(expiry: Expiry | undefined, sql: PostgresJs, pending: Cancellable): void {
+    if (!expiry || sql.options?.cancel_timeout === undefined) return;
+    expiry.discard = () => void Promise.resolve(pending.cancel?.()).catch(() => undefined);
 }
 
 /** The transaction's `sql`, which throws once the transaction has failed. */
@@ -39,10 +64,11 @@ function connectionOf(sql: PostgresJs): Connection {
  * After its connection has closed, postgres.js 3 still sends a transaction's statements, and its COMMIT or ROLLBACK. They
  * throw outside any promise, or reach the connection's next user. So nothing is sent then, and the callback never settles.
  */
-async function transact(sql: PostgresJs, work: (connection: Connection) => Promise<void>): Promise<void> {
+async function transact(sql: PostgresJs, ...[work, { expiry }]: Parameters<Transact>): Promise<void> {
     const state: State = {};
     try {
         await sql.begin("isolation level read committed", async (tx) => {
+            cancelAt(expiry, sql, tx);
             try {
                 await work(connectionOf(guarded(tx, state)));
             } catch (error) {
@@ -60,10 +86,17 @@ async function transact(sql: PostgresJs, work: (connection: Connection) => Promi
 }
 
 export function postgresJs(sql: PostgresJs): Driver {
-    const connection = connectionOf(sql);
-    if (!sql.end) return { connection };
+    if (!sql.end) return { connection: connectionOf(sql) };
+    const call: Call = async ({ name, text }, values, expiry) => {
+        const query = sql.unsafe(text, values, { prepare: name !== undefined });
+        cancelAt(expiry, sql, query);
+        return [...(await query)];
+    };
+    const isPlain = (): boolean =>
+        !types.isProxy(sql) && isOwnUnsafe(Object.getOwnPropertyDescriptor(sql, "unsafe")?.value);
     return {
-        transact: (work) => transact(sql, work),
-        autocommit: (statement, values) => connection.call(statement, values),
+        isPlain,
+        source: () => ({ pool: sql.options ?? sql, route: isPlain() ? sql : undefined }),
+        ...endingReadOnly(call, (work, plan) => transact(sql, work, plan), sql.options?.max ?? 1),
     };
 }

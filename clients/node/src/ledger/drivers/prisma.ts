@@ -1,5 +1,8 @@
 import { POSTGRESQL_ONLY } from "../failures.js";
-import type { Connection, Driver, Row } from "./driver.js";
+import type { Call, Connection, Driver, Row, Source, Transact } from "./driver.js";
+import { isPlainPool, type PgPool, poolSource } from "./pg.js";
+import { endingReadOnly } from "./read-only.js";
+import { replaces } from "./recognition.js";
 
 export interface Prisma {
     $queryRawUnsafe(text: string, ...values: unknown[]): Promise<Row[]>;
@@ -7,8 +10,38 @@ export interface Prisma {
     $transaction(work: (tx: Prisma) => Promise<void>, options: object): Promise<unknown>;
     /** A transaction lacks it. */
     readonly $connect?: unknown;
-    /** Prisma has no public way to read these. They are used only for diagnostics. */
-    readonly _engineConfig?: { activeProvider?: string; transactionOptions?: { isolationLevel?: string } };
+    /** Prisma has no public way to read the rest. A client that lacks them is not taken for a plain one. */
+    readonly _engineConfig?: {
+        activeProvider?: string;
+        transactionOptions?: { isolationLevel?: string };
+        adapter?: { externalPool?: PgPool | null };
+    };
+    /** The object behind Prisma's own proxy, and that proxy. */
+    readonly _originalClient?: object;
+    readonly _appliedParent?: unknown;
+    readonly _extensions?: object;
+    readonly _middlewares?: { query?: { length(): number } };
+}
+
+/** Whether it is the object that the constructor returned, without extensions, middleware or a replaced method. */
+function isUnchanged(client: Prisma): boolean {
+    if (client._appliedParent !== client || client._middlewares?.query?.length()) return false;
+    return !replaces(client._originalClient ?? client, "$queryRawUnsafe", "$queryRawInternal");
+}
+
+function isPlain(client: Prisma): boolean {
+    if (!client._engineConfig || !isUnchanged(client)) return false;
+    const { adapter } = client._engineConfig;
+    if (!adapter || adapter.externalPool === null) return true;
+    return adapter.externalPool !== undefined && isPlainPool(adapter.externalPool);
+}
+
+/** A transaction keeps its client's extensions, so a call with the same ones can join it. */
+function sourceOf(client: Prisma): Source {
+    const external = client._engineConfig?.adapter?.externalPool;
+    const original = client._originalClient ?? client;
+    const { pool, route } = external ? poolSource(external) : { pool: original, route: original };
+    return { pool, route: route && (isUnchanged(client) ? route : client._extensions) };
 }
 
 function connectionOf(tx: Prisma): Connection {
@@ -27,13 +60,14 @@ function connectionOf(tx: Prisma): Connection {
 export function prisma(client: Prisma): Driver {
     if (!client.$connect) return { connection: connectionOf(client) };
     if (client._engineConfig?.activeProvider === "mysql") throw new TypeError(POSTGRESQL_ONLY);
+    const call: Call = async ({ text }, values) => await client.$queryRawUnsafe(text, ...values);
+    const transact: Transact = (work, { timeoutMs }) =>
+        client.$transaction((tx) => work(connectionOf(tx)), { isolationLevel: "ReadCommitted", timeout: timeoutMs });
     return {
         isolation: client._engineConfig?.transactionOptions?.isolationLevel,
-        autocommit: ({ text }, values) => client.$queryRawUnsafe(text, ...values),
-        transact: (work, { timeoutMs }) =>
-            client.$transaction((tx) => work(connectionOf(tx)), {
-                isolationLevel: "ReadCommitted",
-                timeout: timeoutMs,
-            }),
+        isPlain: () => isPlain(client),
+        source: () => sourceOf(client),
+        // Its pools reuse the latest connection first.
+        ...endingReadOnly(call, transact, 1),
     };
 }

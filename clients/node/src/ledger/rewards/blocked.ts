@@ -1,10 +1,46 @@
+import { now } from "../../clock.js";
+import { sleep } from "../../timers.js";
 import { BlockedError } from "../errors.js";
+import { isBlocked } from "../failures.js";
+import type { Gate } from "./gate.js";
 
 /** How long a call is retried while another transaction holds its locks. */
 export const BLOCKED_MS_MAX = 5000;
-export const BLOCKED_PAUSE_MS = 10;
+const BLOCKED_PAUSE_MS = 10;
 
-export function blockedError(action: string): BlockedError {
-    const problem = `another transaction has blocked it for ${BLOCKED_MS_MAX} ms`;
-    return new BlockedError(`cannot ${action}: ${problem}; nothing was stored, and the call can be repeated`);
+/** Returns nothing if it was blocked. `blockedMs` is 0 at the first attempt. */
+type Attempt<T> = (blockedMs: number, leaveGate: () => void) => Promise<T | undefined>;
+
+export function blockedError(action: string, cause?: unknown): BlockedError {
+    const problem = "another transaction has blocked it, or its statement timed out";
+    return new BlockedError(`cannot ${action}: ${problem}; nothing was stored, and the call can be repeated`, {
+        cause,
+    });
+}
+
+/** For a statement that may be part of a transaction. Its error has aborted that, so it is not retried. */
+export function failureInTransaction(action: string, error: unknown): unknown {
+    return isBlocked(error) ? blockedError(action, error) : error;
+}
+
+/** Repeats a blocked attempt. Retries have their own gate, so that new calls do not share their waits. */
+export async function untilUnblocked<T>(
+    action: string,
+    gates: { first?: Gate; retries?: Gate },
+    attempt: Attempt<T>,
+): Promise<T> {
+    let firstSentAt: number | undefined;
+    const send = async (leaveGate: () => void): Promise<T | undefined> => {
+        // Measured at the send, so that a call gets another attempt after a queue or a pause of this process.
+        const sentAt = now();
+        const blockedMs = sentAt - (firstSentAt ??= sentAt);
+        const result = await attempt(blockedMs, leaveGate);
+        if (result === undefined && blockedMs >= BLOCKED_MS_MAX) throw blockedError(action);
+        return result;
+    };
+    for (let gate = gates.first; ; gate = gates.retries) {
+        const result = await (gate ? gate.run(send) : send(() => undefined));
+        if (result !== undefined) return result;
+        await sleep(BLOCKED_PAUSE_MS);
+    }
 }

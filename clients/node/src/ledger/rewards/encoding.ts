@@ -3,33 +3,65 @@
 import type { Rule } from "../../options.js";
 import { fields, flag, id, items, recordOf, sqlText } from "../arguments.js";
 import type { Id } from "../types.js";
-import type { Amounts, GrantResult, Reward, RewardRecord, VoidResult } from "./types.js";
+import type {
+    Amounts,
+    EventRefund,
+    GrantResult,
+    Reward,
+    RewardKey,
+    RewardRecord,
+    RewardReport,
+    SourceRefund,
+    Spend,
+    VoidResult,
+} from "./types.js";
 
 type Text = string | null;
 export type GrantRow = [outcome: string, claimId: Text, delivery: GrantResult["delivery"], balances: Text];
 export type VoidRow = [VoidResult["outcome"], string, VoidResult["delivery"], Text, Text];
 export type RecordRow = [RewardRecord["status"], Text, Text, Text, Text, Text, RewardRecord["delivery"], Text];
 
+/** A grant or a spend. */
+export interface WriteRequest {
+    readonly player: string;
+    /** Names the call in a message. */
+    readonly action: string;
+    /** The members of a request to `ledger_grant_many`, without the braces. */
+    readonly members: string;
+}
+
+export interface VoidRequest {
+    readonly name: "void_event" | "void_source_key";
+    readonly action: string;
+    /** The player and the event, or the source key. */
+    readonly subject: string[];
+    readonly reason: string;
+}
+
 /** These are far above the ledger's limits. They keep one call from breaking a shared statement or a lease's name. */
 const REQUEST_LENGTH_MAX = 100_000;
 const playerText = sqlText(1, 512);
 const text = sqlText(0, REQUEST_LENGTH_MAX);
+const metadata = recordOf(text, '{ store: "steam" }');
 
 export const player: Rule = (value, what) => (typeof value === "string" ? playerText : id)(value, what);
 
 const checkRewardFields = fields(
     "cannot grant",
     { player, event: text, items },
-    { sourceKey: text, sourceOnce: flag, metadata: recordOf(text, '{ store: "steam" }'), allowRandomLook: flag },
+    { sourceKey: text, sourceOnce: flag, metadata, allowRandomLook: flag },
 );
-export const checkEventVoid = fields("cannot void", { player, event: text, reason: text });
-export const checkSourceVoid = fields("cannot void", { sourceKey: text, reason: text });
-export const checkKey = fields("cannot get a reward", { player, event: text });
+const checkSpend = fields("cannot spend", { player, event: text, cost: items }, { items, metadata });
+const checkEventVoid = fields("cannot void", { player, event: text, reason: text });
+const checkSourceVoid = fields("cannot void", { sourceKey: text, reason: text });
+const checkKey = fields("cannot get a reward", { player, event: text });
 
 export function checkReward(reward: Reward): void {
     checkRewardFields(reward);
     if ("sourceKey" in reward && reward.sourceKey === undefined) {
-        throw new TypeError("cannot grant: sourceKey is undefined, so no refund could find this reward; set or omit it");
+        throw new TypeError(
+            "cannot grant: sourceKey is undefined, so no refund could find this reward; set or omit it",
+        );
     }
 }
 
@@ -41,9 +73,16 @@ export function itemsAsText(items: Reward["items"]): Record<string, string> {
     return Object.fromEntries(Object.entries(items).map(([item, count]) => [item, String(count)]));
 }
 
-/** The members of a request to `ledger_grant_many`, without the braces. Later changes to `reward` have no effect. */
-export function requestMembers(reward: Reward): string {
-    const json = JSON.stringify({
+function writeRequest(verb: string, request: { player: string } & Record<string, unknown>): WriteRequest {
+    const action = `${verb} player ${request.player}`;
+    const json = JSON.stringify(request);
+    if (json.length > REQUEST_LENGTH_MAX) throw new RangeError(`cannot ${action}: the request is too large`);
+    return { player: request.player, action, members: json.slice(1, -1) };
+}
+
+export function grantRequest(reward: Reward): WriteRequest {
+    checkReward(reward);
+    return writeRequest("grant to", {
         player: String(reward.player),
         event: reward.event,
         items: itemsAsText(reward.items),
@@ -52,8 +91,40 @@ export function requestMembers(reward: Reward): string {
         metadata: reward.metadata,
         allow_random_look: reward.allowRandomLook,
     });
-    if (json.length > REQUEST_LENGTH_MAX) throw new RangeError("cannot grant: the reward is too large");
-    return json.slice(1, -1);
+}
+
+export function spendRequest(spend: Spend): WriteRequest {
+    checkSpend(spend);
+    return writeRequest("spend for", {
+        player: String(spend.player),
+        event: spend.event,
+        cost: itemsAsText(spend.cost),
+        items: spend.items && itemsAsText(spend.items),
+        metadata: spend.metadata,
+    });
+}
+
+export function eventVoidRequest(request: EventRefund): VoidRequest {
+    checkEventVoid(request);
+    const { event, reason } = request;
+    const player = String(request.player);
+    return {
+        name: "void_event",
+        action: `void the event ${event} of player ${player}`,
+        subject: [player, event],
+        reason,
+    };
+}
+
+export function sourceVoidRequest(request: SourceRefund): VoidRequest {
+    checkSourceVoid(request);
+    const { sourceKey, reason } = request;
+    return { name: "void_source_key", action: `void the source key ${sourceKey}`, subject: [sourceKey], reason };
+}
+
+export function keyValues(key: RewardKey): string[] {
+    checkKey(key);
+    return [String(key.player), key.event];
 }
 
 /** A query builder's plugin may have parsed the column already. */
@@ -77,13 +148,29 @@ export function voidResult([outcome, reversals, delivery, balances, problem]: Vo
     return { outcome, reversals: Number(reversals), delivery, balances: amountsOf(balances), problem };
 }
 
-export function rewardRecord(row: RecordRow): RewardRecord {
+/** Adds up the amounts that have this sign, as positive numbers. */
+function totals(entries: [item: string, amount: string][], sign: 1n | -1n): Amounts | null {
+    const sums = new Map<string, bigint>();
+    for (const [item, digits] of entries) {
+        const amount = BigInt(digits) * sign;
+        if (amount > 0n) sums.set(item, (sums.get(item) ?? 0n) + amount);
+    }
+    return sums.size > 0 ? Object.fromEntries(sums) : null;
+}
+
+export function owedAmounts(deadLetters: [item: string, amount: string][]): Amounts | null {
+    return totals(deadLetters, -1n);
+}
+
+export function rewardRecord(row: RecordRow): Omit<RewardReport, "owed"> {
     const [status, claimId, items, sourceKey, metadata, grantedAtMs, delivery, reason] = row;
+    const entries = Object.entries(objectOf(items) ?? {});
     const grantedAt = grantedAtMs === null ? null : new Date(Number(grantedAtMs));
     return {
         status,
         claimId,
-        items: amountsOf(items),
+        items: items === null ? null : (totals(entries, 1n) ?? {}),
+        cost: totals(entries, -1n),
         sourceKey,
         metadata: objectOf(metadata),
         grantedAt,

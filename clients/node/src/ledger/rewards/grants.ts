@@ -1,4 +1,5 @@
-// Schedules grants. A player's calls queue up, and are served in turns: admission, the lease, the write, the release.
+// Schedules the grants and spends that share statements. A player's calls queue up, and are served in turns:
+// admission, the lease, the write, the release.
 
 import { now } from "../../clock.js";
 import { LeaseHeldError } from "../../errors.js";
@@ -6,7 +7,7 @@ import type { Lease } from "../../lease.js";
 import { Queue } from "../../queue.js";
 import { StaleTokenError } from "../errors.js";
 import type { Trace } from "../telemetry.js";
-import { playerLease } from "./encoding.js";
+import { playerLease, type WriteRequest } from "./encoding.js";
 import { GROUP_MAX } from "./lane.js";
 import type { PlayerLeases } from "./player-leases.js";
 import type { GrantResult } from "./types.js";
@@ -19,7 +20,7 @@ const TURN_MAX = 16;
 const LOST_LEASES_MAX = 3;
 
 interface Call {
-    readonly members: string;
+    readonly request: WriteRequest;
     readonly trace: Trace;
     readonly arrivedAt: number;
     readonly resolve: (result: GrantResult) => void;
@@ -47,9 +48,10 @@ export class Grants {
         private readonly waitMs: number,
     ) {}
 
-    add(id: string, members: string, trace: Trace): Promise<GrantResult> {
+    add(request: WriteRequest, trace: Trace): Promise<GrantResult> {
+        const id = request.player;
         return new Promise((resolve, reject) => {
-            const call: Call = { members, trace, arrivedAt: now(), resolve, reject, lostLeases: 0 };
+            const call: Call = { request, trace, arrivedAt: now(), resolve, reject, lostLeases: 0 };
             const known = this.#players.get(id);
             if (known) {
                 known.calls.push(call);
@@ -125,9 +127,8 @@ export class Grants {
                     if (wasLost && ++call.lostLeases < LOST_LEASES_MAX) player.calls.push(call);
                     else call.reject(error);
                 };
-                const { members, trace } = call;
-                trace.fenced = lease !== undefined;
-                this.writer.add({ members, player: player.id, fence: lease, trace, onBlocked, resolve, reject });
+                const { request, trace } = call;
+                this.writer.add({ request, fence: lease, trace, onBlocked, resolve, reject });
             }
         });
     }

@@ -2,12 +2,15 @@ import { startTimeout } from "../../clock.js";
 import { nextTick } from "../../timers.js";
 
 export const GROUP_MAX = 64;
+/** A collision costs a lock timeout, so it takes 35 statements without one to double the size. */
+const GROWTH = 1.02;
 /** A statement that takes longer no longer counts as in flight, so that a dead connection stalls only its own group. */
 const STALLED_AFTER_MS = 1000;
 
 /** Limits the statements in flight. Requests that arrive in the meantime share the next one. */
 export class Lane<T> {
-    #queue: T[] = [];
+    readonly #queue: T[] = [];
+    #groupSize = GROUP_MAX;
     #free: number;
     readonly #send: (group: T[]) => Promise<void>;
 
@@ -21,15 +24,18 @@ export class Lane<T> {
         if (this.#queue.push(request) === 1) nextTick(this.#flush);
     }
 
-    /** Removes and returns the matching requests that have not been sent. */
-    remove(matches: (request: T) => boolean): T[] {
-        const removed = this.#queue.filter(matches);
-        this.#queue = this.#queue.filter((request) => !matches(request));
-        return removed;
+    /** After a statement met another's locks. Smaller groups lock fewer rows, and lose less work. */
+    shrink(): void {
+        this.#groupSize = Math.max(this.#groupSize / 2, 1);
+    }
+
+    grow(): void {
+        this.#groupSize = Math.min(this.#groupSize * GROWTH, GROUP_MAX);
     }
 
     readonly #flush = (): void => {
-        while (this.#free > 0 && this.#queue.length > 0) void this.#run(this.#queue.splice(0, GROUP_MAX));
+        while (this.#free > 0 && this.#queue.length > 0)
+            void this.#run(this.#queue.splice(0, Math.floor(this.#groupSize)));
     };
 
     async #run(group: T[]): Promise<void> {

@@ -1,4 +1,4 @@
-import type { Amount, Id } from "../types.js";
+import type { Amount, Id, LedgerEntry } from "../types.js";
 
 /** Identifies a reward. */
 export interface RewardKey {
@@ -12,11 +12,28 @@ export interface Reward extends RewardKey {
     items: Readonly<Record<string, Amount>>;
     /** The id that the purchase's refund will carry. */
     sourceKey?: string | undefined;
-    /** Set it to `false` if the source key pays for several events or players. */
+    /** Set it to `false` if the source key pays for several events of one player. */
     sourceOnce?: boolean | undefined;
     metadata?: Readonly<Record<string, string>> | undefined;
     /** Accepts an event id that looks random, without a source key. */
     allowRandomLook?: boolean | undefined;
+}
+
+export interface Spend extends RewardKey {
+    /** Such as `{ gold: 100 }`. */
+    cost: Readonly<Record<string, Amount>>;
+    /** What the player gets for it. Cost and items have up to 32 entries in all. */
+    items?: Readonly<Record<string, Amount>> | undefined;
+    metadata?: Readonly<Record<string, string>> | undefined;
+}
+
+export interface EventRefund extends RewardKey {
+    reason: string;
+}
+
+export interface SourceRefund {
+    sourceKey: string;
+    reason: string;
 }
 
 /** Amounts by item. */
@@ -35,16 +52,29 @@ export interface GrantResult {
     readonly fenced: boolean;
 }
 
+export interface SpendResult extends GrantResult {
+    /** After either, the player has paid once. */
+    readonly outcome: "applied" | "replayed";
+    readonly claimId: string;
+}
+
 export interface VoidResult {
     /** `reversed` if this call reversed a grant. After either outcome, later grants are `voided`. */
     readonly outcome: "reversed" | "voided";
     /** The number of entries that this call reversed. */
     readonly reversals: number;
-    /** `dead_letter` if the wallet rejected a reversal. The void is in force even then. */
+    /** Covers earlier calls too. The void is in force even if a rejected reversal is a `dead_letter`. */
     readonly delivery: "wallet" | "outbox" | "dead_letter" | null;
     readonly balances: Amounts | null;
     /** Why the wallet rejected a reversal. */
     readonly problem: string | null;
+}
+
+export interface VoidReport extends VoidResult {
+    /** `false` if nothing was ever granted under the event or key, as when it is mistyped or its grant is late. */
+    readonly wasGranted: boolean;
+    /** What the wallet has not given back, or `null`. */
+    readonly owed: Amounts | null;
 }
 
 /** The fields of the grant are `null` if the event was voided before any. */
@@ -60,8 +90,28 @@ export interface RewardRecord {
     readonly reason: string | null;
 }
 
+export interface RewardReport extends RewardRecord {
+    /** `null` unless the event is a spend. */
+    readonly cost: Amounts | null;
+    /** What the wallet has not given back after a void, or `null`. */
+    readonly owed: Amounts | null;
+}
+
 /** Every transaction of the ledger has this call. */
 export interface Granting {
     /** Like `ledger.grant`, but commits with this transaction, under its lease if it has one. */
     grant(reward: Reward): Promise<GrantResult>;
+}
+
+/** The ledger's calls on a transaction. They commit with it. */
+export interface RewardCalls extends Granting {
+    /** Like `ledger.spend`. The transaction can continue after a refusal. */
+    spend(spend: Spend): Promise<SpendResult>;
+    /** Like `ledger.voidEvent`. The result is also an array of the reversals that this call put into the outbox. */
+    voidEvent(request: EventRefund & { credited?: false }): Promise<VoidReport & LedgerEntry[]>;
+    /** Like `voidEvent`, for every grant with the source key. */
+    voidSource(request: SourceRefund & { credited?: false }): Promise<VoidReport & LedgerEntry[]>;
+    get(key: RewardKey): Promise<RewardReport | null>;
+    /** Makes the player's grants, spends and voids wait for this transaction. Call it before you read their rows. */
+    lockPlayer(player: Id): Promise<void>;
 }

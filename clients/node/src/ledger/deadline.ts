@@ -1,0 +1,48 @@
+import { now, startTimeout } from "../clock.js";
+import { OutcomeUnknownError } from "../errors.js";
+
+/** Tells a driver that nobody waits for its statement any more. */
+export interface Expiry {
+    /** Set at the deadline. A statement that has not been sent by then must not be. */
+    error?: Error;
+    /** Set by the driver while the statement has a connection. */
+    discard?: (() => void) | undefined;
+}
+
+export function timeoutError(timeoutMs: number): OutcomeUnknownError {
+    return new OutcomeUnknownError(
+        `the database did not answer within callTimeoutMs (${timeoutMs} ms); a ledger call is safe to repeat`,
+    );
+}
+
+/** Limits the time that one call spends in the driver, over all of its statements. */
+export class Deadline {
+    constructor(
+        private readonly timeoutMs: number,
+        private leftMs = timeoutMs,
+    ) {}
+
+    /** For a member of a shared statement that continues alone. */
+    copy(): Deadline {
+        return new Deadline(this.timeoutMs, this.leftMs);
+    }
+
+    run<T>(statement: (expiry: Expiry) => Promise<T>): Promise<T> {
+        return new Promise((resolve, reject) => {
+            const startedAt = now();
+            const expiry: Expiry = {};
+            const result = statement(expiry);
+            const stopTimeout = startTimeout(this.leftMs, () => {
+                expiry.error = timeoutError(this.timeoutMs);
+                reject(expiry.error);
+                expiry.discard?.();
+            });
+            const finish = (): void => {
+                stopTimeout();
+                this.leftMs -= now() - startedAt;
+                resolve(result);
+            };
+            result.then(finish, finish);
+        });
+    }
+}
