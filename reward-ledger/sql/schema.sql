@@ -6187,6 +6187,18 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_wallet_stops_at_zero(wallet text, cost ledger_entry, path text, OUT stops boolean)
+LANGUAGE plpgsql AS $$
+BEGIN
+    cost.id := -cost.id;
+    cost.event_id := cost.event_id || '#0';
+    stops := (reward_bound_wallet(wallet, ARRAY[cost], path))[1] >= 0;
+    RAISE SQLSTATE 'FN0OK';
+EXCEPTION WHEN OTHERS OR assert_failure THEN
+    stops := stops IS true;
+END
+$$;
+
 CREATE OR REPLACE FUNCTION reward_wallet_failure(wallet text, cost ledger_entry, code text, message text, violated text,
     OUT result reward_wallet_result)
 LANGUAGE plpgsql AS $$
@@ -6229,6 +6241,10 @@ BEGIN
             RAISE 'it returned null instead of the new balance' USING ERRCODE = 'null_value_not_allowed';
         ELSIF balances[cost_place] < 0 THEN
             RAISE 'the balance would be %', balances[cost_place] USING ERRCODE = 'FN010';
+        ELSIF balances[cost_place] = 0 THEN
+            IF reward_wallet_stops_at_zero(wallet, entries[cost_place], path) THEN
+                RAISE 'it stops at zero, but must subtract a cost in full' USING ERRCODE = 'invalid_function_definition';
+            END IF;
         END IF;
     END LOOP;
     cost_place := NULL;
@@ -6554,6 +6570,12 @@ BEGIN
         END LOOP;
         later := '{}';
     END LOOP;
+
+    -- The wallet gets one request after another, so that each sees the balances that it would see alone.
+    IF size > 1 AND later_places <> '{}' THEN
+        SELECT array_agg(entries[n]), array_agg(owners[n]) INTO entries, owners
+        FROM (SELECT n FROM generate_subscripts(owners, 1) n ORDER BY owners[n], n) ordered;
+    END IF;
 END
 $$;
 

@@ -83,6 +83,12 @@ BEGIN
         END LOOP;
         later := '{}';
     END LOOP;
+
+    -- The wallet gets one request after another, so that each sees the balances that it would see alone.
+    IF size > 1 AND later_places <> '{}' THEN
+        SELECT array_agg(entries[n]), array_agg(owners[n]) INTO entries, owners
+        FROM (SELECT n FROM generate_subscripts(owners, 1) n ORDER BY owners[n], n) ordered;
+    END IF;
 END
 $$;
 

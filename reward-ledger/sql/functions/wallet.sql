@@ -63,6 +63,20 @@ BEGIN
 END
 $$;
 
+-- Whether the wallet, which has just returned 0 for `cost`, also accepts a further cost. It would then sell for less than the
+-- price. The trial is rolled back. It has other ids, in case the function ignores entries that it has seen.
+CREATE OR REPLACE FUNCTION reward_wallet_stops_at_zero(wallet text, cost ledger_entry, path text, OUT stops boolean)
+LANGUAGE plpgsql AS $$
+BEGIN
+    cost.id := -cost.id;
+    cost.event_id := cost.event_id || '#0';
+    stops := (reward_bound_wallet(wallet, ARRAY[cost], path))[1] >= 0;
+    RAISE SQLSTATE 'FN0OK';
+EXCEPTION WHEN OTHERS OR assert_failure THEN
+    stops := stops IS true;
+END
+$$;
+
 -- Describes an error of the wallet function. `cost` is the entry at which it occurred, if that is a cost.
 CREATE OR REPLACE FUNCTION reward_wallet_failure(wallet text, cost ledger_entry, code text, message text, violated text,
     OUT result reward_wallet_result)
@@ -108,6 +122,10 @@ BEGIN
             RAISE 'it returned null instead of the new balance' USING ERRCODE = 'null_value_not_allowed';
         ELSIF balances[cost_place] < 0 THEN
             RAISE 'the balance would be %', balances[cost_place] USING ERRCODE = 'FN010';
+        ELSIF balances[cost_place] = 0 THEN
+            IF reward_wallet_stops_at_zero(wallet, entries[cost_place], path) THEN
+                RAISE 'it stops at zero, but must subtract a cost in full' USING ERRCODE = 'invalid_function_definition';
+            END IF;
         END IF;
     END LOOP;
     cost_place := NULL;
