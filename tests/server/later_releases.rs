@@ -1,4 +1,4 @@
-//! Data written by releases 0.2.0 (`564680c`) and 0.3.0 (`6750c7f8`), under state machine version 5, opens whole.
+//! Data written by releases 0.2.0 (`564680c`), 0.3.0 (`6750c7f8`) and 0.4.0 (`17620861`) opens whole.
 //!
 //! `tests/data/generate` wrote the same keys under the prefix `snapshot:` before the node's snapshot, and under
 //! `log:` after it. It then took the backup and killed the node.
@@ -15,7 +15,7 @@ struct Release {
     cluster_id: Option<&'static str>,
 }
 
-const RELEASES: [Release; 2] = [
+const RELEASES: [Release; 3] = [
     Release {
         version: "0.2.0",
         prefixes: [("snapshot", 128_428_640_301_065), ("log", 128_428_640_301_119)],
@@ -27,6 +27,12 @@ const RELEASES: [Release; 2] = [
         prefixes: [("snapshot", 128_827_598_929_929), ("log", 128_827_598_929_981)],
         last_token: 128_827_598_929_989,
         cluster_id: Some("e42114a0d7714a0f"),
+    },
+    Release {
+        version: "0.4.0",
+        prefixes: [("snapshot", 129_173_277_085_705), ("log", 129_173_277_085_757)],
+        last_token: 129_173_277_085_765,
+        cluster_id: Some("81a6cde2b3083123"),
     },
 ];
 const HLEN_SCRIPT: &str = "da38961b580e0e5aa23e73cbb854fa0163d43c2a";
