@@ -163,7 +163,9 @@ impl StoreError {
             Self::Stalled { .. } => true,
             Self::Unavailable { failure, .. } => !matches!(
                 **failure,
-                StorageFailure::CorruptRow { .. } | StorageFailure::SettingRefused { .. }
+                StorageFailure::CorruptRow { .. }
+                    | StorageFailure::SettingRefused { .. }
+                    | StorageFailure::SpendNotVoided { .. }
             ),
             Self::Closed | Self::Stopped { .. } | Self::Full { .. } | Self::Field(_) => false,
         }
@@ -283,6 +285,18 @@ pub enum StorageFailure {
         /// The cause.
         problem: String,
     },
+    /// The wallet function cannot run, for example because a column is missing. Repair it and retry.
+    #[error("{problem}")]
+    WalletBroken {
+        /// The cause.
+        problem: String,
+    },
+    /// A spend is reversed whole or not at all, and this request could not reverse all of it.
+    #[error("{problem}")]
+    SpendNotVoided {
+        /// The cause, such as the wallet's refusal to take back an item.
+        problem: String,
+    },
 }
 
 impl StorageFailure {
@@ -292,7 +306,9 @@ impl StorageFailure {
             Self::CorruptRow { .. }
             | Self::ImportUnfinished
             | Self::PlayerIdTypeChanged
-            | Self::SettingRefused { .. } => true,
+            | Self::SettingRefused { .. }
+            | Self::WalletBroken { .. }
+            | Self::SpendNotVoided { .. } => true,
             Self::Files { .. }
             | Self::Database { .. }
             | Self::UnsafeSetting { .. }

@@ -121,7 +121,8 @@ pub use store::{SledConfig, SledConfigBuilder, SledStore};
 pub use types::{
     Amount, AttemptId, Authority, Bundle, Claim, ClaimBuilder, ClaimField, ClaimId, Contradiction, Delivery,
     DeliveryProgress, DeliveryState, Doubt, FenceReset, FenceState, Finding, FoundBy, InvalidClaim,
-    InvalidField, InvalidReceipt, Item, Note, OrderId, Partition, PaymentAttempt, PaymentDetails,
+    InvalidField, InvalidReceipt, Item, Note, OrderId, Owed, Partition, PaymentAttempt, PaymentDetails,
     PaymentResult, PaymentStart, PaymentStatus, PlayerId, PlayerIdType, PublisherId, Reason, Receipt,
     Recording, Reversal, Settings, Settled, Settlement, SourceVoid, UnixMillis, Verdict, Void,
+    WalletDifference,
 };

@@ -3,6 +3,7 @@
 use lease_core::FenceToken;
 use unicode_normalization::UnicodeNormalization as _;
 
+use super::debts::Debts;
 use super::examples::Examples;
 use super::expectations::Matching;
 use super::outside::Comparison;
@@ -32,6 +33,7 @@ pub(super) struct Checker<'a, F, P> {
     /// Payment attempts from before `now` that have no result.
     unresolved: Examples,
     unrecorded: Examples,
+    debts: Debts,
     report: AuditReport,
 }
 
@@ -50,6 +52,7 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
             now: against.now,
             unresolved: Examples::default(),
             unrecorded: Examples::default(),
+            debts: Debts::default(),
             report: AuditReport::default(),
         }
     }
@@ -57,6 +60,9 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
     /// C6: what the outside did and no row accounts for was never granted, or never asked for.
     pub(super) fn finish(mut self) -> AuditReport {
         self.warn();
+        self.debts.add_to(&mut self.report);
+        // Costs are stored as positive amounts, so the players' sums include them.
+        self.report.granted -= self.report.spent;
         for matching in std::mem::take(&mut self.expectations) {
             matching.rest().for_each(|violation| self.violated(violation));
         }
@@ -173,7 +179,11 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
         }
         self.purchase(entry);
         self.authority(entry);
-        self.amount(entry);
+        if !receipt.is_cost() {
+            self.amount(entry);
+        } else if entry.reversal.is_none() {
+            self.report.spent += i128::from(receipt.amount().get());
+        }
         self.reversal(entry);
     }
 
@@ -286,6 +296,7 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
             return;
         };
         self.effects(delivery);
+        self.debts.note(delivery, entry.grant.as_deref());
         if let Some(grant) = &entry.grant {
             self.taken_back(delivery, grant);
         }
@@ -442,7 +453,7 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
     fn attempt(&mut self, stored: &ArchivedAttempt, claim: Option<&Receipt>) {
         self.report.attempts += 1;
         let (attempt, body, answer) = (&stored.attempt, &stored.body, &stored.answer);
-        let differs = |claim: &Receipt| *claim.item() != body.item || claim.amount() != body.amount;
+        let differs = |claim: &Receipt| claim.stored_item() != body.item || claim.amount() != body.amount;
         if claim.is_none() && answer.has_receipt() {
             self.violated(Violation::AttemptWithoutClaim {
                 attempt: attempt.clone(),

@@ -3,6 +3,7 @@
 //! What is wrong with one row is [`check`]'s business, what the tables hold the store's.
 
 mod check;
+mod debts;
 mod details;
 mod examples;
 mod expectations;

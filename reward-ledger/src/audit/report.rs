@@ -11,8 +11,15 @@ pub struct AuditReport {
     pub unfenced: u64,
     /// The number of players with claims.
     pub players: u64,
-    /// The sum of all amounts in the ledger, across items.
+    /// The sum of the grants and bought items that are not reversed, across items.
     pub granted: i128,
+    /// The sum of the costs of spends that are not voided, across items.
+    pub spent: i128,
+    /// The sum of what is [owed](crate::Reversal::owed), across items. The warnings list it by item.
+    pub owed: i128,
+    /// Whether [`Ledger::audit_wallet`](crate::Ledger::audit_wallet) compared the balances. If not, a clean report says nothing
+    /// about them.
+    pub wallet_checked: bool,
     /// The number of reversed claims.
     pub reversals: u64,
     /// The number of outbox rows checked.

@@ -2,7 +2,7 @@ use lease_core::{FenceToken, LeaseName};
 use thiserror::Error;
 
 use crate::event_id::RewardEventId;
-use crate::types::{Amount, AttemptId, ClaimId, Item, OrderId, PlayerId};
+use crate::types::{Amount, AttemptId, ClaimId, Item, OrderId, PlayerId, WalletDifference};
 
 /// A problem found by an audit.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -401,13 +401,16 @@ pub enum Violation {
         /// The problem, and the statement that repairs it.
         problem: String,
     },
+    /// A balance in the wallet differs from the ledger.
+    #[error("{0}")]
+    WalletDiffers(WalletDifference),
 }
 
 impl Violation {
     /// Returns the code of the failed check: `C1` (one grant per player and event), `C2` (acknowledged claims exist),
     /// `C3` (retries get the same response), `C4` (claims, ledger and outbox match), `C5` and `C6` (downstream effects),
     /// `C7` (sums and reversals), `C8` (outbox indexes), `F1` (fences), `amount`, `payment`, `input`, `import`,
-    /// `sequence` or `read`.
+    /// `sequence`, `wallet` or `read`.
     #[must_use]
     pub const fn check(&self) -> &'static str {
         match self {
@@ -446,6 +449,7 @@ impl Violation {
             | Self::ChargeUnrecorded { .. }
             | Self::ChargeWithoutAttempt { .. }
             | Self::ChargeValueDiffers { .. } => "payment",
+            Self::WalletDiffers(_) => "wallet",
             Self::UnreadableRow { .. } => "read",
         }
     }

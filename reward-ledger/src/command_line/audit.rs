@@ -12,6 +12,7 @@ use super::backend::Backend;
 use super::output::{list, printable, progress_every, say_progress, say_warning, text};
 use super::remote::{Problem, Remote};
 use super::sheet::SheetArgs;
+use super::support::spent_and_owed;
 use super::{BadArguments, Common, Ended, Failure, Intent, of_file};
 use crate::audit::{AuditReport, Period, Violation};
 use crate::json::{self, BookKind, Books, Fields};
@@ -20,6 +21,10 @@ use crate::payout::{Payout, PayoutOptions, PayoutRow};
 
 #[derive(Args)]
 pub(super) struct AuditArgs {
+    /// Compare the wallet with the ledger: a query, table or view whose columns are the player, the item and the balance.
+    /// Requires a postgres:// store
+    #[arg(long, value_name = "QUERY_OR_TABLE", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    wallet: Option<String>,
     /// Expected rewards: a payout's CSV file, or JSON lines such as {"kind": .., "amount": ..} or {"reward_event_id": ..,
     /// "amount": ..}. Each line must match a claim
     #[arg(long, value_name = "FILE")]
@@ -74,7 +79,23 @@ pub(super) async fn audit(args: AuditArgs, common: &Common) -> Result<Ended, Fai
     };
     let books = Books::new(id_type);
     let report = match backend {
-        Backend::Local(ledger) => audit_here(ledger, inputs, books, period, &mut findings).await?,
+        Backend::Local(ledger) => {
+            audit_here(
+                ledger,
+                args.wallet.as_deref(),
+                inputs,
+                books,
+                period,
+                &mut findings,
+            )
+            .await?
+        }
+        Backend::Remote(_) if args.wallet.is_some() => {
+            return Err(BadArguments(
+                "--wallet requires a postgres:// store, because a service accepts no SQL",
+            )
+            .into());
+        }
         Backend::Remote(remote) => audit_there(remote, inputs, books, period, &mut findings).await?,
     };
     findings.end(&report)?;
@@ -87,6 +108,7 @@ pub(super) async fn audit(args: AuditArgs, common: &Common) -> Result<Ended, Fai
 /// Returns the report's counts.
 async fn audit_here(
     ledger: &Ledger,
+    wallet: Option<&str>,
     inputs: Vec<Input<'_>>,
     mut books: Books,
     period: Option<Period>,
@@ -103,9 +125,13 @@ async fn audit_here(
             }
         }
     }
+    if let Some(balances) = wallet {
+        ledger.audit_wallet(balances, &mut early, &mut say).await?;
+    }
     books.limit_to(period);
     let mut report = books.audit(ledger, say, progress_every(PROGRESS_ROWS)).await?;
     // Violations are printed as they are found, so only the counts are carried over.
+    report.wallet_checked = early.wallet_checked;
     report.receipts += early.receipts;
     report.violations_found += early.violations_found;
     Ok(json!(json::AuditReport::counts(&report)))
@@ -152,7 +178,8 @@ async fn audit_there(
     };
     let mut last = Fields::of(remote.lines(request, take).await?)?;
     match (last.take("report"), last.take("problem")) {
-        (Some(report), _) => Ok(report),
+        // An older service omits the field.
+        (Some(report), _) => Ok(json::merged(report, json!({ "wallet_checked": false }))),
         (None, Some(problem)) => Err(Problem::new(503, problem).into()),
         (None, None) => Err("the audit was cut off; see the service's log".into()),
     }
@@ -166,9 +193,21 @@ fn in_words(report: &Value) -> String {
     };
     let [claims, players, reversals, open, dead] =
         ["claims", "players", "reversals", "outbox_open", "outbox_dead"].map(|count| text(report, count));
-    format!(
+    let mut lines = vec![format!(
         "{claims} claims of {players} players, {reversals} reversals, {open} deliveries open, {dead} dead: {violations}"
-    )
+    )];
+    let further = spent_and_owed(report);
+    if !further.is_empty() {
+        lines.push(format!(
+            "across items: {} granted{further}",
+            text(report, "granted")
+        ));
+    }
+    lines.push(match report.get("wallet_checked").and_then(Value::as_bool) {
+        Some(true) => "the wallet was checked".to_owned(),
+        Some(false) | None => "the wallet was not checked".to_owned(),
+    });
+    lines.join("\n")
 }
 
 /// Names each violation when it is found: a report keeps only the first thousand. In JSON all of it is one object, whose list of

@@ -5,6 +5,7 @@ use lease_core::{Fence, FenceToken, LeaseName};
 use serde_json::{Value, json};
 
 use super::other_ledgers::OtherLedgerArgs;
+use super::reversals::owed_in_words;
 use super::settings::PlayerArg;
 use super::{Common, Ended, Failure, Intent};
 use crate::core::ClaimOutcome;
@@ -151,6 +152,12 @@ pub(super) fn say_record(common: &Common, record: &ClaimRecord) -> std::io::Resu
     }
     if let Some(reversal) = &record.reversal {
         words.push_str(&format!("; reversed: {}", reversal.reason));
+        if let Some(owed) = reversal.owed() {
+            words.push_str(&format!(
+                "; {}",
+                owed_in_words(&json!(json::Owed::from((reversal.id, owed))))
+            ));
+        }
     }
     common.say(&words, json::ClaimRecord::from(record))
 }

@@ -49,7 +49,7 @@ Exit codes:
   0  success, including a replayed claim
   1  error
   2  invalid arguments
-  3  refused by the ledger: stale token, conflict or not found
+  3  refused by the ledger: stale token, conflict or not found; or a reversal is still owed
   4  an audit found violations, or migrate --check found problems
 
 REWARD_LEDGER_LOG sets the filter for logs on standard error, such as warn or reward_ledger=debug.";
@@ -216,6 +216,7 @@ pub fn run() -> ExitCode {
             say_error(&*error);
             match is_about_arguments(&error) {
                 true => ExitCode::from(2),
+                false if reversals::is_spend_not_voided(&error) => ExitCode::from(Ended::Refused as u8),
                 false => ExitCode::FAILURE,
             }
         }

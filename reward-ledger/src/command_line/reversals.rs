@@ -3,18 +3,43 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::other_ledgers::OtherLedgerArgs;
-use super::output::{list, say_progress, text};
+use super::output::{list, printable, say_progress, text};
+use super::remote::Problem;
 use super::settings::PlayerArg;
 use super::support::Filter;
 use super::{BadArguments, Common, Ended, Failure, Intent, each_page};
 use crate::clock::{Clock as _, SystemClock};
+use crate::error::{StorageFailure, StoreError};
 use crate::event_id::RewardEventId;
 use crate::json;
 use crate::ledger::{ClaimFilter, CountedReversals, Selected};
-use crate::types::{ClaimId, Item, Reason};
+use crate::types::{ClaimId, Item, Reason, Reversal};
+
+const OWED: &str = "still owed";
+const OWED_REMEDY: &str =
+    "what is still owed was not taken back; resolve it with `outbox retry` or `outbox discard`";
+
+/// Describes a [`json::Owed`].
+pub(super) fn owed_in_words(owed: &Value) -> String {
+    let [amount, item, id, problem] =
+        ["amount", "item", "delivery_id", "problem"].map(|field| text(owed, field));
+    format!(
+        "{OWED}: {amount} {item} (dead letter {id}: {})",
+        printable(problem)
+    )
+}
+
+/// Whether the ledger, here or in a service, refused to reverse a spend.
+pub(super) fn is_spend_not_voided(error: &Failure) -> bool {
+    let failure = error.downcast_ref().and_then(StoreError::own_trouble);
+    matches!(failure, Some(StorageFailure::SpendNotVoided { .. }))
+        || error
+            .downcast_ref::<Problem>()
+            .is_some_and(|problem| problem.kind == "spend-not-voided")
+}
 
 #[derive(Args)]
 pub(super) struct ReverseArgs {
@@ -49,7 +74,10 @@ pub(super) async fn reverse(args: ReverseArgs, common: &Common) -> Result<Ended,
         .transpose()?
         .filter(|_| !args.dry_run);
     let ledger = common.open(intent).await?;
-    let mut listing = Listing::default();
+    let mut listing = Listing {
+        is_dry_run: args.dry_run,
+        ..Listing::default()
+    };
     if let Some(expected) = args.expect {
         match ledger.reverse_exactly(&filter, reason.as_ref(), expected).await? {
             CountedReversals::Done(claims) => listing.say(common, &claims)?,
@@ -74,6 +102,7 @@ pub(super) async fn reverse(args: ReverseArgs, common: &Common) -> Result<Ended,
 /// What `reverse` has printed.
 #[derive(Default)]
 struct Listing {
+    is_dry_run: bool,
     /// The number of claims and their sum, by outcome and item.
     totals: BTreeMap<(&'static str, Item), (u64, i128)>,
     /// The items of bundles that the players keep.
@@ -89,11 +118,16 @@ impl Listing {
                 .filter(|item| self.left.insert(item.claim_id()));
             let left = Vec::from_iter(left.map(|item| ("left in bundle", item)));
             let mut lines = Vec::new();
-            for (outcome, receipt) in [(claim.outcome(), &claim.receipt)].into_iter().chain(left) {
+            let owed = claim.reversal.as_ref().and_then(Reversal::owed);
+            let outcome = owed.map_or(claim.outcome(), |_| OWED);
+            for (outcome, receipt) in [(outcome, &claim.receipt)].into_iter().chain(left) {
                 lines.push(format!("{outcome}: {receipt}"));
                 let (claims, amount) = self.totals.entry((outcome, receipt.item().clone())).or_default();
                 *claims += 1;
-                *amount += i128::from(receipt.amount().get());
+                *amount += i128::from(receipt.signed_amount());
+            }
+            if let Some((line, owed)) = lines.first_mut().zip(owed) {
+                line.push_str(&format!("; {}", printable(owed.problem.as_str())));
             }
             common.say(&lines.join("\n"), json::Selected::from(claim))?;
         }
@@ -108,7 +142,11 @@ impl Listing {
             say_progress("a reversal covers one item; use void to take back a whole bundle");
         }
         if self.totals.is_empty() {
-            say_progress("no claim matches");
+            say_progress("no claim matches; to cancel a spend, use void");
+            return Ended::Refused;
+        }
+        if !self.is_dry_run && self.totals.keys().any(|(outcome, _)| *outcome == OWED) {
+            say_progress(OWED_REMEDY);
             return Ended::Refused;
         }
         Ended::Done
@@ -155,16 +193,31 @@ pub(super) async fn void(args: VoidArgs, common: &Common) -> Result<Ended, Failu
             let [event, player] = ["reward_event_id", "player_id"].map(|field| text(reversal, field));
             words.push_str(&format!("\nreversed: {event} of player {player}"));
         }
-        return common.end(Ended::Done, &words, result);
+        return end_void(common, words, result);
     };
     match ledger.void(player, &event, reason).await? {
         Ok(result) => {
             let words = format!("{}: {event} of player {player}", text(&result, "outcome"));
-            common.end(Ended::Done, &words, result)
+            end_void(common, words, result)
         }
         Err(detail) => {
             let result = json!({ "outcome": "refused", "detail": detail });
             common.end(Ended::Refused, &format!("refused: {detail}"), result)
         }
     }
+}
+
+/// Prints the result of a void, with what it did not take back.
+fn end_void(common: &Common, mut words: String, result: Value) -> Result<Ended, Failure> {
+    if list(&result, "reversals").next().is_none() {
+        say_progress("nothing had been granted, so nothing was taken back");
+    }
+    if result.get("owed").is_none() {
+        return common.end(Ended::Done, &words, result);
+    }
+    for owed in list(&result, "owed") {
+        words.push_str(&format!("\n{}", owed_in_words(owed)));
+    }
+    say_progress(OWED_REMEDY);
+    common.end(Ended::Refused, &words, result)
 }

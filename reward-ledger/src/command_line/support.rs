@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 use lease_core::{FenceToken, LeaseName};
+use serde_json::Value;
 
 use super::claims::say_record;
 use super::output::{list, text};
@@ -94,10 +95,20 @@ pub(super) async fn totals(args: TotalsArgs, common: &Common) -> Result<Ended, F
     let lines = list(&totals, "totals").map(|total| {
         let [net, item, granted, reversed] =
             ["net", "item", "granted", "reversed"].map(|field| text(total, field));
-        format!("{net} {item} ({granted} granted, {reversed} reversed)")
+        let further = spent_and_owed(total);
+        format!("{net} {item} ({granted} granted, {reversed} reversed{further})")
     });
     let words = lines.reduce(|all, line| format!("{all}\n{line}"));
     common.end(Ended::Done, words.as_deref().unwrap_or("no claims"), totals)
+}
+
+/// Continues a list of sums with those that totals and audits have only if they are not zero.
+pub(super) fn spent_and_owed(sums: &Value) -> String {
+    let part = |field, label| match text(sums, field) {
+        "" => String::new(),
+        sum => format!(", {sum} {label}"),
+    };
+    part("spent", "spent") + &part("owed", "still owed")
 }
 
 #[derive(Args)]

@@ -5,7 +5,7 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use serde_json::{Map, Value};
 
-use crate::error::{ClaimError, ResetError, StoreError};
+use crate::error::{ClaimError, ResetError, StorageFailure, StoreError};
 use crate::json::BadField;
 
 /// What the types of problems begin with.
@@ -112,6 +112,9 @@ impl From<StoreError> for Problem {
             return BadField::new(field, invalid.to_string()).into();
         }
         let detail = match error.own_trouble() {
+            Some(StorageFailure::SpendNotVoided { problem }) => {
+                return Self::conflict("spend-not-voided", problem);
+            }
             Some(trouble) => format!("{error}: {trouble}"),
             None => error.to_string(),
         };

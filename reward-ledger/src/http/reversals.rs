@@ -22,6 +22,10 @@ struct ReversalResult {
     /// The other items of the claim's bundle that the player keeps; omitted if there are none
     #[serde(skip_serializing_if = "Vec::is_empty")]
     left_in_bundle: Vec<json::Receipt>,
+    /// What has not been taken back; omitted if nothing is owed
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    owed: Option<Vec<json::Owed>>,
 }
 
 /// Reverse a grant, or one item of a bundle, at most once
@@ -32,6 +36,7 @@ struct ReversalResult {
         (status = 201, description = "Reversed", body = ReversalResult),
         (status = 200, description = "Already reversed; the original reversal", body = ReversalResult),
         (status = 404),
+        (status = 409),
     ),
 )]
 pub(super) async fn reverse_one(state: State, Path(path): Path<true>, Json(body): Json) -> Reply {
@@ -53,6 +58,7 @@ pub(super) async fn reverse_one(state: State, Path(path): Path<true>, Json(body)
     let (claim, reversal) = found.ok_or_else(|| Problem::not_found("claim"))?;
     let result = ReversalResult {
         reversal: reversal.into(),
+        owed: json::Owed::among([reversal]),
         left_in_bundle: json::all(&claim.left_in_bundle),
     };
     let status = match claim.was_reversed {
@@ -178,7 +184,7 @@ async fn reverse_counted(
 #[utoipa::path(
     post, path = "/v1/claims/{player_id}/{reward_event_id}/void", operation_id = "voidEvent",
     params(ClaimPath), request_body = ReasonRequest,
-    responses((status = 200, description = "The void or the reversals", body = json::VoidResult), (status = 422)),
+    responses((status = 200, description = "The void or the reversals", body = json::VoidResult), (status = 409), (status = 422)),
 )]
 pub(super) async fn void(state: State, Path(path): Path<true>, Json(body): Json) -> Reply {
     let (player, event) = ClaimPath::ids(path)?;

@@ -70,8 +70,13 @@ impl Fields {
     }
 
     fn reversal(&mut self, receipt: &types::Receipt) -> Result<Option<types::Reversal>, BadField> {
+        let owed = self.take("owed").unwrap_or_default();
+        let problem = owed
+            .pointer("/0/problem")
+            .and_then(Value::as_str)
+            .map(types::Note::new);
         self.get::<Option<_>>("reversal")?
-            .map(|row| reversal(row, receipt))
+            .map(|row| Ok(reversal(row, receipt)?.owing(receipt, problem)))
             .transpose()
     }
 }

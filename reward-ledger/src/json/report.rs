@@ -2,6 +2,7 @@
 
 use super::objects::{all, objects};
 use super::scalars::Count;
+use super::support::unless_zero;
 use crate::audit;
 
 objects! {
@@ -10,8 +11,14 @@ objects! {
         claims: Count = Count(report.claims),
         unfenced: Count = Count(report.unfenced),
         players: Count = Count(report.players),
-        /// The sum of all amounts, which may exceed 64 bits
+        /// The sum of the grants that are not reversed, which may exceed 64 bits
         granted: String = report.granted.to_string(),
+        /// The costs of spends that are not voided; omitted if zero
+        spent?: String = unless_zero(report.spent),
+        /// The sum of the reversals that are dead letters, which warnings lists by item; omitted if zero
+        owed?: String = unless_zero(report.owed),
+        /// Whether balances were compared with the ledger. Only the command `audit --wallet` does that
+        wallet_checked: bool = report.wallet_checked,
         reversals: Count = Count(report.reversals),
         outbox_rows: Count = Count(report.outbox_rows),
         outbox_open: Count = Count(report.outbox_open),

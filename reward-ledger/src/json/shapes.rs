@@ -71,6 +71,8 @@ objects! {
         delivery: Progress = (&record.progress).into(),
         #[schema(required)]
         reversal: Option<Reversal> = record.reversal.as_ref().map(Into::into),
+        /// What has not been taken back; omitted if nothing is owed
+        owed?: Vec<Owed> = Owed::among(&record.reversal),
     }
 
     #[derive(Deserialize)]
@@ -81,6 +83,15 @@ objects! {
         reward_event_id: StoredEvent = StoredEvent(reversal.event.clone()),
         recorded_at_ms: Millis = Millis(reversal.recorded_at),
         reason: Reason = Reason(reversal.reason.clone()),
+    }
+
+    /// A reversal that is a dead letter, for example because the wallet rejected it
+    struct Owed from (id, owed): (types::ClaimId, &types::Owed) {
+        /// The outbox row to retry or discard
+        delivery_id: Id = Id(id),
+        item: Item = Item(owed.item.clone()),
+        amount: Amount = Amount(owed.amount),
+        problem: String = owed.problem.to_string(),
     }
 
     /// An outbox row with the grant or reversal that it delivers
@@ -206,6 +217,14 @@ objects! {
     struct Settlement from (at, reason): (types::UnixMillis, types::Reason) {
         at_ms: Millis = Millis(at),
         reason: Reason = Reason(reason),
+    }
+}
+
+impl Owed {
+    /// `None` if nothing is owed. The list stands beside its reversals, in which older programs refuse unknown fields.
+    pub(crate) fn among<'a>(reversals: impl IntoIterator<Item = &'a types::Reversal>) -> Option<Vec<Self>> {
+        let owed = reversals.into_iter().filter_map(|it| Some((it.id, it.owed()?)));
+        Some(Vec::from_iter(owed.map(Self::from))).filter(|owed| !owed.is_empty())
     }
 }
 

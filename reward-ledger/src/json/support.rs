@@ -5,9 +5,9 @@ use utoipa::{IntoParams, ToSchema};
 
 use super::objects::{all, objects};
 use super::{
-    Attempt, BadField, ClaimRecord, Count, Cursor, Delivery, Event, Id, Item, Millis, PaymentAttempt, Player,
-    Reason, Receipt, Resource, ResourceHex, Reversal, SourceKey, StoredEvent, Token, lease_name, one_of,
-    resource, resource_hex,
+    Attempt, BadField, ClaimRecord, Count, Cursor, Delivery, Event, Id, Item, Millis, Owed, PaymentAttempt,
+    Player, Reason, Receipt, Resource, ResourceHex, Reversal, SourceKey, StoredEvent, Token, lease_name,
+    one_of, resource, resource_hex,
 };
 use crate::core::{SourceVoidOutcome, VoidOutcome, VoidRefusal};
 use crate::{ledger, store, types};
@@ -103,6 +103,8 @@ objects! {
         void: Option<Void> = void.map(Into::into),
         /// One for each item that had been granted
         reversals: Vec<Reversal> = all(reversals),
+        /// What has not been taken back; omitted if nothing is owed
+        owed?: Vec<Owed> = Owed::among(reversals),
     }
 
     struct SourceVoidResult from result: SourceVoidOutcome {
@@ -115,6 +117,8 @@ objects! {
         void: SourceVoid = (&result.void).into(),
         /// One for each claim that had been granted with the key
         reversals: Vec<Reversal> = all(&result.reversals),
+        /// What has not been taken back; omitted if nothing is owed
+        owed?: Vec<Owed> = Owed::among(&result.reversals),
     }
 
     /// Sums are decimal strings, and may exceed 64 bits
@@ -127,7 +131,11 @@ objects! {
         item: Item = Item(total.item.clone()),
         granted: String = total.granted.to_string(),
         reversed: String = total.reversed.to_string(),
-        /// Granted and not reversed
+        /// The costs of spends that are not voided; omitted if zero
+        spent?: String = unless_zero(total.spent),
+        /// The part of reversed that has not been taken back; omitted if zero
+        owed?: String = unless_zero(total.owed),
+        /// Granted, and neither reversed nor spent
         net: String = total.net().to_string(),
     }
 
@@ -143,6 +151,8 @@ objects! {
         receipt: Receipt = (&claim.receipt).into(),
         #[schema(required)]
         reversal: Option<Reversal> = claim.reversal.as_ref().map(Into::into),
+        /// What has not been taken back; omitted if nothing is owed
+        owed?: Vec<Owed> = Owed::among(&claim.reversal),
         /// The other items of the claim's bundle that the player keeps; omitted if there are none
         #[serde(skip_serializing_if = "Vec::is_empty")]
         left_in_bundle: Vec<Receipt> = all(&claim.left_in_bundle),
@@ -182,6 +192,10 @@ impl From<Void> for types::Void {
             void.reason.0,
         )
     }
+}
+
+pub(super) fn unless_zero(sum: i128) -> Option<String> {
+    (sum != 0).then(|| sum.to_string())
 }
 
 fn void_outcomes() -> utoipa::openapi::ObjectBuilder {

@@ -2,10 +2,13 @@
 
 mod outbox;
 mod payments;
+#[cfg(feature = "server")]
+mod payouts;
 mod receipts;
 mod reversals;
 mod search;
 mod settings;
+mod wallet;
 
 use std::sync::{Arc, Mutex};
 
@@ -88,7 +91,7 @@ impl Ledger {
     }
 
     /// Processes several claims, and returns one result for each, in order. They share one commit, unless one of them is
-    /// blocked or rejected in PostgreSQL.
+    /// blocked, slow or rejected in PostgreSQL.
     ///
     /// # Errors
     /// [`ClaimError`]. Check [`ClaimError::may_have_applied`]: the request may have succeeded.
@@ -140,6 +143,8 @@ impl Ledger {
     /// Cancels an event, as a refund does. If it was granted under any spelling, it is reversed, with all items of its
     /// bundle. Otherwise it is voided, and a later claim gets [`ClaimOutcome::Voided`]. An id that names another player
     /// or one item of a bundle is [refused](VoidOutcome::Refused).
+    ///
+    /// A reversal that the wallet rejects is still recorded; check [`Reversal::owed`](crate::Reversal::owed).
     ///
     /// # Errors
     /// [`StoreError`]. The request may have been applied; retrying is safe.
@@ -339,7 +344,7 @@ impl Ledger {
     }
 
     /// Checks the ledger's invariants and configured amounts. Claims continue during an audit; those made after its
-    /// start may not be checked.
+    /// start may not be checked. It does not read the wallet; see [`Ledger::audit_wallet`].
     ///
     /// # Errors
     /// [`StoreError`]. Violations are not errors; they are in the report.

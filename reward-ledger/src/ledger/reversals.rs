@@ -107,7 +107,8 @@ impl ClaimFilter {
 
 impl Ledger {
     /// Reverses one page of matching claims in one commit. Without a `reason` it is a dry run, which changes nothing. Pass
-    /// the page's `next` as `after` until it is `None`. An empty filter matches every claim.
+    /// the page's `next` as `after` until it is `None`. An empty filter matches every grant. The entries of a spend
+    /// match only a filter with their player and event; use [`Ledger::void`] to cancel a spend.
     ///
     /// # Errors
     /// [`StoreError::Field`] for an empty prefix, a time that is not in milliseconds, or a range that ends before its start.
@@ -122,7 +123,7 @@ impl Ledger {
         after: Option<Cursor>,
     ) -> Result<Reversals, StoreError> {
         filter.check_for_reversal(self.now())?;
-        let Records { records, next } = self.search(filter, after, QUERY_ROWS_MAX).await?;
+        let Records { records, next } = self.select(filter, after).await?;
         let mut claims: Vec<Selected> = records.into_iter().map(Into::into).collect();
         self.reverse_page(filter, reason, &mut claims).await?;
         Ok(Reversals { claims, next })
@@ -145,7 +146,7 @@ impl Ledger {
         filter.check_for_reversal(self.now())?;
         let (mut claims, mut matched, mut after) = (Vec::new(), 0, None);
         loop {
-            let page = self.search(filter, after, QUERY_ROWS_MAX).await?;
+            let page = self.select(filter, after).await?;
             matched += page.records.len() as u64;
             if matched <= expected {
                 claims.extend(page.records.into_iter().map(Selected::from));
@@ -162,6 +163,15 @@ impl Ledger {
             self.reverse_page(filter, reason, page).await?;
         }
         Ok(CountedReversals::Done(claims))
+    }
+
+    /// A filter that is meant to take back gold must not also refund the gold that players spent.
+    async fn select(&self, filter: &ClaimFilter, after: Option<Cursor>) -> Result<Records, StoreError> {
+        let mut page = self.search(filter, after, QUERY_ROWS_MAX).await?;
+        let names_one_claim = filter.player.is_some() && filter.event.is_some();
+        page.records
+            .retain(|record| names_one_claim || !record.receipt.is_spend());
+        Ok(page)
     }
 
     async fn reverse_page(

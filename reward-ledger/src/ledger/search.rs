@@ -8,7 +8,7 @@ use super::Ledger;
 use crate::error::StoreError;
 use crate::event_id::RewardEventId;
 use crate::limits::QUERY_ROWS_MAX;
-use crate::store::{Cursor, Query, Records};
+use crate::store::{ClaimRecord, Cursor, Query, Records};
 use crate::types::{Item, PlayerId, Receipt, UnixMillis, check_source_key};
 
 /// Pages without a match after which a search returns an empty page, which bounds the time of one call.
@@ -77,23 +77,51 @@ impl ClaimFilter {
     }
 }
 
-/// What a player has been granted of one item.
+/// What a player has been granted and has spent of one item.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ItemTotal {
     /// The item.
     pub item: Item,
-    /// The sum of all grants, including reversed ones.
+    /// The sum of all grants and bought items, including reversed ones.
     pub granted: i128,
     /// The sum of the reversed grants.
     pub reversed: i128,
+    /// The sum of the costs of spends that are not voided.
+    pub spent: i128,
+    /// The part of `reversed` that is still [owed](crate::Reversal::owed), and so remains in the wallet.
+    pub owed: i128,
 }
 
 impl ItemTotal {
-    /// Returns what was granted and not reversed.
+    /// Returns what was granted, and neither reversed nor spent.
     #[must_use]
     pub const fn net(&self) -> i128 {
-        self.granted - self.reversed
+        self.granted - self.reversed - self.spent
+    }
+
+    fn zero(item: &Item) -> Self {
+        Self {
+            item: item.clone(),
+            granted: 0,
+            reversed: 0,
+            spent: 0,
+            owed: 0,
+        }
+    }
+
+    fn add(&mut self, record: &ClaimRecord) {
+        let amount = i128::from(record.receipt.amount().get());
+        match (record.receipt.is_cost(), &record.reversal) {
+            (true, None) => self.spent += amount,
+            (true, Some(_)) => {}
+            (false, None) => self.granted += amount,
+            (false, Some(reversal)) => {
+                self.granted += amount;
+                self.reversed += amount;
+                self.owed += reversal.owed().map_or(0, |_| amount);
+            }
+        }
     }
 }
 
@@ -149,23 +177,16 @@ impl Ledger {
     /// Safe.
     pub async fn totals(&self, player: impl Into<PlayerId>) -> Result<Vec<ItemTotal>, StoreError> {
         let (query, mut after) = (Query::Player(player.into()), None);
-        let mut totals = BTreeMap::<Item, (i128, i128)>::new();
+        let mut totals = BTreeMap::new();
         loop {
             let page = self.find(query.clone(), after, QUERY_ROWS_MAX).await?;
             for record in page.records {
-                let amount = i128::from(record.receipt.amount().get());
-                let (granted, reversed) = totals.entry(record.receipt.item().clone()).or_default();
-                *granted += amount;
-                *reversed += record.reversal.map_or(0, |_| amount);
+                let total = totals.entry(record.receipt.item().clone());
+                total.or_insert_with_key(ItemTotal::zero).add(&record);
             }
             after = page.next;
             if after.is_none() {
-                let total = |(item, (granted, reversed))| ItemTotal {
-                    item,
-                    granted,
-                    reversed,
-                };
-                return Ok(totals.into_iter().map(total).collect());
+                return Ok(totals.into_values().collect());
             }
         }
     }

@@ -6,7 +6,9 @@ use super::records::LedgerRow;
 use super::{ArchivedAttempt, StoreFuture, split_failure};
 use crate::error::StorageFailure;
 use crate::event_id::RewardEventId;
-use crate::types::{ClaimId, Delivery, FenceState, PaymentAttempt, PlayerId, Receipt, Reversal, UnixMillis};
+use crate::types::{
+    ClaimId, Delivery, FenceState, PaymentAttempt, PlayerId, Receipt, Reversal, UnixMillis, WalletDifference,
+};
 
 /// The tables that an audit walks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,9 +49,13 @@ pub struct Inspection<'a> {
     pub(crate) tables: [Box<dyn TablePages + 'a>; 5],
 }
 
-pub(crate) trait TablePages: fmt::Debug + Send {
+/// The result of comparing a wallet with the ledger.
+#[derive(Debug)]
+pub struct WalletDifferences(pub(crate) Box<dyn TablePages<WalletDifference>>);
+
+pub(crate) trait TablePages<T = Entry>: fmt::Debug + Send {
     /// Returns the next page, with the related rows that an audit checks, and whether it is the last.
-    fn next(&mut self) -> StoreFuture<'_, (Vec<Entry>, bool)>;
+    fn next(&mut self) -> StoreFuture<'_, (Vec<T>, bool)>;
 }
 
 /// One row of a table, joined with the rows that it should match, all read at one moment.

@@ -41,7 +41,7 @@ pub use self::embedded::testing::SimulatedStore;
 pub(crate) use self::inspection::{
     ClaimEntry, Entry, Inspection, LedgerEntry, OutboxEntry, PaymentEntry, TablePages,
 };
-use self::inspection::{ReversalEntry, Table};
+use self::inspection::{ReversalEntry, Table, WalletDifferences};
 #[cfg(all(feature = "postgres", any(test, feature = "test-util")))]
 pub use self::postgres::PostgresStage;
 #[cfg(all(feature = "postgres", feature = "server"))]
@@ -50,6 +50,8 @@ pub(crate) use self::postgres::{Grants, OtherLedgers};
 pub use self::postgres::{OpenPostgresError, PostgresConfig, PostgresConfigBuilder, PostgresStore};
 #[cfg(any(test, feature = "server"))]
 pub(crate) use self::records::ReceiptShown as Shown;
+#[cfg(feature = "server")]
+pub(crate) use self::requests::WalletCheck;
 pub(crate) use self::requests::{
     AmendRequest, Amendment, ArchivedAnswer, ArchivedAttempt, ArchivedClaim, ArchivedGrant, BatchRequest,
     ClaimRequest, LeaseRequest, LeasedRows, PruneRequest, ResetRequest, Restored, ReversalRequest,
@@ -67,8 +69,8 @@ use crate::core::{
 use crate::error::{Cause, StorageFailure, StoreError};
 use crate::event_id::RewardEventId;
 use crate::types::{
-    AttemptId, Claim, ClaimId, FenceState, OrderId, PaymentAttempt, PaymentStart, PlayerId, PlayerIdType,
-    Receipt, Settings, Settled, SourceVoid, UnixMillis, Void,
+    AttemptId, Claim, ClaimId, FenceState, InvalidField, OrderId, PaymentAttempt, PaymentStart, PlayerId,
+    PlayerIdType, Receipt, Settings, Settled, SourceVoid, UnixMillis, Void,
 };
 
 /// The answer of a store, later.
@@ -96,6 +98,19 @@ pub trait Store: Sealed + fmt::Debug + Send + Sync + 'static {
     /// Returns the result that each claim would get by itself, or `None` if it would be granted.
     #[doc(hidden)]
     fn preview(&self, claims: Vec<Claim>) -> StoreFuture<'_, Vec<Option<ClaimOutcome>>>;
+
+    /// Grants unfenced claims in one transaction, rolls it back, and returns what the wallet function did.
+    #[doc(hidden)]
+    #[cfg(feature = "server")]
+    fn check_wallet(&self, _request: BatchRequest) -> StoreFuture<'_, WalletCheck> {
+        Box::pin(async { Ok(WalletCheck::no_wallet()) })
+    }
+
+    /// Returns the spelling under which a payout reaches each player's wallet.
+    #[doc(hidden)]
+    fn wallet_players(&self, players: Vec<PlayerId>) -> StoreFuture<'_, Vec<PlayerId>> {
+        Box::pin(async { Ok(players) })
+    }
 
     /// Reverses grants in one transaction.
     #[doc(hidden)]
@@ -212,6 +227,16 @@ pub trait Store: Sealed + fmt::Debug + Send + Sync + 'static {
     /// Starts reading the tables for an audit.
     #[doc(hidden)]
     fn inspect(&self) -> StoreFuture<'_, Inspection<'_>>;
+
+    /// Starts comparing the balances that a query returns with the ledger.
+    #[doc(hidden)]
+    fn wallet_differences(&self, _balances: String) -> StoreFuture<'_, WalletDifferences> {
+        let unsupported = InvalidField::Format {
+            what: "wallet",
+            problem: "can be audited only with a postgres:// store",
+        };
+        Box::pin(async { Err(unsupported.into()) })
+    }
 
     /// Returns the receipts that the store lacks or holds differently, each with the stored receipt, if any.
     fn lacking(&self, receipts: Vec<Receipt>) -> StoreFuture<'_, Vec<(Receipt, Option<Receipt>)>>;

@@ -215,6 +215,7 @@ impl ReversalRow {
             event: RewardEventId::stored(&self.event)?,
             recorded_at: UnixMillis::new(self.at_ms),
             reason: Reason::new(&self.reason)?,
+            owed: None,
         })
     }
 }

@@ -126,14 +126,7 @@ fn claim() -> impl Strategy<Value = ArchivedGrant> {
     let reversal = prop::option::of((any::<u64>(), time(), reason(), progress()));
     (receipt(), progress(), reversal).prop_map(|(receipt, progress, reversal)| {
         let reversal = reversal.map(|(id, recorded_at, reason, told)| {
-            let reversal = Reversal {
-                id: ClaimId::new(id),
-                claim_id: receipt.claim_id(),
-                player: receipt.player(),
-                event: receipt.event().clone(),
-                recorded_at,
-                reason,
-            };
+            let reversal = Reversal::new(&receipt, ClaimId::new(id), recorded_at, reason);
             (reversal, told)
         });
         ArchivedGrant {

@@ -114,6 +114,12 @@ impl DeliveryProgress {
         matches!(self.state, DeliveryState::Delivered { .. }) && self.note.as_str() == "credited"
     }
 
+    /// For the row of a reversal, why its amount is still owed. A player owes nothing for a grant that was never applied.
+    pub(crate) fn owed_because(&self, grant: Option<&Self>) -> Option<Note> {
+        let never_applied = grant.is_some_and(|grant| grant.outcome() == Doubt::NotDone.name());
+        (matches!(self.state, DeliveryState::Dead { .. }) && !never_applied).then(|| self.note.clone())
+    }
+
     /// A description of the last failure, or the reason for discarding the row.
     #[must_use]
     pub const fn note(&self) -> &Note {

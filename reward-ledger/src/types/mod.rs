@@ -25,6 +25,7 @@ mod tests;
 mod text;
 mod unix_millis;
 mod void;
+mod wallet_difference;
 
 pub use amount::Amount;
 pub use bundle::Bundle;
@@ -47,8 +48,9 @@ pub(crate) use player_id::is_hex_id;
 pub use player_id_type::PlayerIdType;
 pub use receipt::Receipt;
 pub use receipt_bytes::InvalidReceipt;
-pub use reversal::Reversal;
+pub use reversal::{Owed, Reversal};
 pub use settings::Settings;
 pub use text::{AttemptId, Item, Note, OrderId, PublisherId, Reason};
 pub use unix_millis::UnixMillis;
 pub use void::{SourceVoid, Void};
+pub use wallet_difference::WalletDifference;

@@ -1,4 +1,4 @@
-use super::{ClaimId, PlayerId, Reason, Receipt, UnixMillis};
+use super::{Amount, ClaimId, Item, Note, PlayerId, Reason, Receipt, UnixMillis};
 use crate::event_id::RewardEventId;
 
 /// The reversal of a grant: a separate row linked to its claim, at most one per claim. The claim remains, so its event
@@ -18,6 +18,20 @@ pub struct Reversal {
     pub recorded_at: UnixMillis,
     /// The operator-supplied reason.
     pub reason: Reason,
+    pub(crate) owed: Option<Box<Owed>>,
+}
+
+/// What a reversal has not taken back, because it is a dead letter. Pass the reversal's id to
+/// [`Ledger::retry_delivery`](crate::Ledger::retry_delivery) or [`Ledger::discard_delivery`](crate::Ledger::discard_delivery).
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Owed {
+    /// The item.
+    pub item: Item,
+    /// The amount.
+    pub amount: Amount,
+    /// The cause, such as the wallet's error.
+    pub problem: Note,
 }
 
 impl Reversal {
@@ -29,6 +43,28 @@ impl Reversal {
             event: claim.event().clone(),
             recorded_at,
             reason,
+            owed: None,
+        }
+    }
+
+    /// Returns what the player still owes if the reversal is a dead letter, for example because the wallet rejected it.
+    ///
+    /// It is set in the results of reversals and voids, including repeated ones, and in a [`ClaimRecord`](crate::ClaimRecord).
+    #[must_use]
+    pub fn owed(&self) -> Option<&Owed> {
+        self.owed.as_deref()
+    }
+
+    /// Marks the claim's amount as owed, if there is a problem.
+    pub(crate) fn owing(self, claim: &Receipt, problem: Option<Note>) -> Self {
+        let owed = problem.map(|problem| Owed {
+            item: claim.item().clone(),
+            amount: claim.amount(),
+            problem,
+        });
+        Self {
+            owed: owed.map(Box::new),
+            ..self
         }
     }
 }

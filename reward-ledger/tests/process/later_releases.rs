@@ -1,4 +1,5 @@
-//! Ledgers, exports and a PostgreSQL kit written by releases 0.2.0 (`564680c`) and 0.3.0 (`6750c7f8`) open whole.
+//! Ledgers, exports and a PostgreSQL kit written by releases 0.2.0 (`564680c`), 0.3.0 (`6750c7f8`) and 0.4.0 (`17620861`)
+//! open whole.
 //!
 //! The `generate` scripts in `tests/data` list their contents. `scripts/compat sql` opens the MariaDB kit's dump.
 
@@ -10,11 +11,13 @@ use serde_json::{Value, json};
 use crate::contradictions::{is_conflict, report};
 use crate::program::{Serving, run};
 use crate::spellings::{claim, is_refused_for, on_each_store, pay, post};
-use crate::{database, done};
+use crate::{database, done, refused};
 
-const RELEASES: [&str; 2] = ["0.2.0", "0.3.0"];
+const RELEASES: [&str; 3] = ["0.2.0", "0.3.0", "0.4.0"];
 /// The export of the ledger that also has the rows of `calls.sql`.
 const WITH_SQL_CALLS: &str = "0.3.0/postgres.jsonl";
+/// The export of the ledger with a wallet function, settings, checkouts and a dead reversal.
+const WITH_WALLET: &str = "0.4.0/postgres.jsonl";
 const KIT: [&str; 3] = [
     include_str!("../../sql/postgres.sql"),
     include_str!("../../sql/postgres_reward.sql"),
@@ -74,7 +77,6 @@ fn assert_claims_are_enforced(service: &Serving) {
             "{event}"
         );
     }
-    assert_eq!(claim(service, 42, "new").0, 201);
 }
 
 fn assert_payments_are_enforced(service: &Serving) {
@@ -94,14 +96,40 @@ fn assert_payments_are_enforced(service: &Serving) {
     }
 }
 
+fn assert_wallet_rows_are_kept(store: &str) {
+    for (command, expected) in [
+        ("settings", "name = game"),
+        ("settings", "wallet = public.credit"),
+        ("get 44 credited", "store=web"),
+        ("totals 45", "500 still owed"),
+        (
+            "payments --status unresolved",
+            "pending, gateway stripe, reference pi_5",
+        ),
+        ("payments --status unrecorded", "reference pi_6"),
+    ] {
+        done(&run(store, &Vec::from_iter(command.split(' '))), expected);
+    }
+    refused(
+        &run(store, &["void", "45", "owed", "--reason", "again"]),
+        "still owed: 500 gold",
+    );
+}
+
 fn assert_rows_are_enforced(store: &str, export: &str) {
     let summary = match export {
         WITH_SQL_CALLS => "10 claims of 4 players, 3 reversals, 7 deliveries open",
+        WITH_WALLET => "9 claims of 5 players, 4 reversals, 0 deliveries open, 1 dead",
         _ => "5 claims of 3 players, 2 reversals",
     };
     done(&run(store, &["audit"]), summary);
     let service = Serving::start(store);
     assert_claims_are_enforced(&service);
+    if export == WITH_WALLET {
+        assert_wallet_rows_are_kept(&format!("http://{}", service.address));
+    } else {
+        assert_eq!(claim(&service, 42, "new").0, 201);
+    }
     assert_payments_are_enforced(&service);
 }
 
@@ -136,7 +164,7 @@ async fn a_database_opens_whole() {
     if !installed_or_skip() {
         return;
     }
-    for release in RELEASES {
+    for release in ["0.2.0", "0.3.0"] {
         let store = upgraded_database(release).await;
         assert_rows_are_enforced(&store, &format!("{release}/postgres.jsonl"));
         for (event, outcome) in [("last", "replayed"), ("next", "applied")] {
@@ -179,12 +207,42 @@ async fn what_the_sql_functions_wrote_is_not_paid_again() {
 }
 
 #[tokio::test]
+async fn a_database_with_a_wallet_opens_whole() {
+    if !installed_or_skip() {
+        return;
+    }
+    let store = upgraded_database("0.4.0").await;
+    assert_rows_are_enforced(&store, WITH_WALLET);
+    for (event, outcome) in [("credited", "replayed"), ("next", "applied")] {
+        let grant = format!(
+            r#"SELECT outcome FROM ledger_grant(44, '{event}', '{{"gold": 500, "gems": 5}}', 'lock:44', 7)"#
+        );
+        assert_eq!(execute(&store, &grant).await.unwrap(), [outcome]);
+    }
+
+    // The application's own spend is the only difference.
+    let audit = run(&store, &["audit", "--wallet", "wallet"]);
+    assert_eq!(
+        Vec::from_iter(audit.stderr.lines().filter(|line| line.starts_with("wallet:"))),
+        [r#"wallet: player 45 has 100 "gold" in the wallet; the ledger has 500"#]
+    );
+    execute(&store, "UPDATE wallet SET balance = 500 WHERE player = '45'")
+        .await
+        .unwrap();
+    done(&run(&store, &["outbox", "retry", "--all"]), "credited");
+    let gold = "SELECT balance FROM wallet WHERE player IN ('44', '45') AND item = 'gold' ORDER BY player";
+    assert_eq!(execute(&store, gold).await.unwrap(), ["1000", "0"]);
+}
+
+#[tokio::test]
 async fn exports_import_into_each_store() {
     for export in [
         "0.2.0/sled.jsonl",
         "0.2.0/postgres.jsonl",
         "0.3.0/sled.jsonl",
         WITH_SQL_CALLS,
+        "0.4.0/sled.jsonl",
+        WITH_WALLET,
     ] {
         on_each_store(|store| {
             done(

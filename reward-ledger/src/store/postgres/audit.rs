@@ -13,13 +13,19 @@ use crate::event_id::RewardEventId;
 use crate::store::records::LedgerRow;
 use crate::store::{
     ClaimEntry, Entry, Inspection, LedgerEntry, OutboxEntry, PaymentEntry, ReversalEntry, StoreFuture, Table,
-    TablePages, corrupt,
+    TablePages, WalletDifferences, corrupt,
 };
-use crate::types::{ClaimId, OrderId, PlayerId};
+use crate::types::{ClaimId, InvalidField, OrderId, PlayerId, WalletDifference};
 
 const UNKEYED: &str = "SELECT DISTINCT order_id FROM payment_attempt WHERE order_key IS NULL";
 const SET_KEYS: &str = "SELECT set_config('reward.order_ids', $1::text[]::text, true), \
      set_config('reward.order_keys', $2::text[]::text, true)";
+/// The first migration of the release that can audit a wallet.
+const WALLET_AUDIT_MIGRATION: i32 = 13;
+/// A cursor's query has no parameters, so the user's text is passed in a setting.
+const SET_BALANCES: &str = "SELECT set_config('reward.balances', $1, true)";
+const DIFFERENCES: &str = "SELECT player, item, wallet::text, ledger::text, wallet_rows::bigint \
+     FROM reward_wallet_differences(current_setting('reward.balances'), NULL)";
 
 /// Opens the snapshot. Payments of 0.1.0 have no order key, SQL cannot compute it, and an audit cannot write it, so it is
 /// passed in settings of the transaction.
@@ -80,8 +86,42 @@ pub(super) async fn inspect(reads: Arc<Pool>) -> Result<Inspection<'static>, Sto
     })
 }
 
-impl TablePages for Pages<Entry> {
-    fn next(&mut self) -> StoreFuture<'_, (Vec<Entry>, bool)> {
+pub(super) async fn wallet_differences(
+    reads: Arc<Pool>,
+    balances: String,
+) -> Result<WalletDifferences, StoreError> {
+    let mut scan = Scan::begin(reads).await?;
+    let link = &scan.session.link;
+    if !link.has_migration(WALLET_AUDIT_MIGRATION) {
+        return Err(StoreError::Field(InvalidField::Format {
+            what: "wallet",
+            problem: "can be audited only after the ledger is upgraded; run `reward-ledger migrate`",
+        }));
+    }
+    scan.session
+        .watch(link.rows("read the wallet", SET_BALANCES, &[&balances]))
+        .await
+        .map_err(logged)?;
+    let pages = scan.pages(vec![(DIFFERENCES.into(), difference)]);
+    Ok(WalletDifferences(Box::new(pages)))
+}
+
+fn difference(row: &mut Fields<'_>) -> Decoded<WalletDifference> {
+    let mut text = || {
+        row.get::<Option<&str>>()
+            .map(|it| it.unwrap_or("NULL").to_owned())
+    };
+    Ok(WalletDifference {
+        player: text()?,
+        item: text()?,
+        wallet: text()?,
+        ledger: text()?,
+        wallet_rows: row.count()?,
+    })
+}
+
+impl<T: std::fmt::Debug + Send> TablePages<T> for Pages<T> {
+    fn next(&mut self) -> StoreFuture<'_, (Vec<T>, bool)> {
         Box::pin(async {
             Ok(self
                 .next_page()
@@ -95,7 +135,7 @@ fn claim(row: &mut Fields<'_>) -> Decoded<Entry> {
     let (player, event): (i64, &str) = (row.get()?, row.get()?);
     let (receipt, columns) = (row.receipt()?, (row.get()?, row.get()?));
     // Repeated claims are compared with these columns.
-    let receipt = receipt.filter(|it| (it.item().as_str(), it.amount().get()) == columns);
+    let receipt = receipt.filter(|it| (it.stored_item().as_str(), it.amount().get()) == columns);
     let receipt =
         receipt.ok_or_else(|| corrupt("claim", event, "its item or amount is not that of its receipt"))?;
     let event = match receipt.event() {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
@@ -9,9 +10,9 @@ use tokio::task::JoinSet;
 use super::claims::{self, Decided};
 use super::isolation::serve_alone;
 use super::link::BEGIN;
-use super::pool::{Lent, Pool, Tries};
+use super::pool::{Delay, Lent, Pool, Tries};
 use super::stage::PostgresStage;
-use super::trouble::{Trouble, is_lock_timeout, is_of_one_request};
+use super::trouble::{Trouble, is_canceled, is_of_one_request};
 use crate::core::ClaimOutcome;
 use crate::error::{Certainty, StoreError};
 use crate::limits::GROUP_REQUESTS_MAX;
@@ -20,6 +21,10 @@ use crate::types::Receipt;
 
 /// Jobs that wait for one batcher at the most: two full groups. Past that, callers wait.
 pub(super) const MAILBOX_DEPTH: usize = 2 * GROUP_REQUESTS_MAX;
+/// A statement that takes longer than this, plus [`SLOW_PER_CLAIM`] for each claim, is canceled. One slow wallet write then
+/// holds up neither its group nor the pool.
+const SLOW_AFTER: Duration = Duration::from_secs(1);
+const SLOW_PER_CLAIM: Duration = Duration::from_millis(5);
 
 /// Whether the other claims of a batch are recorded if one is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,6 +56,7 @@ pub(super) async fn run(mut mailbox: mpsc::Receiver<Job>, pool: Arc<Pool>) {
             group.push(job);
         }
         group.retain(|job| !job.reply.is_closed());
+        super::wallet_players::respell(&pool, &mut group).await;
         if group.is_empty() {
             continue;
         }
@@ -65,7 +71,7 @@ pub(super) async fn run(mut mailbox: mpsc::Receiver<Job>, pool: Arc<Pool>) {
 }
 
 fn is_held_up(trouble: &Trouble) -> bool {
-    is_of_one_request(trouble.failure()) || is_lock_timeout(trouble)
+    is_of_one_request(trouble.failure()) || Delay::of(trouble).is_some()
 }
 
 /// Answers a group, or returns its jobs if it must be split.
@@ -121,10 +127,19 @@ async fn send(pool: &Pool, lent: &Lent<'_>, group: &[Job], tries: &mut Tries) ->
     }
     let requests = Vec::from_iter(group.iter().map(|job| &job.request));
     link.prepare(&claims::statement(&requests)).await?;
-    let begin = link.begin_with(BEGIN, lent.lock_timeout);
+    let timeout_ms = statement_timeout(&requests, tries, pool.config.options.patience).as_millis();
+    let timeouts = format!(
+        "{}; SET LOCAL statement_timeout = {timeout_ms}",
+        lent.lock_timeout
+    );
+    let begin = link.begin_with(BEGIN, &timeouts);
     let record = async {
         pool.at(PostgresStage::BeforeWrites)?;
-        claims::record(link, &requests, &pool.config).await
+        match claims::record(link, &requests, &pool.config).await {
+            // The server has aborted the transaction, and the connection is intact.
+            Err(Trouble::Lost(failure)) if is_canceled(&failure) => Err(Trouble::Overtaken(failure)),
+            result => result,
+        }
     };
     if !pool.config.options.pipelines || group.iter().any(|job| job.batch == Batch::AllOrNothing) {
         // If BEGIN failed, the claims would commit by themselves.
@@ -145,6 +160,16 @@ async fn send(pool: &Pool, lent: &Lent<'_>, group: &[Job], tries: &mut Tries) ->
     };
     let decided = begun.and(decided)?;
     committed.map(|()| decided)
+}
+
+fn statement_timeout(requests: &[&BatchRequest], tries: &Tries, patience: Duration) -> Duration {
+    if tries.delay == Some(Delay::Slow) {
+        // The server gives up before the client does, so that the outcome is known.
+        return patience.mul_f64(0.9);
+    }
+    let claims = requests.iter().flat_map(|request| &request.claims);
+    let allowance: Duration = claims.map(|_| SLOW_PER_CLAIM).sum();
+    (SLOW_AFTER + allowance).min(patience / 2)
 }
 
 /// Whether an all-or-nothing batch of the group has a claim that was not accepted.

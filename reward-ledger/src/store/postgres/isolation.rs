@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 use super::batcher::{Batch, Job, Splits, serve};
-use super::pool::{Pool, Tries};
+use super::pool::{Delay, Pool, Tries};
 use super::trouble::{Trouble, wallet_rejection};
 use crate::clock::monotonic_now;
 use crate::core::ClaimOutcome;
@@ -18,7 +18,8 @@ const SPLIT_AFTER: Duration = Duration::from_secs(1);
 
 type Answer = Result<Vec<ClaimOutcome>, StoreError>;
 
-pub(super) async fn serve_alone(pool: &Pool, job: Job, tries: Tries) {
+pub(super) async fn serve_alone(pool: &Pool, job: Job, mut tries: Tries) {
+    tries.restart(&pool.config);
     let mut parts = Parts {
         pool,
         job: &job,
@@ -47,11 +48,14 @@ struct Parts<'a> {
 }
 
 impl Parts<'_> {
-    /// Halves each part that is blocked or rejected. The claims that are blocked by themselves wait last.
+    /// Halves each part that is rejected. One that is blocked or slow is sent claim by claim, because each half would wait again.
+    /// The claims that are blocked or slow by themselves wait last.
     async fn serve_all(&mut self) -> Result<(), StoreError> {
         let split_at = monotonic_now() + SPLIT_AFTER;
-        let is_blocked =
-            |trouble: &Trouble| matches!(trouble, Trouble::Overtaken(_)) && monotonic_now() >= split_at;
+        let is_blocked = |trouble: &Trouble| {
+            Delay::of(trouble) == Some(Delay::Slow)
+                || (matches!(trouble, Trouble::Overtaken(_)) && monotonic_now() >= split_at)
+        };
         let whole = 0..self.outcomes.len();
         let (mut parts, mut blocked) = (vec![whole], Vec::new());
         while let Some(part) = parts.pop() {
@@ -59,7 +63,8 @@ impl Parts<'_> {
             match self.attempt(part.clone(), &is_blocked).await {
                 Some(answer) if !is_divisible || rejection(&answer).is_none() => self.record(part, answer)?,
                 None if !is_divisible => blocked.push(part),
-                Some(_) | None => {
+                None => parts.extend(part.rev().map(|claim| claim..claim + 1)),
+                Some(_) => {
                     let middle = part.start.midpoint(part.end);
                     parts.extend([middle..part.end, part.start..middle]);
                 }
@@ -93,6 +98,7 @@ impl Parts<'_> {
             None => answer?,
         };
         self.outcomes.splice(part, outcomes.into_iter().map(Some));
+        self.tries.restart(&self.pool.config);
         Ok(())
     }
 }

@@ -28,7 +28,7 @@ const BY_SPELLING: &str = "SELECT coalesce((SELECT claim_id FROM reward_claim_of
      FROM unnest($1::bigint[], $2::text[], $3::text[]) AS wanted (player, event, canonical)";
 
 /// What is stored about the id of a claim or reversal. A part is `None` if its row does not exist.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Found {
     pub(super) id: ClaimId,
     pub(super) receipt: Option<Receipt>,
@@ -112,9 +112,18 @@ impl Found {
         ))
     }
 
+    /// The reversal, with what is still owed.
+    pub(super) fn current_reversal(&self) -> Option<Reversal> {
+        let (reversal, receipt) = self.reversal.clone().zip(self.receipt.as_ref())?;
+        let progress = self.reversal_progress.as_ref();
+        let problem = progress.and_then(|it| it.owed_because(self.progress.as_ref()));
+        Some(reversal.owing(receipt, problem))
+    }
+
     fn record(self) -> Decoded<ClaimRecord> {
+        let reversal = self.current_reversal();
         match self.receipt.zip(self.progress) {
-            Some((receipt, progress)) => Ok(ClaimRecord::new(receipt, progress, self.reversal)),
+            Some((receipt, progress)) => Ok(ClaimRecord::new(receipt, progress, reversal)),
             None => Err(corrupt("claim", self.id, "it or its outbox row is missing")),
         }
     }

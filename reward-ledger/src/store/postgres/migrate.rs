@@ -14,6 +14,7 @@ const ABSENT: &str = "SELECT name FROM pg_namespace n, LATERAL ( \
        UNION ALL \
        (SELECT unnest($3::text[]) EXCEPT SELECT proname::text FROM pg_proc WHERE pronamespace = n.oid) \
      ) AS absent (name) WHERE nspname = $1::text ORDER BY name";
+const WALLET_PROBLEM: &str = "SELECT problem FROM reward_wallet_problem() problem WHERE problem IS NOT NULL";
 
 /// The result of `migrate --check`.
 #[derive(Debug, Default)]
@@ -132,6 +133,10 @@ async fn inspect(mut config: PostgresConfig, report: &mut SchemaReport) -> Resul
     match absent.is_empty() {
         true => {
             warnings.extend(origin::detection_warning(&link).await?.map(str::to_owned));
+            problems.extend(
+                link.select(WALLET_PROBLEM, &[], |row| row.get::<String>())
+                    .await?,
+            );
             super::sequence::check(&link).await?;
         }
         false => problems.push(format!(

@@ -34,6 +34,8 @@ mod fences;
 mod grant_tests;
 mod grants;
 #[cfg(test)]
+mod guard_tests;
+#[cfg(test)]
 mod hazard_tests;
 mod health;
 mod import;
@@ -77,6 +79,8 @@ mod settings_tests;
 #[cfg(test)]
 #[cfg(feature = "sled")]
 mod spelling_tests;
+#[cfg(test)]
+mod spend_tests;
 mod stage;
 #[cfg(test)]
 mod takeover_tests;
@@ -87,6 +91,10 @@ mod tests;
 #[cfg(test)]
 mod tls_tests;
 mod trouble;
+mod turns;
+#[cfg(feature = "server")]
+mod wallet_check;
+mod wallet_players;
 #[cfg(test)]
 mod wallet_tests;
 
@@ -243,7 +251,7 @@ impl PostgresStore {
     ) -> StoreFuture<'_, T> {
         let pool = Arc::clone(match mode {
             Mode::Read | Mode::Inspect => &self.reads,
-            Mode::Write | Mode::Exclusive | Mode::Import => &self.writes,
+            Mode::Write | Mode::Trial | Mode::Exclusive | Mode::Import => &self.writes,
         });
         Box::pin(self.spawn(async move { pool.run(mode, &request, work).await }))
     }

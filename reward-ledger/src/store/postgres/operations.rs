@@ -26,7 +26,7 @@ use crate::store::{
     AmendRequest, Amended, Archived, BatchRequest, ClaimRecord, ClaimRequest, Cursor, Deliveries, Health,
     ImportStart, Inspection, LeaseRequest, LeasedRows, OutboxQuery, PaymentQuery, Payments, PruneRequest,
     Pruned, Query, Records, ResetRequest, Restored, ReversalRequest, Sealed, SettleRequest, Snapshot,
-    Standing, Store, StoreFuture,
+    Standing, Store, StoreFuture, WalletDifferences,
 };
 use crate::types::{
     AttemptId, Claim, ClaimId, FenceState, OrderId, PaymentAttempt, PaymentStart, PlayerId, PlayerIdType,
@@ -54,6 +54,7 @@ impl Store for PostgresStore {
         void(void: Void) -> VoidOutcome = Exclusive, reversals::void;
         void_source(void: SourceVoid) -> SourceVoidOutcome = Exclusive, reversals::void_source;
         rest_of_bundles(receipts: Vec<Receipt>) -> Vec<Vec<Receipt>> = Read, reversals::rest_of_bundles;
+        wallet_players(players: Vec<PlayerId>) -> Vec<PlayerId> = Read, super::wallet_players::of_payout;
         redeemer(source_key: String) -> Option<PlayerId> = Read, reversals::redeemer;
         record(player: PlayerId, event: RewardEventId) -> Option<ClaimRecord> = Read, lookup::record;
         find(query: Query, after: Option<Cursor>, rows_max: usize) -> Records = Read, lookup::find;
@@ -112,6 +113,11 @@ impl Store for PostgresStore {
         self.run(mode, claims, |link, it| Box::pin(claims::preview(link, it)))
     }
 
+    #[cfg(feature = "server")]
+    fn check_wallet(&self, request: BatchRequest) -> StoreFuture<'_, crate::store::WalletCheck> {
+        Box::pin(super::wallet_check::check(self, request))
+    }
+
     fn settings(&self) -> StoreFuture<'_, Settings> {
         self.run(Inspect, (), |link, ()| Box::pin(settings::read(link)))
     }
@@ -131,6 +137,10 @@ impl Store for PostgresStore {
             let inspection: Inspection<'_> = self.spawn(audit::inspect(Arc::clone(&self.reads))).await?;
             Ok(inspection)
         })
+    }
+
+    fn wallet_differences(&self, balances: String) -> StoreFuture<'_, WalletDifferences> {
+        Box::pin(self.spawn(audit::wallet_differences(Arc::clone(&self.reads), balances)))
     }
 
     fn snapshot(&self) -> StoreFuture<'_, Box<dyn Snapshot>> {

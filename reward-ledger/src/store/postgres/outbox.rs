@@ -17,12 +17,14 @@ use crate::types::{ClaimId, Delivery, DeliveryState, Doubt, Settled, UnixMillis}
 
 /// Only pruning needs the DELETE privilege, so its lack is no fault of the store.
 pub(super) const PRUNE: &str = "prune the outbox";
+/// This action turns a rejected row into a dead letter, so it refuses only the reversal of a spend.
+pub(super) const CREDIT_WALLET: &str = "credit the wallet";
 
 const OPEN: &str = include_str!("sql/open_rows.sql");
 pub(super) const LOCK_HEADS: &str = "SELECT FROM reward_outbox_head \
      WHERE player_id = ANY (ARRAY(SELECT player_id FROM reward_outbox WHERE claim_id = ANY ($1))) \
      ORDER BY player_id FOR UPDATE";
-const CREDIT: &str = "SELECT reward_credit_outbox($1)::text WHERE reward_wallet() IS NOT NULL";
+const CREDIT: &str = "SELECT reward_wallet() IS NOT NULL FROM reward_credit_outbox($1)";
 const HAS_WALLET: &str = "SELECT WHERE reward_wallet() IS NOT NULL";
 const LOCK_ROW: &str = "SELECT FROM reward_outbox WHERE claim_id = $1 FOR UPDATE";
 const FRONT: &str = "SELECT due_ms FROM reward_outbox_head WHERE player_id = $1";
@@ -174,23 +176,25 @@ pub(super) async fn amend(link: &Link, request: &AmendRequest) -> Result<Amended
     let (amended, changed) = request.apply(row, other, front.into_iter().flatten().next());
     put(link, &changed).await?;
     let current = credit(link, &changed).await?.into_iter().next();
-    Ok(current.map_or(amended, Amended::Done))
+    let current = current.map(Found::listed).transpose()?;
+    Ok(current.map_or(amended, |(row, _)| Amended::Done(row)))
 }
 
 /// Passes the open ones among `rows` to the wallet function, and returns all of them as they are then. Without a wallet, it
-/// returns none.
-pub(super) async fn credit(link: &Link, rows: &[Delivery]) -> Result<Vec<Delivery>, Trouble> {
+/// returns none. It fails unless each spend among them is reversed whole.
+pub(super) async fn credit(link: &Link, rows: &[Delivery]) -> Result<Vec<Found>, Trouble> {
     let ids = columns!(rows, |it| [id_column(it.id)]);
-    if link.rows("credit the wallet", CREDIT, &ids).await?.is_empty() {
+    let result = link.rows(CREDIT_WALLET, CREDIT, &ids).await?;
+    let has_wallet = result.first().map_or(Ok(false), |row| column(row, 0))?;
+    if !has_wallet {
         return Ok(Vec::new());
     }
-    let mut current = Vec::new();
-    for found in Found::all(link, "SELECT unnest($1::bigint[])", &ids).await? {
-        let (row, _) = found.listed()?;
+    let current = Found::all(link, "SELECT unnest($1::bigint[])", &ids).await?;
+    for found in &current {
+        let (row, _) = found.clone().listed()?;
         if let DeliveryState::Dead { .. } = row.progress.state() {
             tracing::warn!(id = %row.id, cause = row.progress.note.as_str(), "an entry became a dead letter");
         }
-        current.push(row);
     }
     Ok(current)
 }

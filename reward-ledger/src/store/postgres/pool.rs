@@ -3,18 +3,18 @@
 //!
 //! An application's paused transaction can block any number of requests. So that they do not starve the others, a request
 //! that has timed out on a lock is retried over one additional connection, and the pool shortens its lock timeout.
+//! A claim whose statement was too slow is retried over another.
 
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use tokio::sync::{Semaphore, SemaphorePermit};
-
 use super::decode::column;
 use super::health::{Monitor, Source};
 use super::link::{BEGIN, BEGIN_READING, Link, PLANNING};
 use super::stage::PostgresStage;
-use super::trouble::{Trouble, describe, failed, is_lock_timeout, is_of_one_request};
+use super::trouble::{Trouble, describe, failed, is_canceled, is_lock_timeout, is_of_one_request};
+use super::turns::{Turn, Turns};
 use super::{PostgresConfig, WRITERS_LOCK};
 use crate::clock::monotonic_now;
 use crate::error::{Certainty, StorageFailure, StoreError};
@@ -58,6 +58,9 @@ pub(super) enum Mode {
     Inspect,
     /// A write that locks the rows that it depends on.
     Write,
+    /// Like `Write`, but always rolled back.
+    #[cfg_attr(not(feature = "server"), expect(dead_code, reason = "only payouts use it"))]
+    Trial,
     /// A correction, which excludes all other writes but claims.
     Exclusive,
     /// Like `Exclusive`, during an import.
@@ -69,10 +72,11 @@ pub(super) struct Pool {
     pub(super) config: Arc<PostgresConfig>,
     monitor: Arc<Monitor>,
     source: Source,
-    size: u32,
-    turns: Semaphore,
+    turns: Turns,
     /// The one turn of the requests that have timed out on a lock.
-    blocked_turn: Semaphore,
+    blocked_turn: Turns,
+    /// The one turn of the claims that have exceeded their statement timeout.
+    slow_turn: Turns,
     /// Until when [`SHORT_LOCK_TIMEOUT`] applies.
     short_until: Mutex<Instant>,
     /// Each with its name in `reward_lane`.
@@ -85,7 +89,7 @@ pub(super) struct Lent<'a> {
     /// The statement that sets the lock timeout for this try.
     pub(super) lock_timeout: &'static str,
     name: AttemptId,
-    _turn: SemaphorePermit<'a>,
+    turn: Turn<'a>,
 }
 
 impl Pool {
@@ -100,9 +104,9 @@ impl Pool {
             config: Arc::clone(config),
             monitor: Arc::clone(monitor),
             source,
-            size: u32::try_from(size).unwrap_or(u32::MAX),
-            turns: Semaphore::new(size),
-            blocked_turn: Semaphore::new(1),
+            turns: Turns::new(size),
+            blocked_turn: Turns::new(1),
+            slow_turn: Turns::new(1),
             short_until: Mutex::new(monotonic_now()),
             idle: Mutex::default(),
         }
@@ -150,7 +154,7 @@ impl Pool {
     ) -> Result<(T, Option<i64>), Trouble> {
         self.at(PostgresStage::BeforeTransaction)?;
         let check = match mode {
-            Mode::Read | Mode::Write | Mode::Exclusive => "SELECT reward_check_import()",
+            Mode::Read | Mode::Write | Mode::Trial | Mode::Exclusive => "SELECT reward_check_import()",
             Mode::Inspect | Mode::Import => "",
         };
         if matches!(mode, Mode::Read | Mode::Inspect) {
@@ -159,7 +163,11 @@ impl Pool {
             let answer = begun.and(answer)?;
             return link.roll_back().await.map(|()| (answer, None));
         }
-        let shared = if mode == Mode::Write { "_shared" } else { "" };
+        let shared = if matches!(mode, Mode::Write | Mode::Trial) {
+            "_shared"
+        } else {
+            ""
+        };
         // Applications never hold WRITERS_LOCK, so it gets the full wait.
         let first = format!(
             "{PLANNING}; {LOCK_TIMEOUT}; SELECT pg_advisory_xact_lock{shared}({WRITERS_LOCK}), reward_begin({}); \
@@ -169,6 +177,9 @@ impl Pool {
         link.begin_with(BEGIN, &first).await?;
         self.at(PostgresStage::BeforeWrites)?;
         let answer = work.await?;
+        if matches!(mode, Mode::Trial) {
+            return link.roll_back().await.map(|()| (answer, None));
+        }
         match link
             .rows("record the commit", NOTE_COMMIT, &[&name.as_str()])
             .await?
@@ -211,14 +222,15 @@ impl Pool {
     /// Waits for a connection.
     pub(super) async fn take(&self, tries: &mut Tries) -> Result<Lent<'_>, StoreError> {
         loop {
-            let turns = match tries.is_blocked {
-                true => &self.blocked_turn,
-                false => &self.turns,
+            let turns = match tries.delay {
+                None => &self.turns,
+                Some(Delay::Blocked) => &self.blocked_turn,
+                Some(Delay::Slow) => &self.slow_turn,
             };
-            let _turn = match tokio::time::timeout_at(tries.until.into(), turns.acquire()).await {
-                Ok(Ok(turn)) => turn,
-                Ok(Err(_)) if tries.certainty == Certainty::NotApplied => return Err(StoreError::Closed),
-                Ok(Err(_)) | Err(_) => return Err(tries.give_up(Trouble::timed_out("get a connection"))),
+            let turn = match turns.take(&mut tries.until).await {
+                Some(Ok(turn)) => turn,
+                Some(Err(_)) if tries.certainty == Certainty::NotApplied => return Err(StoreError::Closed),
+                Some(Err(_)) | None => return Err(tries.give_up(Trouble::timed_out("get a connection"))),
             };
             let idle = lock(&self.idle).pop().filter(|(link, _)| !link.is_closed());
             let opened = match (idle, AttemptId::fresh()) {
@@ -236,11 +248,11 @@ impl Pool {
                         link,
                         lock_timeout,
                         name,
-                        _turn,
+                        turn,
                     });
                 }
                 Err(trouble) => {
-                    drop(_turn);
+                    drop(turn);
                     self.report(&trouble);
                     tries.next(trouble).await?;
                 }
@@ -255,7 +267,10 @@ impl Pool {
         result: Result<T, Trouble>,
     ) -> Result<T, Trouble> {
         match &result {
-            Ok(_) => self.monitor.succeeded(self.source),
+            Ok(_) => {
+                self.monitor.succeeded(self.source);
+                lent.turn.note_success();
+            }
             Err(trouble) => self.report(trouble),
         }
         if lent.lock_timeout == LOCK_TIMEOUT && result.as_ref().is_err_and(is_lock_timeout) {
@@ -291,10 +306,9 @@ impl Pool {
 
     /// Waits for the transactions in flight, and closes the connections.
     pub(super) async fn close(&self) {
-        let _all = self.turns.acquire_many(self.size).await;
-        let _blocked = self.blocked_turn.acquire().await;
-        self.turns.close();
-        self.blocked_turn.close();
+        for turns in [&self.turns, &self.blocked_turn, &self.slow_turn] {
+            turns.close().await;
+        }
         let idle = std::mem::take(&mut *lock(&self.idle));
         for (link, name) in idle.into_iter().filter(|_| self.source == Source::Writes) {
             if let Err(trouble) = link
@@ -307,13 +321,30 @@ impl Pool {
     }
 }
 
+/// What held up a request's last try.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Delay {
+    /// It timed out on a lock.
+    Blocked,
+    /// It exceeded the statement timeout of claims.
+    Slow,
+}
+
+impl Delay {
+    pub(super) fn of(trouble: &Trouble) -> Option<Self> {
+        if matches!(trouble, Trouble::Overtaken(failure) if is_canceled(failure)) {
+            return Some(Self::Slow);
+        }
+        is_lock_timeout(trouble).then_some(Self::Blocked)
+    }
+}
+
 /// How long a request is tried for.
 #[derive(Clone)]
 pub(super) struct Tries {
     until: Instant,
     backoff: Duration,
-    /// Whether the last try timed out on a lock.
-    is_blocked: bool,
+    pub(super) delay: Option<Delay>,
     /// Whether an earlier try may have been committed.
     pub(super) certainty: Certainty,
 }
@@ -323,14 +354,22 @@ impl Tries {
         Self {
             until: monotonic_now() + config.options.patience,
             backoff: BACKOFF_MIN,
-            is_blocked: false,
+            delay: None,
             certainty: Certainty::NotApplied,
         }
     }
 
+    /// Gives the rest of a request the full time, and remembers whether it may have been applied.
+    pub(super) fn restart(&mut self, config: &PostgresConfig) {
+        *self = Self {
+            certainty: self.certainty,
+            ..Self::start(config)
+        };
+    }
+
     /// Waits before another try, or gives up.
     pub(super) async fn next(&mut self, trouble: Trouble) -> Result<(), StoreError> {
-        self.is_blocked = is_lock_timeout(&trouble);
+        self.delay = Delay::of(&trouble);
         self.backoff = (2 * self.backoff).min(BACKOFF_MAX);
         if matches!(trouble, Trouble::Refused(_)) || monotonic_now() + self.backoff > self.until {
             return Err(self.give_up(trouble));

@@ -60,10 +60,10 @@ async fn reverse(
     let (mut outcomes, mut made) = (Vec::new(), BTreeMap::<_, Delivery>::new());
     for (found, reason, at) in wanted {
         let (claim, earlier) = found.map_or((None, None), |it| {
-            (
-                it.receipt,
-                it.reversal.or_else(|| made.get(&it.id)?.reversal.clone()),
-            )
+            let earlier = it
+                .current_reversal()
+                .or_else(|| made.get(&it.id)?.reversal.clone());
+            (it.receipt, earlier)
         });
         let claim_id = ids.get(made.len()).copied().unwrap_or(ClaimId::new(0));
         let outcome = reversal::reverse(claim.as_ref(), earlier, reason, NextClaim { claim_id, at });
@@ -85,7 +85,15 @@ async fn reverse(
         .into());
     }
     outbox::put(link, &made).await?;
-    outbox::credit(link, &made).await?;
+    let credited = outbox::credit(link, &made).await?;
+    let credited = BTreeMap::from_iter(credited.iter().map(|row| (row.id, row)));
+    for outcome in &mut outcomes {
+        if let ReversalOutcome::Reversed(reversal) | ReversalOutcome::Replayed(reversal) = outcome
+            && let Some(current) = credited.get(&reversal.id).and_then(|it| it.current_reversal())
+        {
+            *reversal = current;
+        }
+    }
     Ok(outcomes)
 }
 
@@ -96,7 +104,7 @@ pub(super) async fn put_ledger(link: &Link, rows: &[Delivery]) -> Result<Option<
         id_column(it.receipt.claim_id()),
         it.receipt.player().key(),
         it.receipt.event().as_str(),
-        it.receipt.item().as_str(),
+        it.receipt.stored_item().to_string(),
         it.receipt.amount().get(),
         millis(
             it.reversal

@@ -32,6 +32,7 @@ impl Trouble {
         let raised = error
             .as_db_error()
             .map(|error| (error.code().code(), error.constraint()));
+        let message = || error.as_db_error().map_or("", DbError::message).to_owned();
         match raised {
             Some(("55000", Some("import"))) => return StorageFailure::ImportUnfinished.into(),
             Some(("55000", Some(name @ ("fsync" | "synchronous_commit")))) => {
@@ -43,13 +44,19 @@ impl Trouble {
                 return StorageFailure::UnsafeSetting { setting }.into();
             }
             Some(("55000", Some("sequence"))) => {
-                let message = error.as_db_error().map_or("", DbError::message).to_owned();
-                return StorageFailure::SequenceBehind { message }.into();
+                return StorageFailure::SequenceBehind { message: message() }.into();
             }
             Some(("23514", Some("player_id"))) => return StorageFailure::PlayerIdTypeChanged.into(),
             Some(("55000" | "42501", Some("settings"))) => {
-                let problem = error.as_db_error().map_or("", DbError::message).to_owned();
-                return StorageFailure::SettingRefused { problem }.into();
+                return StorageFailure::SettingRefused { problem: message() }.into();
+            }
+            Some(("55000", Some("wallet_function"))) => {
+                return StorageFailure::WalletBroken { problem: message() }.into();
+            }
+            Some(("FN003" | "FN008" | "FN010", _) | ("55000", Some("spends")))
+                if action == super::outbox::CREDIT_WALLET =>
+            {
+                return StorageFailure::SpendNotVoided { problem: message() }.into();
             }
             Some(("XX001", _)) => return corrupt("ledger", "of this request", error).into(),
             Some(_) | None => {}
@@ -110,6 +117,11 @@ pub(super) fn sql_state(failure: &StorageFailure) -> Option<&SqlState> {
 
 pub(super) fn is_lock_timeout(trouble: &Trouble) -> bool {
     sql_state(trouble.failure()) == Some(&SqlState::LOCK_NOT_AVAILABLE)
+}
+
+/// Whether the server canceled the statement, as it does at `statement_timeout`.
+pub(super) fn is_canceled(failure: &StorageFailure) -> bool {
+    sql_state(failure) == Some(&SqlState::QUERY_CANCELED)
 }
 
 /// The server's message, if the wallet function rejected an entry.

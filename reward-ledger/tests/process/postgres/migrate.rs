@@ -9,6 +9,7 @@ use crate::sql_files::read;
 /// A dump without privileges, as `pg_restore --no-acl` loads it.
 pub(super) const DUMP_0_2_0: &str = "tests/data/0.2.0/postgres.sql";
 pub(super) const DUMP_0_3_0: &str = "tests/data/0.3.0/postgres.sql";
+pub(super) const DUMP_0_4_0: &str = "tests/data/0.4.0/postgres.sql";
 
 pub(super) fn sql_claim(player: u32) -> String {
     format!(

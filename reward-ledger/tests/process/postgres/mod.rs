@@ -1,5 +1,6 @@
 //! PostgreSQL as it is deployed: restricted roles, poolers, standbys, TLS and libpq's settings.
 
+mod adopting_page;
 mod credited;
 mod default_schemas;
 mod health;
@@ -7,16 +8,23 @@ mod migrate;
 mod migration_locks;
 mod older_schemas;
 mod other_ledgers;
+mod owed;
+mod payouts;
 mod poolers;
 mod repairs;
 mod replication;
 mod restores;
 mod roles;
 mod settings;
+mod shared_statements;
+mod shop;
+mod spends;
 mod startup;
 mod tls;
 mod transactions_page;
 mod wallet;
+mod wallet_audit;
+mod wallet_registration;
 
 use std::process::Command;
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! Commands that only read leave an older ledger to the older service.
 
-use super::migrate::{DUMP_0_2_0, DUMP_0_3_0};
+use super::migrate::{DUMP_0_2_0, DUMP_0_3_0, DUMP_0_4_0};
 use super::{empty_database, fails, run, shared_server, sql};
 use crate::done;
 use crate::sql_files::read;
@@ -30,7 +30,7 @@ async fn reads_do_not_upgrade_a_ledger() {
         ("fence get lock:42", "7"),
         ("outbox list --all", "grant/42/"),
     ];
-    for (dump, version) in [(DUMP_0_2_0, "7"), (DUMP_0_3_0, "9")] {
+    for (dump, version) in [(DUMP_0_2_0, "7"), (DUMP_0_3_0, "9"), (DUMP_0_4_0, "12")] {
         let name = empty_database(server).await;
         let (owner, reader) = (server.uri("postgres", &name), server.uri(&name, &name));
         sql(&owner, &format!("CREATE ROLE {name} LOGIN; {}", read(dump))).await;
@@ -38,6 +38,7 @@ async fn reads_do_not_upgrade_a_ledger() {
             done(&run(&owner, line), expected);
             assert_eq!(sql(&owner, VERSION).await, [version], "{line}");
         }
+        fails(run(&owner, "audit --wallet wallet"), &["reward-ledger migrate"]);
         super::apply_remedy(&owner, &fails(run(&reader, "audit"), &["GRANT SELECT"])).await;
         done(&run(&reader, "audit"), "no violation");
     }

@@ -4,7 +4,8 @@ use lease_core::FenceToken;
 
 use super::Transaction;
 use super::read::{
-    find_receipt, read_first_spelling, read_receipt, read_redeemer, read_reversal, read_void_against,
+    find_receipt, join_reversal, read_first_spelling, read_receipt, read_redeemer, read_reversal,
+    read_void_against,
 };
 use crate::core::{
     Attempt, BatchOutcome, ClaimOutcome, Decision, NextClaim, ReversalOutcome, View, decide, delivery,
@@ -83,11 +84,20 @@ impl Transaction<'_> {
     ) -> Result<ReversalOutcome, StorageFailure> {
         let outcome = reversal::reverse(
             Some(claim),
-            read_reversal(&self.rows, claim)?,
+            join_reversal(&self.rows, claim)?,
             reason,
             self.next(at),
         );
         if let ReversalOutcome::Reversed(reversal) = &outcome {
+            // An imported spend. The outbox cannot apply its reversals together.
+            if claim.is_spend() {
+                let problem = format!(
+                    "the event {} belongs to a spend, and this ledger has no wallet to refund; void it on PostgreSQL, \
+                     with the wallet function",
+                    claim.event()
+                );
+                return Err(StorageFailure::SpendNotVoided { problem });
+            }
             self.put_reversal(claim, reversal, &delivery::begin(at))?;
         }
         Ok(outcome)

@@ -150,6 +150,18 @@ pub(crate) fn read_reversal(rows: &dyn Rows, claim: &Receipt) -> Result<Option<R
     Ok(Some(reversal))
 }
 
+/// The reversal of a claim, with what is still owed.
+pub(super) fn join_reversal(rows: &dyn Rows, claim: &Receipt) -> Result<Option<Reversal>, StorageFailure> {
+    let Some(reversal) = read_reversal(rows, claim)? else {
+        return Ok(None);
+    };
+    let grant = rows.outbox(claim.claim_id())?.map(|row| row.progress());
+    let problem = rows
+        .outbox(reversal.id)?
+        .and_then(|row| row.progress().owed_because(grant.as_ref()));
+    Ok(Some(reversal.owing(claim, problem)))
+}
+
 /// An outbox row with what it is about.
 pub(crate) fn join_delivery(
     rows: &dyn Rows,
@@ -171,6 +183,6 @@ pub(crate) fn join_delivery(
 /// A claim with what became of it.
 pub(crate) fn join_record(rows: &dyn Rows, receipt: Receipt) -> Result<ClaimRecord, StorageFailure> {
     let (_, row) = listed_outbox_row(rows, &Key::Outbox(receipt.claim_id()))?;
-    let reversal = read_reversal(rows, &receipt)?;
+    let reversal = join_reversal(rows, &receipt)?;
     Ok(ClaimRecord::new(receipt, row.progress(), reversal))
 }

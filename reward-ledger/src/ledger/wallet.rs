@@ -1,0 +1,48 @@
+//! Compares the application's balances with the ledger.
+
+use super::Ledger;
+use crate::audit::{AuditReport, Violation};
+use crate::error::StoreError;
+
+impl Ledger {
+    /// Compares a wallet with the ledger in one snapshot, and adds each difference to an audit report. Every difference is
+    /// also passed to `found`. Writers continue meanwhile.
+    ///
+    /// `balances` is a query whose columns are the player, the item and the balance, or the name of such a table or view. It
+    /// runs in a read-only transaction, with the privileges of the store's role, so it must not come from an untrusted source.
+    ///
+    /// ```no_run
+    /// # async fn check(ledger: reward_ledger::Ledger) -> Result<(), reward_ledger::StoreError> {
+    /// let mut report = ledger.audit().await?;
+    /// ledger.audit_wallet("SELECT id, 'points', points FROM member", &mut report, |_| {}).await?;
+    /// assert!(report.is_clean());
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// [`StoreError::Field`] unless the ledger is in PostgreSQL and up to date, and [`StoreError::Unavailable`] if the query
+    /// fails. Nothing is modified.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn audit_wallet(
+        &self,
+        balances: &str,
+        report: &mut AuditReport,
+        mut found: impl FnMut(&Violation),
+    ) -> Result<(), StoreError> {
+        let mut differences = self.store.wallet_differences(balances.to_owned()).await?;
+        loop {
+            let (page, is_last) = differences.0.next().await?;
+            for violation in page.into_iter().map(Violation::WalletDiffers) {
+                found(&violation);
+                report.note(violation);
+            }
+            if is_last {
+                report.wallet_checked = true;
+                return Ok(());
+            }
+        }
+    }
+}

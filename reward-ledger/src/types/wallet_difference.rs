@@ -1,0 +1,37 @@
+use std::fmt;
+
+/// A balance that differs from the ledger. The values are text, because a wallet may hold ids and numbers that the ledger cannot.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct WalletDifference {
+    /// The player.
+    pub player: String,
+    /// The item.
+    pub item: String,
+    /// The balance in the wallet.
+    pub wallet: String,
+    /// The balance according to the ledger.
+    pub ledger: String,
+    /// The number of nonzero wallet rows for this player and item. More than one is a difference in itself.
+    pub wallet_rows: u64,
+}
+
+impl fmt::Display for WalletDifference {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self {
+            player,
+            item,
+            wallet,
+            ledger,
+            wallet_rows,
+        } = self;
+        match wallet_rows {
+            0 | 1 => write!(f, "player {player} has {wallet} {item:?} in the wallet")?,
+            _ => write!(
+                f,
+                "player {player} has {wallet} {item:?} in {wallet_rows} wallet rows instead of one"
+            )?,
+        }
+        write!(f, "; the ledger has {ledger}")
+    }
+}

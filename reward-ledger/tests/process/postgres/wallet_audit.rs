@@ -1,0 +1,157 @@
+//! `audit --wallet`, and the reports on a ledger with spends.
+
+use reward_ledger::{Ledger, PostgresStore};
+
+use super::shop::{ALLOW_SPENDS, GOLD, shop};
+use super::{Service, apply_remedy, fails, run, shared_server, sql, wait_for_value};
+use crate::program::Exit;
+use crate::{done, refused};
+
+const CLEAN: &str = "the wallet was checked";
+
+fn audit(store: &str, balances: &str) -> Exit {
+    crate::program::run(store, &["audit", "--wallet", balances])
+}
+
+#[tokio::test]
+async fn each_difference_is_named() {
+    let Some(store) = shop(5).await else {
+        return;
+    };
+    done(&audit(&store, "wallet"), CLEAN);
+    done(
+        &audit(&store, "SELECT player, 'gold', balance FROM wallet;"),
+        CLEAN,
+    );
+    let changes = "ALTER TABLE wallet DROP CONSTRAINT wallet_pkey; UPDATE wallet SET balance = 499 WHERE player = 1; \
+         DELETE FROM wallet WHERE player IN (2, 3); \
+         INSERT INTO wallet VALUES (3, 'gold', 200), (3, 'gold', 300), (8, 'gems', 7), (9, 'gold', 0)";
+    sql(&store, changes).await;
+    let exit = audit(&store, "wallet");
+    let mut named = Vec::from_iter(exit.stderr.lines());
+    named.sort_unstable();
+    assert_eq!(
+        named,
+        [
+            r#"wallet: player 1 has 499 "gold" in the wallet; the ledger has 500"#,
+            r#"wallet: player 2 has 0 "gold" in the wallet; the ledger has 500"#,
+            r#"wallet: player 3 has 500 "gold" in 2 wallet rows instead of one; the ledger has 500"#,
+            r#"wallet: player 8 has 7 "gems" in the wallet; the ledger has 0"#,
+        ]
+    );
+    assert_eq!(exit.code, Some(4));
+
+    let ledger = Ledger::open(PostgresStore::open(&store).await.unwrap());
+    let (mut report, mut found) = (ledger.audit().await.unwrap(), 0);
+    assert!(report.is_clean() && !report.wallet_checked);
+    let many = "SELECT p, 'gold', 1 FROM generate_series(1, 5000) p";
+    ledger
+        .audit_wallet(many, &mut report, |_| found += 1)
+        .await
+        .unwrap();
+    assert_eq!(
+        (found, report.violations.len(), report.wallet_checked),
+        (5000, 1000, true)
+    );
+}
+
+#[tokio::test]
+async fn a_wallet_that_was_not_read_never_passes() {
+    let Some(store) = shop(1).await else {
+        return;
+    };
+    let service = Service::start(&store, "");
+    let url = format!("http://{}", service.http.address);
+    for store in [&store, &url] {
+        done(&run(store, "audit"), "the wallet was not checked");
+        done(&run(store, "audit --json"), r#""wallet_checked":false"#);
+    }
+    assert_eq!(audit(&url, "wallet").code, Some(2));
+    assert_eq!(
+        service
+            .http
+            .post("/v1/audit", r#"{"books": [], "wallet": "wallet"}"#)
+            .0,
+        400
+    );
+    fails(audit("memory:", "wallet"), &["postgres://"]);
+    fails(audit(&store, "walet"), &["walet"]);
+    fails(audit(&store, "SELECT player, balance FROM wallet"), &["columns"]);
+    fails(
+        audit(&store, "SELECT 1, 'gold', credit((1, '1', 'e', 'gold', 5))"),
+        &["read-only"],
+    );
+    assert_eq!(sql(&store, GOLD).await, ["500"]);
+}
+
+#[tokio::test]
+async fn a_role_that_only_reads_can_audit_the_wallet() {
+    let (Some(server), Some(store)) = (shared_server().await, shop(1).await) else {
+        return;
+    };
+    let name = sql(&store, "SELECT current_database()").await.remove(0);
+    sql(&store, &format!("CREATE ROLE {name} LOGIN")).await;
+    let reader = server.uri(&name, &name);
+    apply_remedy(&store, &fails(run(&reader, "audit"), &["GRANT SELECT"])).await;
+    fails(audit(&reader, "wallet"), &["permission denied for table wallet"]);
+    sql(&store, &format!("GRANT SELECT ON wallet TO {name}")).await;
+    done(&audit(&reader, "wallet"), CLEAN);
+}
+
+#[tokio::test]
+async fn writes_during_an_audit_are_no_difference() {
+    let Some(store) = shop(3).await else {
+        return;
+    };
+    // A sequence is not transactional, so it can pause and resume a snapshot's query.
+    let gate = "CREATE SEQUENCE gate; CREATE FUNCTION wait_for_gate() RETURNS boolean LANGUAGE plpgsql AS $$ BEGIN \
+         WHILE NOT (SELECT is_called FROM gate) LOOP PERFORM pg_sleep(0.1); END LOOP; RETURN true; END $$";
+    sql(&store, gate).await;
+    let audited = store.clone();
+    let paused =
+        tokio::task::spawn_blocking(move || audit(&audited, "SELECT * FROM wallet WHERE wait_for_gate()"));
+    let sleeping =
+        "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'PgSleep'";
+    wait_for_value(&store, sleeping, "1").await;
+    done(&run(&store, &super::claim(2)), "applied");
+    done(&run(&store, "void 3 pack --reason refund"), "reversed");
+    sql(&store, "SELECT nextval('gate')").await;
+    done(&paused.await.unwrap(), CLEAN);
+}
+
+#[tokio::test]
+async fn costs_are_shown_apart_from_grants() {
+    let Some(store) = shop(1).await else {
+        return;
+    };
+    sql(&store, ALLOW_SPENDS).await;
+    let spends = r#"SELECT ledger_spend(1, 'kept', '{"gold": 100}', '{"sword": 1}', unfenced => true),
+        ledger_spend(1, 'returned', '{"gold": 30}', '{"sword": 1}', unfenced => true),
+        ledger_spend(1, 'fee', '{"gold": 5}', unfenced => true)"#;
+    sql(&store, spends).await;
+    let service = Service::start(&store, "");
+    let url = format!("http://{}", service.http.address);
+    for store in [&url, &store] {
+        for (line, expected) in [
+            ("void 1 returned --reason support", "reversed"),
+            (
+                "totals 1",
+                "395 gold (500 granted, 0 reversed, 105 spent)\n1 sword (2 granted, 1 reversed)",
+            ),
+            ("get 1 kept", "100 gold spent by player 1"),
+            ("find --item gold", "5 gold spent by player 1"),
+            ("audit", "no violation\nacross items: 501 granted, 105 spent"),
+        ] {
+            done(&run(store, line), expected);
+        }
+    }
+    done(&audit(&store, "wallet"), CLEAN);
+
+    // The filter refunds no cost, and a dead letter is not expected in the wallet.
+    refused(
+        &run(&store, "reverse --item gold --expect 1 --reason mistake"),
+        "still owed",
+    );
+    assert_eq!(sql(&store, GOLD).await, ["395"]);
+    done(&audit(&store, "wallet"), CLEAN);
+}
