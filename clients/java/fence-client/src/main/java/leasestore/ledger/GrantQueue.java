@@ -36,7 +36,7 @@ final class GrantQueue {
         final String json;
         final boolean fenced;
         private final CompletableFuture<Reply> reply = new CompletableFuture<>();
-        private volatile boolean shared;
+        private volatile int groupSize = 1;
         /** Null while it is queued. */
         private volatile Long sentAt;
 
@@ -64,7 +64,7 @@ final class GrantQueue {
             if (error == null) {
                 return received.result() != null;
             }
-            boolean isOwnError = !shared || error instanceof SqlErrors.Refusal || SqlErrors.isConnectionFailure(error);
+            boolean isOwnError = groupSize == 1 || error instanceof SqlErrors.Refusal || SqlErrors.isConnectionFailure(error);
             return isOwnError && !SqlErrors.isBlocked(error);
         }
     }
@@ -97,6 +97,16 @@ final class GrantQueue {
             throw new UnknownOutcomeException("the thread was interrupted, and the call may have been applied; it is safe to repeat", error);
         } catch (ExecutionException error) {
             throw error.getCause() instanceof RuntimeException cause ? cause : new LedgerException("cannot send the request", error.getCause());
+        }
+    }
+
+    /**
+     * Halves the groups, because this request failed in one and then succeeded alone. Groups that update the same rows wait for
+     * each other and waste their work. A request that stays blocked says nothing about the size of its group.
+     */
+    synchronized void noteCollision(Request request) {
+        if (request.groupSize > 1) {
+            groupLimit = Math.min(groupLimit, request.groupSize / 2);
         }
     }
 
@@ -142,21 +152,15 @@ final class GrantQueue {
         while (group.size() < (int) groupLimit && !queued.isEmpty()) {
             group.add(queued.remove());
         }
+        if (!group.isEmpty()) {
+            groupLimit = Math.min(maxGroup, groupLimit * GROWTH);
+        }
         movedAt = System.nanoTime();
         for (Request request : group) {
-            request.shared = group.size() > 1;
+            request.groupSize = group.size();
             request.sentAt = movedAt;
         }
         return group;
-    }
-
-    /** Groups that update the same rows wait for each other and waste their work. Smaller groups collide less often. */
-    private synchronized void adaptLimit(int size, boolean settled) {
-        if (settled) {
-            groupLimit = Math.min(maxGroup, groupLimit * GROWTH);
-        } else if (size > 1) {
-            groupLimit = Math.min(groupLimit, size / 2);
-        }
     }
 
     private synchronized boolean keepSending() {
@@ -181,12 +185,9 @@ final class GrantQueue {
                 group = takeGroup();
                 replies = group.isEmpty() ? List.of() : execute(connection, group);
             }
-            boolean settled = true;
             for (int i = 0; i < group.size(); i++) {
-                settled &= group.get(i).isSettledBy(replies.get(i));
                 group.get(i).reply.complete(replies.get(i));
             }
-            adaptLimit(group.size(), settled);
         } catch (RuntimeException | Error error) {
             Objects.requireNonNullElseGet(group, this::takeGroup).forEach(request -> request.reply.completeExceptionally(error));
         }

@@ -20,8 +20,8 @@ final class GrantRun {
     private final long startedAt = System.nanoTime();
     private boolean admitted;
     private int staleLeases;
-    /** When the first try that did not settle the request was sent, or null. A takeover counts from then. */
-    private Long unsettledAt;
+    /** The first try that did not settle the request, or null. A takeover counts from its start. */
+    private GrantQueue.Request unsettled;
     /** When the call gives up waiting for locks. It is null until a lone try has been blocked. */
     private Long blockedDeadline;
     /** The error of an earlier try that may have been committed, or null. */
@@ -68,7 +68,7 @@ final class GrantRun {
 
     /** Returns nothing if the call must start again with a new lease. */
     private Optional<GrantResult> underOneLease() throws InterruptedException {
-        if (unsettledAt == null) {
+        if (unsettled == null) {
             admit();
         }
         boolean ownsLease = !leases.holds(Ledger.playerLease(request.player()));
@@ -95,7 +95,7 @@ final class GrantRun {
     /** Returns nothing if there was no connection in time. */
     private Optional<Reply> sendUntilSettled(Lease lease) throws InterruptedException {
         while (true) {
-            long blockedMs = unsettledAt == null ? 0 : TimeUnit.NANOSECONDS.toMillis(System.nanoTime() - unsettledAt);
+            long blockedMs = unsettled == null ? 0 : TimeUnit.NANOSECONDS.toMillis(System.nanoTime() - unsettled.sentAt());
             var sent = new GrantQueue.Request(request, lease, blockedMs);
             Reply reply = send(sent).orElse(null);
             if (reply == null) {
@@ -106,26 +106,31 @@ final class GrantRun {
             }
             database.metrics.tookOver(reply.takeovers());
             if (sent.isSettledBy(reply)) {
+                if (queue() == lanes.loneGrants) {
+                    lanes.newGrants.noteCollision(unsettled);
+                }
                 return Optional.of(reply);
             }
-            prepareRepeat(sent.sentAt(), reply);
+            prepareRepeat(sent, reply);
         }
     }
 
-    private void prepareRepeat(long sentAt, Reply reply) throws InterruptedException {
+    private void prepareRepeat(GrantQueue.Request sent, Reply reply) throws InterruptedException {
         leaveAdmission();
         if (SqlErrors.sessionEnded(reply.error())) {
             lostReply = reply.error();
         }
-        boolean wasLoneTry = !sharing || unsettledAt != null;
-        unsettledAt = Objects.requireNonNullElse(unsettledAt, sentAt);
-        if (wasLoneTry) {
-            blockedDeadline = Objects.requireNonNullElse(blockedDeadline, sentAt + database.maxBlocked().toNanos());
-            if (reply.takeovers() == 0 && isBlockedTooLong()) {
-                throw Lanes.blocked(request, reply.error());
-            }
-            Thread.sleep(Lanes.RETRY_PAUSE_MS);
+        boolean wasLoneTry = !sharing || unsettled != null;
+        unsettled = Objects.requireNonNullElse(unsettled, sent);
+        if (!wasLoneTry) {
+            return;
         }
+        // After a takeover, the next try can succeed, so it must not expire behind other blocked calls.
+        blockedDeadline = reply.takeovers() > 0 ? null : Objects.requireNonNullElse(blockedDeadline, sent.sentAt() + database.maxBlocked().toNanos());
+        if (isBlockedTooLong()) {
+            throw Lanes.blocked(request, reply.error());
+        }
+        Thread.sleep(Lanes.RETRY_PAUSE_MS);
     }
 
     private Optional<Reply> send(GrantQueue.Request sent) throws InterruptedException {
@@ -139,14 +144,16 @@ final class GrantRun {
     }
 
     private GrantQueue queue() {
-        if (unsettledAt == null) {
+        if (unsettled == null) {
             return lanes.newGrants;
         }
         return blockedDeadline == null ? lanes.loneGrants : lanes.blockedGrants;
     }
 
     private boolean isBlockedTooLong() {
-        return blockedDeadline != null && System.nanoTime() - blockedDeadline >= 0;
+        long now = System.nanoTime();
+        boolean timedOut = unsettled != null && now - unsettled.sentAt() >= database.callTimeout.toNanos();
+        return timedOut || blockedDeadline != null && now - blockedDeadline >= 0;
     }
 
     /** A call with a statement of its own may hold a connection that the admitted calls are waiting for. */

@@ -15,7 +15,7 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Function;
 
 /** A TCP relay in front of a node, in which a test decides what happens to each chunk of requests or replies. */
-final class Relay implements AutoCloseable {
+public final class Relay implements AutoCloseable {
     enum Action { PASS, DISCARD, DISCONNECT, REFUSE_AS_FULL }
 
     final List<String> requests = new CopyOnWriteArrayList<>();
@@ -26,7 +26,7 @@ final class Relay implements AutoCloseable {
     private final Map<Socket, String> sentByConnection = new ConcurrentHashMap<>();
     private final Set<Socket> dropped = ConcurrentHashMap.newKeySet();
 
-    Relay(String node) throws IOException {
+    public Relay(String node) throws IOException {
         this(node, "127.0.0.1");
     }
 
@@ -70,7 +70,7 @@ final class Relay implements AutoCloseable {
         return listener.getInetAddress().getHostAddress() + ":" + listener.getLocalPort();
     }
 
-    int port() {
+    public int port() {
         return listener.getLocalPort();
     }
 
@@ -85,6 +85,11 @@ final class Relay implements AutoCloseable {
                 dropped.add(connection);
             }
         });
+    }
+
+    /** Discards the first request that contains this text, and leaves its connection open. */
+    public void goSilentAt(String text) {
+        onRequest = once(text, Action.DISCARD);
     }
 
     /** Holds back replies that contain this text, and those behind them, until the result is completed. */

@@ -3,14 +3,19 @@ package leasestore.ledger;
 import static org.junit.jupiter.api.Assertions.assertInstanceOf;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
+import java.sql.Connection;
+import java.sql.SQLException;
 import java.util.List;
+import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.LongFunction;
 import java.util.function.Supplier;
 import java.util.stream.LongStream;
+import javax.sql.DataSource;
 import org.junit.jupiter.api.BeforeAll;
+import org.postgresql.ds.PGSimpleDataSource;
 
 /** A ledger with a wallet that rejects negative balances and the item "cursed". It rejects "late" only at the commit. */
 abstract class WalletFixture extends LedgerFixture {
@@ -52,5 +57,29 @@ abstract class WalletFixture extends LedgerFixture {
 
     static <T extends Throwable> T assertFails(Class<T> type, CompletableFuture<?> call) {
         return assertInstanceOf(type, assertThrows(CompletionException.class, call::join).getCause());
+    }
+
+    /** Returns a data source of a class that the ledger does not recognize. */
+    static DataSource sourceOf(Callable<Connection> connections) {
+        return new PGSimpleDataSource() {
+            private static final long serialVersionUID = 1;
+
+            @Override
+            public Connection getConnection() throws SQLException {
+                try {
+                    return connections.call();
+                } catch (Exception error) {
+                    throw new SQLException(error);
+                }
+            }
+        };
+    }
+
+    /** Runs PL/pgSQL statements before each change of a balance of this test's players. */
+    void onWalletWrite(String statements) {
+        sql("""
+            CREATE FUNCTION hook_%1$d() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN %2$s; RETURN NEW; END $$;
+            CREATE TRIGGER hook_%1$d BEFORE INSERT ON wallet FOR EACH ROW WHEN (NEW.player / 10000 = %1$d / 10000)
+                EXECUTE FUNCTION hook_%1$d()""".formatted(player, statements));
     }
 }

@@ -1,0 +1,63 @@
+package leasestore.ledger;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
+
+/** What did not reach the wallet is not reported as done. */
+@EnabledIfEnvironmentVariable(named = "JDBC_URL", matches = ".+")
+class RefundTest extends WalletFixture {
+    private final String key = "store:" + player;
+
+    @Test
+    void aBrokenWalletFailsTheRefundUntilItIsRepaired() {
+        ledger.grant(gold(player, "pack-1").sourceKey(key));
+        sql("ALTER TABLE wallet RENAME balance TO renamed");
+        try {
+            var error = assertThrows(SchemaException.class, () -> ledger.voidSource(key, "refund"));
+            assertTrue(error.getMessage().contains("balance"), error.getMessage());
+            assertThrows(SchemaException.class, () -> ledger.withoutLease(tx -> tx.voidSource(key, "refund")));
+        } finally {
+            sql("ALTER TABLE wallet RENAME renamed TO balance");
+        }
+        assertEquals(VoidResult.Outcome.REVERSED, ledger.voidSource(key, "refund").outcome());
+        assertEquals(0, totalGold());
+    }
+
+    @Test
+    void whatIsOwedIsReturnedLoggedAndCounted() {
+        var reported = new ArrayList<Map<String, Long>>();
+        Ledger observed = ledger.listener(new LedgerListener() {
+            @Override
+            public void onOwed(Map<String, Long> owed) {
+                reported.add(owed);
+            }
+        });
+        ledger.grant(gold(player, "pack-1").item("gem", 3).sourceKey(key));
+        sql("UPDATE wallet SET balance = 100 WHERE player = ? AND item = 'gold'", player);
+        var owed = Map.of("gold", 500L);
+        String log = logOf(() -> assertEquals(owed, observed.voidSource(key, "refund").owed()));
+        assertTrue(log.contains(key + " left {gold=500} owed"), log);
+        assertEquals(owed, observed.withoutLease(tx -> tx.voidEvent(player, "pack-1", "refund")).owed());
+        assertEquals(owed, observed.get(player, "pack-1").orElseThrow().owed());
+        assertEquals(List.of(owed, owed), reported);
+        assertEquals(100, totalGold());
+    }
+
+    @Test
+    void aRepeatedRefundDiffersFromAMistypedKey() {
+        ledger.grant(gold(player, "pack-1").sourceKey(key));
+        assertTrue(ledger.voidSource(key, "refund").wasGranted());
+        assertTrue(ledger.voidSource(key, "refund").wasGranted());
+        assertFalse(ledger.voidSource(key + "x", "refund").wasGranted());
+        assertFalse(ledger.voidSource(key + "x", "refund").wasGranted());
+        assertEquals(0, totalGold());
+    }
+}

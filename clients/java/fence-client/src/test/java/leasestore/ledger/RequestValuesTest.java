@@ -1,0 +1,32 @@
+package leasestore.ledger;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+
+import java.util.List;
+import java.util.Set;
+import org.junit.jupiter.api.Test;
+
+/** Mocking libraries match arguments with equals, and show a mismatch with toString. */
+class RequestValuesTest {
+    @Test
+    void requestsAreEqualExactlyIfAllTheirFieldsAre() {
+        assertEquals(variants(), variants());
+        assertEquals(variants().hashCode(), variants().hashCode());
+        assertEquals(variants().size(), Set.copyOf(variants()).size());
+        assertEquals(variants().size(), variants().stream().map(Object::toString).distinct().count());
+        assertEquals(Grant.of(1, "e").item("a", 1).item("b", 2), Grant.of("1", "e").item("b", 2).item("a", 1));
+    }
+
+    private static List<Object> variants() {
+        Grant grant = Grant.of(1, "e");
+        Spend spend = Spend.of(1, "e");
+        Claim claim = Claim.of(1, "e");
+        GatewayReply reply = GatewayReply.approved("r", 1);
+        return List.of(
+            grant, Grant.of(2, "e"), Grant.of(1, "f"), grant.item("a", 1), grant.item("a", 2),
+            grant.sourceKey("k"), grant.sourceOnce(false), grant.metadata("a", "1"), grant.allowRandomLook(),
+            spend, spend.cost("a", 1), spend.item("a", 1), spend.metadata("a", "1"),
+            claim, claim.item("a", 1), claim.credited(), claim.sourceKey("k"), claim.sourceOnce(), claim.allowRandomLook(),
+            reply, reply.note("n"), GatewayReply.approved("r", 2), GatewayReply.failed("r"));
+    }
+}
