@@ -15,10 +15,10 @@ export const REGISTER_WALLET = `
     SELECT ledger.ledger_set_wallet('credit')`;
 
 /** Reads the schema from the repository, so that a change to it needs no Rust build. */
-export function ledgerSchema(): string {
+export function ledgerSchema(file: URL | string = SCHEMA): string {
     return `
         SET reward.schema = ledger;
-        ${readFileSync(SCHEMA, "utf8")}
+        ${readFileSync(file, "utf8")}
         GRANT USAGE ON SCHEMA ledger TO worker;
         GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA ledger TO worker`;
 }

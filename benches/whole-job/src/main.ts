@@ -11,7 +11,7 @@ import type { Setup } from "./setup.js";
 
 const REGRESSION_EXIT_CODE = 3;
 
-const { rows, rounds, seconds, players, redisConnections } = parseOptions();
+const { rows, rounds, seconds, players, release, redisConnections } = parseOptions();
 const { LEASE_NODES, LEASE_SENTINELS } = process.env;
 assert(LEASE_NODES && LEASE_SENTINELS, "start the benchmark with benches/whole-job/run");
 console.log(`${postgresVersion()}\nNode.js ${process.version}`);
@@ -30,6 +30,7 @@ const setup: Setup = {
     rounds,
     seconds,
     players,
+    release,
 };
 
 for (const { name, min = 0, max = Infinity, measure } of rows) {

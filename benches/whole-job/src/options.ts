@@ -7,6 +7,7 @@ export interface Options {
     readonly rounds: number;
     readonly seconds: number;
     readonly players: number;
+    readonly release: string | undefined;
     readonly redisConnections: number;
 }
 
@@ -30,11 +31,14 @@ export function parseOptions(): Options {
             rounds: { type: "string", default: "11" },
             seconds: { type: "string", default: "2" },
             players: { type: "string", default: "100000" },
+            release: { type: "string" },
             "redis-connections": { type: "string", default: "1" },
         },
     });
+    const runnable = ROWS.filter(({ name }) => values.release !== undefined || !name.startsWith("release:"));
     return {
-        rows: values.row?.flatMap((names) => names.split(",")).map(rowNamed) ?? ROWS,
+        rows: values.row?.flatMap((names) => names.split(",")).map(rowNamed) ?? runnable,
+        release: values.release,
         rounds: positive("--rounds", values.rounds, "integer"),
         seconds: positive("--seconds", values.seconds, "number"),
         players: positive("--players", values.players, "integer"),

@@ -1,7 +1,8 @@
 import { compareBatches } from "./batch.js";
 import { measureBytes } from "./bytes.js";
 import type { Setup } from "./setup.js";
-import { compareNewPlayers, compareReturningPlayers } from "./throughput.js";
+import { compareGuard, compareRefusals, compareSpends } from "./spends.js";
+import { compareNewPlayers, compareReturningPlayers, compareWithRelease } from "./throughput.js";
 
 /** A result and its regression limit. */
 export interface Row {
@@ -24,4 +25,10 @@ export const ROWS: readonly Row[] = [
     // A linear cost gives 1.
     { name: "batch", max: 1.2, measure: (setup) => compareBatches(setup, { onePlayer: false }) },
     { name: "batch:one-player", max: 1.2, measure: (setup) => compareBatches(setup, { onePlayer: true }) },
+    // These compare the ledger with itself, so their limits are fixed.
+    { name: "spend", min: 0.8, measure: compareSpends },
+    { name: "spend:refused", min: 0.5, measure: compareRefusals },
+    { name: "guard", min: 0.9, measure: compareGuard },
+    { name: "release:1", min: 1 / RATIO, measure: (setup) => compareWithRelease(setup, 1) },
+    { name: "release:64", min: 1 / RATIO, measure: (setup) => compareWithRelease(setup, 64) },
 ];

@@ -13,4 +13,6 @@ export interface Setup {
     readonly rounds: number;
     readonly seconds: number;
     readonly players: number;
+    /** A directory in which an earlier release of the client is installed. */
+    readonly release: string | undefined;
 }

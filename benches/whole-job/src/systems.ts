@@ -1,8 +1,10 @@
 // The ways to pay a reward that the benchmark compares. Each has its own database.
 
 import assert from "node:assert/strict";
+import { createRequire } from "node:module";
+import { resolve } from "node:path";
 
-import { type Fence, Ledger } from "fence-client";
+import { type Fence, type FenceClient, Ledger } from "fence-client";
 import type pg from "pg";
 
 import { createDatabase, type Database, transaction } from "./database.js";
@@ -33,6 +35,28 @@ export async function grantSystem(setup: Setup, { leased } = { leased: true }): 
         pay: ({ player, event }) => ledger.grant({ player, event, items: { gold: GOLD } }),
         load: (rewards) => loadLedger(database.pool, ledger, rewards),
         rewards: 0,
+    };
+}
+
+/** `grant` with the client and the schema of the package in `directory`. */
+export async function releaseSystem(setup: Setup, directory: string): Promise<System> {
+    const require = createRequire(resolve(directory, "package.json"));
+    const release = require("fence-client") as { FenceClient: typeof FenceClient; Ledger: typeof Ledger };
+    const database = await createDatabase(setup.postgres, ledgerSchema(require.resolve("fence-client/schema.sql")));
+    await query(database.adminUrl, REGISTER_WALLET);
+    const client = await release.FenceClient.connect(String(process.env.LEASE_SENTINELS));
+    const ledger = new release.Ledger(client, database.pool);
+    return {
+        ...database,
+        title: "earlier release",
+        lockPids: setup.leasePids,
+        pay: ({ player, event }) => ledger.grant({ player, event, items: { gold: GOLD } }),
+        load: (rewards) => loadLedger(database.pool, ledger, rewards),
+        rewards: 0,
+        async [Symbol.asyncDispose]() {
+            await client.close();
+            await database[Symbol.asyncDispose]();
+        },
     };
 }
 

@@ -7,7 +7,7 @@ import { rewardNumber } from "./reward.js";
 import { alternate, median, reportRatio } from "./rounds.js";
 import { query } from "./servers/postgres.js";
 import type { Setup } from "./setup.js";
-import { baselineSystem, grantSystem, oneStatementSystem, type System, verifyWallets } from "./systems.js";
+import { baselineSystem, grantSystem, oneStatementSystem, releaseSystem, type System, verifyWallets } from "./systems.js";
 
 const EARLIER_CLAIMS_PER_PLAYER = 10;
 const LOAD_BATCH = 500;
@@ -55,21 +55,26 @@ function summarize(samples: readonly Sample[]): Record<string, number> {
     };
 }
 
+/** Prints a summary, and returns each system's rate in each round. */
+export async function ratesOf(setup: Setup, systems: System[], workload: Workload): Promise<number[][]> {
+    const samples = await alternate(setup.rounds, systems, (system) => measure(setup, system, workload));
+    console.table(Object.fromEntries(systems.map(({ title }, index) => [title, summarize(samples[index] ?? [])])));
+    return samples.map((rounds) => rounds.map(({ rate }) => rate));
+}
+
 /** Returns the first system's rate as a multiple of the last one's, which is the baseline. */
 async function compare(setup: Setup, systems: System[], workload: Workload): Promise<number> {
-    const samples = await alternate(setup.rounds, systems, (system) => measure(setup, system, workload));
+    const rates = await ratesOf(setup, systems, workload);
     await Promise.all(systems.map((system) => verifyWallets(system, workload.players)));
-    const results = systems.map(({ title }, index) => ({ title, samples: samples[index] ?? [] }));
-    console.table(Object.fromEntries(results.map(({ title, samples }) => [title, summarize(samples)])));
 
-    const [grant, ...others] = results.map(({ title, samples }) => ({ title, rates: samples.map(({ rate }) => rate) }));
+    const [grant, ...others] = systems.map(({ title }, index) => ({ title, rates: rates[index] ?? [] }));
     const baseline = others.pop();
     assert(grant && baseline);
     for (const { title, rates } of others) {
         reportRatio(`${title} / baseline`, rates, baseline.rates);
         reportRatio(`grant / ${title}`, grant.rates, rates);
     }
-    return reportRatio("grant / baseline", grant.rates, baseline.rates);
+    return reportRatio(`grant / ${baseline.title}`, grant.rates, baseline.rates);
 }
 
 export async function compareNewPlayers(setup: Setup, callers: number): Promise<number> {
@@ -78,6 +83,13 @@ export async function compareNewPlayers(setup: Setup, callers: number): Promise<
     await using oneStatement = await oneStatementSystem(setup);
     await using baseline = await baselineSystem(setup);
     return await compare(setup, [grant, storeless, oneStatement, baseline], { callers });
+}
+
+export async function compareWithRelease(setup: Setup, callers: number): Promise<number> {
+    assert(setup.release, "this row needs --release");
+    await using grant = await grantSystem(setup);
+    await using release = await releaseSystem(setup, setup.release);
+    return await compare(setup, [grant, release], { callers });
 }
 
 async function loadHistory(system: System, players: number): Promise<void> {
