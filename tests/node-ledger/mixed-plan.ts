@@ -1,9 +1,9 @@
-// The jobs of mixed.test.ts, and the wallets that they must produce in any order.
+// The jobs of mixed.test.ts.
 
 import { createHash } from "node:crypto";
 
 export const PLAYERS = 8;
-const REWARDS = 90;
+const EVENTS = 100;
 /** The entry points take turns, so that every seed uses them all. A command costs a process, so it comes up less often. */
 const ENTRY_POINTS = [
     "client",
@@ -16,11 +16,18 @@ const ENTRY_POINTS = [
     "client",
     "payout",
     "sql",
+    "java",
+    "ambient",
+    "function",
+    "java-transaction",
     "transaction",
+    "java",
+    "function",
 ] as const;
+const SPEND_ENTRY_POINTS = ENTRY_POINTS.filter((via) => !["http", "command", "payout"].includes(via));
 
 export interface Job {
-    readonly action: "grant" | "void";
+    readonly action: "grant" | "spend" | "void";
     readonly via: (typeof ENTRY_POINTS)[number];
     readonly player: string;
     readonly event: string;
@@ -37,23 +44,25 @@ export function seeded(seed: string): Random {
     return (bound) => createHash("sha256").update(`${seed} ${draws++}`).digest().readUInt32BE() % bound;
 }
 
-/** Each reward is sent twice, and a quarter of them are voided twice. */
-export function plan(random: Random): { jobs: Job[]; expected: Record<string, number> } {
+/** Each event is sent twice, and a quarter of them are voided twice. A third are spends, which buy a sword. */
+export function plan(random: Random): Job[] {
     const jobs: Job[] = [];
-    const expected: Record<string, number> = {};
-    const turns = { grant: random(ENTRY_POINTS.length), void: random(ENTRY_POINTS.length) };
-    const nextTwo = (action: Job["action"]): Pick<Job, "action" | "via">[] =>
-        Array.from({ length: 2 }, () => ({ action, via: ENTRY_POINTS[turns[action]++ % ENTRY_POINTS.length] }));
+    const turns = { grant: random(100), spend: random(100), void: random(100) };
+    const nextTwo = (action: Job["action"]): Pick<Job, "action" | "via">[] => {
+        const choices = action === "spend" ? SPEND_ENTRY_POINTS : ENTRY_POINTS;
+        return Array.from({ length: 2 }, () => ({ action, via: choices[turns[action]++ % choices.length] }));
+    };
 
-    for (let number = 0; number < REWARDS; number++) {
-        const reward = { player: String(1 + random(PLAYERS)), event: `quest-${number}`, gold: 1 + random(1000) };
-        const grants = nextTwo("grant");
+    for (let number = 0; number < EVENTS; number++) {
+        const isSpend = number % 3 === 0;
+        const event = `${isSpend ? "shop" : "quest"}-${number}`;
+        const reward = { player: String(1 + random(PLAYERS)), event, gold: 1 + random(isSpend ? 2000 : 1000) };
+        const calls = nextTwo(isSpend ? "spend" : "grant");
         const voids = number % 4 === 0 ? nextTwo("void") : [];
-        const isPurchase = random(2) === 0 && grants.every(({ via }) => via !== "payout");
+        const isPurchase = !isSpend && random(2) === 0 && calls.every(({ via }) => via !== "payout");
         const sourceKey = isPurchase ? `receipt-${number}` : undefined;
-        for (const step of [...grants, ...voids])
+        for (const step of [...calls, ...voids])
             jobs.splice(random(jobs.length + 1), 0, { ...step, ...reward, sourceKey });
-        if (voids.length === 0) expected[reward.player] = (expected[reward.player] ?? 0) + reward.gold;
     }
-    return { jobs, expected };
+    return jobs;
 }

@@ -1,21 +1,29 @@
 // The processes that mixed.test.ts pauses and kills.
 
 import assert from "node:assert/strict";
-import { type ChildProcess, fork, spawn } from "node:child_process";
+import { type ChildProcess, type ChildProcessByStdio, spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
+import { createInterface } from "node:readline";
+import type { Readable, Writable } from "node:stream";
+import { fileURLToPath } from "node:url";
 
+import type { Result } from "./mixed-results.js";
 import type { Message } from "./mixed-worker.js";
 
 export const REWARD_LEDGER = `${String(process.env.LEASE_TEST_PROGRAMS)}/reward-ledger`;
 
 let messages = 0;
 
+/** A process that reads a job from each line, and prints each result as JSON. */
 export class Worker {
-    process: ChildProcess;
-    readonly #waiting = new Map<number, (error?: string) => void>();
+    process: ChildProcessByStdio<Writable, Readable, null>;
+    readonly #waiting = new Map<number, (result: Result) => void>();
 
-    constructor(private readonly args: string[]) {
+    constructor(
+        private readonly command: string[],
+        private readonly encode: (message: Message) => string,
+    ) {
         this.process = this.#start();
     }
 
@@ -23,25 +31,43 @@ export class Worker {
         return /^State:\tT/m.test(readFileSync(`/proc/${String(this.process.pid)}/status`, "utf8"));
     }
 
-    /** Returns the job's error, if it has one. */
-    run(message: Omit<Message, "id">): Promise<string | undefined> {
+    run(message: Omit<Message, "id">): Promise<Result> {
         return new Promise((resolve) => {
             this.#waiting.set(++messages, resolve);
-            this.process.send({ ...message, id: messages }, (error) => error && resolve(error.message));
+            this.process.stdin.write(`${this.encode({ ...message, id: messages })}\n`);
         });
     }
 
     restart(): void {
         this.process.kill("SIGKILL");
-        for (const resolve of this.#waiting.values()) resolve("the worker was killed");
+        for (const resolve of this.#waiting.values()) resolve({ outcome: "error", error: "the worker was killed" });
         this.process = this.#start();
     }
 
-    #start(): ChildProcess {
-        return fork(new URL("mixed-worker.js", import.meta.url), this.args, { execArgv: [] })
-            .on("message", ({ id, error }: { id: number; error?: string }) => this.#waiting.get(id)?.(error))
-            .on("exit", (code) => assert.equal(code, null, "a worker has crashed"));
+    #start(): Worker["process"] {
+        const child = spawn(this.command[0], this.command.slice(1), { stdio: ["pipe", "pipe", "inherit"] });
+        child.stdin.on("error", () => undefined);
+        createInterface(child.stdout).on("line", (line) => {
+            const result = JSON.parse(line) as Result & { id: number };
+            this.#waiting.get(result.id)?.(result);
+        });
+        return child.on("exit", (code) => assert.equal(code, null, "a worker has crashed"));
     }
+}
+
+export function nodeWorker(...args: string[]): Worker {
+    const script = fileURLToPath(new URL("mixed-worker.js", import.meta.url));
+    return new Worker([process.execPath, script, ...args], (message) => JSON.stringify(message));
+}
+
+/** `run` compiles its class, and sets CLASSPATH. */
+export function javaWorker(store: string, databaseUrl: string): Worker {
+    const { host, pathname, username } = new URL(databaseUrl);
+    const options = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Dorg.slf4j.simpleLogger.defaultLogLevel=off"];
+    return new Worker(
+        ["java", ...options, "MixedWorker", store, `jdbc:postgresql://${host}${pathname}?user=${username}`],
+        ({ id, job }) => [id, job.via, job.action, job.player, job.event, job.gold, job.sourceKey].join(" "),
+    );
 }
 
 export interface Service {

@@ -1,16 +1,19 @@
-// Runs the jobs that mixed.test.ts sends, each through its entry point, and replies with the error if there is one.
+// Runs the jobs that mixed.test.ts sends, each through its entry point, and prints their results.
 //
 // Arguments: the store's address, the database's URL, and `fail` or `grant-unfenced`.
 
 import assert from "node:assert/strict";
+import { AsyncLocalStorage } from "node:async_hooks";
 import { execFile } from "node:child_process";
 import { mkdtempSync, writeFileSync } from "node:fs";
+import { createInterface } from "node:readline";
 import { promisify } from "node:util";
 
 import { type Fence, FenceClient, Ledger, type LedgerOptions } from "fence-client";
 import pg from "pg";
 
 import type { Job } from "./mixed-plan.js";
+import type { Result } from "./mixed-results.js";
 
 export interface Message {
     readonly id: number;
@@ -25,27 +28,54 @@ const reason = "refunded";
 const [store, url, choice] = process.argv.slice(2);
 const client = FenceClient.create(store, { operationTimeoutMs: 500, onWarning: () => undefined });
 const pool = new pg.Pool({ connectionString: url });
-const ledger = new Ledger(client, pool, {
-    ...LEASE,
-    whenStoreUnavailable: choice as LedgerOptions["whenStoreUnavailable"],
-});
+const options = { ...LEASE, whenStoreUnavailable: choice as LedgerOptions["whenStoreUnavailable"] };
+const ledger = new Ledger(client, pool, options);
 
-function command(...args: string[]): Promise<unknown> {
-    return promisify(execFile)(`${String(process.env.LEASE_TEST_PROGRAMS)}/reward-ledger`, [...args, "--store", url]);
+/** Like an ORM with ambient transactions, this ledger's query function uses its caller's transaction if there is one. */
+const ambient = new AsyncLocalStorage<pg.PoolClient>();
+const query = (text: string, values: unknown[]): Promise<pg.QueryResult> =>
+    (ambient.getStore() ?? pool).query(text, values);
+const functionLedger = new Ledger(client, query, options);
+
+/** The fields of every entry point's reply that this test reads. */
+interface Reply {
+    readonly outcome?: string;
+    readonly delivery?: string | null;
+    readonly balances?: Readonly<Record<string, bigint | string>> | null;
+    readonly owed?: unknown;
+    readonly totals?: { result: string }[];
 }
 
-async function post(address: string, body: object): Promise<void> {
+/** A command also prints its result if it exits with 3 because of it. */
+async function command(...args: string[]): Promise<Reply> {
+    const program = `${String(process.env.LEASE_TEST_PROGRAMS)}/reward-ledger`;
+    try {
+        return JSON.parse((await promisify(execFile)(program, [...args, "--json", "--store", url])).stdout) as Reply;
+    } catch (error) {
+        const { code, stdout } = error as { code: number; stdout: string };
+        assert(code === 3 && /"owed"|"voided"/.test(stdout), `${String(error)} ${stdout}`);
+        return JSON.parse(stdout) as Reply;
+    }
+}
+
+async function post(address: string, body: object): Promise<Reply> {
     const headers = { "content-type": "application/json" };
     const response = await fetch(address, { method: "POST", headers, body: JSON.stringify(body) });
-    assert(response.ok, await response.text());
+    const text = await response.text();
+    assert(response.ok, text);
+    return { outcome: response.status === 201 ? "applied" : "replayed", ...(JSON.parse(text) as Reply) };
 }
 
-function grantUnder({ name, token }: Fence, { id, job, serviceUrl }: Message): Promise<unknown> {
-    const { via, player, event, gold, sourceKey } = job;
-    if (via === "sql") {
-        const values = [player, event, { gold }, name, token, sourceKey];
-        return pool.query("SELECT ledger.ledger_grant($1, $2, $3, $4, $5, source_key => $6)", values);
-    }
+async function sql(call: string, ...values: unknown[]): Promise<Reply> {
+    return (await pool.query<Reply>(`SELECT * FROM ledger.${call}`, values)).rows[0];
+}
+
+function claimUnder({ name, token }: Fence, { id, job, serviceUrl }: Message): Promise<Reply> {
+    const { action, via, player, event, gold, sourceKey } = job;
+    if (action === "spend")
+        return sql("ledger_spend($1, $2, $3, $4, $5, $6)", player, event, { gold }, { sword: 1 }, name, token);
+    if (via === "sql")
+        return sql("ledger_grant($1, $2, $3, $4, $5, false, $6)", player, event, { gold }, name, token, sourceKey);
     if (via === "http") {
         const claim = { player_id: player, reward_event_id: event, item: "gold", amount: String(gold) };
         const source = sourceKey ? { source_key: sourceKey, source_once: true } : {};
@@ -67,50 +97,68 @@ function grantUnder({ name, token }: Fence, { id, job, serviceUrl }: Message): P
     return command("claim", `--player=${player}`, `--amount=${gold}`, `--attempt=try-${id}`, ...common, ...source);
 }
 
-function grant(message: Message): Promise<unknown> {
-    const { via, player, event, gold, sourceKey } = message.job;
-    const reward = { player, event, items: { gold }, ...(sourceKey ? { sourceKey } : {}) };
-    const name = ledger.playerLease(player);
-    if (via === "client") return ledger.grant(reward);
-    if (via !== "transaction") return client.withLease(name, LEASE, (lease) => grantUnder(lease, message));
-    return ledger.transaction(name, async (tx) => {
-        await tx.grant(reward);
-        if (message.pauses) process.kill(process.pid, "SIGSTOP");
-    });
+function voidWithoutClient({ job: { via, player, event, sourceKey }, serviceUrl }: Message): Promise<Reply> {
+    if (via === "sql" && sourceKey) return sql("ledger_void_source_key($1, $2)", sourceKey, reason);
+    if (via === "sql") return sql("ledger_void_event($1, $2, $3)", player, event, reason);
+    const path = sourceKey ? "voids" : `claims/${player}/${event}/void`;
+    if (via === "http") return post(`${serviceUrl}/v1/${path}`, { source_key: sourceKey, reason });
+    return command("void", `--reason=${reason}`, ...(sourceKey ? ["--source-key", sourceKey] : [player, event]));
 }
 
-function cancel({ job: { via, player, event, sourceKey }, serviceUrl }: Message): Promise<unknown> {
-    const [sql, values] = sourceKey
-        ? ["SELECT ledger.ledger_void_source_key($1, $2)", [sourceKey, reason]]
-        : ["SELECT ledger.ledger_void_event($1, $2, $3)", [player, event, reason]];
-    switch (via) {
-        case "client":
-            return sourceKey ? ledger.voidSource({ sourceKey, reason }) : ledger.voidEvent({ player, event, reason });
-        case "transaction":
-            return ledger.transaction(ledger.playerLease(player), (tx) => tx.query(sql, values));
-        case "sql":
-            return pool.query(sql, values);
-        case "http":
-            return post(`${serviceUrl}/v1/${sourceKey ? "voids" : `claims/${player}/${event}/void`}`, {
-                source_key: sourceKey,
-                reason,
-            });
-        case "command":
-        case "payout":
-            return command(
-                "void",
-                `--reason=${reason}`,
-                ...(sourceKey ? ["--source-key", sourceKey] : [player, event]),
-            );
+function call(on: Pick<Ledger, "grant" | "spend" | "voidEvent" | "voidSource">, job: Job): Promise<Reply> {
+    const { action, player, event, gold, sourceKey } = job;
+    if (action === "grant") return on.grant({ player, event, items: { gold }, ...(sourceKey ? { sourceKey } : {}) });
+    if (action === "spend") return on.spend({ player, event, cost: { gold }, items: { sword: 1 } });
+    return sourceKey ? on.voidSource({ sourceKey, reason }) : on.voidEvent({ player, event, reason });
+}
+
+async function inAmbientTransaction(job: Job, end: "COMMIT" | "ROLLBACK"): Promise<Reply> {
+    const connection = await pool.connect();
+    try {
+        await connection.on("error", () => undefined).query("BEGIN");
+        const reply = await ambient.run(connection, () => call(functionLedger, job));
+        assert.equal((await connection.query(end)).command, end);
+        return reply;
+    } finally {
+        connection.release(true);
     }
 }
 
-process.on("disconnect", () => process.exit());
-process.on("message", (message: Message) => {
+async function run(message: Message): Promise<Reply> {
+    const { job } = message;
+    if (job.via === "client") return call(ledger, job);
+    if (job.via === "function") return call(functionLedger, job);
+    if (job.via === "ambient") {
+        await inAmbientTransaction(job, "ROLLBACK");
+        return inAmbientTransaction(job, "COMMIT");
+    }
+    if (job.via === "transaction") {
+        return ledger.playerTransaction(job.player, async () => {
+            const reply = await call(ledger, job);
+            if (message.pauses) process.kill(process.pid, "SIGSTOP");
+            return reply;
+        });
+    }
+    if (job.action === "void") return voidWithoutClient(message);
+    return client.withLease(ledger.playerLease(job.player), LEASE, (lease) => claimUnder(lease, message));
+}
+
+function outcomeOf({ action }: Job, { outcome, delivery, owed, totals }: Reply): Result["outcome"] {
+    if (action !== "void") return (totals?.[0].result ?? outcome) as Result["outcome"];
+    if (owed || delivery === "dead_letter") return "owed";
+    return outcome === "reversed" || delivery === "wallet" ? "taken" : "ungranted";
+}
+
+function print(result: object): void {
+    console.log(JSON.stringify(result, (_, value: unknown) => (typeof value === "bigint" ? String(value) : value)));
+}
+
+for await (const line of createInterface(process.stdin)) {
+    const message = JSON.parse(line) as Message;
     const { id, job } = message;
-    (job.action === "grant" ? grant : cancel)(message).then(
-        () => process.send?.({ id }),
-        (error: unknown) =>
-            process.send?.({ id, error: `${String(error)} ${(error as { stdout?: string }).stdout ?? ""}` }),
+    run(message).then(
+        (reply) => print({ id, outcome: outcomeOf(job, reply), balances: reply.balances }),
+        (error: unknown) => print({ id, outcome: "error", error: String(error) }),
     );
-});
+}
+process.exit();

@@ -1,23 +1,26 @@
-// Grants and voids through the client, SQL, HTTP and the command line, with pauses, kills, rejections and a store outage.
+// Grants, spends and voids through both clients, SQL, HTTP and the command line, with pauses, kills, rejections, a stray
+// write and a store outage. Every result is compared with the wallet.
 // A seed fixes the jobs and the order of the faults. LEASE_TEST_MIXED_SEEDS lists other seeds, separated by spaces.
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
+import { existsSync } from "node:fs";
 import { test, type TestContext } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { createGame, type Game, storeRelay, until } from "./game.js";
+import { Ledger } from "fence-client";
+import { DataSource, EntitySchema } from "typeorm";
+
+import { emptyDatabase, type Game, storeRelay, until } from "./game.js";
 import { type Job, plan, PLAYERS, type Random, seeded } from "./mixed-plan.js";
-import { REWARD_LEDGER, type Service, startService, Worker } from "./mixed-processes.js";
+import { javaWorker, nodeWorker, REWARD_LEDGER, type Service, startService, type Worker } from "./mixed-processes.js";
+import { type Result, Results, WALLET } from "./mixed-results.js";
 
 const CONSUMERS = 6;
 const JOB_MS_MAX = 90_000;
-/** A wallet must equal the sum of its entries, apart from dead letters, in every snapshot. */
-const MISMATCHES = `
-    SELECT * FROM wallet FULL JOIN (
-        SELECT player_id::text AS player, item, sum(amount) FROM ledger.reward_ledger
-        WHERE id NOT IN (SELECT claim_id FROM ledger.reward_outbox WHERE state = 'dead') GROUP BY 1, 2
-    ) AS entries USING (player, item) WHERE balance IS DISTINCT FROM sum`;
+const DIFFERENCES = "SELECT * FROM ledger.ledger_audit_wallet('wallet')";
+const OVERDRAFTS = "SELECT * FROM history WHERE kind = 'spend' AND amount < 0 AND balance < 0";
+const BALANCES = "SELECT json_object_agg(player || ' ' || item, balance) AS balances FROM wallet WHERE balance <> 0";
 
 interface World {
     readonly signal: AbortSignal;
@@ -25,26 +28,33 @@ interface World {
     readonly store: Awaited<ReturnType<typeof storeRelay>>;
     /** The first fails closed, and the second open. */
     readonly workers: readonly [Worker, Worker];
+    readonly java: Worker;
+    readonly results: Results;
     service: Service;
 }
 
-function attempt({ service }: World, worker: Worker, job: Job, pauses = false): Promise<string | undefined> {
-    return worker.run({ job, serviceUrl: service.url, pauses });
+async function attempt(world: World, worker: Worker, job: Job, pauses = false): Promise<Result> {
+    const runner = job.via.startsWith("java") ? world.java : worker;
+    let result = await runner.run({ job, serviceUrl: world.service.url, pauses });
+    if (result.error?.includes("was voided")) result = { outcome: "voided" };
+    if (result.error?.includes("insufficient balance")) result = { outcome: "insufficient" };
+    await world.results.check(job, result);
+    return result;
 }
 
-/** Repeats a job as a queue would, until it has the wanted result. HTTP and the commands refuse a voided grant. */
-async function deliver(world: World, worker: Worker, job: Job, wanted = /^done$|voided/): Promise<void> {
+/** Repeats a job as a queue would, until it has a final result, or else the wanted error. */
+async function deliver(world: World, worker: Worker, job: Job, wanted?: RegExp): Promise<void> {
     const deadline = performance.now() + JOB_MS_MAX;
     for (;;) {
-        const result = (await attempt(world, worker, job)) ?? "done";
-        if (wanted.test(result)) return;
-        assert(result !== "done" && performance.now() < deadline, `${JSON.stringify(job)}: ${result}`);
+        const { outcome, error } = await attempt(world, worker, job);
+        if (wanted ? wanted.test(error ?? "") : !error) return;
+        assert(error && performance.now() < deadline, `${JSON.stringify(job)}: ${error ?? outcome}`);
         await sleep(200, undefined, { signal: world.signal });
     }
 }
 
 /** Stops the first worker in an open transaction. The returned promise has that job's result. */
-async function pauseInTransaction(world: World, job: Job): Promise<{ result: Promise<string | undefined> }> {
+async function pauseInTransaction(world: World, job: Job): Promise<{ result: Promise<Result> }> {
     const [worker] = world.workers;
     for (;;) {
         let hasFailed = false;
@@ -58,13 +68,14 @@ async function pauseInTransaction(world: World, job: Job): Promise<{ result: Pro
 const FAULTS: Record<string, (world: World, job: Job) => Promise<void>> = {
     async pause(world, job) {
         const paused = await pauseInTransaction(world, job);
+        world.java.process.kill("SIGSTOP");
         await deliver(world, world.workers[1], job);
-        world.workers[0].process.kill("SIGCONT");
-        assert.match(String(await paused.result), /StaleTokenError/);
+        for (const { process } of [world.workers[0], world.java]) process.kill("SIGCONT");
+        assert.match(String((await paused.result).error), /StaleTokenError/);
     },
     async killWorkers(world, job) {
         await pauseInTransaction(world, job);
-        for (const worker of world.workers) worker.restart();
+        for (const worker of [...world.workers, world.java]) worker.restart();
     },
     async killService(world, job) {
         await deliver(world, world.workers[0], { ...job, via: "http" });
@@ -78,11 +89,21 @@ const FAULTS: Record<string, (world: World, job: Job) => Promise<void>> = {
         const refunded = { ...job, event: "refunded" };
         await deliver(world, worker, refunded);
         await world.game.pool.query("INSERT INTO banned VALUES ($1)", [job.player]);
-        await deliver(world, worker, { ...refunded, action: "void" });
-        for (const via of ["client", "transaction", "sql", "http", "command", "payout"] as const) {
+        for (const via of ["client", "transaction", "java", "sql", "http", "command", "payout"] as const) {
+            await deliver(world, worker, { ...refunded, via, action: "void" });
             await deliver(world, worker, { ...job, via }, /returned null/);
         }
         await world.game.pool.query("DELETE FROM banned");
+    },
+    async strayWrite(world, job) {
+        const key = { type: "text", primary: true } as const;
+        const columns = { player: key, item: key, balance: { type: "bigint" } } as const;
+        // eslint-disable-next-line @typescript-eslint/no-unsafe-class-instance-assignment -- TypeORM expects a literal
+        const wallet = new EntitySchema<Record<keyof typeof columns, string>>({ name: "wallet", columns });
+        const orm = await new DataSource({ type: "postgres", url: world.game.url, entities: [wallet] }).initialize();
+        await deliver(world, world.workers[0], job);
+        const write = orm.manager.save(wallet, { player: job.player, item: "gold", balance: "1000000" });
+        await assert.rejects(write, /only the ledger may write/).finally(() => orm.destroy());
     },
     async outage(world, job) {
         world.store.setDown(true);
@@ -93,60 +114,77 @@ const FAULTS: Record<string, (world: World, job: Job) => Promise<void>> = {
 };
 
 async function createWorld(t: TestContext): Promise<World> {
-    const [game, store] = [await createGame(), await storeRelay(t)];
+    const [game, store] = [await emptyDatabase(), await storeRelay(t)];
+    await new Ledger(null, game.pool).installSchema();
+    await game.pool.query(WALLET);
+    // No takeover ends a paused transaction that holds a guild's row under another player's lease.
+    const database = new URL(game.url).pathname.slice(1);
+    await game.pool.query(`ALTER DATABASE "${database}" SET idle_in_transaction_session_timeout = '5s'`);
     const service = await startService(game.url);
-    const worker = (choice: string): Worker => new Worker([store.address, game.url, choice]);
+    const worker = (choice: string): Worker => nodeWorker(store.address, game.url, choice);
     const world: World = {
         signal: t.signal,
         game,
         store,
         service,
         workers: [worker("fail"), worker("grant-unfenced")],
+        java: javaWorker(store.address, game.url),
+        results: new Results(game.pool),
     };
     t.after(() => {
-        for (const { process } of [...world.workers, world.service]) process.kill("SIGKILL");
+        for (const { process } of [...world.workers, world.java, world.service]) process.kill("SIGKILL");
     });
     return world;
 }
 
-/** Runs a share of the jobs during each fault, and returns the expected wallets. */
-async function runWithFaults(world: World, random: Random): Promise<Record<string, number>> {
-    const { jobs, expected } = plan(random);
+/** Runs a share of the jobs during each fault. */
+async function runWithFaults(world: World, random: Random): Promise<void> {
+    const jobs = plan(random);
+    const voids = jobs.filter(({ action }) => action === "void").map(({ event }) => event);
     const faults = Object.entries(FAULTS);
     while (faults.length > 0) {
         const share = jobs.splice(0, Math.ceil(jobs.length / faults.length));
         const [[event, fault]] = faults.splice(random(faults.length), 1);
         const own: Job = { action: "grant", via: "client", player: String(1 + random(PLAYERS)), event, gold: 1 };
-        expected[own.player] = (expected[own.player] ?? 0) + own.gold;
 
         const consumers = Array.from({ length: CONSUMERS }, async (_, index) => {
             for (let job = share.shift(); job; job = share.shift()) await deliver(world, world.workers[index % 2], job);
         });
         await Promise.all([fault(world, own), ...consumers]);
         await deliver(world, world.workers[0], own);
-        assert.deepEqual((await world.game.pool.query(MISMATCHES)).rows, [], `after the fault ${event}`);
+        assert.deepEqual((await world.game.pool.query(DIFFERENCES)).rows, [], `after the fault ${event}`);
     }
-    return expected;
+    assert.deepEqual(world.results.voidedEvents(), new Set([...voids, "refunded"]));
 }
 
+const skip = !existsSync(new URL("MixedWorker.class", import.meta.url)) && "it needs Java";
+
 for (const seed of (process.env.LEASE_TEST_MIXED_SEEDS ?? "1").trim().split(/\s+/)) {
-    test(`every wallet equals its ledger sum, with seed ${seed}`, async (t) => {
+    test(`every result agrees with the wallet, with seed ${seed}`, { skip }, async (t) => {
         const world = await createWorld(t);
         const { pool, url } = world.game;
-        const expected = await runWithFaults(world, seeded(seed));
+        await runWithFaults(world, seeded(seed));
+        const expected = world.results.expectedBalances();
         const command = (...args: string[]): string =>
             execFileSync(REWARD_LEDGER, [...args, "--store", url], { encoding: "utf8" });
-        const wallets = async (): Promise<unknown> => {
-            const all = "SELECT json_object_agg(player, balance) AS wallets FROM wallet WHERE balance <> 0";
-            return (await pool.query<{ wallets: unknown }>(all)).rows[0].wallets;
-        };
+        const wallets = async (): Promise<unknown> =>
+            (await pool.query<{ balances: unknown }>(BALANCES)).rows[0].balances;
 
         assert.notDeepEqual(await wallets(), expected, "a rejected reversal waits for its retry");
         command("outbox", "retry", "--all");
         assert.deepEqual(await wallets(), expected);
-        assert.deepEqual((await pool.query(MISMATCHES)).rows, []);
-        const audit = JSON.parse(command("audit", "--json")) as { violations: unknown[]; unfenced: string };
+        assert.deepEqual((await pool.query(OVERDRAFTS)).rows, []);
+        for (const outcome of ["spend applied", "spend insufficient", "void taken", "void owed", "void ungranted"])
+            assert(world.results.outcomes.has(outcome), outcome);
+
+        const runAudit = (): string => command("audit", "--json", "--wallet", "wallet");
+        const audit = JSON.parse(runAudit()) as { violations: unknown[]; unfenced: string };
         assert.deepEqual(audit.violations, []);
         assert(Number(audit.unfenced) > 0, "the audit counts the grants of the outage");
+
+        await pool.query(`SELECT ledger.ledger_guard_balance('wallet', 'balance', enabled => false);
+            UPDATE wallet SET balance = balance + 1 WHERE ctid = (SELECT ctid FROM wallet LIMIT 1)`);
+        assert.throws(runAudit, { status: 4 });
+        assert.equal((await pool.query(DIFFERENCES)).rowCount, 1);
     });
 }
