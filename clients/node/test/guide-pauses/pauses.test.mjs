@@ -13,6 +13,7 @@ import { LeaseLostError } from "fence-client";
 import { JOBS } from "./jobs.mjs";
 import { client, pool } from "./ledger.mjs";
 import { buySword } from "./shop.mjs";
+import { enter } from "./tournament.mjs";
 
 const TTL_MS = Number(env.TTL_MS);
 /** Less than the wait that precedes a takeover. */
@@ -159,11 +160,21 @@ test("a reward whose refund came first is acknowledged", async () => {
 test("a sword is sold once, and only to a player who can pay", async () => {
   const player = nextId++;
   const buy = () => buySword(player, 1).catch((error) => (error instanceof LeaseLostError ? buy() : Promise.reject(error)));
-  await assert.rejects(buy(), /not enough gold/);
+  await assert.rejects(buy(), { name: "InsufficientBalanceError" });
   await deliver("reward", player);
   await Promise.all([buy(), buy()]);
   const { rows } = await pool.query("SELECT item, balance::int FROM wallet WHERE player = $1 ORDER BY item", [player]);
   assert.deepEqual(rows, [{ item: "gold", balance: 400 }, { item: "sword", balance: 1 }]);
+});
+
+test("an entry fee is paid once, and only the ledger changes a balance", async () => {
+  const player = nextId++;
+  const join = () => enter(player, "spring").catch((error) => (error.retryable ? join() : Promise.reject(error)));
+  await deliver("reward", player);
+  await Promise.all([join(), join()]);
+  await assert.rejects(pool.query("UPDATE wallet SET balance = 0"), { code: "FN011" });
+  const { rows } = await pool.query("SELECT cup, balance::int FROM entrant JOIN wallet USING (player)");
+  assert.deepEqual(rows, [{ cup: "spring", balance: 450 }]);
 });
 
 test("the consumer and the payment each need at most 15 lines, with the setup and without imports", () => {
