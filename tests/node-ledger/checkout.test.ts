@@ -118,6 +118,7 @@ test("a named schema has its own leases, and continues an older attempt under bo
         assert.equal((await checkout.pay({ order: 7 }, { waitMs: 0 })).outcome, "approved");
     });
 
+    // eslint-disable-next-line @typescript-eslint/no-deprecated -- released programs call it
     const older = named.payments({ charge: () => "unknown", status: () => null, record: () => undefined });
     for (const order of [1, 2, 3]) await older.pay({ order, currency: "usd", amount: 4900 });
     await client.withLease("lock:order-1", () =>

@@ -207,6 +207,7 @@ for (const [name, connect] of Object.entries(DRIVERS)) {
 
         test("finishes a payment whose result was unknown", async (t) => {
             const { driver, ledger, id } = await open(t);
+            // eslint-disable-next-line @typescript-eslint/no-deprecated -- released programs call it
             const payments = ledger.payments({
                 charge: () => "unknown",
                 status: ({ amount }) => (amount === BIGINT_MAX ? "approved" : "failed"),

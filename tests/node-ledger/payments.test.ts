@@ -1,3 +1,5 @@
+/* eslint-disable @typescript-eslint/no-deprecated -- released programs make these calls */
+
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { test } from "node:test";

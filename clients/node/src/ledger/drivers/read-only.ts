@@ -2,7 +2,9 @@ import { isReadOnly } from "../failures.js";
 import type { Call, Driver, Statement, Transact } from "./driver.js";
 
 const END_IF_READ_ONLY: Statement = {
-    text: "SELECT pg_terminate_backend(pg_backend_pid())::text AS ended WHERE pg_is_in_recovery() OR current_setting('default_transaction_read_only')::boolean",
+    text:
+        "SELECT pg_terminate_backend(pg_backend_pid())::text AS ended " +
+        "WHERE pg_is_in_recovery() OR current_setting('default_transaction_read_only')::boolean",
     columns: ["ended"],
 };
 
@@ -14,7 +16,7 @@ const END_IF_READ_ONLY: Statement = {
  */
 export function endingReadOnly(
     call: Call,
-    transact: Transact,
+    transact: Transact | undefined,
     probes: number,
 ): Pick<Driver, "autocommit" | "transact"> {
     const fail = async (error: unknown): Promise<never> => {
@@ -24,6 +26,6 @@ export function endingReadOnly(
     };
     return {
         autocommit: (statement, values, expiry) => call(statement, values, expiry).catch(fail),
-        transact: (work, plan) => transact(work, plan).catch(fail),
+        transact: transact && ((work, plan) => transact(work, plan).catch(fail)),
     };
 }

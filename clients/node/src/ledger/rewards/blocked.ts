@@ -11,7 +11,15 @@ const BLOCKED_PAUSE_MS = 10;
 /** Returns nothing if it was blocked. `blockedMs` is 0 at the first attempt. */
 type Attempt<T> = (blockedMs: number, leaveGate: () => void) => Promise<T | undefined>;
 
-export function blockedError(action: string, cause?: unknown): BlockedError {
+interface Schedule {
+    readonly first?: Gate;
+    /** Retries have their own gate, so that new calls do not share their waits. */
+    readonly retries?: Gate;
+    /** When another call last got the same locks. Until then, this one was only waiting for its turn. */
+    readonly progressAt?: () => number;
+}
+
+function blockedError(action: string, cause?: unknown): BlockedError {
     const problem = "another transaction has blocked it, or its statement timed out";
     return new BlockedError(`cannot ${action}: ${problem}; nothing was stored, and the call can be repeated`, {
         cause,
@@ -23,22 +31,19 @@ export function failureInTransaction(action: string, error: unknown): unknown {
     return isBlocked(error) ? blockedError(action, error) : error;
 }
 
-/** Repeats a blocked attempt. Retries have their own gate, so that new calls do not share their waits. */
-export async function untilUnblocked<T>(
-    action: string,
-    gates: { first?: Gate; retries?: Gate },
-    attempt: Attempt<T>,
-): Promise<T> {
+/** Repeats a blocked attempt. */
+export async function untilUnblocked<T>(action: string, schedule: Schedule, attempt: Attempt<T>): Promise<T> {
     let firstSentAt: number | undefined;
     const send = async (leaveGate: () => void): Promise<T | undefined> => {
         // Measured at the send, so that a call gets another attempt after a queue or a pause of this process.
         const sentAt = now();
         const blockedMs = sentAt - (firstSentAt ??= sentAt);
         const result = await attempt(blockedMs, leaveGate);
-        if (result === undefined && blockedMs >= BLOCKED_MS_MAX) throw blockedError(action);
+        const stuckSince = Math.max(firstSentAt, schedule.progressAt?.() ?? 0);
+        if (result === undefined && sentAt - stuckSince >= BLOCKED_MS_MAX) throw blockedError(action);
         return result;
     };
-    for (let gate = gates.first; ; gate = gates.retries) {
+    for (let gate = schedule.first; ; gate = schedule.retries) {
         const result = await (gate ? gate.run(send) : send(() => undefined));
         if (result !== undefined) return result;
         await sleep(BLOCKED_PAUSE_MS);

@@ -31,12 +31,7 @@ class Turn {
     #scoped: ScopedLease | undefined;
     #stopTimeout: (() => void) | undefined;
 
-    constructor(
-        leases: PlayerLeases | undefined,
-        player: string,
-        waitMs: number,
-        private readonly onEnd: () => void,
-    ) {
+    constructor(leases: PlayerLeases | undefined, player: string, waitMs: number) {
         let onContended!: () => void;
         this.contended = new Promise((resolve) => (onContended = resolve));
         const acquired = leases?.acquire(playerLease(player), () => {
@@ -50,7 +45,6 @@ class Turn {
         if (this.hasEnded) return;
         this.hasEnded = true;
         this.#stopTimeout?.();
-        this.onEnd();
         void this.#scoped?.end();
     }
 
@@ -66,9 +60,17 @@ class Turn {
     }
 }
 
+/** A player with calls in progress. */
+interface Player {
+    readonly id: string;
+    calls: number;
+    settledAt: number;
+    turn?: Turn;
+}
+
 export class LoneWriter {
     readonly #admission = new Gate(ADMITTED_MAX);
-    readonly #turns = new Map<string, Turn>();
+    readonly #players = new Map<string, Player>();
 
     constructor(
         private readonly leases: PlayerLeases | undefined,
@@ -76,33 +78,52 @@ export class LoneWriter {
         private readonly waitMs: number,
     ) {}
 
-    write(sql: Sql, request: WriteRequest, trace: Trace): Promise<GrantResult> {
-        const gates = { first: this.#admission, retries: this.retries };
-        return untilUnblocked(request.action, gates, async (blockedMs, leaveGate) => {
-            const waitUntil = now() + this.waitMs;
-            for (;;) {
-                const turn = this.#turnOf(request.player, Math.max(waitUntil - now(), 0));
-                void turn.contended.then(leaveGate);
-                turn.calls++;
-                let fence: Lease | undefined;
-                try {
-                    fence = await turn.lease;
-                    return await sendAlone(sql, { request, fence, trace }, blockedMs);
-                } catch (error) {
-                    const wasLate = error instanceof StaleTokenError && (turn.hasEnded || fence?.isValid === false);
-                    const mayWait = error instanceof LeaseHeldError && now() < waitUntil;
-                    if (!wasLate && !mayWait) throw failureInTransaction(request.action, error);
-                    turn.end();
-                } finally {
-                    if (--turn.calls === 0) turn.end();
-                }
-            }
-        });
+    async write(sql: Sql, request: WriteRequest, trace: Trace): Promise<GrantResult> {
+        const player = this.#players.get(request.player) ?? { id: request.player, calls: 0, settledAt: 0 };
+        this.#players.set(player.id, player);
+        player.calls++;
+        const schedule = { first: this.#admission, retries: this.retries, progressAt: () => player.settledAt };
+        try {
+            const result = await untilUnblocked(request.action, schedule, (blockedMs, leaveGate) =>
+                this.#underLease(player, leaveGate, (fence) => sendAlone(sql, { request, fence, trace }, blockedMs)),
+            );
+            player.settledAt = now();
+            return result;
+        } catch (error) {
+            throw failureInTransaction(request.action, error);
+        } finally {
+            if (--player.calls === 0) this.#players.delete(player.id);
+        }
     }
 
-    #turnOf(player: string, waitMs: number): Turn {
-        const turn = this.#turns.get(player) ?? new Turn(this.leases, player, waitMs, () => this.#turns.delete(player));
-        this.#turns.set(player, turn);
-        return turn;
+    async #underLease(
+        player: Player,
+        onContended: () => void,
+        send: (fence: Lease | undefined) => Promise<GrantResult | undefined>,
+    ): Promise<GrantResult | undefined> {
+        const waitUntil = now() + this.waitMs;
+        for (;;) {
+            if (!player.turn || player.turn.hasEnded) {
+                player.turn = new Turn(this.leases, player.id, Math.max(waitUntil - now(), 0));
+            }
+            const { turn } = player;
+            void turn.contended.then(onContended);
+            turn.calls++;
+            let fence: Lease | undefined;
+            try {
+                fence = await turn.lease;
+                const result = await send(fence);
+                // The transaction that blocks this call may need the lease for its next one.
+                if (!result) turn.end();
+                return result;
+            } catch (error) {
+                const wasLate = error instanceof StaleTokenError && (turn.hasEnded || fence?.isValid === false);
+                const mayWait = error instanceof LeaseHeldError && now() < waitUntil;
+                if (!wasLate && !mayWait) throw error;
+                turn.end();
+            } finally {
+                if (--turn.calls === 0) turn.end();
+            }
+        }
     }
 }
