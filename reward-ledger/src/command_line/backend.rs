@@ -15,6 +15,7 @@ use crate::limits::QUERY_ROWS_MAX;
 use crate::payout::Payer;
 use crate::store::{
     Amended, ClaimRecord, Cursor, Deliveries, OutboxQuery, PaymentQuery, Payments, Pruned, Records,
+    WalletCheck,
 };
 use crate::types::{
     AttemptId, Bundle, Claim, ClaimId, Delivery, FenceState, OrderId, PaymentAttempt, PlayerId, PlayerIdType,
@@ -62,6 +63,34 @@ impl Payer for Backend {
             records: page.objects("claims")?,
             next: page.get::<Option<json::Cursor>>("next")?.map(|it| it.0),
         })
+    }
+
+    async fn check_wallet(&self, claims: Vec<Claim>) -> Result<WalletCheck, Failure> {
+        let remote = remote!(self, ledger => ledger.check_wallet(claims).await?);
+        let body = json!({ "claims": Vec::from_iter(claims.iter().map(json::claim_request)) });
+        let mut checked = match remote.try_ask(remote.post(&["wallet", "check"], &body)).await? {
+            Err(problem) if problem.kind == "not-found" => {
+                return Ok(WalletCheck::NotAsked(
+                    "the service is older than 0.5.0".to_owned(),
+                ));
+            }
+            checked => checked?,
+        };
+        Ok(match checked.get("not_asked")? {
+            Some(reason) => WalletCheck::NotAsked(reason),
+            None => WalletCheck::Asked(checked.get("rejections")?),
+        })
+    }
+
+    async fn wallet_players(&self, players: Vec<PlayerId>) -> Result<Option<Vec<PlayerId>>, Failure> {
+        let remote = remote!(self, ledger => Some(ledger.wallet_players(players).await?));
+        let body = json!({ "player_ids": Vec::from_iter(players.into_iter().map(json::Player)) });
+        let players: Vec<json::Player> =
+            match remote.try_ask(remote.post(&["wallet", "players"], &body)).await? {
+                Err(problem) if problem.kind == "not-found" => return Ok(None),
+                found => found?.get("player_ids")?,
+            };
+        Ok(Some(players.into_iter().map(|it| it.0).collect()))
     }
 
     fn is_forbidden(error: &Failure) -> bool {

@@ -33,9 +33,12 @@ pub(super) struct PayoutArgs {
     /// Fencing token of the lease
     #[arg(long, env = "FENCE_TOKEN", required_unless_present = "dry_run")]
     fence_token: Option<u64>,
-    /// Check the file against the ledger, show the totals, and pay nothing
+    /// Check the file against the ledger and its wallet function, show the totals, and pay nothing
     #[arg(long)]
     dry_run: bool,
+    /// Do not call the wallet function, which a dry run otherwise does in transactions that it rolls back
+    #[arg(long, requires = "dry_run")]
+    skip_wallet: bool,
     /// CSV file for the result of each row; it is replaced [default: FILE.results.csv, or none with --dry-run]
     #[arg(long, value_name = "FILE")]
     results: Option<PathBuf>,
@@ -98,7 +101,13 @@ pub(super) async fn payout(args: PayoutArgs, common: &Common) -> Result<Ended, F
         .iter()
         .skip(said)
         .for_each(|warning| say_warning(warning));
-    if let Some(fence) = fence.as_ref().filter(|_| !args.dry_run) {
+    if args.skip_wallet {
+        payout.skip_wallet();
+    } else if args.dry_run {
+        let progress = progress("asking the wallet", &payout);
+        let asked = payout.check_wallet_with(backend, progress).await;
+        asked.inspect_err(|_| say_progress("the wallet could not be asked; retry, or pass --skip-wallet"))?;
+    } else if let Some(fence) = &fence {
         let progress = progress("paying", &payout);
         let paid = payout.pay_with(backend, fence, progress).await;
         paid.inspect_err(|_| report_incomplete(&payout))?;
@@ -169,6 +178,9 @@ fn report(payout: &Payout, args: &PayoutArgs, common: &Common) -> Result<Ended, 
             row.player,
             printable(&row.detail())
         ));
+    }
+    if let Some(reason) = payout.wallet_not_asked() {
+        say_progress(&format!("the wallet was not asked: {}", printable(reason)));
     }
     let summary = json!(PayoutSummary::from(payout));
     let line = |total: &Value| {

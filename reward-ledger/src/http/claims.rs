@@ -20,7 +20,7 @@ use crate::types::{Amount, Claim, ClaimBuilder, InvalidClaim, PlayerId};
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = Claim)]
-struct ClaimRequest {
+pub(super) struct ClaimRequest {
     player_id: json::Player,
     reward_event_id: json::Event,
     /// Accept an event id that looks random; every retry must use the same id
@@ -41,6 +41,14 @@ fn read_claim(mut fields: Fields) -> Result<Claim, BadField> {
         .item(item.unwrap_or_default().0)
         .build()
         .map_err(invalid)
+}
+
+pub(super) fn read_claims(claims: Vec<Raw>) -> Result<Vec<Claim>, BadField> {
+    let claims = claims.into_iter().enumerate().map(|(index, Raw(value))| {
+        let claim = Fields::of(value).and_then(read_claim);
+        claim.map_err(|bad| bad.within(&format!("claims[{index}]")))
+    });
+    claims.collect()
 }
 
 /// Reads the remaining fields of a claim.
@@ -221,14 +229,7 @@ pub(super) async fn batch(state: State, Json(body): Json) -> Reply {
         claims,
         dry_run,
     } = body.read()?;
-    let claims = claims
-        .into_iter()
-        .enumerate()
-        .map(|(index, Raw(value))| {
-            let claim = Fields::of(value).and_then(read_claim);
-            claim.map_err(|bad| bad.within(&format!("claims[{index}]")))
-        })
-        .collect::<Result<Vec<Claim>, BadField>>()?;
+    let claims = read_claims(claims)?;
     let players = Vec::from_iter(claims.iter().map(Claim::player));
     let failed = |error| batch_problem(error, state.ledger.first_refused(&players));
     if dry_run == Some(true) {

@@ -39,6 +39,7 @@ mod settings;
 mod stalls;
 #[cfg(test)]
 mod tests;
+mod wallet;
 mod whole;
 #[cfg(test)]
 mod whole_tests;
@@ -213,6 +214,8 @@ static API: LazyLock<Api> = LazyLock::new(|| {
         .layer(from_fn(roles::log_if_named))
         .merge(voids)
         .routes(routes!(claims::record))
+        .routes(routes!(wallet::check))
+        .routes(routes!(wallet::players))
         .routes(routes!(search::totals))
         .routes(routes!(settings::get))
         .routes(routes!(fences::get))

@@ -22,9 +22,12 @@ struct PayoutParams {
     resource: json::Resource,
     /// Fencing token
     fence_token: json::Token,
-    /// Check the file against the ledger and pay nothing
+    /// Check the file against the ledger and its wallet function, and pay nothing
     #[param(value_type = Option<bool>)]
     dry_run: Option<Flag>,
+    /// Do not call the wallet function in a dry run
+    #[param(value_type = Option<bool>)]
+    skip_wallet: Option<Flag>,
     /// Accept event ids that look random
     #[param(value_type = Option<bool>)]
     allow_random_event_id: Option<Flag>,
@@ -117,6 +120,9 @@ fn read(file: &[u8], options: &PayoutOptions, bulk: &Bulk) -> Result<Payout, Pro
 )]
 pub(super) async fn pay(state: State, Params(params): Params, body: Body) -> Reply {
     let params: PayoutParams = params.read()?;
+    if params.skip_wallet == Some(Flag::True) && params.dry_run != Some(Flag::True) {
+        return Err(BadField::new("skip_wallet", "requires dry_run").into());
+    }
     let reservation = state.bulk.writes.reserve_for(&body).await;
     let file = read_body(body, BOOKS_BYTES_MAX).await?;
     let options = params.options(state.ledger.player_id_type().await?)?;
@@ -127,7 +133,13 @@ pub(super) async fn pay(state: State, Params(params): Params, body: Body) -> Rep
     let mut payout = payout?;
     let fence = Fence::new(params.resource.0, params.fence_token.0);
     match params.dry_run {
-        Some(Flag::True) => payout.check(&state.ledger, Some(&fence), |_| {}).await?,
+        Some(Flag::True) => {
+            payout.check(&state.ledger, Some(&fence), |_| {}).await?;
+            match params.skip_wallet {
+                Some(Flag::True) => payout.skip_wallet(),
+                Some(Flag::False) | None => payout.check_wallet(&state.ledger, |_| {}).await?,
+            }
+        }
         Some(Flag::False) | None => {
             payout.pay(&state.ledger, &fence, |_| {}).await?;
             roles::record_grants(payout.rows().iter().filter_map(|row| row.outcome()));

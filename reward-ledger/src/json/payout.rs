@@ -18,6 +18,8 @@ objects! {
         /// By result, then by item
         totals: Vec<PayoutTotal> = totals(payout.rows()),
         warnings: Vec<String> = payout.warnings().to_vec(),
+        /// Why a dry run did not pass the unpaid rows to a wallet function
+        wallet_not_asked?: String = payout.wallet_not_asked().map(str::to_owned),
     }
 
     struct PayoutTotal from ((result, item), (rows, amount)): ((&'static str, &str), (u64, i128)) {
@@ -31,7 +33,7 @@ objects! {
     struct PayoutResult from row: &PayoutRow {
         /// The row's number in the file
         row: u64 = row.number,
-        /// applied, replayed, unpaid, duplicate, conflict, voided or stale-token
+        /// applied, replayed, unpaid, duplicate, rejected, conflict, voided or stale-token
         result: &'static str = row.result(),
         #[schema(required)]
         claim_id: Option<Id> = row.claim_id().map(Id),

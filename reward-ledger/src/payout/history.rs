@@ -17,7 +17,7 @@ use crate::types::{ClaimField, PlayerId, PlayerIdType, Receipt};
 /// Searches that run at once. A file needs one for each player whose event id may be damaged.
 const SEARCHES_MAX: usize = 32;
 
-/// Passes each claim that matches one of the filters to `take`.
+/// Passes each grant that matches one of the filters to `take`. No entry of a spend is a payment of a row.
 pub(super) async fn search<P: Payer>(
     payer: &P,
     id_type: PlayerIdType,
@@ -34,7 +34,7 @@ pub(super) async fn search<P: Payer>(
         );
         let pages = try_join_all(searches).await?;
         for ((filter, _), page) in batch.into_iter().zip(pages) {
-            for mut record in page.records {
+            for mut record in page.records.into_iter().filter(|it| !it.receipt.is_spend()) {
                 record.receipt = record.receipt.rekeyed(id_type);
                 take(record);
             }

@@ -20,6 +20,7 @@ mod sheet;
 mod suspects;
 #[cfg(test)]
 mod tests;
+mod wallet;
 
 use lease_core::Fence;
 use sha2::{Digest as _, Sha256};
@@ -32,7 +33,7 @@ use crate::error::{ClaimError, StoreError};
 use crate::event_id::RewardEventId;
 use crate::ledger::{ClaimFilter, Ledger};
 use crate::limits::{BATCH_CLAIMS_MAX, QUERY_ROWS_MAX};
-use crate::store::{Cursor, Records};
+use crate::store::{Cursor, Records, WalletCheck};
 use crate::types::{
     Amount, AttemptId, Authority, Claim, ClaimId, InvalidField, Item, PlayerId, PlayerIdType, Receipt,
 };
@@ -62,6 +63,7 @@ pub struct Payout {
     delimiter: u8,
     id_type: PlayerIdType,
     allows_suspects: bool,
+    wallet_not_asked: Option<String>,
 }
 
 /// A row of a [`Payout`].
@@ -70,7 +72,7 @@ pub struct Payout {
 pub struct PayoutRow {
     /// The row's number, as a spreadsheet shows it.
     pub number: u64,
-    /// The player.
+    /// The player. A check may change the spelling of a UUID to the one that the wallet knows.
     pub player: PlayerId,
     /// The reward event id.
     pub event: RewardEventId,
@@ -147,6 +149,9 @@ pub(crate) trait Payer {
     async fn preview(&self, claims: Vec<Claim>) -> Result<Vec<Option<ClaimOutcome>>, Self::Error>;
     async fn claim_each(&self, claims: Vec<Claim>) -> Result<Vec<ClaimOutcome>, Self::Error>;
     async fn search(&self, filter: &ClaimFilter, after: Option<Cursor>) -> Result<Records, Self::Error>;
+    async fn check_wallet(&self, claims: Vec<Claim>) -> Result<WalletCheck, Self::Error>;
+    /// Returns `None` if the service is too old to say.
+    async fn wallet_players(&self, players: Vec<PlayerId>) -> Result<Option<Vec<PlayerId>>, Self::Error>;
 
     /// Whether the error means that the caller's role does not allow the request.
     fn is_forbidden(_error: &Self::Error) -> bool {
@@ -167,6 +172,14 @@ impl Payer for Ledger {
 
     async fn search(&self, filter: &ClaimFilter, after: Option<Cursor>) -> Result<Records, ClaimError> {
         Ok(Self::search(self, filter, after, QUERY_ROWS_MAX).await?)
+    }
+
+    async fn check_wallet(&self, claims: Vec<Claim>) -> Result<WalletCheck, ClaimError> {
+        Self::check_wallet(self, claims).await
+    }
+
+    async fn wallet_players(&self, players: Vec<PlayerId>) -> Result<Option<Vec<PlayerId>>, ClaimError> {
+        Ok(Some(Self::wallet_players(self, players).await?))
     }
 }
 
@@ -213,14 +226,16 @@ impl Payout {
         fence: Option<&Fence>,
         progress: impl FnMut(u64),
     ) -> Result<(), ClaimError> {
+        let id_type = ledger.player_id_type().await?;
         // Duplicates were found by comparing ids.
-        if ledger.player_id_type().await?.widened() != self.id_type.widened() {
+        if id_type.widened() != self.id_type.widened() {
             let (what, problem) = (
                 "player_id_type",
                 "differs from the ledger's; read the file again with the ledger's type",
             );
             return Err(StoreError::Field(InvalidField::Format { what, problem }).into());
         }
+        self.id_type = id_type;
         self.check_with(ledger, fence, progress).await
     }
 
@@ -251,6 +266,9 @@ impl Payout {
         fence: Option<&Fence>,
         mut progress: impl FnMut(u64),
     ) -> Result<(), P::Error> {
+        self.warnings.truncate(self.file_warnings);
+        self.wallet_not_asked = None;
+        self.use_wallet_spellings(payer).await?;
         let mut done = 0;
         for rows in self.rows.chunks_mut(BATCH_CLAIMS_MAX) {
             let outcomes = payer
@@ -263,7 +281,6 @@ impl Payout {
             done += rows.len() as u64;
             progress(done);
         }
-        self.warnings.truncate(self.file_warnings);
         self.note_reversed();
         self.find_damaged(payer, fence).await?;
         self.find_respelled(payer).await

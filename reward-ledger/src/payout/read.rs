@@ -124,6 +124,7 @@ impl Payout {
             delimiter: header.delimiter,
             id_type: options.player_id_type,
             allows_suspects: options.allow_suspect_cells,
+            wallet_not_asked: None,
         })
     }
 

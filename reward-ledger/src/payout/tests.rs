@@ -186,6 +186,14 @@ impl Payer for Overtaken {
         outcomes
     }
 
+    async fn check_wallet(&self, claims: Vec<Claim>) -> Result<WalletCheck, Self::Error> {
+        self.0.check_wallet(claims).await
+    }
+
+    async fn wallet_players(&self, players: Vec<PlayerId>) -> Result<Option<Vec<PlayerId>>, Self::Error> {
+        Payer::wallet_players(&self.0, players).await
+    }
+
     async fn search(&self, filter: &ClaimFilter, after: Option<Cursor>) -> Result<Records, ClaimError> {
         Payer::search(&self.0, filter, after).await
     }

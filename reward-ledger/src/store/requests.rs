@@ -429,3 +429,20 @@ pub enum Restored {
         problem: String,
     },
 }
+
+/// The result of passing claims to the wallet function in a transaction that is rolled back.
+#[cfg(feature = "server")]
+#[derive(Debug)]
+pub enum WalletCheck {
+    /// For each claim, the function's error, if any.
+    Asked(Vec<Option<String>>),
+    /// Why the function was not called.
+    NotAsked(String),
+}
+
+#[cfg(feature = "server")]
+impl WalletCheck {
+    pub(super) fn no_wallet() -> Self {
+        Self::NotAsked("the ledger has no wallet function".to_owned())
+    }
+}

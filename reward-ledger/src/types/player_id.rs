@@ -161,6 +161,12 @@ impl PlayerId {
         }
     }
 
+    /// Whether the id is a UUID in another spelling than its canonical one.
+    #[cfg(feature = "postgres")]
+    pub(crate) fn is_respelled_uuid(self) -> bool {
+        self.text().and_then(uuid).is_some() && self != self.canonical()
+    }
+
     /// Whether both are spellings of one id.
     pub(crate) fn is(self, other: Self) -> bool {
         self == other || self.canonical() == other.canonical()
