@@ -1,4 +1,6 @@
-use super::{Amount, AttemptId, Claim, Extras, InvalidField, Item};
+use std::collections::BTreeSet;
+
+use super::{Amount, AttemptId, Claim, Extras, InvalidField, Item, SpendPart};
 use crate::event_id::RewardEventId;
 use crate::limits::BUNDLE_ITEMS_MAX;
 
@@ -12,17 +14,26 @@ pub struct Bundle(Vec<Claim>);
 
 impl Bundle {
     pub(super) fn new(claim: &Claim, mut items: Vec<(Item, Amount)>) -> Result<Self, InvalidField> {
-        let what = "bundle";
         items.push((claim.item.clone(), claim.amount));
+        let items = items.into_iter().map(|(item, amount)| (None, item, amount));
+        Self::of_entries("bundle", claim, items.collect())
+    }
+
+    /// Makes a claim for each entry, with the other fields of `claim`. Costs come first.
+    pub(crate) fn of_entries(
+        what: &'static str,
+        claim: &Claim,
+        mut items: Vec<(Option<SpendPart>, Item, Amount)>,
+    ) -> Result<Self, InvalidField> {
         items.sort();
         let (max, count) = (BUNDLE_ITEMS_MAX.into(), items.len());
         let size = u8::try_from(count).ok().filter(|size| *size <= BUNDLE_ITEMS_MAX);
         let size = size.ok_or(InvalidField::Count { what, max, count })?;
-        if !items.is_sorted_by(|one, next| one.0 < next.0) {
+        if BTreeSet::from_iter(items.iter().map(|(_, item, _)| item)).len() < count {
             let problem = "lists an item twice; add up its amounts";
             return Err(InvalidField::Format { what, problem });
         }
-        let claims = (1..).zip(items).map(|(position, (item, amount))| {
+        let claims = (1..).zip(items).map(|(position, (part, item, amount))| {
             let mut member = Claim {
                 item,
                 amount,
@@ -31,6 +42,7 @@ impl Bundle {
             member.event = Self::event_at(claim.event.as_str(), position)?.of(claim.player);
             member.attempt = AttemptId::new(numbered(claim.attempt.as_str(), position))?;
             member.extras.bundle = (size > 1).then_some((position, size));
+            member.extras.spend = part;
             Ok(member)
         });
         claims.collect::<Result<_, _>>().map(Self)

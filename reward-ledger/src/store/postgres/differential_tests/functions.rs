@@ -10,8 +10,8 @@ use crate::store::postgres::decode::signed;
 use crate::store::postgres::link::Params;
 use crate::types::{Amount, AttemptId, Claim, Item, Note, OrderId, PaymentResult, PaymentStart, Reason};
 
-const STALE: &str = "FN001";
-const CONFLICT: &str = "FN003";
+pub(super) const STALE: &str = "FN001";
+pub(super) const CONFLICT: &str = "FN003";
 
 fn arguments(fence: &Fence) -> (&str, i64) {
     (
@@ -28,10 +28,14 @@ impl Pair {
         self.session.batch_execute(replace).await.unwrap();
     }
 
-    /// Checks the rows of a query with one text column, or its SQLSTATE.
-    async fn expect(&self, select: &str, params: Params<'_>, expected: &str) {
+    pub(super) async fn set_time(&self) {
         let set_time = format!("SET test.now = '{}'", self.clock.now().get());
         self.session.batch_execute(&set_time).await.unwrap();
+    }
+
+    /// Checks the rows of a query with one text column, or its SQLSTATE.
+    pub(super) async fn expect(&self, select: &str, params: Params<'_>, expected: &str) {
+        self.set_time().await;
         let result = self.session.query(select, params).await;
         let actual = match &result {
             Ok(rows) => Vec::from_iter(rows.iter().map(|row: &Row| row.get::<_, &str>(0))).join(", "),

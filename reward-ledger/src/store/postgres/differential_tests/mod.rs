@@ -1,6 +1,8 @@
 //! The rules exist in Rust and in SQL. Seeded requests go to sled and to PostgreSQL, and every result must be the same.
 
 mod functions;
+mod grants;
+mod spends;
 
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
@@ -45,6 +47,7 @@ pub(super) fn seeds() -> Vec<u64> {
         include_str!("../../../core/decide.rs"),
         include_str!("../../../core/payment.rs"),
         include_str!("../../../core/reversal.rs"),
+        include_str!("../../../core/spend.rs"),
     ];
     let mut seeds = vec![1, 2, BuildHasherDefault::<DefaultHasher>::new().hash_one(rules)];
     if let Ok(range) = std::env::var("LEASE_LEDGER_SEEDS") {
@@ -393,10 +396,10 @@ async fn sled_and_postgres_give_the_same_outcomes_and_receipt_bytes() {
             outcomes,
         };
         pair.share_clock().await;
-        for step in 0..480 {
-            pair.era = step / 30;
+        for step in 0..592 {
+            pair.era = step / 37;
             pair.clock.0.fetch_add(500, Ordering::SeqCst);
-            match pair.dice.below(21) {
+            match pair.dice.below(26) {
                 0..=4 => Box::pin(pair.claims()).await,
                 5..=7 => Box::pin(pair.claim_in_sql()).await,
                 8 => Box::pin(pair.whole_batch()).await,
@@ -406,6 +409,8 @@ async fn sled_and_postgres_give_the_same_outcomes_and_receipt_bytes() {
                 14 | 15 => Box::pin(pair.bundle_in_sql()).await,
                 16 | 17 => Box::pin(pair.void_in_sql()).await,
                 18 => Box::pin(pair.pay_in_sql()).await,
+                19..=21 => Box::pin(pair.grant_in_sql()).await,
+                22 | 23 => Box::pin(pair.refund_in_sql()).await,
                 _ => Box::pin(pair.pay()).await,
             }
         }
@@ -413,6 +418,7 @@ async fn sled_and_postgres_give_the_same_outcomes_and_receipt_bytes() {
         outcomes = pair.outcomes;
     }
     let all = "Applied Replayed SpellingConflict Stale Voided attempt_id \
-         blocked contradicted existing final recorded reward_event_id source_key stale started";
+         blocked contradicted existing final grant:FN001 grant:FN003 grant:applied grant:replayed grant:voided \
+         recorded reward_event_id source_key stale started void:reversed void:voided";
     assert_eq!(Vec::from_iter(outcomes).join(" "), all);
 }
