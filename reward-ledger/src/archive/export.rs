@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::checksum::{Sums, write_json};
 use super::order::AttemptOrder;
-use super::{FORMAT, FORMAT_WITH_SETTINGS};
+use super::{FORMAT, FORMAT_WITH_SETTINGS, FORMAT_WITH_SPENDS};
 use crate::error::StoreError;
 use crate::json::{without_nulls, write_archived};
 use crate::ledger::Ledger;
@@ -87,7 +87,11 @@ impl Exporter {
         let snapshot = self.ledger.store().snapshot().await?;
         // Read after the snapshot, because a change of a setting is valid for all rows before it.
         let settings = Some(self.ledger.settings().await?).filter(|it| *it != Settings::default());
-        let format = settings.as_ref().map_or(FORMAT, |_| FORMAT_WITH_SETTINGS);
+        let format = match &settings {
+            Some(settings) if settings.values().contains_key("wallet_spends") => FORMAT_WITH_SPENDS,
+            Some(_) => FORMAT_WITH_SETTINGS,
+            None => FORMAT,
+        };
         let snapshot = self.snapshot.insert(snapshot);
         let order = match snapshot.sorts_attempts_by_length() {
             true => AttemptOrder::Length,

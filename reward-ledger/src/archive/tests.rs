@@ -184,3 +184,14 @@ proptest! {
         });
     }
 }
+
+#[tokio::test]
+async fn a_spend_that_could_reach_a_target_is_not_imported() {
+    let ledger = Ledger::builder(MemoryStore::new()).allow_unfenced().open();
+    let _pending = ledger
+        .claim_bundle(&crate::core::spend_tests::sword())
+        .await
+        .unwrap();
+    let refused = imported(export(ledger).await).await.unwrap_err().to_string();
+    assert!(refused.contains("a spend, which is always credited"), "{refused}");
+}

@@ -140,9 +140,15 @@ fn claim(row: ClaimRow) -> Result<ArchivedGrant, BadField> {
         (None, None) => None,
         (Some(_), None) | (None, Some(_)) => return Err(contradicts("reversal_delivery", "reversal")),
     };
+    let progress = progress(row.delivery, "delivery")?;
+    // Only a credited row can never reach a target, which would take a cost for a grant.
+    let is_credited = progress.is_credited() && reversal.as_ref().is_none_or(|(_, it)| it.is_credited());
+    if receipt.is_spend() && !is_credited {
+        return Err(contradicts("delivery", "a spend, which is always credited"));
+    }
     Ok(ArchivedGrant {
         receipt,
-        progress: progress(row.delivery, "delivery")?,
+        progress,
         reversal,
     })
 }

@@ -19,14 +19,16 @@ use super::tree::Tree;
 use super::witness::Witness;
 use crate::core::Protections;
 use crate::error::{Cause, OpenError};
-use crate::store::schema::Tables as _;
+use crate::store::schema::{Row, Tables as _};
 
 /// The folder of the database, within that of the ledger.
 pub(super) const DATABASE: &str = "sled";
 /// The format of the rows: their keys and which there are. Each record has a version of its own besides.
 const FORMAT: u32 = 5;
 /// Replaces [`FORMAT`] when a setting or a payment's details are first stored, which older versions cannot read.
-pub(super) const FORMAT_WITH_SETTINGS: u32 = 6;
+const FORMAT_WITH_SETTINGS: u32 = 6;
+/// Replaces either when a spend is first stored.
+const FORMAT_WITH_SPENDS: u32 = 7;
 pub(super) const FORMAT_KEY: &[u8] = b"mformat";
 /// The oldest format that is converted when it is opened.
 const OLDEST_FORMAT: u32 = 2;
@@ -222,6 +224,15 @@ pub(super) fn panic_text(panic: &(dyn Any + Send)) -> String {
         .unwrap_or_else(|| "a panic without a message".to_owned())
 }
 
+/// The format that a row requires, if [`FORMAT`] cannot hold it.
+pub(super) fn format_for(row: &Row) -> Option<u32> {
+    if matches!(row, Row::Claim(.., receipt) if receipt.is_spend()) {
+        return Some(FORMAT_WITH_SPENDS);
+    }
+    let has_details = matches!(row, Row::Payment(_, payment) if payment.details.is_some());
+    (has_details || matches!(row, Row::Settings(_))).then_some(FORMAT_WITH_SETTINGS)
+}
+
 /// Marks an empty database with the format, begins the conversion of an older one, and refuses any other.
 fn check_format(dir: &Path, rows: &Tree) -> Result<(), OpenError> {
     let current = (FORMAT_KEY.to_vec(), Some(FORMAT.to_be_bytes().to_vec()));
@@ -231,14 +242,14 @@ fn check_format(dir: &Path, rows: &Tree) -> Result<(), OpenError> {
                 .try_into()
                 .map_err(|_| corrupt(dir)("the format row is not a number"))?;
             match u32::from_be_bytes(bytes) {
-                FORMAT | FORMAT_WITH_SETTINGS => Ok(()),
+                FORMAT..=FORMAT_WITH_SPENDS => Ok(()),
                 OLDEST_FORMAT..FORMAT => rows
                     .apply([current, (startup::CONVERTING.to_vec(), Some(Vec::new()))].into())
                     .map_err(files(dir, "write the format")),
                 found => Err(OpenError::Format {
                     dir: dir.to_owned(),
                     found,
-                    known: FORMAT_WITH_SETTINGS,
+                    known: FORMAT_WITH_SPENDS,
                 }),
             }
         }

@@ -61,7 +61,7 @@ async fn another_format_is_refused() {
             refused,
             OpenError::Format {
                 found: 9,
-                known: 6,
+                known: 7,
                 ..
             }
         ),
@@ -195,4 +195,30 @@ async fn only_a_stored_setting_shuts_out_older_versions() {
             assert_eq!(rows[super::directory::FORMAT_KEY], format.to_be_bytes());
         });
     }
+}
+
+#[tokio::test]
+async fn a_stored_spend_keeps_its_format_and_is_not_reversed_into_the_outbox() {
+    let dir = tempfile::tempdir().unwrap();
+    let ledger = Ledger::builder(SledStore::open(dir.path()).unwrap())
+        .allow_unfenced()
+        .open();
+    let spend = crate::core::spend_tests::sword();
+    let _stored = ledger.claim_bundle(&spend).await.unwrap();
+    let void = ledger.void(
+        7,
+        spend.claims()[0].event(),
+        crate::Reason::new("refund").unwrap(),
+    );
+    assert!(!void.await.unwrap_err().is_retryable());
+    assert_eq!(ledger.standing().await.unwrap().last.get(), 2);
+
+    ledger
+        .set_player_id_type(crate::PlayerIdType::Integer)
+        .await
+        .unwrap();
+    ledger.close().await.unwrap();
+    super::corrupt_tests::tamper(dir.path(), |rows| {
+        assert_eq!(rows[super::directory::FORMAT_KEY], 7_u32.to_be_bytes());
+    });
 }

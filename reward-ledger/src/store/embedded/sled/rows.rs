@@ -7,7 +7,7 @@
 use std::cell::RefCell;
 use std::sync::Arc;
 
-use super::directory::{FORMAT_KEY, FORMAT_WITH_SETTINGS};
+use super::directory::{FORMAT_KEY, format_for};
 use super::grant::{self, GRANTS, Grant};
 use super::id_set::IdSet;
 use super::index::CompactMap;
@@ -146,6 +146,11 @@ impl SledRows {
     /// Applies all writes or none. They are visible at once, and not yet durable. After an error, nothing may be read.
     pub(super) fn apply(&mut self, mut writes: Writes) -> Result<(), StorageFailure> {
         let mut batch = Batch::new();
+        let format = writes
+            .values()
+            .filter_map(Write::row)
+            .filter_map(format_for)
+            .max();
         let receipts = writes.values().filter_map(|write| {
             let Write::Put(Row::Claim(.., receipt)) = write else {
                 return None;
@@ -163,6 +168,12 @@ impl SledRows {
         if !batch.is_empty() {
             batch.push((GRANT_COUNT.to_vec(), Some(self.grants.to_be_bytes().to_vec())));
         }
+        // The format never decreases.
+        if let Some(format) = format.map(u32::to_be_bytes)
+            && self.tree.get(FORMAT_KEY)?.as_deref() < Some(format.as_slice())
+        {
+            batch.push((FORMAT_KEY.to_vec(), Some(format.to_vec())));
+        }
         for (key, write) in writes {
             let Write::Put(row) = write else {
                 self.index.remove(&key);
@@ -170,13 +181,6 @@ impl SledRows {
                 batch.extend(self.may_store(&key).then_some((key, None)));
                 continue;
             };
-            if matches!(row, Row::Settings(_)) || matches!(&row, Row::Payment(_, it) if it.details.is_some())
-            {
-                batch.push((
-                    FORMAT_KEY.to_vec(),
-                    Some(FORMAT_WITH_SETTINGS.to_be_bytes().to_vec()),
-                ));
-            }
             if let Row::Index(Index::Open(..) | Index::Due(..)) = row {
                 self.index.insert(&key, 0);
                 open_id(&key).into_iter().for_each(|id| self.open.insert(id));
