@@ -3,12 +3,17 @@ package leasestore.spring.ledger;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
+import java.sql.Connection;
+import java.sql.SQLException;
 import java.util.List;
+import java.util.Map;
+import java.util.concurrent.atomic.AtomicReference;
 import javax.sql.DataSource;
 import leasestore.client.FenceClient;
 import leasestore.junit.LeaseStoreExtension;
 import leasestore.ledger.Grant;
 import leasestore.ledger.Ledger;
+import leasestore.ledger.LedgerException;
 import leasestore.ledger.SchemaException;
 import leasestore.spring.Fixtures;
 import org.junit.jupiter.api.Test;
@@ -19,6 +24,7 @@ import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.boot.autoconfigure.ImportAutoConfiguration;
 import org.springframework.context.annotation.AnnotationConfigApplicationContext;
 import org.springframework.context.annotation.Configuration;
+import org.springframework.core.env.MapPropertySource;
 import org.springframework.jdbc.datasource.DataSourceTransactionManager;
 import org.springframework.jdbc.datasource.DriverManagerDataSource;
 import org.springframework.transaction.PlatformTransactionManager;
@@ -45,6 +51,28 @@ class LedgerAutoConfigurationTest {
             context.register(Application.class);
             context.refresh();
             assertEquals(databases == 1 ? 1 : 0, context.getBeansOfType(Ledger.class).size());
+        }
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {false, true})
+    void aPropertyLetsAnotherThreadSendTheStatement(boolean share) {
+        var sender = new AtomicReference<Thread>();
+        var database = new DriverManagerDataSource() {
+            @Override
+            public Connection getConnection() throws SQLException {
+                sender.compareAndSet(null, Thread.currentThread());
+                throw new SQLException("no database");
+            }
+        };
+        try (var context = new AnnotationConfigApplicationContext()) {
+            context.getEnvironment().getPropertySources().addFirst(
+                new MapPropertySource("test", Map.of("lease-store.client.enabled", false, "lease-store.ledger.share-statements", share)));
+            context.registerBean(PlatformTransactionManager.class, () -> new DataSourceTransactionManager(database));
+            context.register(Application.class);
+            context.refresh();
+            assertThrows(LedgerException.class, () -> context.getBean(Ledger.class).grant(Grant.of(1, "quest-1").item("gold", 1)));
+            assertEquals(share, sender.get() != Thread.currentThread());
         }
     }
 

@@ -8,6 +8,7 @@ import io.micrometer.core.instrument.MeterRegistry;
 import io.micrometer.core.instrument.simple.SimpleMeterRegistry;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
+import java.net.SocketTimeoutException;
 import java.sql.SQLException;
 import java.util.List;
 import java.util.Map;
@@ -42,6 +43,7 @@ import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.boot.builder.SpringApplicationBuilder;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.PayloadApplicationEvent;
+import org.springframework.core.NestedExceptionUtils;
 import org.springframework.dao.DataAccessException;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DataSourceTransactionManager;
@@ -155,6 +157,7 @@ class SpringGrantTest {
         // Both connections must fail once, so each transaction keeps its own until the other has begun.
         var both = new Phaser(2);
         Stream.of(player, 99L).map(id -> inBackground(() -> assertThrows(RuntimeException.class, () -> template.executeWithoutResult(status -> {
+            ledger.get(id, "quest-1");
             both.arriveAndAwaitAdvance();
             ledger.grant(Grant.of(id, "quest-1").item("gold", 500));
         })))).toList().forEach(CompletableFuture::join);
@@ -167,8 +170,15 @@ class SpringGrantTest {
         try (var other = application().properties("lease-store.ledger.call-timeout=500ms",
             "spring.datasource.hikari.data-source-properties.socketFactory=" + MutedSockets.class.getName()).run()) {
             var transactions = other.getBean(TransactionTemplate.class);
-            assertThrows(RuntimeException.class, () -> transactions.executeWithoutResult(status -> MutedSockets.during(() ->
-                other.getBean(Ledger.class).grant(Grant.of(player, "quest-1").item("gold", 500)))));
+            Ledger silent = other.getBean(Ledger.class);
+            Grant grant = Grant.of(player, "quest-1").item("gold", 500);
+            // Spring's failed rollback replaces whatever the work throws.
+            var error = new AtomicReference<RuntimeException>();
+            assertThrows(RuntimeException.class, () -> transactions.executeWithoutResult(status -> {
+                silent.get(player, "quest-1");
+                MutedSockets.during(() -> error.set(assertThrows(RuntimeException.class, () -> silent.grant(grant))));
+            }));
+            assertEquals(SocketTimeoutException.class, NestedExceptionUtils.getMostSpecificCause(error.get()).getClass());
             assertTrue(grant("quest-1").applied());
             assertEquals(1_500, gold());
         }
