@@ -42,6 +42,16 @@ final class Autocommit implements Call.Runner<SQLException>, AutoCloseable {
         }
     }
 
+    /** Prepares the connection, and returns the schema of its ledger. */
+    Schema schema() throws SQLException {
+        return Jdbc.withTimeout(connection, database.callTimeout, () -> {
+            if (!connection.getAutoCommit()) {
+                enableAutocommit();
+            }
+            return database.schema(connection);
+        });
+    }
+
     /** Translates the error of a call that writes. */
     static RuntimeException translate(Database database, SQLException error) {
         return SqlErrors.sessionEnded(error) ? unknownOutcome(error) : database.translate(error, null);
@@ -68,10 +78,7 @@ final class Autocommit implements Call.Runner<SQLException>, AutoCloseable {
     }
 
     private <T> List<T> send(Call<T> call) throws SQLException {
-        if (!connection.getAutoCommit()) {
-            enableAutocommit();
-        }
-        String sql = call.sql(database.schema(connection));
+        String sql = call.sql(schema());
         if (!database.overridesIsolation()) {
             try {
                 return Jdbc.queryUnprepared(connection, sql, call.mapper(), call.arguments());

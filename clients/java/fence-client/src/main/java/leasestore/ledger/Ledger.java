@@ -135,7 +135,7 @@ public final class Ledger {
 
     /** Returns the unquoted name of the ledger's schema, for use in your own SQL. It may need a connection, unless the schema was set. */
     public String schemaName() {
-        return database.knownSchema().or(rewards::schemaInTransaction).orElseGet(() -> run(null, LedgerTransaction::findSchema)).name();
+        return database.knownSchema().orElseGet(rewards::findSchema).name();
     }
 
     /**

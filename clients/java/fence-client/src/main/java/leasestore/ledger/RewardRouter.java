@@ -45,9 +45,20 @@ final class RewardRouter {
         }
     }
 
-    /** Returns the schema of this thread's open transaction, if it has one. */
-    Optional<Schema> schemaInTransaction() {
-        return jdbcWork().map(this::join).or(this::frameworkTransaction).map(LedgerTransaction::findSchema);
+    /** Finds this thread's schema. On a pool that is not plain, each payment does so, and should not need another transaction. */
+    Schema findSchema() {
+        Optional<LedgerTransaction> open = jdbcWork().map(this::join).or(this::frameworkTransaction);
+        if (open.isPresent()) {
+            return open.get().findSchema();
+        }
+        transactions.beforeRead();
+        try (var connection = new Autocommit(database)) {
+            return connection.schema();
+        } catch (SQLException error) {
+            throw database.translate(error, null);
+        } catch (UnsupportedOperationException | IllegalStateException onlyTransactionsWork) {
+            return new TransactionRun(database, null).inNew(false, LedgerTransaction::findSchema);
+        }
     }
 
     /** The player is null if it is not known. */

@@ -38,6 +38,7 @@ class SharingTest extends WalletFixture {
                 routed.get(player, "quest-1");
                 startEach(20, id -> {
                     current.set(id % 4 == 0 ? first : second);
+                    assertEquals(current.get().getSchema(), routed.schemaName());
                     routed.grant(gold(id, "quest-1"));
                     return routed.withoutLease(tx -> tx.grant(gold(id, "quest-2")));
                 }).forEach(CompletableFuture::join);
