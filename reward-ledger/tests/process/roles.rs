@@ -77,6 +77,8 @@ async fn an_application_may_use_only_its_own_routes() {
                 "GET /v1/players/player_id/totals",
                 "GET /v1/settings",
                 "POST /v1/voids",
+                "POST /v1/wallet/check",
+                "POST /v1/wallet/players",
             ]
         );
         assert_eq!(status(&service, APPLICATION, "HEAD /v1/claims", ""), 403);
