@@ -23,6 +23,8 @@ final class ServiceProcess implements AutoCloseable {
     ServiceProcess(String store, String database, Duration ttl) throws IOException {
         var builder = new ProcessBuilder(Path.of(System.getProperty("java.home"), "bin", "java").toString(),
             "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", System.getProperty("java.class.path"), PausingService.class.getName(),
+            // On a wrapped pool, each payment would otherwise look up the schema in a transaction of its own.
+            "--lease-store.ledger.schema=ledger",
             "--server.port=0", "--lease-store.addresses=" + store, "--lease-store.default-ttl=" + ttl);
         builder.environment().put("JDBC_URL", database);
         process = builder.redirectErrorStream(true).start();
