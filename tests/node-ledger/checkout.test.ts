@@ -232,7 +232,7 @@ withSale("a kind has its own orders, and a webhook's result is checked against t
 
 test("an immediate approval takes six round trips: twice a fence, a step and a commit", async (t) => {
     await otherCheckout().pay({ order: newId() });
-    const query = t.mock.method(pg.Client.prototype, "query");
+    const query = t.mock.method(pg.Query.prototype, "submit");
     assert.equal((await otherCheckout().pay({ order: newId() })).outcome, "approved");
     assert.equal(query.mock.callCount(), 6);
 });

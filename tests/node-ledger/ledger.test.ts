@@ -110,7 +110,7 @@ test("a claim takes three round trips on pg, and is prepared unless that is turn
         const ledger = new Ledger(client, db, { prepare });
         // The first call also finds the schema.
         await ledger.withoutLease(() => undefined);
-        const query = t.mock.method(db, "query");
+        const query = t.mock.method(pg.Query.prototype, "submit");
         const claim = { player, event: "quest-1", items: { gold: 1 } };
         await ledger.transaction(player, (tx) => tx.claim(claim));
         assert.equal(query.mock.callCount(), 3);

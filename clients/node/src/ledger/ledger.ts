@@ -3,7 +3,7 @@ import type { Fence, Lease, MultiLease } from "../lease.js";
 import { LEASE_RULES, type LeaseOptions, range, type } from "../options.js";
 import { callback, fields, flag, oneOf, sqlText } from "./arguments.js";
 import { checkCheckout, CheckoutFlow } from "./checkout/flow.js";
-import type { Checkout, CheckoutOptions } from "./checkout/types.js";
+import type { Checkout, CheckoutConfig } from "./checkout/types.js";
 import { Dispatcher } from "./dispatcher.js";
 import type { Transact } from "./drivers/driver.js";
 import { driverOf } from "./drivers/index.js";
@@ -210,7 +210,7 @@ export class Ledger<D extends Database | QueryFunction = Database> {
     }
 
     /** Charges orders once through one gateway. */
-    checkout(options: CheckoutOptions<TransactionOf<D>>): Checkout {
+    checkout(options: CheckoutConfig<TransactionOf<D>>): Checkout {
         checkCheckout(options);
         return new CheckoutFlow(this.#runner, this.#dispatcher, this.#telemetry, options);
     }

@@ -9,17 +9,17 @@ import type { Runner } from "../runner.js";
 import type { Telemetry } from "../telemetry.js";
 import type { Transaction } from "../transaction.js";
 import { attemptOf, type Finding, findingOf, type Request, requestJson } from "./encoding.js";
-import type { Attempt, CheckoutOptions, CheckoutResult, Price } from "./types.js";
+import type { Attempt, CheckoutConfig, CheckoutResult, Price } from "./types.js";
 
 type Method = "charge" | "status" | "cancel";
 
 /** The application's code, from either `ledger.checkout` or `ledger.payments`. */
-export interface Hooks<Db> extends Omit<CheckoutOptions<Db>, "gateway" | "price"> {
+export interface Hooks<Db> extends Omit<CheckoutConfig<Db>, "gateway" | "price"> {
     gateway: Partial<Record<Method, (attempt: Attempt) => unknown>> & {
         name?: string;
         keyLifetimeMs?: number | undefined;
     };
-    price?: CheckoutOptions<Db>["price"];
+    price?: CheckoutConfig<Db>["price"];
     awaitsPayment?: (tx: Transaction<Db>, attempt: Attempt) => Promise<boolean | undefined>;
 }
 

@@ -1,5 +1,5 @@
 import type { LeaseOptions } from "../../options.js";
-import type { RewardCalls } from "../rewards/types.js";
+import type { Granting, RewardCalls } from "../rewards/types.js";
 import type { Amount, FencedTransaction, GatewayResult, Id, Payment } from "../types.js";
 
 type Awaitable<T> = T | PromiseLike<T>;
@@ -54,7 +54,7 @@ export interface Price {
     readonly amount: Amount;
 }
 
-export interface CheckoutOptions<Db = unknown> {
+export interface CheckoutConfig<Db = unknown> {
     gateway: Gateway;
     /** Reads your order under its lease. Returns nothing unless the order awaits payment. */
     price: (tx: RewardCalls & FencedTransaction<Db>, order: string) => Awaitable<Price | null | undefined>;
@@ -69,6 +69,13 @@ export interface CheckoutOptions<Db = unknown> {
      * schema `ledger`, and `lock:SCHEMA:order-ID` in any other.
      */
     leaseName?: ((order: string) => string) | undefined;
+}
+
+/** A `CheckoutConfig` whose functions use no reward call other than `grant`. */
+export interface CheckoutOptions<Db = unknown> extends CheckoutConfig<Db> {
+    price: (tx: FencedTransaction<Db>, order: string) => Awaitable<Price | null | undefined>;
+    record: (tx: FencedTransaction<Db> & Granting, attempt: Attempt) => unknown;
+    recordDecline?: ((tx: FencedTransaction<Db> & Granting, attempt: Attempt) => unknown) | undefined;
 }
 
 /** What a webhook says. Without a `result`, the attempt is looked up. A `result` needs the `attemptId`. */
