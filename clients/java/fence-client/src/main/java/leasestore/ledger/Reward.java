@@ -9,21 +9,23 @@ import java.util.Map;
  *
  * @param delivery the state of the grant, or of a reversal that has not reached the wallet
  * @param reason the reason of the void or reversal, or null
- * @param cost what a spend took from the wallet, in positive amounts; empty for a grant
- * @param owed as in {@link VoidResult}
  */
 public record Reward(Status status, Long claimId, Map<String, Long> items, String sourceKey, Map<String, String> metadata,
-                     Instant grantedAt, Delivery delivery, String reason, Map<String, Long> cost, Map<String, Long> owed) {
+                     Instant grantedAt, Delivery delivery, String reason) {
     /** Whether the reward is in force. */
     public enum Status { GRANTED, VOIDED }
 
-    /** Creates the record of a grant for which nothing is owed. */
-    public Reward(Status status, Long claimId, Map<String, Long> items, String sourceKey, Map<String, String> metadata,
-                  Instant grantedAt, Delivery delivery, String reason) {
-        this(status, claimId, items, sourceKey, metadata, grantedAt, delivery, reason, Map.of(), Map.of());
+    /** Returns what a spend took from the wallet, in positive amounts. It is empty for a grant. */
+    public Map<String, Long> cost() {
+        return Amounts.costOf(items);
+    }
+
+    /** Returns the same as {@link VoidResult#owed}. */
+    public Map<String, Long> owed() {
+        return Amounts.owedOf(items);
     }
 
     Reward owing(Map<String, Long> amounts) {
-        return new Reward(status, claimId, items, sourceKey, metadata, grantedAt, delivery, reason, cost, amounts);
+        return new Reward(status, claimId, Amounts.of(items, cost(), amounts), sourceKey, metadata, grantedAt, delivery, reason);
     }
 }

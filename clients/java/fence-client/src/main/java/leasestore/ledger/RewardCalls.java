@@ -124,9 +124,9 @@ final class RewardCalls {
         var cost = new TreeMap<String, Long>();
         map(row, "items", Long::valueOf).forEach((item, amount) -> (amount < 0 ? cost : items).put(item, Math.abs(amount)));
         return new Reward(Jdbc.constant(Reward.Status.class, row, "status"), row.getObject("claim_id", Long.class),
-            Collections.unmodifiableMap(items), row.getString("source_key"), map(row, "metadata", Function.identity()),
-            grantedAt == null ? null : Instant.ofEpochMilli(grantedAt), Jdbc.constant(Delivery.class, row, "delivery"), row.getString("reason"),
-            Collections.unmodifiableMap(cost), Map.of());
+            Amounts.of(Collections.unmodifiableMap(items), Collections.unmodifiableMap(cost), Map.of()),
+            row.getString("source_key"), map(row, "metadata", Function.identity()),
+            grantedAt == null ? null : Instant.ofEpochMilli(grantedAt), Jdbc.constant(Delivery.class, row, "delivery"), row.getString("reason"));
     }
 
     private static String json(Map<String, String> values) {

@@ -9,15 +9,14 @@ import java.util.Map;
  * @param delivery the state of the reversals, including those of earlier calls; null if nothing was ever granted
  * @param balances what the wallet returned for each item
  * @param problem the cause of a dead letter, or null
- * @param owed the amount of each item that the wallet has not given back, because its reversal is a dead letter
  */
-public record VoidResult(Outcome outcome, int reversals, Delivery delivery, Map<String, Long> balances, String problem, Map<String, Long> owed) {
+public record VoidResult(Outcome outcome, int reversals, Delivery delivery, Map<String, Long> balances, String problem) {
     /** Whether this call reversed a grant, or found nothing to reverse. */
     public enum Outcome { REVERSED, VOIDED }
 
-    /** Creates a result in which nothing is owed. */
-    public VoidResult(Outcome outcome, int reversals, Delivery delivery, Map<String, Long> balances, String problem) {
-        this(outcome, reversals, delivery, balances, problem, Map.of());
+    /** Returns the amount of each item that the wallet has not given back, because its reversal is a dead letter. */
+    public Map<String, Long> owed() {
+        return Amounts.owedOf(balances);
     }
 
     /** Returns whether the event or source key was ever granted. It is true for a repeated refund, and false for a mistyped key. */
@@ -26,6 +25,6 @@ public record VoidResult(Outcome outcome, int reversals, Delivery delivery, Map<
     }
 
     VoidResult owing(Map<String, Long> amounts) {
-        return new VoidResult(outcome, reversals, delivery, balances, problem, amounts);
+        return new VoidResult(outcome, reversals, delivery, Amounts.of(balances, Map.of(), amounts), problem);
     }
 }
