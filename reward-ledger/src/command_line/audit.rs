@@ -80,15 +80,8 @@ pub(super) async fn audit(args: AuditArgs, common: &Common) -> Result<Ended, Fai
     let books = Books::new(id_type);
     let report = match backend {
         Backend::Local(ledger) => {
-            audit_here(
-                ledger,
-                args.wallet.as_deref(),
-                inputs,
-                books,
-                period,
-                &mut findings,
-            )
-            .await?
+            let wallet = args.wallet.as_deref();
+            audit_here(ledger, inputs, books, Scope { period, wallet }, &mut findings).await?
         }
         Backend::Remote(_) if args.wallet.is_some() => {
             return Err(BadArguments(
@@ -105,13 +98,18 @@ pub(super) async fn audit(args: AuditArgs, common: &Common) -> Result<Ended, Fai
     })
 }
 
+/// What an audit covers, besides its input files.
+struct Scope<'a> {
+    period: Option<Period>,
+    wallet: Option<&'a str>,
+}
+
 /// Returns the report's counts.
 async fn audit_here(
     ledger: &Ledger,
-    wallet: Option<&str>,
     inputs: Vec<Input<'_>>,
     mut books: Books,
-    period: Option<Period>,
+    Scope { period, wallet }: Scope<'_>,
     findings: &mut Findings,
 ) -> Result<Value, Failure> {
     let mut say = |violation: &Violation| findings.say(&json!(json::Violation::from(violation)));
