@@ -51,7 +51,7 @@ run_ledger() {
     scripts/ledger
     need_postgres_18 || return 0
     printf '\n>>> the SQL functions on PostgreSQL 18\n'
-    with_postgres_18 rerun_rust_tests postgres-18 store::postgres::{takeover,application,job,wallet,grant,checkout,differential}_tests
+    with_postgres_18 rerun_rust_tests postgres-18 store::postgres::{takeover,application,job,wallet,grant,spend,guard,checkout,differential}_tests
 }
 
 prepare_cluster() {

@@ -154,3 +154,30 @@ async fn ids_from_missing_values_and_grants_without_a_token_are_refused() {
     assert_eq!(run(&session, read).await, r#"{"b": "", "aa": "é"} outbox"#);
     assert_eq!(ledger.audit().await.unwrap().unfenced, 6);
 }
+
+#[tokio::test]
+async fn a_group_that_meets_locks_writes_each_claim_at_most_twice() {
+    if !installed_or_skip() {
+        return;
+    }
+    let (url, _ledger, session) = with_wallet().await;
+    let other = connect(&url).await.unwrap();
+    run(
+        &other,
+        "BEGIN; SELECT FROM wallet WHERE player % 4 = 0 FOR UPDATE",
+    )
+    .await;
+    run(
+        &session,
+        &group(&Vec::from_iter((1..=64).map(|player| (player, "a", 1))), 0),
+    )
+    .await;
+    expect(
+        &session,
+        &[
+            (TOTAL, "24000"),
+            ("SELECT last_value FROM reward_claim_number", "128"),
+        ],
+    )
+    .await;
+}

@@ -60,7 +60,7 @@ async fn a_purchase_and_its_refund_reach_the_wallet_once_in_either_order() {
         (TOTAL, "505"),
         (GET, r#"granted {"gems": "5", "gold": "500"} pi_1 wallet null"#),
         (VOID_SOURCE, "reversed 2 wallet"),
-        (VOID_EVENT, "voided 0 null"),
+        (VOID_EVENT, "voided 0 wallet"),
         (PURCHASE, "voided null null"),
         (TOTAL, "0"),
         ("SELECT * FROM ledger_take_deliveries()", ""),
@@ -103,6 +103,9 @@ async fn a_rejected_reversal_is_a_dead_letter_until_it_is_retried() {
                 "4 t",
             ),
             (TOTAL, "95"),
+            (VOID_SOURCE, "voided 0 dead_letter"),
+            ("SELECT delivery FROM ledger_get(7, 'pack')", "dead_letter"),
+            ("SELECT item, amount FROM ledger_owed('7', 'pack')", "gold -500"),
             ("UPDATE wallet SET balance = 2000 WHERE player = 7", ""),
         ];
         expect(&session, &steps).await;
@@ -321,4 +324,108 @@ async fn a_waiting_refund_does_not_deadlock_with_the_next_grant_of_its_source_ke
         run(&worker, &format!("{}; COMMIT", purchase.replace("pack", "bonus"))).await
     });
     assert_eq!(refunded, "reversed 4 wallet");
+}
+
+#[tokio::test]
+async fn a_refund_fails_while_the_wallet_is_broken() {
+    if !installed_or_skip() {
+        return;
+    }
+    for (damage, repair) in [
+        (
+            "ALTER TABLE wallet RENAME balance TO b",
+            "ALTER TABLE wallet RENAME b TO balance",
+        ),
+        (
+            "ALTER FUNCTION credit RENAME TO c",
+            "ALTER FUNCTION c RENAME TO credit",
+        ),
+        (
+            "GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA public TO pg_monitor; SET ROLE pg_monitor",
+            "RESET ROLE",
+        ),
+    ] {
+        let (_, _ledger, session) = with_wallet().await;
+        let steps = [
+            (PURCHASE, APPLIED),
+            (damage, ""),
+            (VOID_SOURCE, "55000 wallet_function"),
+            (repair, ""),
+            (VOID_SOURCE, "reversed 2 wallet"),
+            (TOTAL, "0"),
+        ];
+        expect(&session, &steps).await;
+    }
+}
+
+#[tokio::test]
+async fn a_refund_waits_for_a_transaction_that_names_its_player() {
+    if !installed_or_skip() {
+        return;
+    }
+    let (url, _ledger, session) = with_wallet().await;
+    run(&session, PURCHASE).await;
+    let transaction = "SELECT ledger_take_over('lock:user-7', 1), ledger_lock_player(7)";
+    assert_eq!(race(&url, transaction, VOID_SOURCE).await, "reversed 2 wallet");
+}
+
+#[tokio::test]
+async fn the_wait_for_a_player_outlasts_the_wait_for_a_fence() {
+    if !installed_or_skip() {
+        return;
+    }
+    let (url, _ledger, session) = with_wallet().await;
+    let frozen = connect(&url).await.unwrap();
+    run(
+        &frozen,
+        &format!("SET idle_in_transaction_session_timeout = '2s'; BEGIN; {PURCHASE}"),
+    )
+    .await;
+    let steps = [
+        ("SELECT ledger_take_over('lock:player-7', 1, wait => '0')", "1"),
+        (PURCHASE, APPLIED),
+    ];
+    expect(&session, &steps).await;
+}
+
+#[tokio::test]
+async fn the_default_search_path_leads_to_the_functions_own_wallet() {
+    if !installed_or_skip() {
+        return;
+    }
+    let (_, _ledger, session) = with_wallet().await;
+    for schema in ["tenant", "world2"] {
+        let setup =
+            format!("CREATE SCHEMA {schema}; SET LOCAL search_path = {schema}, public; {WALLET}; {REGISTER}");
+        assert_eq!(run(&session, &setup).await, "0");
+    }
+    let totals =
+        ["public", "world2", "tenant"].map(|schema| format!("(SELECT sum(balance) FROM {schema}.wallet)"));
+    let totals = format!("SELECT {}", totals.join(", "));
+    let steps = [
+        (PURCHASE, APPLIED),
+        (&totals, "0 505 0"),
+        (VOID_EVENT, "reversed 2 wallet"),
+        ("SET search_path = tenant, public", ""),
+        (&PURCHASE.replace("'p", "'other-p"), APPLIED),
+        (&totals, "0 0 505"),
+    ];
+    expect(&session, &steps).await;
+}
+
+#[tokio::test]
+async fn the_wallet_stays_registered_when_the_tables_are_emptied() {
+    if !installed_or_skip() {
+        return;
+    }
+    let (_, _ledger, session) = with_wallet().await;
+    expect(
+        &session,
+        &[
+            ("TRUNCATE reward_setting", ""),
+            (PURCHASE, APPLIED),
+            (TOTAL, "505"),
+        ],
+    )
+    .await;
 }

@@ -9,13 +9,14 @@ use super::{own_server, run, sql, wait_for_value};
 use crate::done;
 
 const REWARDS: &str = include_str!("../../../../docs/ledger/rewards.md");
+const SPENDING: &str = include_str!("../../../../docs/ledger/spending.md");
 const TRANSACTIONS: &str = include_str!("../../../../docs/ledger/transactions.md");
 const OLDER_CALLS: &str = include_str!("../../../../docs/reference/compatibility.md");
 const IDLE_TRANSACTIONS: &str =
     "SELECT count(*) FROM pg_stat_activity WHERE state = 'idle in transaction' AND backend_xid IS NOT NULL";
 
 /// All SQL blocks between a heading and the next one.
-fn blocks<const N: usize>(page: &'static str, heading: &str) -> [&'static str; N] {
+pub(super) fn blocks<const N: usize>(page: &'static str, heading: &str) -> [&'static str; N] {
     let (_, rest) = page.split_once(&format!("# {heading}\n")).unwrap();
     let section = rest.split("\n#").next().unwrap();
     let starts = section.split("```sql\n").skip(1);
@@ -95,6 +96,10 @@ async fn the_examples_with_a_wallet_function_apply_once() {
     db.applies_once(purchase, &["42 gems 5", "42 gold 700"]).await;
     db.applies_once(refund, &["42 gold 500"]).await;
     db.applies_once(fenced, &["42 gold 530"]).await;
+    let [sale] = blocks(SPENDING, "Selling an item");
+    let [void] = blocks(SPENDING, "Taking a sale back");
+    db.applies_once(sale, &["42 gold 430", "42 sword 1"]).await;
+    db.applies_once(void, &["42 gold 530"]).await;
     db.operator("audit", "0 deliveries open, 0 dead: no violation");
 }
 
@@ -103,6 +108,11 @@ async fn the_examples_keep_the_wallet_the_order_and_the_outbox_consistent() {
     let Some(server) = own_server().await else { return };
     let db = set_up(&server).await;
     sql(&db.owner, "SELECT ledger.ledger_set_wallet(NULL)").await;
+    sql(
+        &db.owner,
+        "SELECT ledger.ledger_guard_balance('wallet', 'balance', enabled => false)",
+    )
+    .await;
     rewards_and_refunds(&db).await;
     backlog_and_operators(&db).await;
     payments(&db).await;

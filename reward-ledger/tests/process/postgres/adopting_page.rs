@@ -1,0 +1,107 @@
+//! Runs the SQL blocks of the page on moving a live application, and copies the guarded result.
+
+use std::process::Command;
+
+use reward_ledger::testing::server::{PostgresServer, execute, installed_or_skip};
+use tokio::task::JoinSet;
+
+use super::transactions_page::blocks;
+use super::{empty_database, run, sql, wait_for_value};
+use crate::done;
+
+const PAGE: &str = include_str!("../../../../docs/ledger/adopting.md");
+const POINTS: &str = "SELECT string_agg(points::text, ' ' ORDER BY id) FROM member";
+const AUDIT: &str = "SELECT * FROM ledger.ledger_audit_wallet($$ SELECT id, 'points', points FROM member $$)";
+const GRANT: &str =
+    r#"SELECT outcome FROM ledger.ledger_grant(42, 'quest-1', '{"points": 500}', unfenced => true)"#;
+
+async fn step(db: &str, heading: &str) {
+    let [block] = blocks(PAGE, heading);
+    sql(db, block).await;
+}
+
+/// Each of 200 events reaches both kinds of code, from several connections.
+async fn race(db: &str, old_code: &str) {
+    let mut workers = JoinSet::new();
+    for code in [old_code, GRANT] {
+        for first in 0..4 {
+            let events = (first..200)
+                .step_by(4)
+                .map(|n| code.replace("quest-1", &format!("race-{n}")));
+            let script = String::from_iter(events.map(|event| format!("BEGIN; {event}; COMMIT;")));
+            let db = db.to_owned();
+            workers.spawn(async move { sql(&db, &script).await });
+        }
+    }
+    workers.join_all().await;
+}
+
+#[tokio::test]
+async fn a_live_application_moves_without_paying_twice() {
+    if !installed_or_skip() {
+        return;
+    }
+    let server = PostgresServer::start(&[("wal_level", "logical")]).await.unwrap();
+    let db = server.uri("postgres", "postgres");
+    let [tables, old_code] = blocks(PAGE, "Moving a live application");
+    sql(&db, tables).await;
+    sql(&db, "INSERT INTO member VALUES (42, 0), (43, 70), (44, 0)").await;
+    sql(&db, &old_code.replace("NULL", "'pi_1'")).await;
+    sql(&db, "UPDATE member SET points = points - 300 WHERE id = 42").await;
+    done(&run(&db, "migrate --schema ledger"), "");
+
+    step(&db, "1. Connect the old key to the ledger").await;
+    step(&db, "2. Record the earlier events").await;
+    assert_eq!(sql(&db, GRANT).await, ["replayed"]);
+    assert_eq!(sql(&db, POINTS).await, ["200 70 0"]);
+    race(&db, old_code).await;
+    assert_eq!(sql(&db, POINTS).await, ["100200 70 0"]);
+
+    let later = |event| old_code.replace("quest-1", event);
+    sql(&db, &later("quest-2")).await;
+    sql(&db, "SELECT ledger.ledger_void_source_key('pi_1', 'refund')").await;
+    sql(
+        &db,
+        "SELECT ledger.ledger_void_event(42, 'quest-' || n, 'refund') FROM generate_series(2, 3) n",
+    )
+    .await;
+    execute(&db, &later("quest-3")).await.unwrap_err();
+
+    step(&db, "4. Add the guard").await;
+    execute(&db, &later("quest-4")).await.unwrap_err();
+    assert_eq!(sql(&db, AUDIT).await, ["42", "43"]);
+    step(&db, "5. Record the opening balances").await;
+    assert_eq!(sql(&db, POINTS).await, ["99700 70 0"]);
+    assert!(sql(&db, AUDIT).await.is_empty());
+    done(&run(&db, "audit --schema ledger"), "no violation");
+    copies_pass_the_guard(&server, &db).await;
+}
+
+async fn copies_pass_the_guard(server: &PostgresServer, db: &str) {
+    let copy = server.uri("postgres", &empty_database(server).await);
+    for options in ["", "--data-only --table member"] {
+        let script = format!(r#"pg_dump {options} "$0" | psql -X -v ON_ERROR_STOP=1 "$1""#);
+        let output = Command::new("sh")
+            .args(["-c", &script, db, &copy])
+            .output()
+            .unwrap();
+        assert!(output.status.success(), "{output:?}");
+        assert_eq!(sql(&copy, POINTS).await, ["99700 70 0"]);
+        execute(&copy, "UPDATE member SET points = 1").await.unwrap_err();
+        sql(&copy, "TRUNCATE member").await;
+    }
+
+    sql(db, "CREATE PUBLICATION members FOR TABLE member").await;
+    sql(
+        db,
+        "SELECT pg_create_logical_replication_slot('members', 'pgoutput')",
+    )
+    .await;
+    let subscribe = format!(
+        "CREATE SUBSCRIPTION members CONNECTION '{db}' PUBLICATION members WITH (create_slot = false)"
+    );
+    sql(&copy, &subscribe).await;
+    wait_for_value(&copy, POINTS, "99700 70 0").await;
+    sql(db, &GRANT.replace("42", "44")).await;
+    wait_for_value(&copy, POINTS, "99700 70 500").await;
+}
