@@ -6151,13 +6151,13 @@ DECLARE
     home text := (parse_ident(wallet))[1];
 BEGIN
     path := set_config('search_path', path, true);
-    IF home IS NULL OR home = ANY (current_schemas(false)) THEN
+    IF home IS NULL OR home = current_schema() THEN
         RETURN path;
     ELSIF starts_with(path, '"$user", public') OR EXISTS (
         SELECT FROM pg_catalog.pg_db_role_setting JOIN pg_catalog.pg_database d ON setdatabase IN (0, d.oid)
         WHERE datname = current_database() AND setrole = 0 AND 'search_path=' || path = ANY (setconfig)
     ) THEN
-        RETURN format('%I, %s', home, path);
+        RETURN concat_ws(', ', substring(path FROM '^"[$]user"'), quote_ident(home), path);
     END IF;
     RETURN path;
 END
@@ -7329,7 +7329,7 @@ BEGIN
     IF database IS DISTINCT FROM current_database() THEN
         RAISE 'this is the database %, not %; nothing was cleared', quote_literal(current_database()), quote_nullable(database)
             USING ERRCODE = '55000', CONSTRAINT = 'test_database';
-    ELSIF database !~* '(^|[^a-z])test([^a-z]|$)' THEN
+    ELSIF database !~* '(^|[^a-z])test(s|ing|db)?([^a-z]|$)' THEN
         RAISE 'only a database with the word test in its name, such as game_test, can be cleared'
             USING ERRCODE = '55000', CONSTRAINT = 'test_database';
     ELSIF NOT (SELECT pg_has_role(relowner, 'USAGE') FROM pg_class WHERE oid = 'reward_claim'::regclass) THEN

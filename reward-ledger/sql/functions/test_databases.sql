@@ -11,7 +11,7 @@ BEGIN
     IF database IS DISTINCT FROM current_database() THEN
         RAISE 'this is the database %, not %; nothing was cleared', quote_literal(current_database()), quote_nullable(database)
             USING ERRCODE = '55000', CONSTRAINT = 'test_database';
-    ELSIF database !~* '(^|[^a-z])test([^a-z]|$)' THEN
+    ELSIF database !~* '(^|[^a-z])test(s|ing|db)?([^a-z]|$)' THEN
         RAISE 'only a database with the word test in its name, such as game_test, can be cleared'
             USING ERRCODE = '55000', CONSTRAINT = 'test_database';
     ELSIF NOT (SELECT pg_has_role(relowner, 'USAGE') FROM pg_class WHERE oid = 'reward_claim'::regclass) THEN

@@ -16,20 +16,21 @@ LANGUAGE sql STABLE AS $$ SELECT nullif(pg_catalog.current_setting('reward.entry
 
 -- The wallet's search path, for a caller whose own is `path`. Null stands for the session's initial one.
 --
--- The database's default path does not say which of several wallets is meant, so the function's own schema is put before it.
+-- The database's default path does not say which of several wallets is meant, so the function's own schema is put first.
+-- Only a role's own schema stays before it.
 CREATE OR REPLACE FUNCTION reward_choose_wallet_path(wallet text, path text) RETURNS text
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     home text := (parse_ident(wallet))[1];
 BEGIN
     path := set_config('search_path', path, true);
-    IF home IS NULL OR home = ANY (current_schemas(false)) THEN
+    IF home IS NULL OR home = current_schema() THEN
         RETURN path;
     ELSIF starts_with(path, '"$user", public') OR EXISTS (
         SELECT FROM pg_catalog.pg_db_role_setting JOIN pg_catalog.pg_database d ON setdatabase IN (0, d.oid)
         WHERE datname = current_database() AND setrole = 0 AND 'search_path=' || path = ANY (setconfig)
     ) THEN
-        RETURN format('%I, %s', home, path);
+        RETURN concat_ws(', ', substring(path FROM '^"[$]user"'), quote_ident(home), path);
     END IF;
     RETURN path;
 END

@@ -405,6 +405,7 @@ async fn the_default_search_path_leads_to_the_functions_own_wallet() {
     let steps = [
         (PURCHASE, APPLIED),
         (&totals, "0 505 0"),
+        (r#"SET search_path = "$user", public, world2"#, ""),
         (VOID_EVENT, "reversed 2 wallet"),
         ("SET search_path = tenant, public", ""),
         (&PURCHASE.replace("'p", "'other-p"), APPLIED),

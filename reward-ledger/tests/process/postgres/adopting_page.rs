@@ -48,6 +48,7 @@ async fn a_live_application_moves_without_paying_twice() {
     sql(&db, "INSERT INTO member VALUES (42, 0), (43, 70), (44, 0)").await;
     sql(&db, &old_code.replace("NULL", "'pi_1'")).await;
     sql(&db, "UPDATE member SET points = points - 300 WHERE id = 42").await;
+    sql(&db, "INSERT INTO paid_reward VALUES (44, 'badge', 0)").await;
     done(&run(&db, "migrate --schema ledger"), "");
 
     step(&db, "1. Connect the old key to the ledger").await;
