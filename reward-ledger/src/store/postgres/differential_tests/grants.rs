@@ -70,6 +70,18 @@ impl Pair {
         claims
     }
 
+    /// A group decides its voided requests before it writes the others, so they come first.
+    async fn group(&mut self) -> Vec<Vec<Claim>> {
+        let mut grants = Vec::new();
+        for place in 0..self.dice.pick(&[1, 2, 4]) {
+            let claims = self.grant(place);
+            let outcomes = self.sled.preview(claims.clone()).await.unwrap();
+            let is_voided = matches!(outcomes[0], Some(ClaimOutcome::Voided(_)));
+            grants.insert(if is_voided { 0 } else { grants.len() }, claims);
+        }
+        grants
+    }
+
     async fn texts(&self, select: &str, params: Params<'_>) -> Vec<String> {
         let rows = self.session.query(select, params).await.unwrap();
         rows.iter().map(|row| row.get(0)).collect()
@@ -77,7 +89,7 @@ impl Pair {
 
     /// A group, which is rolled back, must do what its grants then do one by one.
     pub(super) async fn grant_in_sql(&mut self) {
-        let grants = Vec::from_iter((0..self.dice.pick(&[1, 2, 4])).map(|place| self.grant(place)));
+        let grants = self.group().await;
         let group = format!(
             "[{}]",
             Vec::from_iter(grants.iter().map(|it| request(it))).join(",")
@@ -107,17 +119,26 @@ impl Pair {
 
     /// Returns the outcome or the SQLSTATE.
     async fn grant_alone(&self, mut claims: Vec<Claim>) -> &'static str {
-        if self.sled.preview(claims.clone()).await.unwrap()[0].is_none() {
-            // The attempt ids that SQL derives, so that the receipts are identical.
-            let next = self.sled.standing().await.unwrap().last.get() + 1;
-            for (id, claim) in (next..).zip(&mut claims) {
-                claim.attempt = AttemptId::new(format!("sql.{:x}.{id}", self.clock.now().get())).unwrap();
+        let previews = self.sled.preview(claims.clone()).await.unwrap();
+        let (mut last, mut repeats) = (self.sled.standing().await.unwrap().last.get(), Vec::new());
+        for (claim, preview) in claims.iter_mut().zip(previews) {
+            if preview.is_some() {
+                repeats.push(claim.clone());
+            } else {
+                // The attempt id that SQL derives, so that the receipts are identical.
+                last += 1;
+                claim.attempt = AttemptId::new(format!("sql.{:x}.{last}", self.clock.now().get())).unwrap();
             }
         }
         let (outcome, id) = match self.sled.claim_all(claims.clone()).await.unwrap() {
             BatchOutcome::Accepted(all) => {
-                let is_voided = all.iter().all(|it| it.reversal().is_some());
-                let outcome = if is_voided { "voided" } else { all[0].name() };
+                let outcome = if all.iter().any(|it| it.name() == "applied") {
+                    "applied"
+                } else if all.iter().all(|it| it.reversal().is_some()) {
+                    "voided"
+                } else {
+                    "replayed"
+                };
                 (outcome, Some(all[0].receipt().unwrap().claim_id()))
             }
             BatchOutcome::Refused(all) if matches!(all[0].outcome, ClaimOutcome::Voided(_)) => {
@@ -139,9 +160,9 @@ impl Pair {
         self.expect(GRANT, &[&request(&claims)], &expected).await;
         self.rewind_sequence().await;
         assert_eq!(fence(&self.postgres).await, seen, "seed {}", self.seed);
-        if id.is_some() && outcome != "applied" {
+        if id.is_some() && !repeats.is_empty() {
             // sled has stored the attempt of the replay, and a grant has none.
-            let _replayed = self.postgres.claim_all(claims).await.unwrap();
+            let _replayed = self.postgres.claim_all(repeats).await.unwrap();
         }
         outcome
     }

@@ -29,7 +29,7 @@ const SPEND: &str = "SELECT outcome, balances::text, NULL, NULL FROM jsonb_to_re
 const SPEND_MANY: &str =
     "SELECT outcome, balances::text, error_code, error_constraint FROM ledger_grant_many($1::text::jsonb)";
 const VOID: &str = "SELECT outcome, balances::text, NULL, NULL FROM ledger_void_event('7', $1, 'refund')";
-const GRANT: &str = "SELECT FROM ledger_grant('7', $1, jsonb_build_object($2::text, 5), unfenced => true)";
+const GRANT: &str = "SELECT FROM ledger_grant('7', $1, jsonb_build_object($2::text, 20), unfenced => true)";
 
 /// The outcome or SQLSTATE, and the balances or the constraint.
 type Reply = (String, String);
@@ -166,11 +166,27 @@ impl Run {
         self.expect(SPEND_MANY, &format!("[{group}]"), expected).await;
     }
 
+    /// Spends every balance to exactly 0, so that a void cannot take an item back without a debt.
+    async fn empty_wallet(&mut self, mut claim: Claim) {
+        claim.event = RewardEventId::parse(format!("all-{}", self.step)).unwrap();
+        let held = self.shop.balances.iter();
+        let cost = Vec::from_iter(
+            held.filter_map(|(item, balance)| Some((item.clone(), Amount::new(*balance).ok()?))),
+        );
+        if let Ok(order) = spend::entries(&claim, &cost, &[]) {
+            let expected = self.decide(&order);
+            self.expect(SPEND, &request(order.claims()), vec![expected]).await;
+        }
+    }
+
     async fn void(&mut self) {
         let mut claim = self.order().claims()[0].clone();
         // Often an older spend, whose items may be gone.
         let number = (self.step / 3 + 3).saturating_sub(self.dice.below(12));
         claim.event = RewardEventId::parse(format!("shop-{number}")).unwrap();
+        if self.dice.below(3) == 0 {
+            self.empty_wallet(claim.clone()).await;
+        }
         let expected = self.shop.void(&claim, self.debt);
         if self.dice.below(3) == 0 {
             let actual = self
@@ -187,7 +203,7 @@ impl Run {
     async fn grant(&mut self) {
         let (event, item) = (format!("quest-{}", self.step), self.dice.pick(&ITEMS));
         self.session.query(GRANT, &[&event, &item]).await.unwrap();
-        *self.shop.balances.entry(Item::new(item).unwrap()).or_default() += 5;
+        *self.shop.balances.entry(Item::new(item).unwrap()).or_default() += 20;
     }
 
     async fn compare_wallet(&self) {
@@ -210,7 +226,6 @@ async fn rust_and_sql_decide_spends_alike() {
     if !installed_or_skip() {
         return;
     }
-    let mut outcomes = BTreeSet::new();
     for seed in seeds() {
         let url = PostgresServer::shared().await.database().await;
         let mut run = Run {
@@ -225,7 +240,7 @@ async fn rust_and_sql_decide_spends_alike() {
             seed,
             dice: Dice(seed),
             step: 0,
-            outcomes,
+            outcomes: BTreeSet::new(),
         };
         run.session.batch_execute(WALLET).await.unwrap();
         if run.debt == Debt::Refused {
@@ -234,17 +249,18 @@ async fn rust_and_sql_decide_spends_alike() {
         }
         for step in 0..300 {
             run.step = step;
-            match run.dice.below(12) {
-                0 => run.grant().await,
-                1 | 2 => Box::pin(run.void()).await,
-                3..=6 => Box::pin(run.spend_many()).await,
+            match run.dice.below(14) {
+                0..=3 => run.grant().await,
+                4..=6 => Box::pin(run.void()).await,
+                7..=10 => Box::pin(run.spend_many()).await,
                 _ => Box::pin(run.spend()).await,
             }
             run.compare_wallet().await;
         }
         assert_eq!(run.ledger.audit().await.unwrap().violations, []);
-        outcomes = run.outcomes;
+        if seed == 1 {
+            let all = "FN001 FN003 FN003/void FN008 FN010 applied replayed reversed voided";
+            assert_eq!(Vec::from_iter(run.outcomes).join(" "), all);
+        }
     }
-    let all = "FN001 FN003 FN003/void FN008 FN010 applied replayed reversed voided";
-    assert_eq!(Vec::from_iter(outcomes).join(" "), all);
 }
