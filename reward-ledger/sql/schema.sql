@@ -5599,6 +5599,13 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_bigint(digits text) RETURNS bigint
+LANGUAGE sql IMMUTABLE AS $$
+    SELECT CASE WHEN digits !~ '^[+-]?[0-9]+$' THEN NULL
+        WHEN octet_length(digits) < 19 THEN digits::bigint
+        WHEN digits::numeric BETWEEN -9223372036854775808 AND 9223372036854775807 THEN digits::bigint END
+$$;
+
 CREATE OR REPLACE FUNCTION reward_is_canonical_uuid(id text) RETURNS boolean
 LANGUAGE sql IMMUTABLE AS $$ SELECT id LIKE '________-____-____-____-____________' AND id ~ '^[0-9a-f]+(?:-[0-9a-f]+){4}$' $$;
 
@@ -7178,7 +7185,7 @@ LANGUAGE sql STABLE AS $$
     SELECT tgrelid::regclass, attname::text, attnum, member.tgname::text, member.tgenabled IN ('O', 'A')
     FROM pg_trigger listing JOIN pg_trigger member USING (tgrelid, tgfoid, tgargs)
         JOIN pg_attribute ON attrelid = tgrelid AND attnum = listing.tgattr[0]
-    WHERE tgfoid = 'reward_refuse_balance_write'::regproc
+    WHERE tgfoid = 'reward_refuse_balance_write'::regproc AND starts_with(listing.tgname, 'ledger_guard_set_')
 $$;
 
 CREATE OR REPLACE FUNCTION ledger_guarded_balances() RETURNS TABLE (relation regclass, column_name text, column_number ledger_number)
@@ -7194,21 +7201,23 @@ $$;
 CREATE OR REPLACE FUNCTION reward_create_guard(relation regclass, column_name text) RETURNS void
 LANGUAGE plpgsql AS $$
 DECLARE
-    -- A change of the primary key would move the balance to another player or item.
-    is_moved pg_catalog.text := (
-        SELECT coalesce(string_agg(format('OLD.%1$I::text <> NEW.%1$I::text', attname), ' OR '), 'false')
-        FROM pg_constraint JOIN pg_attribute ON attrelid = conrelid AND attnum = ANY (conkey)
-        WHERE conrelid = relation AND contype = 'p');
+    keys     pg_catalog.text;
+    is_moved pg_catalog.text;
     rule     pg_catalog.record;
 BEGIN
+    SELECT string_agg(quote_ident(attname), ', '), string_agg(format('OLD.%1$I::text <> NEW.%1$I::text', attname), ' OR ')
+    INTO keys, is_moved
+    FROM pg_constraint JOIN pg_attribute ON attrelid = conrelid AND attnum = ANY (conkey) WHERE conrelid = relation AND contype = 'p';
     FOR rule IN
         SELECT * FROM (VALUES
             ('insert', 'INSERT', format('NEW.%I <> 0', column_name)),
             -- Even with the same value, so that a program that writes back what it has read fails without a race.
             ('set', format('UPDATE OF %I', column_name), 'true'),
             -- Another trigger can change a column that the statement does not list.
-            ('change', 'UPDATE', format('OLD.%1$I IS DISTINCT FROM NEW.%1$I OR (OLD.%1$I <> 0 AND (%2$s))', column_name, is_moved))
-        ) rules (name, event, condition)
+            ('change', 'UPDATE', format('OLD.%1$I IS DISTINCT FROM NEW.%1$I', column_name)),
+            -- A new primary key would move the balance to another player or item.
+            ('move', 'UPDATE OF ' || keys, format('OLD.%I <> 0 AND (%s)', column_name, is_moved))
+        ) rules (name, event, condition) WHERE event IS NOT NULL
     LOOP
         EXECUTE format('CREATE TRIGGER %I AFTER %s ON %s FOR EACH ROW WHEN (reward_is_outside_wallet() AND (%s)) '
             'EXECUTE FUNCTION reward_refuse_balance_write(%L)',

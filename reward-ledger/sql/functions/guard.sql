@@ -14,15 +14,14 @@ BEGIN
 END
 $$;
 
--- The guard's triggers, each with the column that it was created for. That is the one in its UPDATE OF clause, or in that of
--- the trigger with the same argument, so it follows a rename.
+-- The guard's triggers, each with its balance column. That is read from an UPDATE OF clause, so it follows a rename.
 CREATE OR REPLACE FUNCTION reward_guard_triggers()
 RETURNS TABLE (relation regclass, column_name text, column_number smallint, trigger_name text, is_enabled boolean)
 LANGUAGE sql STABLE AS $$
     SELECT tgrelid::regclass, attname::text, attnum, member.tgname::text, member.tgenabled IN ('O', 'A')
     FROM pg_trigger listing JOIN pg_trigger member USING (tgrelid, tgfoid, tgargs)
         JOIN pg_attribute ON attrelid = tgrelid AND attnum = listing.tgattr[0]
-    WHERE tgfoid = 'reward_refuse_balance_write'::regproc
+    WHERE tgfoid = 'reward_refuse_balance_write'::regproc AND starts_with(listing.tgname, 'ledger_guard_set_')
 $$;
 
 CREATE OR REPLACE FUNCTION ledger_guarded_balances() RETURNS TABLE (relation regclass, column_name text, column_number ledger_number)
@@ -38,21 +37,23 @@ $$;
 CREATE OR REPLACE FUNCTION reward_create_guard(relation regclass, column_name text) RETURNS void
 LANGUAGE plpgsql AS $$
 DECLARE
-    -- A change of the primary key would move the balance to another player or item.
-    is_moved pg_catalog.text := (
-        SELECT coalesce(string_agg(format('OLD.%1$I::text <> NEW.%1$I::text', attname), ' OR '), 'false')
-        FROM pg_constraint JOIN pg_attribute ON attrelid = conrelid AND attnum = ANY (conkey)
-        WHERE conrelid = relation AND contype = 'p');
+    keys     pg_catalog.text;
+    is_moved pg_catalog.text;
     rule     pg_catalog.record;
 BEGIN
+    SELECT string_agg(quote_ident(attname), ', '), string_agg(format('OLD.%1$I::text <> NEW.%1$I::text', attname), ' OR ')
+    INTO keys, is_moved
+    FROM pg_constraint JOIN pg_attribute ON attrelid = conrelid AND attnum = ANY (conkey) WHERE conrelid = relation AND contype = 'p';
     FOR rule IN
         SELECT * FROM (VALUES
             ('insert', 'INSERT', format('NEW.%I <> 0', column_name)),
             -- Even with the same value, so that a program that writes back what it has read fails without a race.
             ('set', format('UPDATE OF %I', column_name), 'true'),
             -- Another trigger can change a column that the statement does not list.
-            ('change', 'UPDATE', format('OLD.%1$I IS DISTINCT FROM NEW.%1$I OR (OLD.%1$I <> 0 AND (%2$s))', column_name, is_moved))
-        ) rules (name, event, condition)
+            ('change', 'UPDATE', format('OLD.%1$I IS DISTINCT FROM NEW.%1$I', column_name)),
+            -- A new primary key would move the balance to another player or item.
+            ('move', 'UPDATE OF ' || keys, format('OLD.%I <> 0 AND (%s)', column_name, is_moved))
+        ) rules (name, event, condition) WHERE event IS NOT NULL
     LOOP
         EXECUTE format('CREATE TRIGGER %I AFTER %s ON %s FOR EACH ROW WHEN (reward_is_outside_wallet() AND (%s)) '
             'EXECUTE FUNCTION reward_refuse_balance_write(%L)',

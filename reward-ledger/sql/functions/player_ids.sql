@@ -4,6 +4,7 @@
 CREATE OR REPLACE FUNCTION reward_bigint(digits text) RETURNS bigint
 LANGUAGE sql IMMUTABLE AS $$
     SELECT CASE WHEN digits !~ '^[+-]?[0-9]+$' THEN NULL
+        WHEN octet_length(digits) < 19 THEN digits::bigint
         WHEN digits::numeric BETWEEN -9223372036854775808 AND 9223372036854775807 THEN digits::bigint END
 $$;
 
