@@ -621,7 +621,8 @@ LANGUAGE plpgsql AS $$
 BEGIN
     -- These classes concern objects, privileges, connections and the server, whatever the entry.
     result.is_broken := left(code, 2) IN ('08', '0A', '25', '28', '2D', '3D', '3F', '42', '54', '55', 'F0', 'HV', 'XX');
-    IF cost.amount IS NOT NULL AND code IN ('FN010', '23514') THEN
+    -- A negative balance, a check violation, or null.
+    IF cost.amount IS NOT NULL AND code IN ('FN010', '23514', '22004') THEN
         result.error_code := 'FN010';
         result.error_constraint := cost.item;
         result.error_message := format('insufficient balance of %s: player %s cannot pay %s (%s)',
@@ -885,6 +886,10 @@ BEGIN
         RAISE 'a grant needs the resource and token of its lease, or unfenced => true' USING ERRCODE = 'FN002';
     END IF;
     unused := reward_check_complete('event id', event, may_be_random, player);
+    -- A random id may end in a hyphen, but hardly after nothing but lower-case words.
+    IF is_spend AND event ~ '^[a-z:_/-]*[-_/#]$' THEN
+        unused := reward_check_complete('event id', event, false, '');
+    END IF;
     IF source_key IS NOT NULL THEN
         unused := reward_check_complete('source key', source_key, true, NULL);
     END IF;
@@ -1613,7 +1618,15 @@ DECLARE
     keys     pg_catalog.text;
     is_moved pg_catalog.text;
     rule     pg_catalog.record;
+    initial  numeric;
 BEGIN
+    EXECUTE 'SELECT ' || coalesce((
+        SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef JOIN pg_attribute ON attrelid = adrelid AND attnum = adnum
+        WHERE adrelid = relation AND attname = column_name), '0') INTO initial;
+    IF initial <> 0 THEN
+        RAISE 'the guard would refuse every new row, because % has the default %; set it to 0, and grant the starting balance',
+            quote_ident(column_name), initial USING ERRCODE = 'FN011';
+    END IF;
     SELECT string_agg(quote_ident(attname), ', '), string_agg(format('OLD.%1$I::text <> NEW.%1$I::text', attname), ' OR ')
     INTO keys, is_moved
     FROM pg_constraint JOIN pg_attribute ON attrelid = conrelid AND attnum = ANY (conkey) WHERE conrelid = relation AND contype = 'p';
@@ -1680,12 +1693,13 @@ DECLARE
     unused text := set_config('search_path', path, true);
 BEGIN
     IF source ~ '^("[^"]*"|[^[:space:]"(])+$' THEN
-        source := 'TABLE ' || source;
+        SELECT format('SELECT %s FROM %s', CASE count(*) WHEN 3 THEN 'player, item, balance' ELSE '*' END, source) INTO source
+        FROM pg_catalog.pg_attribute WHERE attrelid = source::regclass AND attname IN ('player', 'item', 'balance');
     END IF;
     -- The union refuses a fourth column. The line break ends a comment in the query.
     RETURN QUERY EXECUTE format(
         E'SELECT p::text, i::text, b::numeric FROM ((%s\n) UNION ALL SELECT NULL, NULL, NULL WHERE false) wallet (p, i, b)', source);
-EXCEPTION WHEN syntax_error_or_access_rule_violation OR data_exception THEN
+EXCEPTION WHEN syntax_error_or_access_rule_violation OR invalid_schema_name OR data_exception THEN
     RAISE 'cannot read the wallet: %; pass a query, table or view with the three columns player, item and balance', SQLERRM
         USING ERRCODE = SQLSTATE;
 END

@@ -73,6 +73,10 @@ BEGIN
         RAISE 'a grant needs the resource and token of its lease, or unfenced => true' USING ERRCODE = 'FN002';
     END IF;
     unused := reward_check_complete('event id', event, may_be_random, player);
+    -- A random id may end in a hyphen, but hardly after nothing but lower-case words.
+    IF is_spend AND event ~ '^[a-z:_/-]*[-_/#]$' THEN
+        unused := reward_check_complete('event id', event, false, '');
+    END IF;
     IF source_key IS NOT NULL THEN
         unused := reward_check_complete('source key', source_key, true, NULL);
     END IF;

@@ -40,7 +40,15 @@ DECLARE
     keys     pg_catalog.text;
     is_moved pg_catalog.text;
     rule     pg_catalog.record;
+    initial  numeric;
 BEGIN
+    EXECUTE 'SELECT ' || coalesce((
+        SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef JOIN pg_attribute ON attrelid = adrelid AND attnum = adnum
+        WHERE adrelid = relation AND attname = column_name), '0') INTO initial;
+    IF initial <> 0 THEN
+        RAISE 'the guard would refuse every new row, because % has the default %; set it to 0, and grant the starting balance',
+            quote_ident(column_name), initial USING ERRCODE = 'FN011';
+    END IF;
     SELECT string_agg(quote_ident(attname), ', '), string_agg(format('OLD.%1$I::text <> NEW.%1$I::text', attname), ' OR ')
     INTO keys, is_moved
     FROM pg_constraint JOIN pg_attribute ON attrelid = conrelid AND attnum = ANY (conkey) WHERE conrelid = relation AND contype = 'p';

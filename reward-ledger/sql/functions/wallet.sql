@@ -85,7 +85,8 @@ LANGUAGE plpgsql AS $$
 BEGIN
     -- These classes concern objects, privileges, connections and the server, whatever the entry.
     result.is_broken := left(code, 2) IN ('08', '0A', '25', '28', '2D', '3D', '3F', '42', '54', '55', 'F0', 'HV', 'XX');
-    IF cost.amount IS NOT NULL AND code IN ('FN010', '23514') THEN
+    -- A negative balance, a check violation, or null.
+    IF cost.amount IS NOT NULL AND code IN ('FN010', '23514', '22004') THEN
         result.error_code := 'FN010';
         result.error_constraint := cost.item;
         result.error_message := format('insufficient balance of %s: player %s cannot pay %s (%s)',

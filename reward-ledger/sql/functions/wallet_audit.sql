@@ -8,12 +8,13 @@ DECLARE
     unused text := set_config('search_path', path, true);
 BEGIN
     IF source ~ '^("[^"]*"|[^[:space:]"(])+$' THEN
-        source := 'TABLE ' || source;
+        SELECT format('SELECT %s FROM %s', CASE count(*) WHEN 3 THEN 'player, item, balance' ELSE '*' END, source) INTO source
+        FROM pg_catalog.pg_attribute WHERE attrelid = source::regclass AND attname IN ('player', 'item', 'balance');
     END IF;
     -- The union refuses a fourth column. The line break ends a comment in the query.
     RETURN QUERY EXECUTE format(
         E'SELECT p::text, i::text, b::numeric FROM ((%s\n) UNION ALL SELECT NULL, NULL, NULL WHERE false) wallet (p, i, b)', source);
-EXCEPTION WHEN syntax_error_or_access_rule_violation OR data_exception THEN
+EXCEPTION WHEN syntax_error_or_access_rule_violation OR invalid_schema_name OR data_exception THEN
     RAISE 'cannot read the wallet: %; pass a query, table or view with the three columns player, item and balance', SQLERRM
         USING ERRCODE = SQLSTATE;
 END

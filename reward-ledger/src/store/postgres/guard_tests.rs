@@ -43,6 +43,8 @@ async fn the_guard_refuses_every_other_write_of_the_balance() {
         (&GUARD.replace("'balance'", "'note'"), "42703"),
         (&GUARD.replace(')', ", enabled => false)"), "1"),
         (STRAY_WRITE, ""),
+        ("ALTER TABLE wallet ALTER balance SET DEFAULT 100", ""),
+        (GUARD, "FN011"),
     ];
     expect(&session, &steps).await;
 }
@@ -64,7 +66,8 @@ async fn the_wallet_audit_names_each_difference() {
             AUDIT,
             "7 axe 0 1 0, 7 gold 9 400 1, 8 gold 9 0 1, no id gold 3 0 1",
         ),
-        ("SELECT ledger_audit_wallet('wallet')", "42601"),
+        ("SELECT count(*) FROM ledger_audit_wallet('wallet')", "4"),
+        ("SELECT ledger_audit_wallet('SELECT * FROM wallet')", "42601"),
     ];
     expect(&session, &steps).await;
 }

@@ -75,7 +75,14 @@ async fn too_little_money_stores_nothing_and_is_decided_again() {
     if !installed_or_skip() {
         return;
     }
-    for constraint in ["", NEVER_NEGATIVE] {
+    let conditional = SHOP
+        .split_once(";\n    SELECT")
+        .unwrap()
+        .0
+        .replace("TABLE", "TABLE IF NOT EXISTS")
+        .replace("CREATE FUNCTION", "CREATE OR REPLACE FUNCTION")
+        .replace("RETURNING", "AND balance + entry.amount >= 0 RETURNING");
+    for constraint in ["", NEVER_NEGATIVE, &conditional] {
         let (url, _ledger, session) = shop().await;
         let order = spend(
             "5f0c4a7e-8a44-4c0e-9a53-0d8f5c9b2a11",
@@ -183,6 +190,7 @@ async fn an_invalid_spend_is_refused() {
         ("axe", "gold"),
         ("axe", r"cost\tgold"),
         ("shop:1", "shop:undefined"),
+        ("shop:1", "order-"),
     ] {
         assert_eq!(run(&session, &BUY.replace(from, to)).await, "23514", "{to}");
     }
