@@ -59,6 +59,7 @@ public final class LedgerTransaction {
     /** Makes the player's grants, spends and voids wait for this transaction. Call it before reading the player's balance. */
     public void lockPlayer(String player) {
         call("ledger_lock_player(?::text)", row -> null, Text.checked("the player id", player));
+        database.openFences.lockedPlayers(connection).putIfAbsent(player, lease);
     }
 
     /** Like {@link #lockPlayer(String)}. */

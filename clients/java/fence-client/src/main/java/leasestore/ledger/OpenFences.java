@@ -2,6 +2,7 @@ package leasestore.ledger;
 
 import java.sql.Connection;
 import java.util.HashMap;
+import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Map;
 import leasestore.client.Lease;
@@ -9,13 +10,24 @@ import leasestore.client.Lease;
 /** The names that this thread's uncommitted transactions have fenced. A call outside such a transaction would wait for its own thread. */
 final class OpenFences {
     private final ThreadLocal<Map<String, Connection>> byName = ThreadLocal.withInitial(HashMap::new);
+    private final ThreadLocal<Map<Connection, Map<String, Lease>>> playersByConnection = ThreadLocal.withInitial(IdentityHashMap::new);
 
     /** Returns the action that ends the record. The lease may be null. */
     Runnable add(Lease lease, Connection connection) {
         Map<String, Connection> open = byName.get();
         List<String> names = lease == null ? List.of() : lease.names();
         names.forEach(name -> open.putIfAbsent(name, connection));
-        return () -> names.forEach(name -> open.remove(name, connection));
+        Map<Connection, Map<String, Lease>> players = playersByConnection.get();
+        players.putIfAbsent(connection, new HashMap<>());
+        return () -> {
+            names.forEach(name -> open.remove(name, connection));
+            players.remove(connection);
+        };
+    }
+
+    /** Returns the players that a transaction has locked, each with its lease or null. Changes last only if the transaction was added. */
+    Map<String, Lease> lockedPlayers(Connection connection) {
+        return playersByConnection.get().getOrDefault(connection, new HashMap<>());
     }
 
     /** {@code current} is the connection of the transaction that the call joins, or null. */

@@ -1,6 +1,7 @@
 package leasestore.ledger;
 
 import java.sql.SQLException;
+import java.util.Map;
 import java.util.Optional;
 import java.util.function.Function;
 import java.util.function.Supplier;
@@ -86,6 +87,11 @@ final class RewardRouter {
             RunningWork.find(work -> work.transactions() == transactions && work.lease() != null && work.connection() == open.connection());
         if (fenced.isPresent() && !leases.holds(Ledger.playerLease(player))) {
             return fenced.get().lease();
+        }
+        // The holder of the player's lease may be waiting for this transaction's lock.
+        Map<String, Lease> locked = database.openFences.lockedPlayers(open.connection());
+        if (locked.containsKey(player) && !leases.holds(Ledger.playerLease(player))) {
+            return locked.get(player);
         }
         ThreadLeases.Use use = leases.takeForPlayer(player, options.waitingAtMost(Lanes.MAX_BLOCKED).within(transactions), () -> {});
         open.afterCompletion(use::close);

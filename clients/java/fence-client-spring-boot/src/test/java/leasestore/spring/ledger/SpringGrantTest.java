@@ -145,6 +145,29 @@ class SpringGrantTest {
         assertEquals(900, gold());
     }
 
+    @ParameterizedTest
+    @ValueSource(booleans = {false, true})
+    void aTransactionThatLockedItsPlayerDoesNotWaitForAGrantThatItBlocks(boolean fenced) {
+        var rival = new AtomicReference<CompletableFuture<Void>>();
+        context.getBean(SpringLedgerContract.Annotated.class).inTransaction(() -> {
+            if (fenced) {
+                ledger.fence(Leases.current()).lockPlayer(player);
+            } else {
+                ledger.withoutLease(tx -> {
+                    tx.lockPlayer(player);
+                    return null;
+                });
+            }
+            rival.set(inBackground(() -> grant("quest-1")));
+            String waiters = "SELECT FROM pg_locks WHERE NOT granted AND pg_backend_pid() = ANY (pg_blocking_pids(pid))";
+            Fixtures.await(() -> !context.getBean(JdbcTemplate.class).queryForList(waiters).isEmpty());
+            assertEquals(fenced, ledger.spend(Spend.of(player, "shop:1").cost("gold", 100)).fenced());
+        });
+        rival.get().join();
+        assertEquals(1_400, gold());
+        assertTrue(template.execute(status -> grant("quest-2")).fenced());
+    }
+
     @Test
     void aConnectionThatBecameReadOnlyIsDiscarded() throws SQLException {
         var pool = context.getBean(DataSource.class);
