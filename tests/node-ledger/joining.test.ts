@@ -8,7 +8,7 @@ import { drizzle } from "drizzle-orm/node-postgres";
 import { type Checkout, type Gateway, Ledger } from "fence-client";
 import pg from "pg";
 
-import { client, ledger as walletless, newId } from "./fixture.js";
+import { client, ledger as walletless, newId, pool as admin } from "./fixture.js";
 import { createGame, goldOf, newPlayers, outcomeOf, quest, sword, tally, until } from "./game.js";
 
 const game = await createGame();
@@ -79,6 +79,20 @@ test("without a wallet, a refund on tx also returns its entries", async () => {
     const result = await walletless.withoutLease((tx) => tx.voidEvent({ player, event, reason }));
     assert.deepEqual(result, [{ id: result[0].id, player, event, item: "gold", amount: -500n }]);
     assert.deepEqual([result.outcome, result.reversals, result.delivery], ["reversed", 1, "outbox"]);
+});
+
+test("a role that can call only the older void keeps it", async (t) => {
+    const { player, event } = quest();
+    const role = pg.escapeIdentifier(newId());
+    await walletless.grant(quest(player));
+    await admin.query(`CREATE ROLE ${role}; GRANT USAGE ON SCHEMA ledger TO ${role};
+        GRANT EXECUTE ON FUNCTION ledger.ledger_void(text, text, text, boolean), ledger.ledger_has_wallet TO ${role}`);
+    t.after(() => admin.query(`DROP OWNED BY ${role}; DROP ROLE ${role}`));
+    const [{ amount }] = await walletless.withoutLease(async (tx) => {
+        await tx.update(`SET LOCAL ROLE ${role}`);
+        return tx.voidEvent({ player, event, reason });
+    });
+    assert.equal(amount, -500n);
 });
 
 test("calls that the work does not wait for are paid after it, even if it rolls back", async () => {

@@ -44,8 +44,8 @@ export interface Sql {
     call<Columns extends Parameter[]>(name: FunctionName, values: Parameter[]): Promise<Columns[]>;
 }
 
-/** Lets a released call keep working until the schema is upgraded. An error would abort the caller's transaction. */
-export async function hasFunction(sql: Sql, name: FunctionName): Promise<boolean> {
+/** Lets a released call work with an older schema or older privileges. An error would abort the caller's transaction. */
+export async function hasFunction(sql: Sql, name: FunctionName | "internal_void"): Promise<boolean> {
     return (await sql.call("has_function", [`ledger_${name}`])).length > 0;
 }
 
@@ -80,7 +80,8 @@ export class Statements {
     #from(name: FunctionName, parameters: string): string {
         if (name === "owed_by_source") return `${this.quotedSchema}.ledger_owed(source_key => ${parameters})`;
         if (name !== "has_function") return `${this.quotedSchema}.ledger_${name}(${parameters})`;
-        return `pg_proc WHERE proname = ${parameters} AND pronamespace = to_regnamespace(${encodedText(this.quotedSchema)})`;
+        return `pg_proc WHERE proname = ${parameters} AND has_function_privilege(oid, 'EXECUTE')
+            AND pronamespace = to_regnamespace(${encodedText(this.quotedSchema)})`;
     }
 
     #build(name: FunctionName): Statement {

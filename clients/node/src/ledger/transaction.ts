@@ -220,7 +220,7 @@ export class Transaction<Db> implements FencedTransaction<Db>, RewardCalls {
     ): Promise<LedgerEntry[]> {
         if (!credited && (await hasWallet(this.#scope))) return Object.assign([], await report(this.#calls));
         const entries = (await this.#scope.call<EntryRow>(name, [...values, credited])).map(entryOf);
-        if (credited) return entries;
+        if (credited || !(await hasFunction(this.#scope, "internal_void"))) return entries;
         const target = transactionTarget(this.#scope, this.#scope.fences[0]);
         // A repeat changes nothing, and returns the rest of the result.
         const repeat: Target["void"] = async (request, trace) => {
