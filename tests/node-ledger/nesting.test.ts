@@ -36,11 +36,30 @@ describe("a call inside a transaction warns, and runs after it", { concurrency: 
             const player = newId();
             const [nested] = await ledger.transaction(ledger.playerLease(player), async (_tx, lease) => {
                 const started = call(ledger, lease, player);
-                await until(() => warnings.length > 0);
+                await until(() => warnings.some(({ message }) => message.includes("has waited")));
                 return [started];
             });
             await nested;
             assert.match(warnings.join(), /nested.*waits for itself/);
         });
     }
+});
+
+test("a nested playerTransaction is refused, even if the pool has a connection for it", async () => {
+    const ledger = new Ledger(null, pool);
+    const outer = ledger.withoutLease(() => ledger.playerTransaction(newId(), nothing));
+    await assert.rejects(outer, { name: "TypeError", message: /tx.lockPlayer/ });
+});
+
+test("a nested transaction warns at its first use, and fails on a full pool", async (t) => {
+    const warnings: Error[] = [];
+    const client = FenceClient.create(servers, { onWarning: (warning) => warnings.push(warning) });
+    t.after(() => client.close());
+    const two = new pg.Pool({ connectionString: url, max: 2, allowExitOnIdle: true });
+    const ledger = new Ledger(client, two, { callTimeoutMs: 2000 });
+    const nest = (): Promise<undefined> => ledger.withoutLease(() => ledger.withoutLease(nothing));
+    await nest();
+    assert.match(warnings.join(), /needs a second connection/);
+    await assert.rejects(ledger.withoutLease(nest), { name: "OutcomeUnknownError" });
+    assert.equal(warnings.length, 1);
 });

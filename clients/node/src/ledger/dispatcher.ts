@@ -20,7 +20,7 @@ export class Dispatcher {
     ) {}
 
     run<T>(name: string, call: (target: Target) => Promise<T>): Promise<T> {
-        const work = this.#enclosingWork();
+        const work = RunningWork.onPoolOf(this.driver);
         if (!work) return call(this.pool.forCall());
         return work.join(
             async () => call(await this.#targetIn(work, name)),
@@ -29,15 +29,9 @@ export class Dispatcher {
     }
 
     async schemaName(): Promise<string> {
-        const work = this.#enclosingWork();
+        const work = RunningWork.onPoolOf(this.driver);
         const onPool = async (): Promise<Statements> => this.schema.statements();
         return (await (work ? work.join(() => this.#statementsIn(work), onPool) : onPool())).schema;
-    }
-
-    #enclosingWork(): RunningWork | undefined {
-        const around = RunningWork.aroundCaller();
-        const source = around && this.driver.source?.();
-        return source && around.find((work) => work.source?.pool === source.pool);
     }
 
     async #statementsIn({ scope }: RunningWork): Promise<Statements> {

@@ -150,6 +150,9 @@ export class Ledger<D extends Database | QueryFunction = Database> {
         const [options = {}, work] = third === undefined ? [undefined, second] : [second, third];
         checkPlayerOptions(options as object);
         callback(work, "the last argument of ledger.playerTransaction");
+        if (this.#runner.isNested()) {
+            throw new TypeError("playerTransaction cannot run inside a ledger transaction; call tx.lockPlayer there");
+        }
         const ownLease = this.playerLease(player);
         const { lease, ...leaseOptions } = options as PlayerTransactionOptions;
         const locked: PlayerWork<D, T> = async (tx) => {

@@ -22,11 +22,15 @@ const DEFAULT_ISOLATION: Statement = {
 };
 const NO_TRANSACTIONS =
     "transactions and payments need pg, postgres.js, Drizzle, or Prisma 6 or 7; create a ledger on a pg Pool for them";
+const NESTED =
+    "a transaction or payment inside a ledger transaction needs a second connection, " +
+    "so concurrent calls can exhaust the pool and time out; use the outer tx instead";
 
 /** Runs work under leases and in transactions, for `Ledger` and its payments. */
 export class Runner<Db> {
     readonly #open: OpenTransactions;
     #hasCheckedIsolation = false;
+    #hasWarnedOfNesting = false;
 
     constructor(
         private readonly client: FenceClient | null,
@@ -36,6 +40,10 @@ export class Runner<Db> {
         private readonly defaults: Pick<LeaseOptions, "ttlMs" | "waitMs">,
     ) {
         this.#open = new OpenTransactions(driver.connection !== undefined);
+    }
+
+    isNested(): boolean {
+        return RunningWork.onPoolOf(this.driver) !== undefined;
     }
 
     /** Like `withLease`, but the work's result stands even if the lease was lost: the database has decided. */
@@ -90,11 +98,17 @@ export class Runner<Db> {
     }
 
     async #run<T>(transact: Transact, scope: Scope, work: Work<Db, T>, fence?: () => Promise<unknown>): Promise<T> {
+        if (this.isNested() && !this.#hasWarnedOfNesting) {
+            this.#hasWarnedOfNesting = true;
+            this.telemetry.warn(new LedgerError(NESTED));
+        }
         const endWait = this.#open.watchWait(scope.fences, (warning) => this.telemetry.warn(warning));
         const place = this.#open.arrive();
         const running = new RunningWork(this.driver.source?.(), scope, () => result);
         const plan = { startsWithCall: fence !== undefined };
-        const result: Promise<T> = scope.run(transact, plan, this.#open.watchQueue(place), async () => {
+        // The transactions ahead of a nested one may all be waiting for their own nested ones.
+        const isQueued = this.isNested() ? (): boolean => false : this.#open.watchQueue(place);
+        const result: Promise<T> = scope.run(transact, plan, isQueued, async () => {
             await fence?.();
             endWait?.();
             const tx = new Transaction<Db>(scope, this.telemetry);

@@ -4,7 +4,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 
 import { OutcomeUnknownError } from "../errors.js";
 import { nextTurn } from "../timers.js";
-import type { Source } from "./drivers/driver.js";
+import type { Driver, Source } from "./drivers/driver.js";
 import { RolledBackError } from "./errors.js";
 import type { Scope } from "./scope.js";
 import { WatchedPromise } from "./watched-promise.js";
@@ -29,6 +29,13 @@ export class RunningWork {
     /** Innermost first. Timers and sockets keep their context after the work has returned, so that is checked. */
     static aroundCaller(): RunningWork[] | undefined {
         return running === 0 ? undefined : storage.getStore()?.filter((work) => work.#isRunning);
+    }
+
+    /** The innermost work around the caller that holds a connection of this driver's pool. */
+    static onPoolOf(driver: Driver): RunningWork | undefined {
+        const around = RunningWork.aroundCaller();
+        const source = around && driver.source?.();
+        return source && around.find((work) => work.source?.pool === source.pool);
     }
 
     /** Runs `work`, and waits for the calls that have joined it. */
