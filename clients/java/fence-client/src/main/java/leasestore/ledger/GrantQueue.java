@@ -27,6 +27,7 @@ import leasestore.ledger.RewardCalls.Reply;
  */
 final class GrantQueue {
     private static final Duration MAX_STALL = Duration.ofMillis(500);
+    private static final Duration USUAL_DELAY = Duration.ofMillis(20);
     /** A collision costs far more than a statement, so a halved group takes 35 statements to grow back. */
     private static final double GROWTH = 1.02;
     private static final Executor SENDERS =
@@ -36,6 +37,7 @@ final class GrantQueue {
         final String json;
         final boolean fenced;
         private final CompletableFuture<Reply> reply = new CompletableFuture<>();
+        private final long createdAt = System.nanoTime();
         private volatile int groupSize = 1;
         /** Null while it is queued. */
         private volatile Long sentAt;
@@ -51,6 +53,10 @@ final class GrantQueue {
                 fields.put("unfenced", true);
             }
             json = fields.toString();
+        }
+
+        boolean isDelayed() {
+            return sentAt == null && System.nanoTime() - createdAt > USUAL_DELAY.toNanos();
         }
 
         /** Returns when its statement began, as a value of {@link System#nanoTime}. */

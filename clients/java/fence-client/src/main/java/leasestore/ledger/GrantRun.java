@@ -20,6 +20,8 @@ final class GrantRun {
     private final long startedAt = System.nanoTime();
     private boolean admitted;
     private int staleLeases;
+    /** The latest try, or null. */
+    private volatile GrantQueue.Request latest;
     /** The first try that did not settle the request, or null. A takeover counts from its start. */
     private GrantQueue.Request unsettled;
     /** When the call gives up waiting for locks. It is null until a lone try has been blocked. */
@@ -72,7 +74,7 @@ final class GrantRun {
             admit();
         }
         boolean ownsLease = !leases.holds(Ledger.playerLease(request.player()));
-        try (ThreadLeases.Use use = leases.takeForPlayer(request.player(), options, this::leaveAdmission)) {
+        try (ThreadLeases.Use use = leases.takeForAutocommit(request.player(), options, this::leaveAdmission, this::lacksConnection)) {
             Lease lease = use.lease();
             Reply reply = sendUntilSettled(lease).orElse(null);
             // The lease is given up meanwhile: the pool's connections may belong to transactions that wait for it.
@@ -97,6 +99,7 @@ final class GrantRun {
         while (true) {
             long blockedMs = unsettled == null ? 0 : TimeUnit.NANOSECONDS.toMillis(System.nanoTime() - unsettled.sentAt());
             var sent = new GrantQueue.Request(request, lease, blockedMs);
+            latest = sent;
             Reply reply = send(sent).orElse(null);
             if (reply == null) {
                 return Optional.empty();
@@ -141,6 +144,10 @@ final class GrantRun {
             return Optional.of(GrantQueue.sendAlone(database, sent));
         }
         return Optional.of(lanes.retryAlone(request, blockedDeadline, () -> GrantQueue.sendAlone(database, sent)));
+    }
+
+    private boolean lacksConnection() {
+        return latest != null && latest.isDelayed();
     }
 
     private GrantQueue queue() {

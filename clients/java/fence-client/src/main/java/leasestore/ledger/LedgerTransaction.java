@@ -6,6 +6,7 @@ import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.ResultSet;
 import java.sql.SQLException;
+import java.sql.Savepoint;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.Arrays;
@@ -38,6 +39,8 @@ public final class LedgerTransaction {
     /** Null until the first call. */
     private Schema schema;
     private boolean fenced;
+    /** The latest refusal of a spend, or null. */
+    private LedgerException refusal;
     private volatile boolean ended;
 
     LedgerTransaction(Connection connection, Database database, Lease lease) {
@@ -51,7 +54,7 @@ public final class LedgerTransaction {
         return apply(grant.request);
     }
 
-    /** Like {@link Ledger#spend}, in this transaction and under its lease. After a refusal, the transaction can only roll back. */
+    /** Like {@link Ledger#spend}, in this transaction and under its lease. The work can catch a refusal, and continue. */
     public SpendResult spend(Spend spend) {
         return SpendResult.of(apply(spend.request));
     }
@@ -238,7 +241,13 @@ public final class LedgerTransaction {
     }
 
     GrantResult runRequest(RewardRequest request) {
-        return callWallet(request, () -> run(RewardCalls.apply(request, lease), database.maxBlocked()).get(0));
+        Supplier<GrantResult> statement = () -> run(RewardCalls.apply(request, lease), database.maxBlocked()).get(0);
+        return callWallet(request, request.isSpend() ? () -> inSavepoint(statement) : statement);
+    }
+
+    /** Returns whether this error has left the transaction usable. */
+    boolean survived(RuntimeException error) {
+        return error == refusal;
     }
 
     VoidResult runVoid(RewardCalls.Voiding call) {
@@ -258,6 +267,22 @@ public final class LedgerTransaction {
         } catch (SQLException error) {
             throw database.translate(error, lease);
         }
+    }
+
+    private GrantResult inSavepoint(Supplier<GrantResult> spend) {
+        return withCallTimeout(() -> {
+            Savepoint start = connection.setSavepoint();
+            try {
+                GrantResult result = spend.get();
+                connection.releaseSavepoint(start);
+                return result;
+            } catch (InsufficientBalanceException | ConflictException | WalletRejectedException refused) {
+                connection.rollback(start);
+                connection.releaseSavepoint(start);
+                refusal = refused;
+                throw refused;
+            }
+        });
     }
 
     private GrantResult apply(RewardRequest request) {

@@ -93,7 +93,7 @@ final class RewardRouter {
         if (locked.containsKey(player) && !leases.holds(Ledger.playerLease(player))) {
             return locked.get(player);
         }
-        ThreadLeases.Use use = leases.takeForPlayer(player, options.waitingAtMost(Lanes.MAX_BLOCKED).within(transactions), () -> {});
+        ThreadLeases.Use use = leases.takeForTransaction(player, options.waitingAtMost(Lanes.MAX_BLOCKED).within(transactions));
         open.afterCompletion(use::close);
         return use.lease();
     }

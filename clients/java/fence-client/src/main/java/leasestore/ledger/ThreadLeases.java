@@ -4,7 +4,9 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
+import java.util.function.Function;
 import leasestore.client.FenceClient;
 import leasestore.client.Lease;
 import leasestore.client.LeaseHeldException;
@@ -29,6 +31,7 @@ final class ThreadLeases {
     private final FenceClient client;
     private final Transactions transactions;
     private final ThreadLocal<Map<String, Lease>> held = ThreadLocal.withInitial(HashMap::new);
+    private final LeaseLoans loans = new LeaseLoans();
 
     ThreadLeases(FenceClient client, Transactions transactions) {
         this.client = client;
@@ -52,13 +55,26 @@ final class ThreadLeases {
     }
 
     /** Takes the player's lease, unless the grant is to be unfenced. It calls {@code onContention} before it waits for a holder. */
-    Use takeForPlayer(String player, LeaseOptions options, Runnable onContention) {
+    Use takeForAutocommit(String player, LeaseOptions options, Runnable onContention, BooleanSupplier lacksConnection) {
+        return takeForPlayer(player, options,
+            names -> loans.forAutocommit(player, options, onContention, lacksConnection, rest -> acquireForGrant(names, rest, onContention)));
+    }
+
+    /** The same for a caller that holds a connection. */
+    Use takeForTransaction(String player, LeaseOptions options) {
+        return takeForPlayer(player, options, names -> loans.forTransaction(player, options, rest -> acquireForGrant(names, rest, () -> {})));
+    }
+
+    private Use takeForPlayer(String player, LeaseOptions options, Function<List<String>, Use> acquire) {
         if (client == null) {
             return Use.UNFENCED;
         }
         List<String> names = List.of(Ledger.playerLease(player));
         try {
-            return reuse(names).orElseGet(() -> hold(acquireForGrant(names, options, onContention), Lease::releaseInBackground));
+            return reuse(names).orElseGet(() -> {
+                Use use = acquire.apply(names);
+                return hold(use.lease(), lease -> use.close());
+            });
         } catch (StoreUnavailableException | UnknownOutcomeException outage) {
             if (options.whenUnavailable() == WhenStoreUnavailable.FAIL) {
                 throw outage;

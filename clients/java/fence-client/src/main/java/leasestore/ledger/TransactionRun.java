@@ -41,25 +41,31 @@ final class TransactionRun {
 
     /** Runs the work in the caller's transaction. */
     <T, E extends Exception> T inJoined(Transactions.Joined transaction, LedgerWork<T, E> work) throws E {
-        return callInJoined(transaction, tx -> runWork(tx.takeOver(false), work));
+        return runJoined(transaction, false, tx -> runWork(tx.takeOver(false), work));
     }
 
     /** Like {@link #inJoined}, for a call that fences the transaction itself, within its own time limit. */
     <T, E extends Exception> T callInJoined(Transactions.Joined transaction, LedgerWork<T, E> work) throws E {
+        return runJoined(transaction, true, work);
+    }
+
+    /** A single call that is refused has changed nothing, whereas the application's work may have failed halfway. */
+    private <T, E extends Exception> T runJoined(Transactions.Joined transaction, boolean isSingleCall, LedgerWork<T, E> work) throws E {
         LedgerTransaction tx = watch(transaction);
-        boolean returned = false;
+        boolean mayCommit = false;
         try {
             T result = work.run(tx);
-            returned = true;
+            mayCommit = true;
             return result;
         } catch (SQLException error) {
             throw SqlErrors.translate(error, lease);
         } catch (RuntimeException error) {
+            mayCommit = isSingleCall && tx.survived(error);
             discardAfter(transaction, error);
             throw translate(error);
         } finally {
             tx.end();
-            if (!returned) {
+            if (!mayCommit) {
                 transaction.setRollbackOnly();
             }
         }

@@ -16,12 +16,14 @@ import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Phaser;
 import java.util.concurrent.atomic.AtomicReference;
+import java.util.stream.IntStream;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
 import leasestore.client.TestStore;
 import leasestore.junit.LeaseStoreExtension;
 import leasestore.ledger.Grant;
 import leasestore.ledger.GrantResult;
+import leasestore.ledger.InsufficientBalanceException;
 import leasestore.ledger.Ledger;
 import leasestore.ledger.LedgerException;
 import leasestore.ledger.LedgerWork;
@@ -166,6 +168,38 @@ class SpringGrantTest {
         rival.get().join();
         assertEquals(1_400, gold());
         assertTrue(template.execute(status -> grant("quest-2")).fenced());
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {false, true})
+    void onePlayersCallsInsideAndOutsideTransactionsAllFinish(boolean share) {
+        Ledger tested = ledger.shareStatements(share);
+        var start = new Phaser(60);
+        IntStream.range(0, 60).mapToObj(n -> inBackground(() -> {
+            Spend spend = Spend.of(player, "shop:" + n).cost("gold", 10);
+            start.arriveAndAwaitAdvance();
+            assertTrue((n % 2 == 0 ? tested.spend(spend) : template.execute(status -> tested.spend(spend))).fenced());
+        })).toList().forEach(CompletableFuture::join);
+        assertEquals(400, gold());
+        // The lease was released.
+        ledger.playerTransaction(player, tx -> null);
+    }
+
+    @Test
+    void aTransactionContinuesAfterARefusedSpend() {
+        Spend castle = Spend.of(player, "shop:1").cost("gold", 9_000);
+        template.executeWithoutResult(status -> {
+            grant("quest-1");
+            assertThrows(InsufficientBalanceException.class, () -> ledger.spend(castle));
+            ledger.playerTransaction(player, tx -> assertThrows(InsufficientBalanceException.class, () -> tx.spend(castle)));
+            ledger.spend(Spend.of(player, "shop:2").cost("gold", 100));
+        });
+        template.executeWithoutResult(status -> {
+            assertThrows(InsufficientBalanceException.class, () -> ledger.playerTransaction(player, tx -> tx.spend(castle)));
+            assertTrue(status.isRollbackOnly(), "work that fails halfway must not commit");
+            status.setRollbackOnly();
+        });
+        assertEquals(1_400, gold());
     }
 
     @Test
