@@ -247,13 +247,13 @@ impl ClientBuilder {
         })
     }
 
-    /// Creates a client of a store in this process.
+    /// Creates a client of a store in this process. Both follow Tokio's clock, even if a test pauses it.
     ///
     /// # Errors
     /// A setting is invalid, or there is no tokio runtime.
     #[cfg(any(test, feature = "embedded"))]
     pub fn embedded(self, store: lease_store::LeaseStore) -> Result<FenceClient, ConnectError> {
-        let clock = self.clock();
+        let clock = self.clock_or(Clock::of_runtime());
         let embedded = crate::transport::embedded::Embedded {
             store: store.clone(),
             database: self.settings.database(),
@@ -266,11 +266,15 @@ impl ClientBuilder {
 
     /// The clock that the client asks.
     pub(crate) fn clock(&self) -> Clock {
+        self.clock_or(Clock::SYSTEM)
+    }
+
+    fn clock_or(&self, without_kit: Clock) -> Clock {
         #[cfg(any(test, feature = "test-util"))]
         if let Some(kit) = &self.kit {
             return kit.clock();
         }
-        Clock::SYSTEM
+        without_kit
     }
 
     pub(crate) fn assemble(

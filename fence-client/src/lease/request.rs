@@ -107,6 +107,12 @@ impl<Names> LeaseRequest<Names> {
         self
     }
 
+    /// Ends the [wait](Self::wait) early once the store has been unavailable for the operation timeout.
+    pub const fn until_outage(mut self) -> Self {
+        self.on_outage = OnOutage::GiveUp;
+        self
+    }
+
     /// Attaches metadata that other clients can read, such as a host, build or trace id.
     pub fn metadata(mut self, metadata: impl Into<Vec<u8>>) -> Self {
         self.metadata = Some(metadata.into());

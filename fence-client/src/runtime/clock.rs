@@ -13,7 +13,7 @@
 //!
 //! Source: clock_gettime(2) of Linux; clock_gettime(3) of macOS; "Acquiring high-resolution time stamps" of Windows.
 
-#[cfg(any(test, feature = "test-util"))]
+#[cfg(any(test, feature = "test-util", feature = "embedded"))]
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -63,25 +63,52 @@ pub(crate) struct Clock(Source);
 #[derive(Clone)]
 enum Source {
     System,
-    #[cfg(any(test, feature = "test-util"))]
-    Test(Arc<dyn Fn() -> Moment + Send + Sync>),
+    #[cfg(any(test, feature = "test-util", feature = "embedded"))]
+    Custom(Arc<dyn Fn() -> Moment + Send + Sync>),
 }
 
 impl Clock {
     /// The system's clock that counts suspend.
     pub(crate) const SYSTEM: Self = Self(Source::System);
 
-    /// A clock that a test moves.
-    #[cfg(any(test, feature = "test-util"))]
+    /// Tokio's clock, which an embedded store reads and a test can pause. The time of suspends is added, because the store
+    /// may be one node of a cluster.
+    #[cfg(any(test, feature = "test-util", feature = "embedded"))]
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "a suspend is the difference between two clocks"
+    )]
+    pub(crate) fn of_runtime() -> Self {
+        use std::sync::atomic::{AtomicU64, Ordering};
+
+        let runtime = tokio::runtime::Handle::try_current().ok();
+        // The order of the readings, here and below, ensures that no delay between them counts as a suspend.
+        let (timer_start, awake_start, start) = (timer_now(), std::time::Instant::now(), system_now());
+        let suspended_nanos = AtomicU64::new(0);
+        Self::from_fn(move || {
+            // Outside its runtime, Tokio would return the real time.
+            let _entered = runtime.as_ref().map(tokio::runtime::Handle::enter);
+            let measured = nanos_of(start.until(system_now()).saturating_sub(awake_start.elapsed()));
+            let suspended = suspended_nanos
+                .fetch_max(measured, Ordering::Relaxed)
+                .max(measured);
+            start
+                .after(timer_start.elapsed())
+                .after(Duration::from_nanos(suspended))
+        })
+    }
+
+    /// A clock that calls `now`.
+    #[cfg(any(test, feature = "test-util", feature = "embedded"))]
     pub(crate) fn from_fn(now: impl Fn() -> Moment + Send + Sync + 'static) -> Self {
-        Self(Source::Test(Arc::new(now)))
+        Self(Source::Custom(Arc::new(now)))
     }
 
     pub(crate) fn now(&self) -> Moment {
         match &self.0 {
             Source::System => system_now(),
-            #[cfg(any(test, feature = "test-util"))]
-            Source::Test(now) => now(),
+            #[cfg(any(test, feature = "test-util", feature = "embedded"))]
+            Source::Custom(now) => now(),
         }
     }
 }

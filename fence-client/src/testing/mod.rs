@@ -22,12 +22,12 @@ pub mod decisions;
 mod faults;
 mod manual_clock;
 mod observer;
+#[cfg(any(test, feature = "embedded"))]
+mod store;
 mod transport;
 
 use std::sync::Arc;
 use std::time::Duration;
-
-use lease_core::wire::LeaseVerb;
 
 use crate::lease::Lease;
 use crate::runtime::clock::{Clock, Moment};
@@ -36,9 +36,12 @@ use faults::{Fault, Faults};
 use transport::Faulty;
 
 pub use faults::Gate;
+pub use lease_core::wire::{LeaseCommand, LeaseVerb, Reply};
 pub use manual_clock::ManualClock;
 pub(crate) use observer::Observed;
 pub use observer::{Observer, OnAnswer};
+#[cfg(any(test, feature = "embedded"))]
+pub use store::TestStore;
 
 /// Injects faults between one client and its store. Clones control the same faults.
 #[derive(Debug, Clone)]
@@ -47,11 +50,11 @@ pub struct TestKit {
 }
 
 impl TestKit {
-    /// Creates a kit with no faults that uses the system clock.
+    /// Creates a kit with no faults that follows Tokio's clock.
     #[must_use]
     pub fn new() -> Self {
         Self {
-            faults: Arc::new(Faults::new(Clock::SYSTEM)),
+            faults: Arc::new(Faults::new(Clock::of_runtime())),
         }
     }
 
