@@ -1,5 +1,27 @@
 //! A ledger that grants each reward once and refuses stale fencing tokens.
 //!
+//! Start with [`Rewards`], where a reward, a sale or a refund is one call that is safe to repeat:
+//!
+//! ```
+//! use reward_ledger::{Ledger, Rewards};
+//!
+//! # #[tokio::main(flavor = "current_thread")]
+//! # async fn main() -> Result<(), reward_ledger::RewardError> {
+//! let rewards = Rewards::unfenced(Ledger::in_memory());
+//! rewards.grant(42, "s34:rank-3", [("gold", 500)]).await?;
+//! rewards.spend(42, "shop:7", [("gold", 100)]).items([("sword", 1)]).await?;
+//!
+//! rewards.grant(42, "purchase:pi_1", [("gold", 200)]).source_key("pi_1").await?;
+//! rewards.void_source("pi_1", "refunded").await?;
+//! assert_eq!(rewards.balance(42, "gold").await?, 400);
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! In production, open a [`SledStore`] and call [`Ledger::keep_balances`], or open a [`PostgresStore`] that has a wallet
+//! function. With [`Rewards::new`], each grant and spend also takes its player's lease.
+//!
+//! # Claims with your own token
 //! A lease cannot stop a worker that was paused past its expiry from writing. The ledger can: each claim carries its
 //! lease's fencing token, and the ledger refuses tokens below the highest it has seen for the resource. Even without
 //! a lease, each event is granted to a player once, and a repeated claim returns the original receipt.
@@ -38,13 +60,13 @@
 //!
 //! # Reading order
 //! `types` and `event_id` define the values, `core::decide` decides a claim without I/O, `store` provides
-//! transactions and durability, `ledger` is the public API, and `audit` checks the invariants.
+//! transactions and durability, `ledger` and `rewards` are the public API, and `audit` checks the invariants.
 //!
 //! # Features
 //! * `sled` (default): the embedded store, [`SledStore`].
 //! * `server` (default): the HTTP service [`Service`], exports, imports, payouts, and the command line `reward-ledger`.
 //! * `http-target` (with `server`): deliveries over HTTP.
-//! * `lease-guard` (default): publishers that divide the partitions using lease-store leases.
+//! * `lease-guard` (default): [`Rewards::new`], and publishers that divide the partitions using lease-store leases.
 //! * `postgres` (default): the shared store, [`PostgresStore`].
 //! * `test-util`: the `testing` module.
 #![cfg_attr(
@@ -75,6 +97,8 @@ mod mutex;
 mod outbox;
 #[cfg(feature = "server")]
 mod payout;
+mod reward_error;
+mod rewards;
 mod store;
 #[cfg(any(test, feature = "test-util"))]
 pub mod testing;
@@ -110,6 +134,8 @@ pub use outbox::{
 pub use outbox::{HttpTarget, HttpTargetBuilder};
 #[cfg(feature = "server")]
 pub use payout::{InvalidPayout, Payout, PayoutOptions, PayoutRow};
+pub use reward_error::RewardError;
+pub use rewards::{Grant, Rewards, Spend};
 pub use store::{
     Amended, ArchivePage, ArchiveTable, Archived, ClaimRecord, Cursor, Deliveries, Health, ImportStart,
     MemoryStore, OutboxQuery, PaymentQuery, Payments, Pruned, Query, Records, Snapshot, Standing, Store,
@@ -119,10 +145,10 @@ pub use store::{OpenPostgresError, PostgresConfig, PostgresConfigBuilder, Postgr
 #[cfg(feature = "sled")]
 pub use store::{SledConfig, SledConfigBuilder, SledStore};
 pub use types::{
-    Amount, AttemptId, Authority, Bundle, Claim, ClaimBuilder, ClaimField, ClaimId, Contradiction, Delivery,
-    DeliveryProgress, DeliveryState, Doubt, FenceReset, FenceState, Finding, FoundBy, InvalidClaim,
+    Amount, Amounts, AttemptId, Authority, Bundle, Claim, ClaimBuilder, ClaimField, ClaimId, Contradiction,
+    Delivery, DeliveryProgress, DeliveryState, Doubt, FenceReset, FenceState, Finding, FoundBy, InvalidClaim,
     InvalidField, InvalidReceipt, Item, Note, OrderId, Owed, Partition, PaymentAttempt, PaymentDetails,
     PaymentResult, PaymentStart, PaymentStatus, PlayerId, PlayerIdType, PublisherId, Reason, Receipt,
-    Recording, Reversal, Settings, Settled, Settlement, SourceVoid, UnixMillis, Verdict, Void,
-    WalletDifference,
+    Recording, Reversal, RewardDelivery, RewardOutcome, RewardRecord, RewardResult, Settings, Settled,
+    Settlement, SourceVoid, UnixMillis, Verdict, Void, VoidResult, WalletDifference,
 };

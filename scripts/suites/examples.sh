@@ -4,7 +4,7 @@
 # Each must finish within EXAMPLE_SECONDS_MAX. tests/tidy compares the lists with examples/.
 EXAMPLES=(duplicate_reward embedded_store guarded_worker item_trade protection_ladder)
 # Examples that serve until they are stopped: built only.
-SERVERS=(item_server payment_gateway)
+SERVERS=(item_server payment_gateway shop)
 EXAMPLE_SECONDS_MAX=120
 PAGES=target/pages
 

@@ -28,6 +28,7 @@ mod publishers;
 mod random_event;
 mod real_time;
 mod renewal;
+mod rewards;
 mod services;
 mod soak;
 mod stage;

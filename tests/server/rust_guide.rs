@@ -1,28 +1,58 @@
 //! Runs the code of `docs/start/rust.md`.
 
-use fence_client::{FenceClient, ShortDurations as _};
-use reward_ledger::{Claim, ClaimOutcome, Ledger, MemoryStore, RewardEventId};
+use std::error::Error;
+use std::path::Path;
 
-async fn pay(servers: &str) -> Result<ClaimOutcome, Box<dyn std::error::Error>> {
-    let client = FenceClient::connect(servers).await?;
-    let ledger = Ledger::open(MemoryStore::new()); // SledStore or PostgresStore in production
+use fence_client::FenceClient;
+use reward_ledger::{Ledger, RewardError, Rewards, SledStore};
 
-    let lease = client.lease("lock:player-42").wait(10.secs()).acquire().await?;
-    let event = RewardEventId::builder("s34", 42, "rank-3").build()?;
-    let claim = Claim::builder(lease.fence(), 42, event, 500).item("gold");
-    let outcome = ledger.claim(claim.build()?).await?;
-    lease.release().await?;
-    Ok(outcome)
+async fn open(servers: &str, dir: &Path) -> Result<Rewards, Box<dyn Error>> {
+    let ledger = Ledger::open(SledStore::open(dir)?);
+    ledger.keep_balances().await?;
+    Ok(Rewards::new(ledger, FenceClient::connect(servers).await?))
+}
+
+async fn play(rewards: &Rewards) -> Result<i64, RewardError> {
+    rewards.grant(42, "s34:rank-3", [("gold", 500)]).await?;
+
+    let sale = rewards.spend(42, "shop:7", [("gold", 100)]);
+    sale.items([("sword", 1)]).await?;
+
+    let purchase = rewards.grant(42, "purchase:pi_1", [("gold", 200)]);
+    purchase.source_key("pi_1").await?;
+    rewards.void_source("pi_1", "refunded").await?;
+
+    rewards.balance(42, "gold").await
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_paused_worker_is_refused() -> Result<(), Box<dyn Error>> {
+    let store = fence_client::testing::TestStore::start().await;
+    let rewards = Rewards::new(Ledger::in_memory(), store.client());
+    let (worker, kit) = store.client_with_kit();
+    let lease = worker.lease("lock:player-42").acquire().await?;
+    kit.pause();
+    rewards.grant(42, "rank-3", [("gold", 500)]).await?; // Waits until the lease expires.
+
+    let late = reward_ledger::Claim::builder(lease.fence(), 42, "rank-2".parse()?, 900);
+    let outcome = rewards.ledger().claim(late.item("gold").build()?).await?;
+    assert_eq!(outcome.name(), "stale-token");
+    assert_eq!(rewards.balance(42, "gold").await?, 500);
+    Ok(())
 }
 
 #[tokio::test]
 async fn the_guides_code_grants_a_reward() {
     let page = include_str!("../../docs/start/rust.md");
-    let (_, rest) = page.split_once("```rust\n").unwrap();
-    let (code, _) = rest.split_once("```").unwrap();
-    assert!(include_str!("rust_guide.rs").contains(code), "{code}");
+    for block in page.split("```rust\n").skip(1) {
+        let (code, _) = block.split_once("```").unwrap();
+        assert!(include_str!("rust_guide.rs").contains(code), "{code}");
+    }
 
-    let node = tests::Launch::in_memory().start();
-    let outcome = pay(&node.resp().to_string()).await.unwrap();
-    assert!(matches!(outcome, ClaimOutcome::Applied(_)), "{outcome:?}");
+    let (node, dir) = (tests::Launch::in_memory().start(), tempfile::tempdir().unwrap());
+    for _ in 0..2 {
+        let rewards = open(&node.resp().to_string(), dir.path()).await.unwrap();
+        assert_eq!(play(&rewards).await.unwrap(), 400);
+        rewards.ledger().close().await.unwrap();
+    }
 }

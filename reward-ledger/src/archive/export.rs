@@ -88,7 +88,11 @@ impl Exporter {
         // Read after the snapshot, because a change of a setting is valid for all rows before it.
         let settings = Some(self.ledger.settings().await?).filter(|it| *it != Settings::default());
         let format = match &settings {
-            Some(settings) if settings.values().contains_key("wallet_spends") => FORMAT_WITH_SPENDS,
+            Some(settings)
+                if settings.keeps_balances() || settings.values().contains_key("wallet_spends") =>
+            {
+                FORMAT_WITH_SPENDS
+            }
             Some(_) => FORMAT_WITH_SETTINGS,
             None => FORMAT,
         };

@@ -19,7 +19,7 @@ pub(crate) use import::import_from;
 pub use import::{ImportError, import};
 pub(crate) use reader::Reader;
 
-/// The format of a ledger whose wallet accepts spends. If it no longer does, older versions still refuse their receipts.
+/// The format of a ledger that accepts spends. If it no longer does, older versions still refuse their receipts.
 const FORMAT_WITH_SPENDS: u64 = 6;
 /// The format of a ledger that has settings. Others keep [`FORMAT`], which older versions read.
 const FORMAT_WITH_SETTINGS: u64 = 5;

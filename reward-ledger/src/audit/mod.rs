@@ -27,7 +27,7 @@ pub use violation::Violation;
 
 use crate::error::{StorageFailure, StoreError};
 use crate::store::{Entry, Store, TablePages};
-use crate::types::{ClaimId, PlayerId, UnixMillis};
+use crate::types::{ClaimId, PlayerId, UnixMillis, WalletDifference};
 use check::Checker;
 
 /// What a ledger is held to besides its own invariants.
@@ -83,9 +83,38 @@ pub(crate) async fn audit(
     for mut walk in others {
         walk.check(None, &mut checker).await?;
     }
+    let wallet_checked = match inspection.balances {
+        Some(pages) => check_balances(pages, |violation| checker.violated(violation)).await?,
+        None => false,
+    };
     let mut report = checker.finish();
+    report.wallet_checked = wallet_checked;
     report.warnings.extend(inspection.warning);
     Ok(report)
+}
+
+/// Returns whether all balances were compared. A corrupt row ends the comparison.
+async fn check_balances(
+    mut pages: Box<dyn TablePages<WalletDifference> + '_>,
+    mut found: impl FnMut(Violation),
+) -> Result<bool, StoreError> {
+    loop {
+        let (differences, is_last) = match pages.next().await {
+            Err(StoreError::Unavailable { failure, .. }) if failure.is_of_one_request() => {
+                let problem = format!("Balances: {}", lease_core::error_chain(&*failure));
+                found(Violation::UnreadableRow { problem });
+                return Ok(false);
+            }
+            page => page?,
+        };
+        differences
+            .into_iter()
+            .map(Violation::WalletDiffers)
+            .for_each(&mut found);
+        if is_last {
+            return Ok(true);
+        }
+    }
 }
 
 /// Goes through one table, a page at a time.

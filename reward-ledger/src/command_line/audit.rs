@@ -129,7 +129,7 @@ async fn audit_here(
     books.limit_to(period);
     let mut report = books.audit(ledger, say, progress_every(PROGRESS_ROWS)).await?;
     // Violations are printed as they are found, so only the counts are carried over.
-    report.wallet_checked = early.wallet_checked;
+    report.wallet_checked |= early.wallet_checked;
     report.receipts += early.receipts;
     report.violations_found += early.violations_found;
     Ok(json!(json::AuditReport::counts(&report)))
@@ -177,7 +177,7 @@ async fn audit_there(
     let mut last = Fields::of(remote.lines(request, take).await?)?;
     match (last.take("report"), last.take("problem")) {
         // An older service omits the field.
-        (Some(report), _) => Ok(json::merged(report, json!({ "wallet_checked": false }))),
+        (Some(report), _) => Ok(json::merged(json!({ "wallet_checked": false }), report)),
         (None, Some(problem)) => Err(Problem::new(503, problem).into()),
         (None, None) => Err("the audit was cut off; see the service's log".into()),
     }

@@ -217,11 +217,10 @@ async fn keep_reloading(mut hangup: Signal, mut reload: impl FnMut() + Send + 's
 }
 
 async fn warn_of_wallet(ledger: &Ledger) {
-    if ledger
-        .settings()
-        .await
-        .is_ok_and(|settings| settings.values().contains_key("wallet"))
-    {
+    let settings = ledger.settings().await.unwrap_or_default();
+    if settings.keeps_balances() {
+        tracing::warn!("this ledger keeps balances, so --target receives no entries");
+    } else if settings.values().contains_key("wallet") {
         tracing::warn!(
             "a wallet function is registered; on PostgreSQL, it receives the entries instead of --target"
         );

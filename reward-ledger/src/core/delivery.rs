@@ -18,6 +18,15 @@ pub(crate) fn begin(at: UnixMillis) -> DeliveryProgress {
     }
 }
 
+/// A new row whose entry changes its balance in the same commit.
+pub(crate) fn credited(at: UnixMillis) -> DeliveryProgress {
+    DeliveryProgress {
+        state: DeliveryState::Delivered { at },
+        note: Note::new(DeliveryProgress::CREDITED),
+        ..begin(at)
+    }
+}
+
 /// The note of a pruned row.
 const PRUNED: &str = "pruned";
 

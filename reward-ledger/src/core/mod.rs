@@ -16,13 +16,6 @@ mod payment_reply;
 mod payment_tests;
 pub(crate) mod reversal;
 mod rules;
-#[cfg_attr(
-    not(test),
-    expect(
-        dead_code,
-        reason = "the embedded stores keep no balances, so only SQL spends"
-    )
-)]
 pub(crate) mod spend;
 #[cfg(test)]
 pub(crate) mod spend_tests;

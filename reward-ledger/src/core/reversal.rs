@@ -30,6 +30,7 @@ impl ReversalOutcome {
 
 /// The result of voiding an event.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[must_use = "the request may have been refused"]
 #[non_exhaustive]
 pub enum VoidOutcome {
     /// The event was not granted, and now never will be.

@@ -14,6 +14,7 @@ mod tests;
 use std::cmp::Ordering;
 use std::fmt;
 use std::hash::{Hash, Hasher};
+use std::str::FromStr;
 use std::sync::Arc;
 
 pub use builder::EventIdBuilder;
@@ -237,6 +238,14 @@ fn forbidden_character(text: &str) -> Option<char> {
         c.is_whitespace() || c.is_control() || c == '\u{fffd}' || (spelling::is_invisible(c) && !joins)
     });
     found.map(|(_, c)| c)
+}
+
+impl FromStr for RewardEventId {
+    type Err = InvalidEventId;
+
+    fn from_str(text: &str) -> Result<Self, InvalidEventId> {
+        Self::parse(text)
+    }
 }
 
 impl AsRef<str> for RewardEventId {

@@ -32,13 +32,10 @@ impl Ledger {
     /// # Cancel safety
     /// A dropped call may or may not have changed the type.
     pub async fn set_player_id_type(&self, id_type: PlayerIdType) -> Result<(), SettingError> {
-        let changed = self.store.set_player_id_type(id_type).await;
-        changed.map_err(|error| match error.own_trouble() {
-            Some(StorageFailure::SettingRefused { problem }) => SettingError::Refused {
-                problem: problem.clone(),
-            },
-            Some(_) | None => error.into(),
-        })
+        self.store
+            .set_player_id_type(id_type)
+            .await
+            .map_err(setting_error)
     }
 
     pub(crate) async fn player_id_type(&self) -> Result<PlayerIdType, StoreError> {
@@ -46,7 +43,7 @@ impl Ledger {
     }
 
     /// The player that a lookup of this spelling means.
-    pub(super) async fn resolve(&self, player: PlayerId) -> Result<PlayerId, StoreError> {
+    pub(crate) async fn resolve(&self, player: PlayerId) -> Result<PlayerId, StoreError> {
         if !player.depends_on_type() {
             return Ok(player);
         }
@@ -73,6 +70,15 @@ impl Ledger {
             }
         }
         prepare(self.player_id_type().await?)?.await
+    }
+}
+
+pub(super) fn setting_error(error: StoreError) -> SettingError {
+    match error.own_trouble() {
+        Some(StorageFailure::SettingRefused { problem }) => SettingError::Refused {
+            problem: problem.clone(),
+        },
+        Some(_) | None => error.into(),
     }
 }
 

@@ -286,6 +286,7 @@ fn body(delivery: &Delivery) -> String {
         "reward_event_id": receipt.event().as_str(),
         "item": receipt.item().as_str(),
         "amount": receipt.amount().to_string(),
+        "signed_amount": delivery.signed_amount().to_string(),
         "resource": receipt.claim().resource().map(|name| String::from_utf8_lossy(name.as_bytes())),
         "fence_token": receipt.token().map(|token| token.get().to_string()),
         "reason": delivery.reversal.as_ref().map(|reversal| reversal.reason.as_str()),
@@ -350,6 +351,27 @@ mod tests {
                 expected,
                 "{value}"
             );
+        }
+    }
+}
+
+#[cfg(test)]
+mod body_tests {
+    use crate::{Ledger, MemoryStore, OutboxQuery, Rewards};
+
+    #[tokio::test]
+    async fn only_the_signed_amount_of_a_reversal_is_negative() {
+        let rewards = Rewards::unfenced(Ledger::open(MemoryStore::new()));
+        rewards.grant(42, "pack", [("gold", 500)]).await.unwrap();
+        rewards.void_event(42, "pack", "refunded").await.unwrap();
+        let page = rewards
+            .ledger()
+            .deliveries(OutboxQuery::All, None, 9)
+            .await
+            .unwrap();
+        for (row, signed) in [(0, "500"), (1, "-500")] {
+            let body: serde_json::Value = super::body(&page.deliveries[row]).parse().unwrap();
+            assert_eq!([&body["amount"], &body["signed_amount"]], ["500", signed]);
         }
     }
 }

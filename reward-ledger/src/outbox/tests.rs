@@ -191,7 +191,7 @@ async fn l32_what_always_fails_is_dead_lettered_and_the_others_flow() {
         1,
         "listed, not dropped"
     );
-    ledger.retry_delivery(row.id).await.unwrap();
+    let _ = ledger.retry_delivery(row.id).await.unwrap();
     until(&publisher, |published| published.delivered == 2).await;
     assert_eq!(target.done(), ["grant/42/b", "grant/42/a"]);
 }
@@ -253,7 +253,7 @@ async fn a_row_of_unknown_outcome_is_only_asked_about_past_the_horizon() {
 
     target.tell_status();
     target.forget_everything();
-    ledger.retry_delivery(row.id).await.unwrap();
+    let _ = ledger.retry_delivery(row.id).await.unwrap();
     until(&publisher, |published| published.dead == 2).await;
     let row = first_row(&ledger).await;
     assert_eq!(
@@ -266,7 +266,7 @@ async fn a_row_of_unknown_outcome_is_only_asked_about_past_the_horizon() {
     // The person takes the risk, and is wrong.
     target.be(Mood::Well);
     let reason = Reason::new("the player says that it never came").unwrap();
-    ledger.resend_delivery(row.id, reason.clone()).await.unwrap();
+    let _ = ledger.resend_delivery(row.id, reason.clone()).await.unwrap();
     until(&publisher, |published| published.delivered == 1).await;
     assert_eq!(target.done_twice(), ["grant/42/a"]);
     let row = first_row(&ledger).await;

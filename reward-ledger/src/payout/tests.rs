@@ -156,7 +156,7 @@ fn a_file_without_a_usable_header_is_refused() {
 async fn nothing_is_paid_while_the_ledger_would_refuse_a_row() {
     let ledger = Ledger::open(MemoryStore::new());
     let event = RewardEventId::parse("e").unwrap();
-    ledger
+    let _ = ledger
         .void(2, &event, Reason::new("banned").unwrap())
         .await
         .unwrap();

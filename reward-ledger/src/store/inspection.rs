@@ -47,6 +47,8 @@ pub struct Inspection<'a> {
     pub(crate) warning: Option<String>,
     /// In the order of [`Table`].
     pub(crate) tables: [Box<dyn TablePages + 'a>; 5],
+    /// The balances that differ from their entries, if the ledger keeps balances.
+    pub(crate) balances: Option<Box<dyn TablePages<WalletDifference> + 'a>>,
 }
 
 /// The result of comparing a wallet with the ledger.

@@ -8,6 +8,7 @@
 //! | `f` | fence | resource |
 //! | `c` | claim | player, event |
 //! | `l` | ledger | player, claim id |
+//! | `b` | balance | player, canonical player id, a zero byte, item |
 //! | `o` | outbox | claim id |
 //! | `a` | attempt | length of the attempt id (1 byte), attempt id, token (0: unfenced) |
 //! | `r` | refusal, by age | time, attempt id, token |
@@ -47,6 +48,9 @@ impl Key {
             Self::Void(key, event) => join(b'y', &[&player(*key), event.as_bytes()]),
             Self::Source(key) => join(b'u', &[key.as_bytes()]),
             Self::Ledger(key, id) => join(b'l', &[&player(*key), &number(*id)]),
+            Self::Balance(key, id, item) => {
+                join(b'b', &[&player(*key), id.as_bytes(), &[0], item.as_bytes()])
+            }
             Self::Outbox(id) => join(b'o', &[&number(*id)]),
             Self::Reversal(id) => join(b'v', &[&number(*id)]),
             Self::Attempt(attempt, shown) => join(b'a', &[&counted(attempt.as_str()), &token(*shown)]),
@@ -95,6 +99,8 @@ impl Range {
             Self::Voids => vec![b'y'],
             Self::Ledger(None) | Self::StoredLedger => vec![b'l'],
             Self::Ledger(Some(key)) => join(b'l', &[&player(*key)]),
+            Self::Balances(None) => vec![b'b'],
+            Self::Balances(Some(key)) => join(b'b', &[&player(*key)]),
             Self::Outbox => vec![b'o'],
             Self::Attempts | Self::StoredAttempts => vec![b'a'],
             Self::AttemptsOf(attempt) => join(b'a', &[&counted(attempt.as_str())]),
@@ -179,6 +185,11 @@ impl<'a> Rest<'a> {
             b'y' => Key::Void(self.player()?, self.text(0)?.to_owned()),
             b'u' => Key::Source(self.text(0)?.to_owned()),
             b'l' => Key::Ledger(self.player()?, self.id()?),
+            b'b' => Key::Balance(
+                self.player()?,
+                self.terminated()?.to_owned(),
+                self.text(0)?.to_owned(),
+            ),
             b'o' => Key::Outbox(self.id()?),
             b'v' => Key::Reversal(self.id()?),
             b'a' => Key::Attempt(AttemptId::new(self.counted()?).ok()?, self.token()?),

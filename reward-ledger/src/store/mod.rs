@@ -19,6 +19,7 @@ pub(crate) mod payment_records;
 mod postgres;
 pub(crate) mod records;
 mod requests;
+mod rewards;
 mod rules;
 pub(crate) mod schema;
 
@@ -137,6 +138,10 @@ pub trait Store: Sealed + fmt::Debug + Send + Sync + 'static {
 
     /// Returns the next page of matching claims, with at most `rows_max` rows.
     fn find(&self, query: Query, after: Option<Cursor>, rows_max: usize) -> StoreFuture<'_, Records>;
+
+    /// Returns the calls behind [`Rewards`](crate::Rewards).
+    #[doc(hidden)]
+    fn rewards(&self) -> &dyn rewards::RewardStore;
 
     // Fences.
 

@@ -83,6 +83,16 @@ impl Record for LedgerRow {
     const VERSION: u8 = 1;
 }
 
+/// The sum of a player's entries for one item.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct BalanceRow {
+    pub(crate) amount: i64,
+}
+
+impl Record for BalanceRow {
+    const VERSION: u8 = 1;
+}
+
 /// The answer to one attempt with one token, and what the attempt id is bound to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct AttemptRow {

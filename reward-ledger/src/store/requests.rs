@@ -129,6 +129,7 @@ pub(crate) enum Amendment {
 
 /// The result of retrying or discarding an outbox row, with the row in its current state.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[must_use = "the request may have been refused"]
 #[non_exhaustive]
 pub enum Amended {
     /// The row was changed.

@@ -4,7 +4,7 @@ use lease_core::{FenceToken, LeaseName};
 
 use super::outbox_records::{OutboxRow, ReversalRow};
 use super::payment_records::PaymentRow;
-use super::records::{AttemptRow, FenceRow, HeadRow, ImportRow, LedgerRow, SourceRow, VoidRow};
+use super::records::{AttemptRow, BalanceRow, FenceRow, HeadRow, ImportRow, LedgerRow, SourceRow, VoidRow};
 use crate::error::{Cause, StorageFailure};
 use crate::event_id::RewardEventId;
 use crate::types::{AttemptId, ClaimId, Partition, PlayerId, Receipt, Settings, UnixMillis};
@@ -78,6 +78,7 @@ tables! {
     Void "void" void(player: PlayerKey, canonical_event: String) -> VoidRow;
     Source "source key" source(source_key: String) -> SourceRow;
     Ledger "ledger" ledger(player: PlayerKey, id: ClaimId) -> LedgerRow;
+    Balance "balance" balance(player: PlayerKey, canonical_player: String, item: String) -> BalanceRow;
     Outbox "outbox" outbox(id: ClaimId) -> OutboxRow;
     Reversal "reversal" reversal(claim: ClaimId) -> ReversalRow;
     Attempt "attempt" attempt(attempt: AttemptId, token: Option<FenceToken>) -> AttemptRow;
@@ -116,6 +117,7 @@ pub(crate) enum Range {
     Voids,
     Ledger(Option<PlayerKey>),
     StoredLedger,
+    Balances(Option<PlayerKey>),
     Outbox,
     Attempts,
     StoredAttempts,

@@ -1,5 +1,17 @@
 /// A claim's sequence number in the ledger. Numbers start at 1 and increase.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
+#[derive(
+    Debug,
+    Clone,
+    Copy,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    derive_more::Display,
+    serde::Serialize,
+    serde::Deserialize,
+)]
 pub struct ClaimId(u64);
 
 impl ClaimId {

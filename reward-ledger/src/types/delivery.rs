@@ -34,6 +34,16 @@ impl Delivery {
         }
     }
 
+    /// What the target must add to the balance. It is negative for the reversal of a grant, whose receipt has the
+    /// original, positive amount.
+    #[must_use]
+    pub fn signed_amount(&self) -> i64 {
+        match self.reversal {
+            Some(_) => -self.receipt.signed_amount(),
+            None => self.receipt.signed_amount(),
+        }
+    }
+
     pub(crate) const fn kind(&self) -> &'static str {
         match self.reversal {
             Some(_) => "reverse",
@@ -66,6 +76,9 @@ pub struct DeliveryProgress {
 }
 
 impl DeliveryProgress {
+    /// The note of a row that was applied in its own transaction.
+    pub(crate) const CREDITED: &str = "credited";
+
     /// The current state.
     #[must_use]
     pub const fn state(&self) -> &DeliveryState {
@@ -111,7 +124,7 @@ impl DeliveryProgress {
     /// Whether the application applied the row in its own transaction, so that it counts as delivered without being sent.
     #[must_use]
     pub fn is_credited(&self) -> bool {
-        matches!(self.state, DeliveryState::Delivered { .. }) && self.note.as_str() == "credited"
+        matches!(self.state, DeliveryState::Delivered { .. }) && self.note.as_str() == Self::CREDITED
     }
 
     /// For the row of a reversal, why its amount is still owed. A player owes nothing for a grant that was never applied.

@@ -47,6 +47,13 @@ impl PlayerId {
         }
     }
 
+    /// Creates the id that is written as this number.
+    // With `From<u64>`, an integer literal would no longer be inferred as `i64`.
+    #[must_use]
+    pub fn from_u64(value: u64) -> Self {
+        i64::try_from(value).map_or_else(|_| Self::of_text(&value.to_string()), Self::new)
+    }
+
     /// Parses a number, a UUID, or 1 to 64 ASCII letters, digits and `- _ . : @ | + =`.
     ///
     /// # Errors
@@ -97,7 +104,6 @@ impl PlayerId {
     }
 
     /// Parses an id that is valid under any type, for a ledger to validate.
-    #[cfg(feature = "server")]
     pub(crate) fn parse_untyped(text: &str) -> Result<Self, InvalidField> {
         Self::parse(text).or_else(|_| super::PlayerIdType::Text.parse(text))
     }

@@ -13,11 +13,14 @@ const PLAYER_ID_TYPE: &str = "player_id_type";
 #[serde(try_from = "BTreeMap<String, String>", into = "BTreeMap<String, String>")]
 pub struct Settings {
     pub(crate) player_id_type: PlayerIdType,
-    /// Those that this crate only keeps, such as `wallet`.
+    /// Those that need no parsing, such as `wallet`.
     others: BTreeMap<String, String>,
 }
 
 impl Settings {
+    /// Present if an embedded ledger keeps balances.
+    pub(crate) const BALANCES: &str = "balances";
+
     /// Returns the type of player id.
     #[must_use]
     pub const fn player_id_type(&self) -> PlayerIdType {
@@ -30,6 +33,16 @@ impl Settings {
         let mut values = self.others.clone();
         values.insert(PLAYER_ID_TYPE.to_owned(), self.player_id_type.to_string());
         values
+    }
+
+    /// Returns whether the ledger [keeps balances](crate::Ledger::keep_balances).
+    #[must_use]
+    pub fn keeps_balances(&self) -> bool {
+        self.others.contains_key(Self::BALANCES)
+    }
+
+    pub(crate) fn keep_balances(&mut self) {
+        self.others.insert(Self::BALANCES.to_owned(), "kept".to_owned());
     }
 
     /// Takes over those settings of `other` that do not have their default.

@@ -2,7 +2,19 @@ use std::time::Duration;
 
 /// A wall-clock time in milliseconds since 1970-01-01 UTC. It is used for display, for expiring stored rejections and
 /// for deduplication windows, never for deciding whether a claim is granted.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
+#[derive(
+    Debug,
+    Clone,
+    Copy,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    derive_more::Display,
+    serde::Serialize,
+    serde::Deserialize,
+)]
 #[display("{_0} ms")]
 pub struct UnixMillis(u64);
 

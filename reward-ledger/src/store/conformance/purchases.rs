@@ -180,7 +180,7 @@ pub(super) async fn a_bundle_is_granted_and_cancelled_whole(open: LedgerBuilder)
     }
     assert_eq!(net(&ledger, player(UUID)).await, ["5 gems", "500 gold", "1 key"]);
     for name in ["pack", "pack", "late"] {
-        ledger.void(player(UUID), &event(name), reason()).await.unwrap();
+        let _ = ledger.void(player(UUID), &event(name), reason()).await.unwrap();
     }
     assert_eq!(bundle(&ledger, "late", &[("gems", 5)]).await, ["voided"]);
     assert_eq!(net(&ledger, player(UUID)).await, ["0 gems", "0 gold", "0 key"]);
@@ -189,11 +189,11 @@ pub(super) async fn a_bundle_is_granted_and_cancelled_whole(open: LedgerBuilder)
 
 pub(super) async fn an_import_keeps_voids_and_source_keys(from: LedgerBuilder, into: LedgerBuilder) {
     let (from, into) = (from.open(), into.open());
-    from.void(player(UUID), &event("pack#2"), reason()).await.unwrap();
+    let _ = from.void(player(UUID), &event("pack#2"), reason()).await.unwrap();
     let refunded = from.void_source("refunded", reason()).await.unwrap();
     applied(claim(&from, gold(7, 2, "cs").source_key("once").source_once()).await);
     assert_eq!(bundle(&from, "pack", &[("gems", 5)]).await, ["applied"; 2]);
-    from.void(player(UUID), &event("late"), reason()).await.unwrap();
+    let _ = from.void(player(UUID), &event("late"), reason()).await.unwrap();
     begin(&into, ImportStart::GoOn).await;
     assert_eq!(put_in(&into, &export(&from).await).await, Some(Restored::Done));
     into.store().finish_import().await.unwrap();

@@ -79,7 +79,7 @@ pub(super) async fn players_with_one_key_never_get_each_others_claims(open: Ledg
         ledger.reverse(twin, &event("daily"), reason()).await.unwrap(),
         ReversalOutcome::NotFound
     );
-    ledger.void(player(UUID), &event("late"), reason()).await.unwrap();
+    let _ = ledger.void(player(UUID), &event("late"), reason()).await.unwrap();
     for name in ["daily", "late"] {
         let voided = ledger.void(twin, &event(name), reason()).await.unwrap();
         assert_eq!(voided, VoidOutcome::Refused(VoidRefusal::SharedHash));

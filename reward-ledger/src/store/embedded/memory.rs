@@ -32,6 +32,15 @@ impl MemoryStore {
         Self::with(Protections::ALL)
     }
 
+    #[expect(clippy::expect_used, reason = "a new store is open and empty")]
+    pub(crate) fn with_balances() -> Self {
+        let store = Self::new();
+        store
+            .write(|it| it.keep_balances())
+            .expect("an empty store accepts the setting");
+        store
+    }
+
     /// Creates an empty store for a negative-control test.
     #[cfg(any(test, feature = "test-util"))]
     #[must_use]

@@ -1,5 +1,6 @@
 //! The stores inside one process: memory and sled. They run the same transactions over ordered rows.
 
+mod balance_audit;
 pub(super) mod memory;
 mod pages;
 mod queries;

@@ -53,6 +53,7 @@ fn entry(rows: &dyn Rows, row: Row) -> Joined {
         | Row::Spelling(..)
         | Row::Void(..)
         | Row::Source(..)
+        | Row::Balance(..)
         | Row::Reversal(..)
         | Row::Index(_)
         | Row::Corrupt(..) => Err(row.unreadable()),

@@ -6,6 +6,7 @@ use std::pin::Pin;
 use lease_core::LeaseName;
 use tokio::sync::watch;
 
+use super::balance_audit::BalanceAudit;
 use super::rows::Rows as _;
 use super::transaction::{
     Transaction, find_receipt, join_record, read_fence_state, read_payments, read_receipt, read_redeemer,
@@ -17,6 +18,7 @@ use crate::core::{
 };
 use crate::error::StorageFailure;
 use crate::event_id::RewardEventId;
+use crate::store::rewards::{Decided, RewardStore};
 use crate::store::{
     AmendRequest, Amended, Archived, BatchRequest, ClaimRecord, ClaimRequest, Cursor, Deliveries, Entry,
     Health, ImportStart, Inspection, LeaseRequest, LeasedRows, OutboxQuery, PaymentQuery, Payments,
@@ -24,8 +26,9 @@ use crate::store::{
     Snapshot, Standing, Store, StoreFuture, Table, TablePages, split_failure,
 };
 use crate::types::{
-    AttemptId, Claim, ClaimId, FenceState, OrderId, PaymentAttempt, PaymentStart, PlayerId, PlayerIdType,
-    Receipt, Settings, Settled, SourceVoid, UnixMillis, Void,
+    AttemptId, Claim, ClaimId, FenceState, Item, OrderId, PaymentAttempt, PaymentStart, PlayerId,
+    PlayerIdType, Receipt, RewardRecord, RewardResult, Settings, Settled, SourceVoid, UnixMillis, Void,
+    VoidResult,
 };
 
 /// A store over ordered rows.
@@ -57,6 +60,10 @@ pub(crate) trait RowStore: Sealed + fmt::Debug + Send + Sync + 'static {
 }
 
 impl<S: RowStore> Store for S {
+    fn rewards(&self) -> &dyn RewardStore {
+        self
+    }
+
     fn claim(&self, request: ClaimRequest) -> StoreFuture<'_, ClaimOutcome> {
         self.serve(move |transaction| {
             transaction.forget_refusals(request.forget_before)?;
@@ -224,13 +231,20 @@ impl<S: RowStore> Store for S {
             Table::Payments,
         ];
         Box::pin(async move {
-            let counts = self.run(1, |it| Ok((it.last_number(), it.rows().derived_attempts())));
-            let (upto, derived_attempts) = counts.await?;
+            let counts = self.run(1, |it| {
+                Ok((
+                    it.last_number(),
+                    it.rows().derived_attempts(),
+                    it.keeps_balances(),
+                ))
+            });
+            let (upto, derived_attempts, keeps_balances) = counts.await?;
             Ok(Inspection {
                 upto,
                 derived_attempts,
                 sequence_fault: None,
                 warning: None,
+                balances: keeps_balances.then(|| Box::new(BalanceAudit::new(self)) as Box<_>),
                 tables: tables.map(|table| Box::new(Pages(self, table, None)) as Box<dyn TablePages + '_>),
             })
         })
@@ -287,6 +301,36 @@ impl<S: RowStore> Store for S {
 
     fn close(&self) -> StoreFuture<'_, ()> {
         RowStore::close(self)
+    }
+}
+
+impl<S: RowStore> RewardStore for S {
+    fn apply_reward(&self, request: BatchRequest) -> StoreFuture<'_, Decided<RewardResult>> {
+        self.run(request.claims.len(), move |it| it.apply_reward(&request))
+    }
+
+    fn refund_event(&self, void: Void) -> StoreFuture<'_, Decided<VoidResult>> {
+        self.serve(move |it| it.refund_event(&void))
+    }
+
+    fn refund_source(&self, void: SourceVoid) -> StoreFuture<'_, Decided<VoidResult>> {
+        self.serve(move |it| it.refund_source(&void))
+    }
+
+    fn reward(
+        &self,
+        player: PlayerId,
+        event: RewardEventId,
+    ) -> StoreFuture<'_, Decided<Option<RewardRecord>>> {
+        self.serve(move |it| it.reward(player, &event))
+    }
+
+    fn balance(&self, player: PlayerId, item: Item) -> StoreFuture<'_, Decided<i64>> {
+        self.serve(move |it| it.balance(player, &item))
+    }
+
+    fn keep_balances(&self) -> StoreFuture<'_, ()> {
+        self.serve(|it| it.keep_balances())
     }
 }
 

@@ -177,7 +177,7 @@ async fn each_refusal_has_its_sqlstate() {
         return;
     }
     let (_, ledger, session) = opened().await;
-    ledger.void(1, &event("refunded"), refund()).await.unwrap();
+    let _ = ledger.void(1, &event("refunded"), refund()).await.unwrap();
     for &(arguments, expected) in CLAIMS {
         let call = format!("ledger_claim({arguments})");
         assert_eq!(outcome(&session, &call).await, expected, "{call}");
@@ -382,7 +382,7 @@ async fn an_older_process_cannot_grant_a_voided_event() {
         return;
     }
     let (_, ledger, session) = opened().await;
-    ledger.void(42, &event("s:player-42:a"), refund()).await.unwrap();
+    let _ = ledger.void(42, &event("s:player-42:a"), refund()).await.unwrap();
     let insert = "INSERT INTO reward_claim \
          (claim_id, player_id, reward_event_id, item, amount, attempt_id, recorded_at_ms, updated_at, receipt) \
          VALUES (1, 42, $1, '', 1, 'a', 0, now(), \

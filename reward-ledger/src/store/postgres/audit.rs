@@ -77,6 +77,7 @@ pub(super) async fn inspect(reads: Arc<Pool>) -> Result<Inspection<'static>, Sto
         (payments, |row| Table::Payments.entry(payment(row))),
     ];
     Ok(Inspection {
+        balances: None,
         // A snapshot has all rows of a claim or none.
         upto: ClaimId::new(u64::MAX),
         sequence_fault: fault.as_ref().map(describe),

@@ -68,6 +68,9 @@ mod preflight;
 #[cfg(test)]
 mod queue_tests;
 mod reversals;
+mod rewards;
+#[cfg(test)]
+mod rewards_tests;
 mod scan;
 #[cfg(test)]
 mod scan_tests;
@@ -145,6 +148,8 @@ pub struct PostgresStore {
     reads: Arc<Pool>,
     /// Held by the export that is in progress.
     export: Arc<Semaphore>,
+    /// Held while a blocked grant or spend is retried, so that such calls leave a connection to the others.
+    blocked_reward: Semaphore,
     monitor: Arc<Monitor>,
     /// Becomes true after a clean close. Its sender is dropped when the store's tasks end.
     closed: watch::Receiver<bool>,
@@ -211,6 +216,7 @@ impl PostgresStore {
             writes,
             reads,
             export: Arc::new(Semaphore::new(1)),
+            blocked_reward: Semaphore::new(1),
             monitor,
             closed,
             runtime: Handle::current(),

@@ -22,6 +22,7 @@ use crate::core::{
 use crate::error::StoreError;
 use crate::event_id::RewardEventId;
 use crate::mutex::lock;
+use crate::store::rewards::RewardStore;
 use crate::store::{
     AmendRequest, Amended, Archived, BatchRequest, ClaimRecord, ClaimRequest, Cursor, Deliveries, Health,
     ImportStart, Inspection, LeaseRequest, LeasedRows, OutboxQuery, PaymentQuery, Payments, PruneRequest,
@@ -77,6 +78,10 @@ impl Store for PostgresStore {
         restore(rows: Vec<Archived>, exported_at: UnixMillis) -> Restored = Import, import::restore;
         set_player_id_type(id_type: PlayerIdType) -> () = Exclusive, settings::set_player_id_type;
         restore_settings(exported: Settings) -> () = Import, settings::restore;
+    }
+
+    fn rewards(&self) -> &dyn RewardStore {
+        self
     }
 
     fn claim(&self, request: ClaimRequest) -> StoreFuture<'_, ClaimOutcome> {

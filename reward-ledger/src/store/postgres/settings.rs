@@ -36,7 +36,8 @@ pub(super) async fn set_player_id_type(link: &Link, id_type: &PlayerIdType) -> R
 pub(super) async fn restore(link: &Link, settings: &Settings) -> Result<(), Trouble> {
     let stored = read(link).await?.values();
     for (name, value) in BTreeMap::from(settings.clone()) {
-        if stored.get(&name) != Some(&value) {
+        // Only an embedded ledger keeps its own balances.
+        if name != Settings::BALANCES && stored.get(&name) != Some(&value) {
             link.rows(ACTION, PUT, &[&name, &value]).await?;
         }
     }

@@ -296,7 +296,7 @@ async fn an_older_delivery_can_be_voided_but_not_credited_again() {
     let deliver = "UPDATE reward_outbox SET state = 'delivered', due_ms = NULL, ended_ms = 1; \
          UPDATE wallet SET balance = 500 WHERE player = 7";
     expect(&session, &[(WALLET, ""), (deliver, ""), (REGISTER, "0")]).await;
-    ledger.resend_delivery(ClaimId::new(1), refund()).await.unwrap();
+    let _ = ledger.resend_delivery(ClaimId::new(1), refund()).await.unwrap();
     let steps = [
         (TOTAL, "500"),
         (&VOID_EVENT.replace("pack", "rank-undefined"), "23514"),

@@ -27,7 +27,7 @@ pub(super) const DATABASE: &str = "sled";
 const FORMAT: u32 = 5;
 /// Replaces [`FORMAT`] when a setting or a payment's details are first stored, which older versions cannot read.
 const FORMAT_WITH_SETTINGS: u32 = 6;
-/// Replaces either when a spend is first stored.
+/// Replaces either when a spend is first stored, or the ledger starts to keep balances.
 const FORMAT_WITH_SPENDS: u32 = 7;
 pub(super) const FORMAT_KEY: &[u8] = b"mformat";
 /// The oldest format that is converted when it is opened.
@@ -227,6 +227,9 @@ pub(super) fn panic_text(panic: &(dyn Any + Send)) -> String {
 /// The format that a row requires, if [`FORMAT`] cannot hold it.
 pub(super) fn format_for(row: &Row) -> Option<u32> {
     if matches!(row, Row::Claim(.., receipt) if receipt.is_spend()) {
+        return Some(FORMAT_WITH_SPENDS);
+    }
+    if matches!(row, Row::Settings(settings) if settings.keeps_balances()) {
         return Some(FORMAT_WITH_SPENDS);
     }
     let has_details = matches!(row, Row::Payment(_, payment) if payment.details.is_some());

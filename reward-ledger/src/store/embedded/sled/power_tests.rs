@@ -171,9 +171,18 @@ async fn grant_group(ledger: &Ledger, number: u64) -> Vec<Receipt> {
     }
 }
 
+/// Where the ledger's entries go.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum Mode {
+    #[default]
+    Outbox,
+    Balances,
+}
+
 /// How ledgers fared that a cut had left.
 #[derive(Debug, Default)]
 struct Fared {
+    mode: Mode,
     with_the_group: u64,
     without_it: u64,
     broken: Vec<String>,
@@ -182,7 +191,7 @@ struct Fared {
 impl Fared {
     /// Opens what a cut left and looks for all that was acknowledged.
     async fn look(&mut self, image: &Image, acknowledged: &[Receipt], cut_off: &[Receipt], context: &str) {
-        match judge(image, acknowledged, cut_off).await {
+        match judge(image, acknowledged, cut_off, self.mode).await {
             Ok(0) => self.with_the_group += 1,
             Ok(missing) if missing == cut_off.len() => self.without_it += 1,
             Ok(missing) => self.broken.push(format!("{context}: {missing} of a group")),
@@ -192,7 +201,12 @@ impl Fared {
 }
 
 /// How many claims of the group that was cut off are missing, or what else is wrong.
-async fn judge(image: &Image, acknowledged: &[Receipt], cut_off: &[Receipt]) -> Result<usize, String> {
+async fn judge(
+    image: &Image,
+    acknowledged: &[Receipt],
+    cut_off: &[Receipt],
+    mode: Mode,
+) -> Result<usize, String> {
     let dir = tempfile::tempdir().unwrap();
     put(image, &dir.path().join("sled"));
     let store = SledStore::open_with(config(dir.path()).build().unwrap());
@@ -209,7 +223,8 @@ async fn judge(image: &Image, acknowledged: &[Receipt], cut_off: &[Receipt]) -> 
         missing += usize::from(found.map_err(|error| format!("{error:?}"))?.is_none());
     }
     let report = ledger.audit().await.map_err(|error| format!("{error:?}"))?;
-    if !report.is_clean() {
+    // The audit also compares each balance with the claims that survived.
+    if !report.is_clean() || report.wallet_checked != (mode == Mode::Balances) {
         return Err(format!("{:?}", report.violations));
     }
     ledger.close().await.map_err(|error| format!("{error:?}"))?;
@@ -217,7 +232,7 @@ async fn judge(image: &Image, acknowledged: &[Receipt], cut_off: &[Receipt]) -> 
 }
 
 /// Cuts the power in every group once it is written and not yet synced, until something is broken.
-async fn under_cuts(protections: Protections, seed: u64) -> Fared {
+async fn under_cuts(protections: Protections, seed: u64, mode: Mode) -> Fared {
     let dir = tempfile::tempdir().unwrap();
     let images = Arc::new(Mutex::new(Images::default()));
     let config = config(dir.path())
@@ -226,10 +241,20 @@ async fn under_cuts(protections: Protections, seed: u64) -> Fared {
         .build()
         .unwrap();
     let ledger = Ledger::open(SledStore::open_with(config).unwrap());
+    if mode == Mode::Balances {
+        ledger.keep_balances().await.unwrap();
+    }
     let mut random = numbers(seed);
-    let mut fared = Fared::default();
+    let mut fared = Fared {
+        mode,
+        ..Fared::default()
+    };
     let mut receipts = Vec::new();
-    for number in 0..GROUPS {
+    let groups = match mode {
+        Mode::Outbox => GROUPS,
+        Mode::Balances => FIRST_CUT + 3,
+    };
+    for number in 0..groups {
         let group = grant_group(&ledger, number).await;
         let (before, written) = {
             let images = images.lock().unwrap();
@@ -250,15 +275,27 @@ async fn under_cuts(protections: Protections, seed: u64) -> Fared {
 
 #[tokio::test]
 async fn a_power_cut_loses_nothing_acknowledged_and_tears_no_group() {
-    let fared = under_cuts(Protections::ALL, 11_030).await;
+    let fared = under_cuts(Protections::ALL, 11_030, Mode::Outbox).await;
     assert_eq!(fared.broken, Vec::<String>::new());
     // An answer that had not waited for its barrier would have been a lie.
+    assert!(fared.without_it > 0, "the cuts were real: {fared:?}");
+}
+
+#[tokio::test]
+async fn a_power_cut_leaves_each_balance_equal_to_its_claims() {
+    let fared = under_cuts(Protections::ALL, 11_030, Mode::Balances).await;
+    assert_eq!(fared.broken, Vec::<String>::new());
     assert!(fared.without_it > 0, "the cuts were real: {fared:?}");
 }
 
 /// The negative control: sled takes what it flushed for durable.
 #[tokio::test]
 async fn without_the_hold_a_power_cut_loses_what_was_acknowledged() {
-    let fared = under_cuts(Protections::all_without(Protection::LogHold), 11_030).await;
+    let fared = under_cuts(
+        Protections::all_without(Protection::LogHold),
+        11_030,
+        Mode::Outbox,
+    )
+    .await;
     assert!(!fared.broken.is_empty(), "{fared:?}");
 }

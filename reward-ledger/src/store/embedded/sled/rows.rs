@@ -264,6 +264,7 @@ impl SledRows {
             | Key::Spelling(..)
             | Key::Void(..)
             | Key::Source(_)
+            | Key::Balance(..)
             | Key::Reversal(_)
             | Key::Payment(_)
             | Key::Malformed(_) => return Ok(None),

@@ -85,6 +85,7 @@ fn export(rows: &dyn Rows, row: &Row) -> Result<Option<Archived>, StorageFailure
         | Row::Settings(_)
         | Row::Spelling(..)
         | Row::Source(..)
+        | Row::Balance(..)
         | Row::Reversal(..)
         | Row::Index(_)
         | Row::Corrupt(..) => return Err(row.unreadable()),

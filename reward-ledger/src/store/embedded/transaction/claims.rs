@@ -8,8 +8,7 @@ use super::read::{
     read_void_against,
 };
 use crate::core::{
-    Attempt, BatchOutcome, ClaimOutcome, Decision, NextClaim, ReversalOutcome, View, decide, delivery,
-    reversal,
+    Attempt, BatchOutcome, ClaimOutcome, Effects, NextClaim, ReversalOutcome, View, decide, reversal,
 };
 use crate::error::StorageFailure;
 use crate::store::embedded::rows::Rows;
@@ -32,7 +31,10 @@ impl Transaction<'_> {
                 "a decision must come out the same when it is made again"
             );
         }
-        self.write(claim, &decision, at)?;
+        if let Some(rejected) = self.overflow(decision.effects.insert.as_ref())? {
+            return Ok(rejected);
+        }
+        self.write(claim, &decision.effects, at)?;
         self.with_reversal(decision.outcome)
     }
 
@@ -82,6 +84,7 @@ impl Transaction<'_> {
         reason: &Reason,
         at: UnixMillis,
     ) -> Result<ReversalOutcome, StorageFailure> {
+        self.check_reversible(claim)?;
         let outcome = reversal::reverse(
             Some(claim),
             join_reversal(&self.rows, claim)?,
@@ -98,7 +101,7 @@ impl Transaction<'_> {
                 );
                 return Err(StorageFailure::SpendNotVoided { problem });
             }
-            self.put_reversal(claim, reversal, &delivery::begin(at))?;
+            self.put_reversal(claim, reversal, &self.first_progress(at))?;
         }
         Ok(outcome)
     }
@@ -118,7 +121,7 @@ impl Transaction<'_> {
         ));
         self.put_outbox(reversal.id, None, &OutboxRow::of_reversal(claim, progress))?;
         self.head.last_claim = self.head.last_claim.max(reversal.id.get());
-        Ok(())
+        self.credit(claim, -claim.signed_amount())
     }
 
     pub(crate) fn put_claim(
@@ -153,7 +156,7 @@ impl Transaction<'_> {
             self.rows.index(entry, true);
         }
         self.head.last_claim = self.head.last_claim.max(claim_id.get());
-        Ok(())
+        self.credit(receipt, receipt.signed_amount())
     }
 
     fn next(&self, at: UnixMillis) -> NextClaim {
@@ -163,7 +166,7 @@ impl Transaction<'_> {
         }
     }
 
-    fn view(&self, claim: &Claim, at: UnixMillis) -> Result<View, StorageFailure> {
+    pub(super) fn view(&self, claim: &Claim, at: UnixMillis) -> Result<View, StorageFailure> {
         let applied = read_receipt(&self.rows, claim.player(), claim.event())?;
         let seen = match claim.resource() {
             Some(resource) => self.highest(resource)?,
@@ -243,14 +246,19 @@ impl Transaction<'_> {
         Ok(Attempt::Answered(body, first))
     }
 
-    fn write(&mut self, claim: &Claim, decision: &Decision, at: UnixMillis) -> Result<(), StorageFailure> {
-        if let Some(fence) = &decision.effects.raise {
+    pub(super) fn write(
+        &mut self,
+        claim: &Claim,
+        effects: &Effects,
+        at: UnixMillis,
+    ) -> Result<(), StorageFailure> {
+        if let Some(fence) = &effects.raise {
             self.raise_fence(fence)?;
         }
-        if let Some(receipt) = &decision.effects.insert {
-            self.put_claim(receipt, &delivery::begin(at))?;
+        if let Some(receipt) = &effects.insert {
+            self.put_claim(receipt, &self.first_progress(at))?;
         }
-        let answer = decision.effects.remember.as_ref();
+        let answer = effects.remember.as_ref();
         if let Some(row) = answer.and_then(|outcome| AttemptRow::of(&claim.body(), outcome, at)) {
             self.put_attempt(claim.attempt(), claim.token(), row);
         }

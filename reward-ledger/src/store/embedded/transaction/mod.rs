@@ -3,6 +3,7 @@
 //! Applying the writes as one, and making them durable, is the store's own business.
 
 mod archive;
+mod balances;
 mod claims;
 mod import;
 mod leasing;
@@ -10,6 +11,7 @@ mod outbox;
 mod payments;
 mod read;
 mod restore;
+mod rewards;
 mod settings;
 mod voids;
 
@@ -43,15 +45,18 @@ pub(crate) struct Transaction<'a> {
     /// The import that this ledger began with, if it did.
     import: Option<ImportRow>,
     id_type: PlayerIdType,
+    keeps_balances: bool,
 }
 
 impl<'a> Transaction<'a> {
     pub(crate) fn begin(rows: &'a dyn Rows, protections: Protections) -> Result<Self, StorageFailure> {
         let head = rows.head()?.unwrap_or_default();
+        let settings = rows.settings()?.unwrap_or_default();
         Ok(Self {
             head,
             import: rows.import()?,
-            id_type: rows.settings()?.unwrap_or_default().player_id_type(),
+            id_type: settings.player_id_type(),
+            keeps_balances: settings.keeps_balances(),
             rows: Overlay::new(rows),
             protections,
             forgotten: None,
@@ -111,12 +116,24 @@ impl<'a> Transaction<'a> {
     ) -> Result<T, StorageFailure> {
         let (savepoint, before) = (
             self.rows.savepoint(),
-            (self.head, self.forgotten, self.import, self.id_type),
+            (
+                self.head,
+                self.forgotten,
+                self.import,
+                self.id_type,
+                self.keeps_balances,
+            ),
         );
         let result = work(self);
         if !result.as_ref().is_ok_and(keeps) {
             self.rows.roll_back(savepoint);
-            (self.head, self.forgotten, self.import, self.id_type) = before;
+            (
+                self.head,
+                self.forgotten,
+                self.import,
+                self.id_type,
+                self.keeps_balances,
+            ) = before;
         }
         result
     }

@@ -11,7 +11,7 @@ use crate::store::embedded::rows::Rows;
 use crate::store::records::{AttemptRow, FenceRow};
 use crate::store::schema::{Key, Row, Tables as _};
 use crate::store::{Archived, ArchivedAttempt, ArchivedClaim, ArchivedGrant, Restored};
-use crate::types::{ClaimId, FenceState, PaymentAttempt, UnixMillis};
+use crate::types::{ClaimId, DeliveryState, FenceState, PaymentAttempt, UnixMillis};
 
 /// Why a row cannot be imported, if it cannot.
 type Problem = Option<String>;
@@ -54,6 +54,13 @@ impl Transaction<'_> {
     ) -> Result<Problem, StorageFailure> {
         let receipt = &claim.receipt;
         let id = receipt.claim_id();
+        let mut deliveries = claim.reversal.iter().map(|(_, it)| it).chain([&claim.progress]);
+        if self.keeps_balances && !deliveries.all(|it| matches!(it.state(), DeliveryState::Delivered { .. }))
+        {
+            return Ok(Some(format!(
+                "claim {id} or its reversal was not delivered, so a ledger that keeps balances cannot count it"
+            )));
+        }
         match read_receipt(&self.rows, receipt.player(), receipt.event())? {
             Some(there) if there != *receipt => {
                 return Ok(Some(format!("the event already has a different claim: {there}")));

@@ -23,6 +23,7 @@ impl Transaction<'_> {
         update(&mut settings);
         if settings != before {
             self.id_type = settings.player_id_type();
+            self.keeps_balances = settings.keeps_balances();
             self.rows.put(Row::Settings(settings));
         }
         Ok(())

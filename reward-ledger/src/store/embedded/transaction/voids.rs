@@ -21,6 +21,7 @@ impl Transaction<'_> {
         Ok(match (granted, earlier) {
             (Some(receipt), _) => {
                 let items = self.bundle(&receipt)?;
+                self.reverse_spend(&items, &void.reason, void.recorded_at)?;
                 VoidOutcome::Reversed(self.reverse_all(&items, &void.reason, void.recorded_at)?)
             }
             (None, Some(earlier)) => VoidOutcome::Replayed(earlier),
@@ -50,7 +51,7 @@ impl Transaction<'_> {
     }
 
     /// All items of a claim's bundle, or the claim alone.
-    fn bundle(&self, receipt: &Receipt) -> Result<Vec<Receipt>, StorageFailure> {
+    pub(super) fn bundle(&self, receipt: &Receipt) -> Result<Vec<Receipt>, StorageFailure> {
         let corrupt = |source| Key::claim(receipt.player(), receipt.event()).corrupt(source);
         let mut items = Vec::new();
         for (event, place) in bundle_events(receipt).map_err(corrupt)? {

@@ -285,7 +285,7 @@ impl Pair {
             amendment: self.dice.pick(&amendments),
             at: self.clock.now(),
         };
-        both!(self, |ledger| ledger.store().amend_outbox(request.clone()));
+        let _ = both!(self, |ledger| ledger.store().amend_outbox(request.clone()));
     }
 
     async fn pay(&mut self) {

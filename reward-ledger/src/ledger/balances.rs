@@ -1,0 +1,60 @@
+//! The ledger's own balances, and the write behind [`Rewards`](crate::Rewards).
+
+use super::Ledger;
+use super::settings::{all_typed, setting_error};
+use crate::error::SettingError;
+use crate::reward_error::RewardError;
+use crate::store::{BatchRequest, MemoryStore};
+use crate::types::{Authority, Bundle, RewardResult};
+
+impl Ledger {
+    /// Opens an empty ledger in memory that [keeps balances](Self::keep_balances), for tests.
+    #[must_use]
+    pub fn in_memory() -> Self {
+        Self::open(MemoryStore::with_balances())
+    }
+
+    /// Makes a ledger on sled or in memory keep the players' balances. Every claim and reversal then changes its balance in
+    /// its own commit, and nothing is left for a publisher. The setting is permanent, and the call can be repeated.
+    ///
+    /// ```
+    /// # use reward_ledger::{Ledger, MemoryStore};
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// let ledger = Ledger::open(MemoryStore::new());
+    /// ledger.keep_balances().await?;
+    /// assert!(ledger.audit().await?.wallet_checked);
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// [`SettingError::Refused`] if the ledger already has claims without balances, or is in PostgreSQL.
+    ///
+    /// # Cancel safety
+    /// A dropped call may or may not have changed the setting.
+    pub async fn keep_balances(&self) -> Result<(), SettingError> {
+        self.store.rewards().keep_balances().await.map_err(setting_error)
+    }
+
+    pub(crate) async fn apply_reward(
+        &self,
+        bundle: &Bundle,
+        authority: Authority,
+    ) -> Result<RewardResult, RewardError> {
+        let at = self.now();
+        let forget_before = at.before(self.config.refusals_kept);
+        let written = self.write_typed(|id_type| {
+            let mut claims = all_typed(bundle.claims(), id_type)?;
+            for claim in &mut claims {
+                claim.authority = authority.clone();
+            }
+            Ok(self.store.rewards().apply_reward(BatchRequest {
+                claims,
+                at,
+                forget_before,
+            }))
+        });
+        written.await?
+    }
+}

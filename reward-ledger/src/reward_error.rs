@@ -1,0 +1,121 @@
+use thiserror::Error;
+
+use crate::core::ConflictSubject;
+use crate::error::{StorageFailure, StoreError};
+use crate::types::InvalidField;
+
+/// A call of [`Rewards`](crate::Rewards) was refused or failed. It is safe to repeat the call after any error.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum RewardError {
+    /// An argument is invalid.
+    #[error("{problem}")]
+    Invalid {
+        /// The argument and the rule that it breaks.
+        problem: String,
+    },
+    /// The player cannot pay a cost.
+    #[error("insufficient balance of {item:?}")]
+    InsufficientBalance {
+        /// The first item of which the player has too little.
+        item: String,
+    },
+    /// The event id or source key was already used for something else.
+    #[error("{problem}")]
+    Conflict {
+        /// The id that was reused.
+        subject: ConflictSubject,
+        /// What differs.
+        problem: String,
+    },
+    /// The event of a spend was voided, before or after the spend.
+    #[error("{problem}")]
+    Voided {
+        /// A message with the void's reason.
+        problem: String,
+    },
+    /// The wallet function rejected an entry, or a balance would exceed 64 bits.
+    #[error("{problem}")]
+    Rejected {
+        /// The cause.
+        problem: String,
+    },
+    /// The call needs balances that this ledger does not have.
+    #[error("{problem}")]
+    NoBalances {
+        /// The cause and the remedy.
+        problem: String,
+    },
+    /// The ledger has seen a higher token for the player's lease.
+    #[error("{problem}")]
+    StaleToken {
+        /// A message with both tokens.
+        problem: String,
+    },
+    /// Another PostgreSQL transaction kept a lock that the call needs.
+    #[error("{problem}")]
+    Blocked {
+        /// The cause.
+        problem: String,
+    },
+    /// The player's lease could not be acquired, usually because it was held for the whole wait.
+    #[cfg(feature = "lease-guard")]
+    #[error("cannot acquire the player's lease")]
+    Lease(#[source] Box<fence_client::AcquireError>),
+    /// The lease store has been unreachable for the client's operation timeout.
+    #[error("the lease store is unavailable; grants and spends fail until it is back")]
+    LeaseStoreUnavailable,
+    /// The ledger's store failed.
+    #[error(transparent)]
+    Store(StoreError),
+}
+
+impl RewardError {
+    /// Returns whether the same call can succeed later, without a change to the balance or the configuration.
+    #[must_use]
+    pub fn is_retryable(&self) -> bool {
+        match self {
+            Self::Invalid { .. }
+            | Self::InsufficientBalance { .. }
+            | Self::Conflict { .. }
+            | Self::Voided { .. }
+            | Self::Rejected { .. }
+            | Self::NoBalances { .. } => false,
+            Self::StaleToken { .. } | Self::Blocked { .. } | Self::LeaseStoreUnavailable => true,
+            #[cfg(feature = "lease-guard")]
+            Self::Lease(error) => error.is_retryable(),
+            Self::Store(error) => error.is_retryable(),
+        }
+    }
+
+    /// Returns whether the call may have been applied despite the error. If so, repeat it.
+    #[must_use]
+    pub const fn may_have_applied(&self) -> bool {
+        matches!(self, Self::Store(error) if error.may_have_applied())
+    }
+
+    pub(crate) fn invalid(cause: impl std::error::Error) -> Self {
+        let problem = lease_core::error_chain(&cause);
+        Self::Invalid { problem }
+    }
+}
+
+impl From<InvalidField> for RewardError {
+    fn from(invalid: InvalidField) -> Self {
+        Self::invalid(invalid)
+    }
+}
+
+impl From<StoreError> for RewardError {
+    fn from(error: StoreError) -> Self {
+        if let StoreError::Field(invalid) = error {
+            return invalid.into();
+        }
+        match error.own_trouble() {
+            Some(StorageFailure::SpendNotVoided { problem }) => Self::Rejected {
+                problem: problem.clone(),
+            },
+            Some(_) | None => Self::Store(error),
+        }
+    }
+}

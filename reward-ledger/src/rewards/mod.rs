@@ -1,0 +1,269 @@
+//! A reward, a sale or a refund as one call. This layer validates and takes the lease; the store decides.
+
+#[cfg(test)]
+#[cfg(feature = "sled")]
+mod balance_tests;
+#[cfg(feature = "lease-guard")]
+mod leases;
+mod requests;
+#[cfg(test)]
+pub(crate) mod tests;
+
+use std::fmt::Display;
+
+use self::requests::Request;
+pub use self::requests::{Grant, Spend};
+use crate::event_id::RewardEventId;
+use crate::ledger::Ledger;
+use crate::reward_error::RewardError;
+use crate::types::{
+    Authority, Bundle, Item, PlayerId, Reason, RewardDelivery, RewardRecord, RewardResult, SourceVoid, Void,
+    VoidResult, check_source_key,
+};
+
+/// Grants, sells and refunds, each exactly once. Clones are cheap and share the ledger.
+///
+/// Use the same event id for every retry of a reward, and a different one for every other reward. A player is any value that
+/// displays as its [id](PlayerId), such as an integer, a string or a UUID.
+///
+/// Entries change the [ledger's own balances](Ledger::keep_balances), or go to the wallet function on PostgreSQL. Without
+/// either, they go to the outbox.
+///
+/// # Cancel safety
+/// A call that is dropped applies everything or nothing, and releases its lease. Repeat it to complete it.
+#[derive(Debug, Clone)]
+pub struct Rewards {
+    ledger: Ledger,
+    #[cfg(feature = "lease-guard")]
+    leases: Option<leases::PlayerLeases>,
+}
+
+#[cfg(feature = "lease-guard")]
+impl Rewards {
+    /// Runs each grant and spend under the lease `lock:player-ID`, with the client's default TTL. Leases are not reentrant,
+    /// so do not make these calls while you hold that lease.
+    #[must_use]
+    pub fn new(ledger: Ledger, client: fence_client::FenceClient) -> Self {
+        let leases = Some(leases::PlayerLeases::new(client));
+        Self { ledger, leases }
+    }
+
+    /// Sets how long a call waits for its lease. Default: 30 s.
+    #[must_use]
+    pub const fn wait(mut self, wait: std::time::Duration) -> Self {
+        if let Some(leases) = &mut self.leases {
+            leases.wait = wait;
+        }
+        self
+    }
+
+    /// Continues without leases during an outage, instead of returning [`RewardError::LeaseStoreUnavailable`].
+    #[must_use]
+    pub const fn unfenced_when_store_unavailable(mut self) -> Self {
+        if let Some(leases) = &mut self.leases {
+            leases.fails_open = true;
+        }
+        self
+    }
+}
+
+impl Rewards {
+    /// Takes no leases, whether or not the ledger allows unfenced claims. Each event is still paid once, and no spend
+    /// overdraws a balance, but the calls do not exclude your other work for the player.
+    #[must_use]
+    pub const fn unfenced(ledger: Ledger) -> Self {
+        Self {
+            ledger,
+            #[cfg(feature = "lease-guard")]
+            leases: None,
+        }
+    }
+
+    /// Returns the ledger, for audits, searches and closing.
+    #[must_use]
+    pub const fn ledger(&self) -> &Ledger {
+        &self.ledger
+    }
+
+    /// Grants up to 32 items together, once for this player and event.
+    ///
+    /// ```
+    /// # use reward_ledger::*;
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), RewardError> {
+    /// # let rewards = Rewards::unfenced(Ledger::in_memory());
+    /// let first = rewards.grant(42, "s34:rank-3", [("gold", 500)]).await?;
+    /// assert_eq!(first.balances["gold"], 500);
+    /// let retry = rewards.grant(42, "s34:rank-3", [("gold", 500)]).await?;
+    /// assert_eq!(retry.outcome, RewardOutcome::Replayed);
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn grant(
+        &self,
+        player: impl Display,
+        event: impl AsRef<str>,
+        items: impl IntoIterator<Item = (impl AsRef<str>, i64)>,
+    ) -> Grant {
+        Request::new(self, player.to_string(), event.as_ref(), items).into_grant()
+    }
+
+    /// Takes a cost from the player's balances and gives the [items](Spend::items), once for this player and event.
+    ///
+    /// ```
+    /// # use reward_ledger::*;
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), RewardError> {
+    /// # let rewards = Rewards::unfenced(Ledger::in_memory());
+    /// rewards.grant(42, "welcome", [("gold", 150)]).await?;
+    /// rewards.spend(42, "shop:7", [("gold", 100)]).items([("sword", 1)]).await?;
+    /// let second = rewards.spend(42, "shop:8", [("gold", 100)]).await;
+    /// assert!(matches!(second, Err(RewardError::InsufficientBalance { .. })));
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn spend(
+        &self,
+        player: impl Display,
+        event: impl AsRef<str>,
+        cost: impl IntoIterator<Item = (impl AsRef<str>, i64)>,
+    ) -> Spend {
+        Request::new(self, player.to_string(), event.as_ref(), cost).into_spend()
+    }
+
+    /// Refunds a purchase: reverses every grant with this source key, and prevents later ones. It takes no lease.
+    ///
+    /// ```
+    /// # use reward_ledger::*;
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), RewardError> {
+    /// # let rewards = Rewards::unfenced(Ledger::in_memory());
+    /// rewards.grant(42, "purchase:pi_1", [("gems", 5)]).source_key("pi_1").await?;
+    /// assert_eq!(rewards.void_source("pi_1", "refunded").await?.balances["gems"], 0);
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// [`RewardError`]. If a wallet function rejects a reversal, the void still succeeds; see [`VoidResult::owed`].
+    pub async fn void_source(
+        &self,
+        source_key: impl AsRef<str>,
+        reason: impl AsRef<str>,
+    ) -> Result<VoidResult, RewardError> {
+        check_source_key(source_key.as_ref())?;
+        let void = SourceVoid {
+            source_key: source_key.as_ref().to_owned(),
+            recorded_at: self.ledger.now(),
+            reason: Reason::new(reason)?,
+        };
+        self.ledger
+            .store()
+            .rewards()
+            .refund_source(void)
+            .await?
+            .inspect(warn_if_owed)
+    }
+
+    /// Cancels a grant or a spend, before or after it happens. It takes no lease.
+    ///
+    /// ```
+    /// # use reward_ledger::*;
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), RewardError> {
+    /// # let rewards = Rewards::unfenced(Ledger::in_memory());
+    /// assert!(!rewards.void_event(42, "s34:rank-3", "cheated").await?.was_granted);
+    /// let late = rewards.grant(42, "s34:rank-3", [("gold", 500)]).await?;
+    /// assert_eq!(late.outcome, RewardOutcome::Voided);
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// As [`Rewards::void_source`]. A spend is reversed whole, or the call fails with [`RewardError::Rejected`].
+    pub async fn void_event(
+        &self,
+        player: impl Display,
+        event: impl AsRef<str>,
+        reason: impl AsRef<str>,
+    ) -> Result<VoidResult, RewardError> {
+        let player = self.ledger.player_id_type().await?.parse(player.to_string())?;
+        let event = event_of(player, event.as_ref())?;
+        let void = Void::new(player, &event, self.ledger.now(), Reason::new(reason)?);
+        self.ledger
+            .store()
+            .rewards()
+            .refund_event(void)
+            .await?
+            .inspect(warn_if_owed)
+    }
+
+    /// Returns an event that was granted, spent or voided.
+    ///
+    /// ```
+    /// # use reward_ledger::*;
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), RewardError> {
+    /// # let rewards = Rewards::unfenced(Ledger::in_memory());
+    /// rewards.grant(42, "s34:rank-3", [("gold", 500)]).await?;
+    /// assert_eq!(rewards.get(42, "s34:rank-3").await?.unwrap().items["gold"], 500);
+    /// assert_eq!(rewards.get(43, "s34:rank-3").await?, None);
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// [`RewardError`]. Nothing is modified.
+    pub async fn get(
+        &self,
+        player: impl Display,
+        event: impl AsRef<str>,
+    ) -> Result<Option<RewardRecord>, RewardError> {
+        let player = PlayerId::parse_untyped(&player.to_string())?;
+        let player = self.ledger.resolve(player).await?;
+        let event = event_of(player, event.as_ref())?;
+        self.ledger.store().rewards().reward(player, event).await?
+    }
+
+    /// Returns a balance, by reading one row. It is negative if a void took back what the player had already spent.
+    ///
+    /// ```
+    /// # use reward_ledger::*;
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), RewardError> {
+    /// # let rewards = Rewards::unfenced(Ledger::in_memory());
+    /// rewards.grant(u64::MAX, "welcome", [("gold", 500)]).await?;
+    /// assert_eq!(rewards.balance(u64::MAX, "gold").await?, 500);
+    /// assert_eq!(rewards.balance(u64::MAX, "gems").await?, 0);
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// [`RewardError::NoBalances`] unless the ledger [keeps balances](Ledger::keep_balances). On PostgreSQL, read your
+    /// wallet's table instead.
+    pub async fn balance(&self, player: impl Display, item: impl AsRef<str>) -> Result<i64, RewardError> {
+        let player = PlayerId::parse_untyped(&player.to_string())?;
+        let (player, item) = (self.ledger.resolve(player).await?, Item::new(item)?);
+        self.ledger.store().rewards().balance(player, item).await?
+    }
+
+    async fn apply(&self, bundle: &Bundle) -> Result<RewardResult, RewardError> {
+        let write = |authority| self.ledger.apply_reward(bundle, authority);
+        #[cfg(feature = "lease-guard")]
+        if let Some((leases, first)) = self.leases.as_ref().zip(bundle.claims().first()) {
+            return leases.run(first.player(), write).await;
+        }
+        write(Authority::Unfenced).await
+    }
+}
+
+fn event_of(player: PlayerId, event: &str) -> Result<RewardEventId, RewardError> {
+    RewardEventId::parse_of(player, event).map_err(RewardError::invalid)
+}
+
+fn warn_if_owed(result: &VoidResult) {
+    if result.delivery == Some(RewardDelivery::DeadLetter) {
+        tracing::warn!(owed = ?result.owed, cause = result.problem, "a void did not take everything back");
+    }
+}

@@ -1,0 +1,150 @@
+//! Runs `tests/data/reward-cases.json`.
+//!
+//! Each case starts with an empty ledger whose wallet allows debts. A step's `expect` has some fields of the result or error.
+//! `balances` are those of player 42 at the end. Every void has the reason `refunded`. Amounts need 64 bits.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::{Amounts, Ledger, MemoryStore, OutboxQuery, RewardDelivery, RewardError, Rewards, SettingError};
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct Case {
+    pub(crate) name: String,
+    steps: Vec<Step>,
+    pub(crate) balances: Amounts,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Step {
+    call: String,
+    player: String,
+    event: String,
+    items: Amounts,
+    cost: Amounts,
+    source_key: Option<String>,
+    source_once: Option<bool>,
+    metadata: BTreeMap<String, String>,
+    expect: Value,
+}
+
+impl Case {
+    pub(crate) fn all() -> Vec<Self> {
+        serde_json::from_str(include_str!("../../tests/data/reward-cases.json")).unwrap()
+    }
+
+    pub(crate) async fn run(&self, ledger: &Ledger) {
+        let rewards = Rewards::unfenced(ledger.clone());
+        for step in &self.steps {
+            let mut found = step.send(&rewards).await.unwrap_or_else(|error| describe(&error));
+            if let Some(fields) = found.as_object_mut() {
+                fields.retain(|name, _| name == "error" || step.expect.get(name).is_some());
+            }
+            assert_eq!(found, step.expect, "{}: {step:?}", self.name);
+        }
+        assert_eq!(ledger.audit().await.unwrap().violations, [], "{}", self.name);
+    }
+
+    pub(super) async fn check_balances(&self, ledger: &Ledger) {
+        let rewards = Rewards::unfenced(ledger.clone());
+        for (item, balance) in &self.balances {
+            assert_eq!(
+                rewards.balance(42, item).await.unwrap(),
+                *balance,
+                "{}",
+                self.name
+            );
+        }
+        let report = ledger.audit().await.unwrap();
+        assert!(
+            report.is_clean() && report.wallet_checked && report.outbox_open == 0,
+            "{report:?}"
+        );
+    }
+}
+
+impl Step {
+    async fn send(&self, rewards: &Rewards) -> Result<Value, RewardError> {
+        let (player, event, items) = (&self.player, &self.event, self.items.clone());
+        Ok(match self.call.as_str() {
+            "grant" => {
+                let mut grant = rewards.grant(player, event, items);
+                for (key, value) in &self.metadata {
+                    grant = grant.metadata(key, value);
+                }
+                json!(match (&self.source_key, self.source_once) {
+                    (Some(key), Some(false)) => grant.shared_source_key(key).await?,
+                    (Some(key), _) => grant.source_key(key).await?,
+                    (None, _) => grant.await?,
+                })
+            }
+            "spend" => json!(
+                rewards
+                    .spend(player, event, self.cost.clone())
+                    .items(items)
+                    .await?
+            ),
+            "void_event" => json!(rewards.void_event(player, event, "refunded").await?),
+            "void_source" => json!(
+                rewards
+                    .void_source(self.source_key.as_ref().unwrap(), "refunded")
+                    .await?
+            ),
+            "get" => json!(rewards.get(player, event).await?),
+            other => panic!("unknown call {other}"),
+        })
+    }
+}
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "no case expects another error")]
+fn describe(error: &RewardError) -> Value {
+    match error {
+        RewardError::Invalid { .. } => json!({ "error": "invalid" }),
+        RewardError::InsufficientBalance { item } => json!({ "error": "insufficient_balance", "item": item }),
+        RewardError::Conflict { subject, .. } => json!({ "error": "conflict", "subject": subject.name() }),
+        RewardError::Voided { .. } => json!({ "error": "voided" }),
+        RewardError::Rejected { .. } => json!({ "error": "rejected" }),
+        other => json!({ "error": format!("{other:?}") }),
+    }
+}
+
+#[tokio::test]
+async fn the_cases_hold_in_memory() {
+    for case in Case::all() {
+        let ledger = Ledger::in_memory();
+        case.run(&ledger).await;
+        case.check_balances(&ledger).await;
+    }
+}
+
+#[tokio::test]
+async fn without_balances_a_purchase_and_its_refund_are_deliveries_that_cancel_out() {
+    let ledger = Ledger::open(MemoryStore::new());
+    let rewards = Rewards::unfenced(ledger.clone());
+    let granted = rewards.grant(42, "pack", [("gold", 500)]).await.unwrap();
+    assert_eq!(
+        (granted.delivery, granted.balances.len()),
+        (Some(RewardDelivery::Outbox), 0)
+    );
+    let spent = rewards.spend(42, "shop:1", [("gold", 1)]).await;
+    assert!(matches!(spent, Err(RewardError::NoBalances { .. })));
+    assert!(matches!(
+        rewards.balance(42, "gold").await,
+        Err(RewardError::NoBalances { .. })
+    ));
+    assert!(matches!(
+        ledger.keep_balances().await,
+        Err(SettingError::Refused { .. })
+    ));
+
+    let voided = rewards.void_event(42, "pack", "refunded").await.unwrap();
+    assert_eq!(voided.delivery, Some(RewardDelivery::Outbox));
+    let page = ledger.deliveries(OutboxQuery::All, None, 9).await.unwrap();
+    assert_eq!(
+        Vec::from_iter(page.deliveries.iter().map(|it| it.signed_amount())),
+        [500, -500]
+    );
+}

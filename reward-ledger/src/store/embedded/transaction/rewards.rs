@@ -1,0 +1,279 @@
+//! The calls of [`Rewards`](crate::Rewards), with the results that the SQL functions give.
+
+use super::Transaction;
+use super::balances::out_of_range;
+use super::read::{
+    find_receipt, join_reversal, listed_outbox_row, read_receipt, read_redeemer, read_reversal, read_void,
+};
+use crate::core::spend::{self, Balances, Refusal};
+use crate::core::{BatchOutcome, ClaimOutcome, ConflictSubject, VoidOutcome, VoidRefusal};
+use crate::error::StorageFailure;
+use crate::event_id::RewardEventId;
+use crate::reward_error::RewardError;
+use crate::store::BatchRequest;
+use crate::store::rewards::Decided;
+use crate::store::schema::Key;
+use crate::types::missing_value::check_complete;
+use crate::types::{
+    Amounts, Claim, ClaimId, Item, PlayerId, Receipt, Reversal, RewardDelivery, RewardOutcome, RewardRecord,
+    RewardResult, SourceVoid, Void, VoidResult,
+};
+
+type Answer<T> = Result<Decided<T>, StorageFailure>;
+
+impl Transaction<'_> {
+    pub(crate) fn apply_reward(&mut self, request: &BatchRequest) -> Answer<RewardResult> {
+        self.refuse_unfinished_import()?;
+        match request.claims.first().filter(|first| first.is_cost()) {
+            Some(first) => self.spend(first, request),
+            None => self.grant(request),
+        }
+    }
+
+    fn grant(&mut self, request: &BatchRequest) -> Answer<RewardResult> {
+        let outcomes = match self.claim_all(request)? {
+            BatchOutcome::Accepted(outcomes) => outcomes,
+            BatchOutcome::Refused(refused) => {
+                return Ok(match refused.first().map(|first| &first.outcome) {
+                    Some(ClaimOutcome::Voided(_)) | None => {
+                        Ok(result_of(request, RewardOutcome::Voided, None))
+                    }
+                    Some(outcome) => Err(claim_refusal(outcome)),
+                });
+            }
+        };
+        let claim_id = outcomes
+            .first()
+            .and_then(ClaimOutcome::receipt)
+            .map(Receipt::claim_id);
+        if outcomes.iter().all(|it| it.reversal().is_some()) {
+            return Ok(Ok(result_of(request, RewardOutcome::Voided, claim_id)));
+        }
+        if outcomes.iter().all(|it| matches!(it, ClaimOutcome::Replayed(_))) {
+            return Ok(Ok(result_of(request, RewardOutcome::Replayed, claim_id)));
+        }
+        let credited = request.claims.iter().filter(|_| self.keeps_balances);
+        Ok(Ok(RewardResult {
+            delivery: Some(RewardDelivery::of(&self.first_progress(request.at))),
+            balances: amounts(self.balances(credited.map(|it| (it.player(), it.item())))?),
+            ..result_of(request, RewardOutcome::Applied, claim_id)
+        }))
+    }
+
+    fn spend(&mut self, first: &Claim, request: &BatchRequest) -> Answer<RewardResult> {
+        if !self.keeps_balances {
+            return Ok(Err(no_balances()));
+        }
+        self.check_player(first.player())?;
+        let first_id = self.last_number().next();
+        let mut entries = Vec::new();
+        for (id, claim) in (first_id.get()..).zip(&request.claims) {
+            let mut view = self.view(claim, request.at)?;
+            view.next.claim_id = ClaimId::new(id);
+            entries.push((claim, view));
+        }
+        let earlier = read_receipt(&self.rows, first.player(), first.event())?;
+        let reversal = earlier
+            .as_ref()
+            .map_or(Ok(None), |it| read_reversal(&self.rows, it))?;
+        let balances = self.balances(request.claims.iter().map(|it| (it.player(), it.item())))?;
+        let spent = match spend::decide(&entries, reversal.as_ref().map(|it| &it.reason), &balances) {
+            Ok(spent) => spent,
+            Err(refusal) => return Ok(Err(spend_refusal(first.event(), refusal))),
+        };
+
+        for (claim, effects) in request.claims.iter().zip(&spent.effects) {
+            self.write(claim, effects, request.at)?;
+        }
+        Ok(Ok(match earlier {
+            Some(earlier) => result_of(request, RewardOutcome::Replayed, Some(earlier.claim_id())),
+            None => RewardResult {
+                delivery: Some(RewardDelivery::Wallet),
+                balances: amounts(spent.balances),
+                ..result_of(request, RewardOutcome::Applied, Some(first_id))
+            },
+        }))
+    }
+
+    /// A claim may have an incomplete id, which must remain voidable.
+    pub(crate) fn refund_event(&mut self, void: &Void) -> Answer<VoidResult> {
+        if let Err(invalid) = check_complete("the event id", void.event.as_str())
+            && read_receipt(&self.rows, void.player, &void.event)?.is_none()
+        {
+            return Ok(Err(invalid.into()));
+        }
+        let before = self.last_number();
+        Ok(match self.void(void)? {
+            VoidOutcome::Voided(_) | VoidOutcome::Replayed(_) => Ok(VoidResult::default()),
+            VoidOutcome::Reversed(reversals) => Ok(self.void_result(&reversals, before)?),
+            VoidOutcome::Refused(refusal @ VoidRefusal::OtherPlayer(_)) => Err(RewardError::invalid(refusal)),
+            VoidOutcome::Refused(refusal) => Err(RewardError::Conflict {
+                subject: ConflictSubject::Event,
+                problem: refusal.to_string(),
+            }),
+        })
+    }
+
+    pub(crate) fn refund_source(&mut self, void: &SourceVoid) -> Answer<VoidResult> {
+        if let Err(invalid) = check_complete("the source key", &void.source_key)
+            && read_redeemer(&self.rows, Some(&void.source_key))?.is_none()
+        {
+            return Ok(Err(invalid.into()));
+        }
+        let before = self.last_number();
+        let reversals = self.void_source(void)?.reversals;
+        self.void_result(&reversals, before).map(Ok)
+    }
+
+    /// The reversals with ids after `before` are this call's.
+    fn void_result(&self, reversals: &[Reversal], before: ClaimId) -> Result<VoidResult, StorageFailure> {
+        let least = self.least_delivery(reversals.iter().map(|it| it.id))?;
+        let mut result = VoidResult {
+            was_granted: least.is_some(),
+            delivery: least.map(|least| match least {
+                RewardDelivery::DeadLetter | RewardDelivery::Discarded => RewardDelivery::DeadLetter,
+                RewardDelivery::Outbox | RewardDelivery::Delivered => RewardDelivery::Outbox,
+                RewardDelivery::Wallet => RewardDelivery::Wallet,
+            }),
+            owed: owed(reversals),
+            problem: reversals
+                .iter()
+                .find_map(Reversal::owed)
+                .map(|it| it.problem.to_string()),
+            ..VoidResult::default()
+        };
+        for reversal in reversals.iter().filter(|it| it.id > before) {
+            result.reversals += 1;
+            if self.keeps_balances
+                && let Some(entry) = read_receipt(&self.rows, reversal.player, &reversal.event)?
+            {
+                let balance = self.balance_of(entry.player(), entry.item())?;
+                result.balances.insert(entry.item().to_string(), balance);
+            }
+        }
+        Ok(result)
+    }
+
+    pub(crate) fn reward(&self, player: PlayerId, event: &RewardEventId) -> Answer<Option<RewardRecord>> {
+        let Some(first) = find_receipt(&self.rows, player, event)? else {
+            if let Err(invalid) = check_complete("the event id", event.as_str()) {
+                return Ok(Err(invalid.into()));
+            }
+            let void = read_void(&self.rows, player, event)?.filter(|void| void.player.is(player));
+            return Ok(Ok(void.map(|void| RewardRecord {
+                voided: true,
+                reason: Some(void.reason.to_string()),
+                ..RewardRecord::default()
+            })));
+        };
+        let entries = match first.extras().is_later_item() {
+            true => vec![first.clone()],
+            false => self.bundle(&first)?,
+        };
+        let mut reversals = Vec::new();
+        for entry in &entries {
+            reversals.extend(join_reversal(&self.rows, entry)?);
+        }
+        let ids = entries
+            .iter()
+            .map(Receipt::claim_id)
+            .chain(reversals.iter().map(|it| it.id));
+        let mut record = RewardRecord {
+            voided: reversals.len() == entries.len(),
+            claim_id: Some(first.claim_id()),
+            source_key: first.source_key().map(str::to_owned),
+            metadata: first.metadata().clone(),
+            granted_at: Some(first.recorded_at()),
+            delivery: self.least_delivery(ids)?,
+            reason: reversals.iter().map(|it| it.reason.to_string()).min(),
+            owed: owed(&reversals),
+            ..RewardRecord::default()
+        };
+        for entry in entries {
+            record.add_entry(entry.item().to_string(), entry.signed_amount());
+        }
+        Ok(Ok(Some(record)))
+    }
+
+    pub(crate) fn balance(&self, player: PlayerId, item: &Item) -> Answer<i64> {
+        match self.keeps_balances {
+            true => self.balance_of(player, item).map(Ok),
+            false => Ok(Err(no_balances())),
+        }
+    }
+
+    /// The delivery of the entry that is furthest from being applied.
+    fn least_delivery(
+        &self,
+        ids: impl Iterator<Item = ClaimId>,
+    ) -> Result<Option<RewardDelivery>, StorageFailure> {
+        let rows = ids.map(|id| listed_outbox_row(&self.rows, &Key::Outbox(id)));
+        let rows = rows.collect::<Result<Vec<_>, _>>()?;
+        Ok(rows
+            .iter()
+            .map(|(_, row)| RewardDelivery::of(&row.progress()))
+            .min())
+    }
+}
+
+fn result_of(request: &BatchRequest, outcome: RewardOutcome, claim_id: Option<ClaimId>) -> RewardResult {
+    RewardResult {
+        outcome,
+        claim_id,
+        delivery: None,
+        balances: Amounts::new(),
+        fenced: request.claims.iter().any(|claim| claim.token().is_some()),
+    }
+}
+
+fn amounts(balances: Balances) -> Amounts {
+    balances
+        .into_iter()
+        .map(|(item, amount)| (item.to_string(), amount))
+        .collect()
+}
+
+fn owed(reversals: &[Reversal]) -> Amounts {
+    let mut sums = Amounts::new();
+    for owed in reversals.iter().filter_map(Reversal::owed) {
+        let sum = sums.entry(owed.item.to_string()).or_default();
+        *sum = sum.saturating_add(owed.amount.get());
+    }
+    sums
+}
+
+fn claim_refusal(outcome: &ClaimOutcome) -> RewardError {
+    let problem = outcome.to_string();
+    match *outcome {
+        ClaimOutcome::Stale { .. } => RewardError::StaleToken { problem },
+        ClaimOutcome::Conflict { subject, .. } => RewardError::Conflict { subject, problem },
+        ClaimOutcome::SpellingConflict { .. } => RewardError::Conflict {
+            subject: ConflictSubject::Event,
+            problem,
+        },
+        ClaimOutcome::Voided(_) => RewardError::Voided { problem },
+        ClaimOutcome::Rejected { .. } => RewardError::Rejected { problem },
+        ClaimOutcome::Applied(_) | ClaimOutcome::Replayed(_) => unreachable!("the claim was refused"),
+    }
+}
+
+fn spend_refusal(event: &RewardEventId, refusal: Refusal) -> RewardError {
+    match refusal {
+        Refusal::Entry(outcome) => claim_refusal(&outcome),
+        Refusal::Voided(reason) => RewardError::Voided {
+            problem: format!("the event {event} was voided: {reason}"),
+        },
+        Refusal::Insufficient(item) => RewardError::InsufficientBalance {
+            item: item.to_string(),
+        },
+        Refusal::Overflow(item) => RewardError::Rejected {
+            problem: out_of_range(&item),
+        },
+    }
+}
+
+fn no_balances() -> RewardError {
+    let problem =
+        "this ledger keeps no balances; call Ledger::keep_balances before its first grant".to_owned();
+    RewardError::NoBalances { problem }
+}
