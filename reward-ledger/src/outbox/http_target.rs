@@ -16,9 +16,10 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Idle connections that are kept: as many as there are usually requests side by side.
 const IDLE_CONNECTIONS_MAX: usize = 256;
 /// Headers that differ from one request to the next.
-const RESERVED_HEADERS: [&str; 5] = [
+const RESERVED_HEADERS: [&str; 6] = [
     "idempotency-key",
     "fence-token",
+    "signed-amount",
     "content-type",
     "content-length",
     "transfer-encoding",

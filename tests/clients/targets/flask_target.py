@@ -56,11 +56,10 @@ def create_app(status_route: str, token_file: Path | None) -> Flask:
     @app.post("/items")
     def deliver() -> ResponseReturnValue:
         key, body = request.headers["Idempotency-Key"], request.get_json()
-        sign = -1 if body["kind"] == "reverse" else 1
         with lock:
             if faults.apply and (key not in applied or faults.forget_keys):
                 applied.add(key)
-                wallets[body["player_id"]][body["item"]] += sign * int(body["amount"])
+                wallets[body["player_id"]][body["item"]] += int(request.headers["Signed-Amount"])
             if faults.status is None:
                 return {"status": "done"}
             headers = {"Retry-After": faults.retry_after} if faults.retry_after else {}
