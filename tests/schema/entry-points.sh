@@ -132,7 +132,7 @@ test_entry_points() {
     store=127.0.0.1:${store##*:}
     readme_block js | sed "s/127.0.0.1:7420/$store/" >"$work/pay.mjs"
     grep -qF "$store" "$work/pay.mjs"
-    sed "s/set_wallet('credit')/set_wallet('credit', pending => 'credit')/" "$work/pay.mjs" >"$work/pay-backlog.mjs"
+    sed "s/set_wallet('credit'/&, pending => 'credit'/" "$work/pay.mjs" >"$work/pay-backlog.mjs"
     coproc JVM { exec java "${QUICK[@]}" -cp "$classpath" EntryPoints "$store" "$PLAYER" "$EVENT" 2>"$work/log"; }
 
     pay_once command_line empty public
