@@ -41,19 +41,24 @@ pub(super) async fn check(state: State, Json(body): Json) -> Reply {
     })
 }
 
-#[derive(Deserialize, Serialize, ToSchema)]
+#[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-struct WalletPlayers {
+struct WalletPlayersRequest {
     #[schema(max_items = 256)]
     player_ids: Vec<json::Player>,
 }
 
+#[derive(Serialize, ToSchema)]
+struct WalletPlayers {
+    player_ids: Vec<json::Player>,
+}
+
 /// Get the spelling under which a payout credits each player
-#[utoipa::path(post, path = "/v1/wallet/players", operation_id = "getWalletPlayers", request_body = WalletPlayers, responses(
+#[utoipa::path(post, path = "/v1/wallet/players", operation_id = "getWalletPlayers", request_body = WalletPlayersRequest, responses(
     (status = 200, description = "The ids, in order; unchanged unless the ledger has the type uuid and a wallet", body = WalletPlayers),
 ))]
 pub(super) async fn players(state: State, Json(body): Json) -> Reply {
-    let WalletPlayers { player_ids } = body.read()?;
+    let WalletPlayersRequest { player_ids } = body.read()?;
     if player_ids.len() > BATCH_CLAIMS_MAX {
         return Err(BadField::new("player_ids", format!("must have at most {BATCH_CLAIMS_MAX} ids")).into());
     }
