@@ -34,6 +34,14 @@
 //!
 //! [`LeaseStore`] is the embedded store, [`StoreConfig`] configures it, and [`Server`] adds network listeners. The
 //! `test-util` feature adds the simulated runtime, disk and network. Items hidden from this documentation are unstable.
+//!
+//! To embed the store with fewer dependencies, disable the default feature `command-line`. The compiler flag
+//! `--cfg lease_store_no_server` also leaves out [`Server`].
+
+#![cfg_attr(
+    lease_store_no_server,
+    allow(dead_code, unused_imports, reason = "some internals serve only the listeners")
+)]
 
 mod api;
 mod cluster;
@@ -47,6 +55,7 @@ pub mod peers;
 pub mod raft;
 #[doc(hidden)]
 pub mod runtime;
+#[cfg(not(lease_store_no_server))]
 mod server;
 #[cfg(any(test, feature = "test-util"))]
 #[doc(hidden)]
@@ -79,10 +88,13 @@ pub use peers::OtherCluster;
 pub use raft::data_dir::DataDirError;
 pub use raft::error::StartError as RaftStartError;
 pub use raft::failure::NodeFailure;
-pub use server::access::{PasswordError, UsersError};
-pub use server::quotas::QuotasError;
-pub use server::resp::Flushing;
-pub use server::{Encryption, Exposure, Ready, Server, ServerConfig, ServerError};
+#[cfg(not(lease_store_no_server))]
+pub use server::{
+    Encryption, Exposure, Ready, Server, ServerConfig, ServerError,
+    access::{PasswordError, UsersError},
+    quotas::QuotasError,
+    resp::Flushing,
+};
 
 pub use lease_core::wire::{AcquireCommand, AcquireReply};
 pub use lease_core::{Database, FenceToken, InvalidValue, LeaseName, Metadata, OwnerId, RequestId, Ttl};

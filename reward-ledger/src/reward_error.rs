@@ -59,7 +59,7 @@ pub enum RewardError {
         problem: String,
     },
     /// The player's lease could not be acquired, usually because it was held for the whole wait.
-    #[cfg(feature = "lease-guard")]
+    #[cfg(feature = "leases")]
     #[error("cannot acquire the player's lease")]
     Lease(#[source] Box<fence_client::AcquireError>),
     /// The lease store has been unreachable for the client's operation timeout.
@@ -82,7 +82,7 @@ impl RewardError {
             | Self::Rejected { .. }
             | Self::NoBalances { .. } => false,
             Self::StaleToken { .. } | Self::Blocked { .. } | Self::LeaseStoreUnavailable => true,
-            #[cfg(feature = "lease-guard")]
+            #[cfg(feature = "leases")]
             Self::Lease(error) => error.is_retryable(),
             Self::Store(error) => error.is_retryable(),
         }

@@ -20,11 +20,11 @@ const ARROWS: [(&str, &str, Option<&str>); 12] = [
     ("fence-client", "lease-process", None),
     ("reward-ledger", "lease-process", None),
     ("fence-client", "lease-store", Some("embedded")),
-    ("reward-ledger", "fence-client", Some("lease-guard")),
+    ("reward-ledger", "fence-client", Some("leases")),
 ];
 
-/// Features of that kind which a package has by default: its program is complete without naming them.
-const BY_DEFAULT: [(&str, &str); 1] = [("reward-ledger", "lease-guard")];
+/// Features that may enable a feature of that kind, because they extend it.
+const EXTENSIONS: [(&str, &str); 2] = [("lease-guard", "leases"), ("test-store", "leases")];
 
 /// Everything below lease-core, build-time crates included: each was looked at and does no I/O.
 const BELOW_THE_CORE: [&str; 24] = [
@@ -104,11 +104,10 @@ fn drawn_by_others(package: &Package, dependency: &Dependency, feature: &str) ->
     }
     let brings = |enabled: &String| enabled.trim_start_matches("dep:") == dependency.name;
     let enables = |enabled: &String| brings(enabled) || enabled == feature;
-    let by_default = BY_DEFAULT.contains(&(package.name.as_str(), feature));
     let others = package
         .features
         .iter()
-        .filter(|(name, _)| !(by_default && *name == "default"))
+        .filter(|(name, _)| !EXTENSIONS.contains(&(name.as_str(), feature)))
         .filter(|(name, enabled)| match *name == feature {
             true => !enabled.iter().any(brings),
             false => enabled.iter().any(enables),
@@ -218,7 +217,7 @@ mod samples {
         assert!(wrong(package("fence-client", "lease-store?", by_default)));
         let by_another = r#"{"embedded": ["dep:lease-store"], "fast": ["dep:lease-store"]}"#;
         assert!(wrong(package("fence-client", "lease-store?", by_another)));
-        let guarded = r#"{"default": ["lease-guard"], "lease-guard": ["dep:fence-client"]}"#;
+        let guarded = r#"{"lease-guard": ["leases"], "leases": ["dep:fence-client"]}"#;
         assert!(!wrong(package("reward-ledger", "fence-client?", guarded)));
         let embedded = r#"{"default": [], "embedded": ["dep:lease-store"]}"#;
         assert!(!wrong(package("fence-client", "lease-store?", embedded)));

@@ -45,6 +45,7 @@ pub enum SeveralNames {}
 
 /// The authorization to do work: a lease or an unfenced permit.
 #[derive(Debug)]
+#[must_use = "dropping an authority releases its lease or permit"]
 pub enum Authority {
     /// A lease, with a token to send to the resource.
     Fenced(Lease),

@@ -3,7 +3,7 @@
 #[cfg(test)]
 #[cfg(feature = "sled")]
 mod balance_tests;
-#[cfg(feature = "lease-guard")]
+#[cfg(feature = "leases")]
 mod leases;
 mod requests;
 #[cfg(test)]
@@ -34,11 +34,11 @@ use crate::types::{
 #[derive(Debug, Clone)]
 pub struct Rewards {
     ledger: Ledger,
-    #[cfg(feature = "lease-guard")]
+    #[cfg(feature = "leases")]
     leases: Option<leases::PlayerLeases>,
 }
 
-#[cfg(feature = "lease-guard")]
+#[cfg(feature = "leases")]
 impl Rewards {
     /// Runs each grant and spend under the lease `lock:player-ID`, with the client's default TTL. Leases are not reentrant,
     /// so do not make these calls while you hold that lease.
@@ -74,7 +74,7 @@ impl Rewards {
     pub const fn unfenced(ledger: Ledger) -> Self {
         Self {
             ledger,
-            #[cfg(feature = "lease-guard")]
+            #[cfg(feature = "leases")]
             leases: None,
         }
     }
@@ -250,7 +250,7 @@ impl Rewards {
 
     async fn apply(&self, bundle: &Bundle) -> Result<RewardResult, RewardError> {
         let write = |authority| self.ledger.apply_reward(bundle, authority);
-        #[cfg(feature = "lease-guard")]
+        #[cfg(feature = "leases")]
         if let Some((leases, first)) = self.leases.as_ref().zip(bundle.claims().first()) {
             return leases.run(first.player(), write).await;
         }
