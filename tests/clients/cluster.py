@@ -52,13 +52,17 @@ class Port:
     """A port that stays reserved while its server is down: it is bound here, but never listened on."""
 
     def __init__(self):
+        self.bind(HOST, 0)
+
+    def bind(self, host, number):
+        self.host = host
         self.socket = socket.socket()
         self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        self.socket.bind((HOST, 0))
+        self.socket.bind((host, number))
         self.number = self.socket.getsockname()[1]
 
     def __str__(self):
-        return f"{HOST}:{self.number}"
+        return f"{self.host}:{self.number}"
 
 
 class Relay(Port):

@@ -19,6 +19,7 @@ from functools import partial
 from typing import Any, TypeVar
 
 import cluster_ids
+import host_names
 import lifecycle
 import slow_renewals
 import waiting
@@ -266,6 +267,16 @@ def run_on_own_nodes(commands: dict[str, list[str]], *scenarios: Callable[[list[
         print(f"{scenario.__name__.replace('_', ' ')}: ok", flush=True)
 
 
+def run_host_names(commands: dict[str, list[str]]) -> None:
+    with cluster() as nodes:
+        for scenario in host_names.SCENARIOS:
+            with host_names.holders(commands, nodes) as (resolver, drivers):
+                scenario(nodes, resolver)
+                check = partial(host_names.assert_lease_is_kept, wait_for_leader(nodes))
+                at_once({name: partial(check, name, driver) for name, driver in drivers.items()})
+            print(f"{scenario.__name__.replace('_', ' ')}: ok", flush=True)
+
+
 def run_bursts(commands: dict[str, list[str]]) -> None:
     # A timed burst needs an idle host, and each burst keeps two cores busy.
     groups = [[name] for name in commands] if CHECKS_TIMES else [list(commands)]
@@ -283,17 +294,22 @@ def main() -> None:
         metavar="SECONDS",
         help="fail if a client recovers more slowly or reports a loss late; needs an idle machine",
     )
+    parser.add_argument("--only", choices=["host-names"], help="run only these scenarios")
     arguments = parser.parse_args()
     pairs = (client.partition("=") for client in arguments.clients)
     commands = {name: shlex.split(command) for name, _, command in pairs}
     if not all(commands.values()):
         parser.error("each client must be given as NAME=COMMAND")
     clean_up_on_sigterm()
+    if arguments.only:
+        run_host_names(commands)
+        return
     run_bursts(commands)
     # This driver differs from the other Java driver only in the threads of a burst.
     commands.pop("java-virtual", None)
     run_on_own_nodes(commands, *cluster_ids.SCENARIOS, *slow_renewals.SCENARIOS)
     run_on_own_nodes(commands, *waiting.SCENARIOS, *lifecycle.SCENARIOS)
+    run_host_names(commands)
     # The Rust client has no `close`: its leases keep it running.
     if closable := {name: command for name, command in commands.items() if name != "rust"}:
         run_on_own_nodes(closable, *lifecycle.CLOSE_SCENARIOS)

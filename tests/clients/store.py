@@ -5,7 +5,7 @@ import socket
 from collections.abc import Iterator
 from typing import Any, BinaryIO
 
-from cluster import HOST, WAIT_S, Node, cluster, wait_until
+from cluster import WAIT_S, Node, cluster, wait_until
 from cluster_ids import LONG_MS, info
 
 LEASE_FIELDS = ("owner", "token", "remaining", "held", "waiters")
@@ -31,7 +31,7 @@ class Store:
         self.ports = [node.client]
 
     def call(self, command: str) -> Any:
-        with socket.create_connection((HOST, self.node.client.number), WAIT_S) as link:
+        with socket.create_connection((self.node.client.host, self.node.client.number), WAIT_S) as link:
             link.sendall(f"{command}\r\n".encode())
             return read_reply(link.makefile("rb"))
 

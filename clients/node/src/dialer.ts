@@ -1,4 +1,4 @@
-import dns from "node:dns";
+import type dns from "node:dns";
 import net from "node:net";
 import tls from "node:tls";
 
@@ -6,6 +6,7 @@ import { AbstractConnector } from "ioredis";
 
 import { now } from "./clock.js";
 import type { TlsOptions } from "./options.js";
+import { Resolver } from "./resolver.js";
 
 /**
  * Opens sockets to one host. Node.js tries each of its addresses until one accepts, but a paused node accepts too, so
@@ -14,6 +15,7 @@ import type { TlsOptions } from "./options.js";
 export class Dialer {
     readonly #host: string;
     readonly #port: number;
+    readonly #resolver = new Resolver();
     /** When each of the host's current addresses last failed, or 0. */
     #failedAt = new Map<string, number>();
 
@@ -44,7 +46,7 @@ export class Dialer {
     }
 
     readonly #lookup: net.LookupFunction = (host, options, callback) => {
-        dns.lookup(host, { ...options, all: true }, (error, found) => {
+        this.#resolver.resolve(host, options, (error, found) => {
             if (error) {
                 callback(error, []);
                 return;

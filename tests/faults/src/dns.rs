@@ -1,9 +1,11 @@
 //! A fake resolver for names under `.test`, which never reach the real one.
 //!
-//! The order `dns ADDRESS` resolves them all to that IP address; without it, lookups fail. `dns slow` adds 1.2 s.
+//! The order `dns ADDRESS` resolves them all to that IP address, and `dns NAME ADDRESS` resolves one; other lookups fail.
+//! `dns slow` adds 1.2 s, and `dns delay MS` adds that time.
 
 use std::ffi::{CStr, CString, c_char, c_int, c_void};
 use std::net::IpAddr;
+use std::str::FromStr;
 
 use libc::addrinfo;
 
@@ -23,17 +25,22 @@ pub(crate) extern "C" fn getaddrinfo(
     // SAFETY: this is libc's signature.
     let real = unsafe { std::mem::transmute::<*mut c_void, Lookup>(calls::next(c"getaddrinfo")) };
     // SAFETY: a name that is not null is a C string.
-    if name.is_null() || !unsafe { CStr::from_ptr(name) }.to_bytes().ends_with(b".test") {
+    let host = (!name.is_null()).then(|| unsafe { CStr::from_ptr(name) }.to_string_lossy());
+    let host = host
+        .unwrap_or_default()
+        .trim_end_matches('.')
+        .to_ascii_lowercase();
+    if !host.ends_with(".test") {
         // SAFETY: the caller's arguments.
         return unsafe { real(name, service, hints, found) };
     }
-    if orders::stands("dns slow") {
+    let slow_ms = orders::stands("dns slow").then_some(1_200_u32);
+    if let Some(delay_ms) = slow_ms.or_else(|| argument("dns delay ")) {
         orders::confirm("a lookup is slow");
         // SAFETY: it takes a number.
-        unsafe { libc::usleep(1_200_000) };
+        unsafe { libc::usleep(delay_ms.saturating_mul(1_000)) };
     }
-    let address = |line: &str| line.strip_prefix("dns ")?.parse::<IpAddr>().ok();
-    let address = orders::in_force().lines().find_map(address);
+    let address = argument::<IpAddr>(&format!("dns {host} ")).or_else(|| argument("dns "));
     match address.and_then(|address| CString::new(address.to_string()).ok()) {
         // SAFETY: the caller's arguments, with another C string as the name.
         Some(address) => unsafe { real(address.as_ptr(), service, hints, found) },
@@ -42,4 +49,10 @@ pub(crate) extern "C" fn getaddrinfo(
             libc::EAI_AGAIN
         }
     }
+}
+
+/// The first valid argument among the orders that start with `prefix`.
+fn argument<T: FromStr>(prefix: &str) -> Option<T> {
+    let parse = |line: &str| line.strip_prefix(prefix)?.parse().ok();
+    orders::in_force().lines().find_map(parse)
 }
