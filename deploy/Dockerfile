@@ -6,7 +6,7 @@ RUN cargo build --profile production --locked -p lease-store -p fence-client -p 
     && mkdir /programs /licenses \
     && install --strip target/production/lease-store target/production/fence target/production/reward-ledger /programs \
     && cp LICENSE-APACHE LICENSE-MIT /licenses \
-    && packaging/licenses "$(rustc --print host-tuple)" >/licenses/THIRD-PARTY-LICENSES
+    && deploy/packaging/licenses "$(rustc --print host-tuple)" >/licenses/THIRD-PARTY-LICENSES
 
 FROM debian:bookworm-slim
 RUN apt-get update \

@@ -12,7 +12,7 @@ use tests::{Launch, artifact, http, run_command};
 fn files() -> Vec<(String, String)> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy");
     let entries = std::fs::read_dir(folder).unwrap().map(Result::unwrap);
-    let read = entries.map(|entry| {
+    let read = entries.filter(|entry| entry.path().is_file()).map(|entry| {
         let name = entry.file_name().into_string().unwrap();
         (name, std::fs::read_to_string(entry.path()).unwrap())
     });
