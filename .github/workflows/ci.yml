@@ -55,7 +55,7 @@ jobs:
           key: tools-${{ matrix.suite }}-${{ hashFiles('scripts/**', '**/pom.xml', '**/package-lock.json') }}
           restore-keys: tools-${{ matrix.suite }}-
       # scripts/test gets Redis 8 and PostgreSQL 18 with it.
-      - if: matrix.suite == 'server' || matrix.suite == 'ledger' || matrix.suite == 'timed'
+      - if: matrix.suite == 'server' || matrix.suite == 'ledger' || matrix.suite == 'mysql' || matrix.suite == 'timed'
         uses: mamba-org/setup-micromamba@v2
       # As root, to install packages and to mount a small disk. Maven ignores HOME, so it is told where its cache is.
       - run: >-

@@ -8,6 +8,9 @@ redis_path=
 # The newest supported PostgreSQL, and its prefix for PATH.
 POSTGRES_VERSION=18.6
 postgres_18_path=
+# Debian has only MariaDB.
+MYSQL_VERSION=8.4.2
+mysql_path=
 
 # conda_programs HOME PACKAGE PROGRAM..: succeeds if HOME/path has the programs, now or after installing from conda-forge.
 conda_programs() {
@@ -44,6 +47,16 @@ need_postgres_18() {
 }
 
 with_postgres_18() { PATH=$postgres_18_path$PATH "$@"; }
+
+need_mysql() {
+    local home="${XDG_CACHE_HOME:-$HOME/.cache}/lease-store/mysql-$MYSQL_VERSION"
+    if conda_programs "$home" "mysql=$MYSQL_VERSION" mysqld mysql; then mysql_path=$home/path:; fi
+    [[ $(with_mysql mysqld --version 2>/dev/null) != *" Ver "[89].* ]] || return 0
+    skip "the tests on MySQL" "they need micromamba or MySQL 8"
+    return 1
+}
+
+with_mysql() { PATH=$mysql_path$PATH "$@"; }
 
 # An old PgBouncer is tested as well as a current one, which scripts/pgbouncer may have to build.
 need_pgbouncer() {

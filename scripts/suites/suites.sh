@@ -54,6 +54,10 @@ run_ledger() {
     with_postgres_18 rerun_rust_tests postgres-18 store::postgres::{takeover,application,job,wallet,grant,spend,guard,checkout,differential}_tests
 }
 
+run_mysql() {
+    if need_mysql; then with_mysql tests/mysql/run; fi
+}
+
 prepare_cluster() {
     prepare_core
     need curl curl "the documented recipes use it" || true
