@@ -49,9 +49,10 @@ const TTL_MS = 10_000;
 
 export async function withRedisLock(redis: Redis, name: string, work: (fence: Fence) => Promise<void>): Promise<void> {
     const owner = randomUUID();
-    assert(await redis.set(name, owner, "PX", TTL_MS, "NX"), "the lock is held");
-    const token = await redis.incr("fencing-token");
-    assert(await redis.wait(1, TTL_MS), "no replica has the lock");
+    const replies = await redis.pipeline().set(name, owner, "PX", TTL_MS, "NX").incr("fencing-token").wait(1, TTL_MS).exec();
+    const [locked, token, replicas] = replies?.map(([, reply]) => reply) ?? [];
+    assert(locked && typeof token === "number", "the lock is held");
+    assert(replicas, "no replica has the lock");
     await work({ name, token });
     assert(await redis.eval(RELEASE, 1, name, owner), "the lock was lost");
 }

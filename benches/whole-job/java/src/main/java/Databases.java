@@ -23,7 +23,11 @@ final class Databases {
     }
 
     DataSource withLedger() throws SQLException {
-        return with(Ledger.schemaSql() + REGISTRATION);
+        return withLedger(Ledger.schemaSql());
+    }
+
+    DataSource withLedger(String installer) throws SQLException {
+        return with(installer + REGISTRATION);
     }
 
     DataSource with(String schema) throws SQLException {

@@ -1,10 +1,10 @@
 import io.lettuce.core.ScriptOutputType;
 import io.lettuce.core.SetArgs;
-import io.lettuce.core.api.sync.RedisCommands;
+import io.lettuce.core.api.StatefulRedisConnection;
 import redis.clients.jedis.Jedis;
 import redis.clients.jedis.params.SetParams;
 
-/** A lock with a fencing token, which one replica has confirmed. */
+/** A lock with a fencing token, which one replica has confirmed. Acquiring it takes one round trip. */
 interface RedisLock {
     /** The default of fence-client. */
     int TTL_MS = 10_000;
@@ -15,15 +15,18 @@ interface RedisLock {
     boolean release(String name, String owner);
 
     /** All callers share one connection, as in the Node.js benchmark. */
-    record Shared(RedisCommands<String, String> redis) implements RedisLock {
+    record Shared(StatefulRedisConnection<String, String> redis) implements RedisLock {
         @Override
         public long acquire(String name, String owner) {
-            return checked(redis.set(name, owner, SetArgs.Builder.nx().px(TTL_MS)), redis.incr("fencing-token"), redis.waitForReplication(1, TTL_MS));
+            var locked = redis.async().set(name, owner, SetArgs.Builder.nx().px(TTL_MS)).toCompletableFuture();
+            var token = redis.async().incr("fencing-token").toCompletableFuture();
+            long replicas = redis.sync().waitForReplication(1, TTL_MS);
+            return checked(locked.join(), token.join(), replicas);
         }
 
         @Override
         public boolean release(String name, String owner) {
-            return redis.eval(RELEASE, ScriptOutputType.BOOLEAN, new String[] {name}, owner);
+            return redis.sync().eval(RELEASE, ScriptOutputType.BOOLEAN, new String[] {name}, owner);
         }
     }
 
@@ -31,8 +34,13 @@ interface RedisLock {
     record PerCaller(ThreadLocal<Jedis> connections) implements RedisLock {
         @Override
         public long acquire(String name, String owner) {
-            Jedis redis = connections.get();
-            return checked(redis.set(name, owner, new SetParams().nx().px(TTL_MS)), redis.incr("fencing-token"), redis.waitReplicas(1, TTL_MS));
+            try (var pipeline = connections.get().pipelined()) {
+                var locked = pipeline.set(name, owner, new SetParams().nx().px(TTL_MS));
+                var token = pipeline.incr("fencing-token");
+                var replicas = pipeline.waitReplicas(1, TTL_MS);
+                pipeline.sync();
+                return checked(locked.get(), token.get(), replicas.get());
+            }
         }
 
         @Override

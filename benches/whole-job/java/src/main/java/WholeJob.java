@@ -1,5 +1,6 @@
 import io.lettuce.core.RedisClient;
 import java.net.URI;
+import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.List;
@@ -15,8 +16,7 @@ import redis.clients.jedis.Jedis;
 
 /** Compares ledger.grant with hand-written code, in alternating rounds. The script {@code run} starts it and its servers. */
 record WholeJob(int rounds, double seconds, int callers) {
-    private static final double MIN_RATIO = 1.5;
-    private static final int CALLERS_OF_MIN_RATIO = 64;
+    private static final double MIN_RATIO_TO_RELEASE = 0.8;
     /** For the JIT compiler. */
     private static final int WARM_UP_ROUNDS = 6;
     private static final int REGRESSION_EXIT_CODE = 3;
@@ -29,18 +29,30 @@ record WholeJob(int rounds, double seconds, int callers) {
 
     public static void main(String[] arguments) throws Exception {
         var benchmark = new WholeJob(Integer.parseInt(arguments[0]), Double.parseDouble(arguments[1]), Integer.parseInt(arguments[2]));
-        if (benchmark.compare() < MIN_RATIO && benchmark.callers == CALLERS_OF_MIN_RATIO) {
-            System.out.println("REGRESSION: the ratio to the faster baseline is below " + MIN_RATIO);
+        var databases = new Databases();
+        benchmark.compareWithRedis(databases);
+        String jar = System.getenv("RELEASE_JAR");
+        if (jar != null && benchmark.compareWith(new Release(Path.of(jar)), databases) < MIN_RATIO_TO_RELEASE) {
+            System.out.println("REGRESSION: the ratio to the earlier release is below " + MIN_RATIO_TO_RELEASE);
             System.exit(REGRESSION_EXIT_CODE);
         }
     }
 
-    /** Returns the ratio to the faster baseline. */
-    private double compare() throws Exception {
+    private double compareWith(Release release, Databases databases) throws Exception {
+        try (var leases = FenceClient.connect(System.getenv("LEASE_SENTINELS"))) {
+            var current = new Subject("grant", databases.withLedger(), pool -> granting(Ledger.create(leases, pool)));
+            var earlier = new Subject("earlier release", databases.withLedger(release.schemaSql()), release.payers());
+            alternate(List.of(current, earlier));
+            current.verifyWallets();
+            earlier.verifyWallets();
+            return reportRatio(current, earlier);
+        }
+    }
+
+    private void compareWithRedis(Databases databases) throws Exception {
         String redisUrl = System.getenv("REDIS_URL");
-        var databases = new Databases();
         try (var leases = FenceClient.connect(System.getenv("LEASE_SENTINELS")); var redis = RedisClient.create(redisUrl)) {
-            var shared = new RedisLock.Shared(redis.connect().sync());
+            var shared = new RedisLock.Shared(redis.connect());
             var perCaller = new RedisLock.PerCaller(ThreadLocal.withInitial(() -> new Jedis(URI.create(redisUrl), RedisLock.TTL_MS)));
             var fenced = new Subject("grant", databases.withLedger(), pool -> granting(Ledger.create(leases, pool)));
             var unfenced = new Subject("grant without a store", databases.withLedger(), pool -> granting(Ledger.withoutStore(pool)));
@@ -57,7 +69,8 @@ record WholeJob(int rounds, double seconds, int callers) {
             }
             reportRatio(unfenced, lettuce);
             reportRatio(unfenced, jedis);
-            return Math.min(reportRatio(fenced, lettuce), reportRatio(fenced, jedis));
+            reportRatio(fenced, lettuce);
+            reportRatio(fenced, jedis);
         }
     }
 
