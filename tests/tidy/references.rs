@@ -7,6 +7,7 @@ use crate::workspace::{TEXT_FILES, must_read};
 
 const API_PAGE: &str = "docs/reference/ledger-api.md";
 const SQL_PAGE: &str = "docs/reference/ledger-sql.md";
+const OWN_WALLET_PAGE: &str = "docs/ledger/own-wallet.md";
 const COMPATIBILITY_PAGE: &str = "docs/reference/compatibility.md";
 const MIGRATIONS: &str = "reward-ledger/migrations/";
 /// Creates the table that records the migrations.
@@ -73,7 +74,8 @@ fn the_api_reference_lists_every_route() {
 
 #[test]
 fn the_sql_reference_lists_every_public_function() {
-    let current = listed(&must_read(SQL_PAGE), "## Functions", "###");
+    let mut current = listed(&must_read(SQL_PAGE), "## Functions", "###");
+    current.extend(listed(&must_read(OWN_WALLET_PAGE), "## Functions", "###"));
     let older = listed(&must_read(COMPATIBILITY_PAGE), "## Older SQL functions", "###");
     let documented = &current | &older;
     let mut functions = created(&source(MIGRATIONS), "FUNCTION");

@@ -11,6 +11,7 @@ use crate::done;
 const REWARDS: &str = include_str!("../../../../docs/ledger/rewards.md");
 const SPENDING: &str = include_str!("../../../../docs/ledger/spending.md");
 const TRANSACTIONS: &str = include_str!("../../../../docs/ledger/transactions.md");
+const OWN_WALLET: &str = include_str!("../../../../docs/ledger/own-wallet.md");
 const OLDER_CALLS: &str = include_str!("../../../../docs/reference/compatibility.md");
 const IDLE_TRANSACTIONS: &str =
     "SELECT count(*) FROM pg_stat_activity WHERE state = 'idle in transaction' AND backend_xid IS NOT NULL";
@@ -117,7 +118,7 @@ async fn the_examples_keep_the_wallet_the_order_and_the_outbox_consistent() {
     backlog_and_operators(&db).await;
     payments(&db).await;
     db.operator("audit", "0 deliveries open, 0 dead: no violation");
-    let [single] = blocks(OLDER_CALLS, "In one statement");
+    let [single] = blocks(OWN_WALLET, "In one statement");
     db.applies_once(&single.replace("42", "44"), &["42 gold 30", "44 gold 500"])
         .await;
     sql(&db.owner, "DELETE FROM wallet WHERE player = 44").await;
@@ -126,8 +127,8 @@ async fn the_examples_keep_the_wallet_the_order_and_the_outbox_consistent() {
 }
 
 async fn rewards_and_refunds(db: &Database) {
-    let [reward] = blocks(OLDER_CALLS, "Granting a reward");
-    let [purchase, refund] = blocks(OLDER_CALLS, "Purchases and refunds");
+    let [reward] = blocks(OWN_WALLET, "Granting a reward");
+    let [purchase, refund] = blocks(OWN_WALLET, "Purchases and refunds");
     let mut earlier = db
         .pause_after("SELECT ledger.ledger_take_over('lock:player-42', 100)")
         .await;
@@ -144,7 +145,7 @@ async fn rewards_and_refunds(db: &Database) {
 
 async fn backlog_and_operators(db: &Database) {
     let [close] = blocks(OLDER_CALLS, "Closing the backlog");
-    let [deliver] = blocks(OLDER_CALLS, "Operators' grants and reversals");
+    let [deliver] = blocks(OWN_WALLET, "Operators' grants and reversals");
     let old_worker = "INSERT INTO wallet SELECT 43, 'gold', 70 \
          FROM ledger.ledger_claim('lock:player-43', 1, 43, 'quest-1', 'gold', 70, 'old')";
     sql(&db.game, old_worker).await;
@@ -196,7 +197,7 @@ async fn payments(db: &Database) {
 
 /// The statement that the page warns of loses its reward in the way that the page describes.
 async fn claim_inside_an_update(db: &Database) {
-    let [wrong] = blocks(OLDER_CALLS, "Never claim inside an UPDATE");
+    let [wrong] = blocks(OWN_WALLET, "Never claim inside an UPDATE");
     let wrong = wrong.replace("101", "103");
     let mut other = db.pause_after("UPDATE wallet SET balance = balance").await;
     tokio::join!(db.applies_once(&wrong, &["42 gold 30"]), async {
