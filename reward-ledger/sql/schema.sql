@@ -5563,7 +5563,7 @@ END
 $$;
 $migration$],
 ['13', 'result types', $migration$
--- Types for the functions of migration 14. No table changes.
+-- Types and columns for the functions of migration 14.
 
 -- A row of ledger_grant_many.
 CREATE TYPE reward_grant_result AS (
@@ -5587,6 +5587,58 @@ CREATE TYPE reward_wallet_result AS (
     -- Whether the function could not run, as opposed to rejecting an entry.
     is_broken        boolean
 );
+
+-- The input of reward_payment_transition.
+CREATE TYPE reward_payment_event AS (
+    -- The request of ledger_payment_step. Other callers have the intents start, report, close and mark_due.
+    intent              text,
+    order_id            text,
+    kind                text,
+    gateway             text,
+    key_lifetime_ms     bigint,
+    resend_window_ms    bigint,
+    lookup_lag_ms       bigint,
+    pending_lifetime_ms bigint,
+    currency            text,
+    amount              bigint,
+    data                text,
+    attempt_id          text,
+    after               text,
+    result              text,
+    reference           text,
+    note                text,
+    charged_amount      bigint,
+    record_failed       boolean,
+    awaits_payment      boolean,
+    -- As in payment_attempt.
+    order_key           text COLLATE "C",
+    order_in_kind       text,
+    resource            bytea,
+    -- A worker has a token, and an operator has a reason.
+    token               bigint,
+    reason              text,
+    -- Whether the worker says that its own write has committed.
+    recorded            boolean,
+    -- The superseded function that was called, if any: start, report or report_only.
+    older_call          text,
+    -- The rest is read by the ledger. `seen` is the fence's token.
+    at_ms               bigint,
+    seen                bigint,
+    is_new              boolean,
+    other_active        boolean,
+    other_contradicted  boolean,
+    voided_references   text[]
+);
+
+-- These schedule a checkout's gateway calls, and are not exported. Ages count from started_at_ms. No row is rewritten.
+ALTER TABLE payment_attempt
+    -- How often the charge was sent, and the age from which no request is in flight. Null if that is not known.
+    ADD COLUMN sends         integer,
+    ADD COLUMN quiet_age_ms  bigint,
+    -- When the latest look-up began.
+    ADD COLUMN lookup_age_ms bigint,
+    -- Whether the buyer has since chosen other data.
+    ADD COLUMN superseded    boolean NOT NULL DEFAULT false;
 $migration$],
 ['14', 'functions', $migration$
 -- Generated from sql/functions by scripts/ledger-sql. Do not edit.
@@ -7369,6 +7421,812 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_payment_is_open(p payment_attempt) RETURNS boolean
+LANGUAGE sql IMMUTABLE AS $$ SELECT p.status IN ('READY', 'unknown') $$;
+
+CREATE OR REPLACE FUNCTION reward_payment_state_at(p payment_attempt, at_ms bigint) RETURNS text
+LANGUAGE sql IMMUTABLE AS $$
+    SELECT CASE
+        WHEN reward_payment_is_contradicted(p) THEN 'contradicted'
+        WHEN p.status = 'approved' AND p.recording NOT IN ('done', 'closed') THEN 'unrecorded'
+        WHEN p.status = 'approved' AND p.recording = 'closed' THEN 'closed'
+        WHEN p.status IN ('approved', 'failed') THEN p.status
+        WHEN p.charged_amount IS NOT NULL THEN 'mismatched'
+        WHEN p.pending THEN 'pending'
+        WHEN p.resend_until_ms <= at_ms THEN 'expired'
+        ELSE 'unknown' END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_is_replaced(p payment_attempt, e reward_payment_event) RETURNS boolean
+LANGUAGE sql IMMUTABLE AS $$
+    SELECT e.intent = 'pay' AND e.gateway = p.gateway AND e.amount IS NOT NULL
+        AND (e.data <> coalesce(p.data, '') OR (e.currency, e.amount) <> (p.currency, p.amount))
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_may_resend(p payment_attempt, e reward_payment_event) RETURNS boolean
+LANGUAGE sql IMMUTABLE AS $$
+    SELECT p.reference IS NULL AND NOT p.superseded AND (p.resend_until_ms <= e.at_ms) IS NOT true
+        AND (e.gateway, e.currency, e.amount) IS NOT DISTINCT FROM (p.gateway, p.currency, p.amount)
+        AND (e.intent = 'pay' OR (e.intent = 'finish' AND (e.at_ms - p.started_at_ms >= e.resend_window_ms) IS NOT true))
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_pause_ms(e reward_payment_event) RETURNS bigint
+LANGUAGE sql IMMUTABLE AS $$ SELECT greatest(e.key_lifetime_ms / 10, 15 * 60000) $$;
+
+CREATE OR REPLACE FUNCTION reward_payment_contradict(INOUT p payment_attempt, e reward_payment_event, note text)
+LANGUAGE plpgsql IMMUTABLE AS $$
+BEGIN
+    SELECT e.at_ms, e.token, e.reason, note, NULL, NULL
+    INTO p.contradicted_at_ms, p.contradicted_by_token, p.contradicted_by_reason, p.contradiction_note, p.settled_at_ms, p.settled_reason;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_learn(INOUT p payment_attempt, e reward_payment_event, OUT outcome text)
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    result     pg_catalog.text := CASE WHEN e.result IN ('approved', 'failed') THEN e.result ELSE 'unknown' END;
+    note       pg_catalog.text := reward_note(e.note);
+    extras     pg_catalog.text[] := string_to_array(coalesce(p.extra_charges, ''), chr(10));
+    is_worker  boolean := e.token IS NOT NULL;
+    is_stale   boolean := is_worker AND e.token < e.seen;
+    is_charged boolean := p.status = 'approved' OR p.contradicted_at_ms IS NOT NULL;
+    agrees     boolean := true;
+    decides    boolean;
+BEGIN
+    -- The first approval's reference is kept. An approval with another one is a second charge.
+    IF is_worker AND e.reference <> p.reference AND (is_charged OR p.charged_amount IS NOT NULL) THEN
+        IF result = 'approved' AND is_charged AND reward_payment_is_open(p) THEN
+            -- A stale worker's approval was the first charge.
+            SELECT 'approved', p.contradicted_at_ms, p.contradicted_by_token, p.contradiction_note
+            INTO p.status, p.found_at_ms, p.found_by_token, p.note;
+        END IF;
+        IF result = 'approved' AND e.reference <> ALL (extras) THEN
+            p.extra_charges := array_to_string((extras || e.reference)[1:10], chr(10));
+            p := CASE WHEN is_charged THEN reward_payment_contradict(p, e, reward_note('also charged as ' || e.reference)) ELSE p END;
+        END IF;
+        IF result = 'approved' AND is_charged THEN
+            result := 'unknown';
+            e.result := result;
+        END IF;
+        e.reference := NULL;
+    ELSIF p.reference IS NULL OR (is_worker AND result = 'approved') THEN
+        p.reference := coalesce(e.reference, p.reference);
+    END IF;
+
+    IF result = 'approved' AND e.charged_amount NOT IN (p.amount, coalesce(p.charged_amount, p.amount)) THEN
+        p.charged_amount := e.charged_amount;
+        note := format('the gateway charged %s instead of %s', e.charged_amount, p.amount);
+        agrees := NOT is_worker;
+    END IF;
+    -- Only an operator resolves a charge of another amount.
+    IF is_worker AND reward_payment_is_open(p) AND p.charged_amount IS NOT NULL THEN
+        result := 'unknown';
+        outcome := 'mismatched';
+    END IF;
+
+    agrees := agrees AND result = p.status;
+    decides := reward_payment_is_open(p) AND NOT is_stale;
+    IF decides THEN
+        -- An approval confirms that of a stale worker.
+        p := CASE result WHEN 'approved' THEN reward_payment_contradict(p, NULL, NULL) ELSE p END;
+    ELSIF result = 'unknown' OR (is_stale AND result = 'failed') THEN
+        NULL; -- Of a stale worker's reports, only an approval counts: it is evidence of a charge.
+    ELSIF (agrees AND (e.token, e.reason, note) IS NOT DISTINCT FROM (p.found_by_token, p.found_by_reason, p.note))
+        OR (NOT agrees AND (e.token, e.reason, note) IS NOT DISTINCT FROM (p.contradicted_by_token, p.contradicted_by_reason, p.contradiction_note)) THEN
+        NULL; -- A retry neither reopens a contradiction nor settles one.
+    ELSIF NOT is_worker AND reward_payment_is_contradicted(p) THEN
+        p.settled_at_ms := e.at_ms;
+        p.settled_reason := e.reason;
+        decides := NOT agrees;
+        IF decides THEN
+            SELECT p.found_at_ms, p.found_by_token, p.found_by_reason, p.note
+            INTO p.contradicted_at_ms, p.contradicted_by_token, p.contradicted_by_reason, p.contradiction_note;
+        END IF;
+    ELSIF NOT agrees THEN
+        p := reward_payment_contradict(p, e, note);
+    END IF;
+
+    IF decides THEN
+        p.reference := coalesce(CASE WHEN result <> p.status THEN e.reference END, p.reference);
+        p.note := CASE WHEN result = 'unknown' AND note = '' THEN coalesce(p.note, '') ELSE note END;
+        SELECT result, e.at_ms, e.token, e.reason INTO p.status, p.found_at_ms, p.found_by_token, p.found_by_reason;
+    END IF;
+    IF NOT is_stale AND e.result <> 'unknown' THEN
+        p.pending := e.result = 'pending' AND p.status = 'unknown';
+    END IF;
+    outcome := CASE WHEN is_stale THEN 'stale' WHEN agrees OR decides THEN coalesce(outcome, 'recorded') ELSE 'final' END;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_interpret(p payment_attempt, INOUT e reward_payment_event)
+LANGUAGE plpgsql IMMUTABLE AS $$
+DECLARE
+    is_unseen  boolean := reward_payment_is_open(p) AND p.reference IS NULL;
+    is_recheck boolean := e.intent = 'notify' AND e.after = 'look_up';
+    quiet_age  numeric := coalesce(p.quiet_age_ms, p.resend_until_ms::numeric - p.started_at_ms + reward_payment_pause_ms(e));
+BEGIN
+    IF reward_payment_is_open(p) AND p.contradicted_at_ms IS NOT NULL AND coalesce(e.result, 'absent') IN ('absent', 'refused') THEN
+        -- A stale worker's approval proves the charge.
+        SELECT 'approved', p.contradiction_note, NULL INTO e.result, e.note, e.reference;
+    ELSIF is_recheck AND e.result <> 'approved' AND coalesce(e.reference, '') <> p.reference THEN
+        -- The failure of a second charge says nothing about the first.
+        SELECT 'unknown', NULL INTO e.result, e.reference;
+    ELSIF is_recheck AND e.result = 'pending' AND p.status = 'approved' AND e.reference = p.reference THEN
+        SELECT 'failed', 'the gateway awaits the payment again' INTO e.result, e.note;
+    ELSIF e.result = 'refused' THEN
+        e.result := CASE WHEN is_unseen AND p.sends = 1 THEN 'failed' ELSE 'unknown' END;
+    -- A webhook's look-up may have used a wrong reference.
+    ELSIF e.result = 'absent' AND is_unseen AND e.intent <> 'notify' AND e.gateway = p.gateway
+        AND p.lookup_age_ms >= quiet_age + e.lookup_lag_ms AND NOT reward_payment_may_resend(p, e) THEN
+        SELECT 'failed', 'the gateway has no record of the charge' INTO e.result, e.note;
+    END IF;
+
+    IF e.result = 'failed' AND p.gateway IS DISTINCT FROM e.gateway THEN
+        -- Another gateway may have charged it.
+        e.result := 'absent';
+    ELSIF e.result = 'failed' AND p.status = 'approved' AND p.reference = ANY (e.voided_references) THEN
+        -- The refund is already known.
+        e.result := 'unknown';
+    ELSIF p.settled_at_ms IS NOT NULL AND (e.intent = 'notify' OR (e.after = 'look_up' AND p.status = 'approved'))
+        AND (e.result = 'failed' OR (e.result = 'approved' AND (e.reference <> coalesce(p.reference, '')
+            OR e.charged_amount NOT IN (p.amount, coalesce(p.charged_amount, p.amount))) IS NOT true)) THEN
+        -- A webhook or a look-up is repeated under a new token, and must not reopen what an operator has settled.
+        e.result := 'unknown';
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_choose(p payment_attempt, e reward_payment_event, state text, changed boolean) RETURNS text
+LANGUAGE plpgsql IMMUTABLE AS $$
+DECLARE
+    is_webhook boolean := e.intent = 'notify' AND e.result IS NULL;
+    is_overdue boolean := e.intent = 'finish' AND e.gateway = p.gateway AND e.at_ms - p.started_at_ms >= e.pending_lifetime_ms;
+BEGIN
+    RETURN CASE
+        WHEN e.is_new THEN 'charge'
+        -- It may be a second charge.
+        WHEN is_webhook AND e.attempt_id IS NOT NULL AND e.reference <> p.reference THEN 'look_up'
+        WHEN state IN ('contradicted', 'mismatched', 'closed') THEN 'done'
+        WHEN is_webhook AND (p.status <> 'approved' OR (e.gateway, e.resource) = (p.gateway, p.resource)) THEN 'look_up'
+        WHEN p.status = 'failed' THEN CASE WHEN changed THEN 'decline' ELSE 'done' END
+        WHEN p.status <> 'approved' THEN CASE
+            WHEN e.other_contradicted THEN 'done'
+            WHEN e.result IS NULL THEN 'look_up'
+            WHEN p.pending AND e.after <> 'cancel' AND (e.intent = 'cancel' OR is_overdue OR reward_payment_is_replaced(p, e)) THEN 'cancel'
+            WHEN e.result = 'absent' AND reward_payment_may_resend(p, e) THEN 'charge'
+            ELSE 'done' END
+        WHEN p.recording = 'done' THEN 'done'
+        WHEN e.gateway IS NULL AND changed THEN 'record'
+        WHEN e.gateway IS NULL AND e.after IS DISTINCT FROM 'check_order' THEN 'check_order'
+        -- Only in `pay`, because the reporting program may be about to fulfil the order itself.
+        WHEN p.left_to_pay AND e.gateway IS NULL AND e.intent = 'pay' AND e.awaits_payment THEN 'record'
+        -- An order that awaits payment may have been fulfilled and then reopened.
+        WHEN p.recording IS DISTINCT FROM 'due' THEN CASE WHEN e.awaits_payment IS NULL THEN 'done' ELSE 'store_check' END
+        WHEN (e.currency, e.amount) <> (p.currency, p.amount) THEN 'done'
+        -- A judgement has no reference, and `record` may need one.
+        WHEN p.gateway IS NOT NULL AND p.found_by_reason IS NOT NULL AND p.reference IS NULL AND coalesce(e.result, 'unknown') = 'unknown' THEN
+            CASE WHEN e.result IS NULL THEN 'look_up' ELSE 'done' END
+        -- If a program cannot read its order, its operators fulfil the orders that they approve.
+        WHEN coalesce(e.awaits_payment, p.found_by_reason IS NULL) THEN 'record'
+        ELSE 'done' END;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_advance(INOUT p payment_attempt, e reward_payment_event, OUT step text, OUT outcome text)
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    age     bigint := e.at_ms - p.started_at_ms;
+    status  pg_catalog.text := p.status;
+    reply   pg_catalog.text := e.result;
+    learned pg_catalog.record;
+BEGIN
+    IF reward_payment_is_open(p) AND reply IS NULL THEN
+        p.recording := coalesce(p.recording, 'due');
+        p.resend_until_ms := least(p.resend_until_ms, p.started_at_ms + e.key_lifetime_ms / 10 * 9,
+            CASE e.intent WHEN 'cancel' THEN e.at_ms END);
+    ELSIF e.after = 'charge' AND p.quiet_age_ms IS NOT NULL THEN
+        p.quiet_age_ms := CASE p.sends WHEN 1 THEN age ELSE greatest(p.quiet_age_ms, age) END;
+    END IF;
+    IF reward_payment_is_open(p) AND e.intent = 'pay' AND e.gateway = p.gateway AND e.data IS NOT NULL AND e.token >= e.seen THEN
+        p.superseded := e.data <> coalesce(p.data, '');
+    END IF;
+
+    e := reward_payment_interpret(p, e);
+    IF e.result IS NOT NULL THEN
+        learned := reward_payment_learn(p, e);
+        p := learned.p;
+        p.recording := coalesce(p.recording,
+            CASE WHEN p.status <> status THEN 'due' WHEN status = 'failed' AND e.result = 'approved' THEN 'unchecked' END);
+    END IF;
+    IF reward_payment_state_at(p, e.at_ms) = 'unrecorded' AND p.reference = ANY (e.voided_references) THEN
+        p.recording := 'closed';
+        p.closed_reason := 'its reference was voided';
+    END IF;
+
+    step := CASE WHEN e.token < e.seen THEN 'done' ELSE reward_payment_choose(p, e, reward_payment_state_at(p, e.at_ms), p.status <> status) END;
+    IF step = 'charge' THEN
+        p.sends := CASE WHEN e.is_new THEN 1 ELSE p.sends + 1 END;
+        p.quiet_age_ms := age + reward_payment_pause_ms(e);
+    ELSIF step = 'look_up' AND reward_payment_is_open(p) THEN
+        p.lookup_age_ms := age;
+    ELSIF step = 'decline' AND (reward_payment_is_replaced(p, e) OR (e.intent = 'pay' AND e.awaits_payment AND reply = 'absent')) THEN
+        step := 'replace';
+    ELSIF step = 'record' THEN
+        p.recording := CASE WHEN e.record_failed THEN 'due' ELSE 'done' END;
+        step := CASE WHEN e.record_failed THEN 'done' ELSE step END;
+    ELSIF step = 'store_check' THEN
+        p.left_to_pay := p.left_to_pay AND e.awaits_payment;
+        p.recording := CASE WHEN e.awaits_payment THEN 'uncertain' ELSE nullif(p.recording, 'unchecked') END;
+        step := 'done';
+    END IF;
+
+    outcome := reward_payment_state_at(p, e.at_ms);
+    outcome := CASE
+        WHEN e.token < e.seen THEN 'stale'
+        WHEN step = 'charge' THEN 'unknown'
+        WHEN step <> 'done' THEN outcome
+        WHEN outcome IN ('unknown', 'pending', 'expired') AND e.other_contradicted THEN 'contradicted'
+        -- The caller's order is unpaid, so the charge was for another order with its id, or for an earlier sale.
+        WHEN outcome = 'approved' AND reply IS NULL AND e.gateway IS NOT NULL AND e.awaits_payment THEN 'foreign'
+        ELSE outcome END;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_transition(was payment_attempt, e reward_payment_event,
+    OUT p payment_attempt, OUT step text, OUT outcome text)
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    decided pg_catalog.record;
+BEGIN
+    p := was;
+    IF e.token > e.seen OR (e.intent IN ('start', 'pay') AND e.result IS NULL) THEN
+        p.fencing_token := greatest(p.fencing_token, e.token);
+    END IF;
+    CASE e.intent
+    WHEN 'start' THEN
+        -- This caller resends and records without saying so.
+        SELECT NULL, NULL, false INTO p.sends, p.quiet_age_ms, p.left_to_pay;
+    WHEN 'report' THEN
+        decided := reward_payment_learn(p, e);
+        p := decided.p;
+        outcome := decided.outcome;
+        IF was.status = 'failed' AND p.status = 'approved' AND e.other_active THEN
+            p := was;
+            outcome := 'blocked';
+        ELSIF outcome IN ('recorded', 'mismatched')
+            AND (p.status <> was.status OR (e.older_call IS NOT NULL AND reward_payment_older_status(was) <> p.status)) THEN
+            step := 'changed';
+            p.left_to_pay := p.left_to_pay OR (p.status = 'approved' AND e.older_call = 'report_only') IS true;
+        END IF;
+        IF p.status = 'approved' AND e.recorded AND p.recording <> 'closed' THEN
+            p.recording := 'done';
+        ELSIF p.status = 'approved' AND e.token IS NULL AND reward_payment_is_open(was) THEN
+            p.recording := coalesce(p.recording, 'due');
+        END IF;
+    WHEN 'close' THEN
+        IF reward_payment_state_at(p, e.at_ms) = 'unrecorded' THEN
+            SELECT 'closed', e.reason, 'changed' INTO p.recording, p.closed_reason, step;
+        END IF;
+        outcome := CASE p.recording WHEN 'closed' THEN 'recorded' ELSE 'final' END;
+    WHEN 'mark_due' THEN
+        IF p.status = 'approved' AND p.recording IN ('unchecked', 'uncertain') THEN
+            SELECT 'due', 'changed' INTO p.recording, step;
+        END IF;
+    ELSE
+        decided := reward_payment_advance(p, e);
+        p := decided.p;
+        step := decided.step;
+        outcome := decided.outcome;
+    END CASE;
+
+    -- As PaymentAttempt::hand_over.
+    IF e.intent IN ('start', 'report') AND e.token >= e.seen AND p.status = 'approved' AND p.recording = 'due' AND p.gateway IS NULL
+        AND (step = 'changed' OR p.found_by_reason IS NOT NULL) THEN
+        p.recording := 'unchecked';
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_check_payment(e reward_payment_event) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF (octet_length(e.order_id) <= 128 AND e.order_id ~ '^[ -~]+$') IS NOT true THEN
+        RAISE 'the order id must be 1 to 128 printable ASCII characters' USING ERRCODE = '23514',
+            HINT = 'Pay an order whose id is in another script with POST /v1/payments.';
+    ELSIF e.amount IS NULL OR e.amount < 1 THEN
+        RAISE 'the amount must be 1 or more, not %', e.amount USING ERRCODE = '23514';
+    END IF;
+    PERFORM reward_receipt_text('currency', e.currency, 0, 128);
+    PERFORM reward_receipt_text('attempt id', e.attempt_id, 1, 128) WHERE e.attempt_id IS NOT NULL;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_conflict(attempt text, differing text[]) RETURNS void
+LANGUAGE plpgsql STRICT AS $$
+BEGIN
+    RAISE 'the payment attempt % was started with a different %', attempt, array_to_string(differing, ', ')
+        USING ERRCODE = 'FN003', CONSTRAINT = 'attempt_id';
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_event_of(fields jsonb) RETURNS reward_payment_event
+LANGUAGE sql AS $$ SELECT jsonb_populate_record(NULL::reward_payment_event, fields) $$;
+
+CREATE OR REPLACE FUNCTION reward_payment_apply(was payment_attempt, e reward_payment_event,
+    OUT p payment_attempt, OUT step text, OUT outcome text)
+LANGUAGE plpgsql AS $$
+DECLARE
+    decided pg_catalog.record;
+BEGIN
+    e.at_ms := coalesce(e.at_ms, reward_now_ms());
+    SELECT bool_or(status <> 'failed'), bool_or(reward_payment_is_contradicted(a)) INTO e.other_active, e.other_contradicted
+    FROM payment_attempt a WHERE order_key = was.order_key AND attempt_id <> was.attempt_id;
+    e.voided_references := ARRAY(SELECT key FROM unnest(ARRAY[was.reference, e.reference]) key
+        WHERE (SELECT true FROM reward_void WHERE player_id = 0 AND event_key = 'source_key ' || key));
+    decided := reward_payment_transition(was, e);
+    p := decided.p;
+    step := decided.step;
+    outcome := decided.outcome;
+    UPDATE payment_attempt SET fencing_token = p.fencing_token,
+        status = p.status, active_key = CASE WHEN p.status <> 'failed' THEN 'active' END,
+        found_at_ms = p.found_at_ms, found_by_token = p.found_by_token, found_by_reason = p.found_by_reason, note = p.note,
+        contradicted_at_ms = p.contradicted_at_ms, contradicted_by_token = p.contradicted_by_token,
+        contradicted_by_reason = p.contradicted_by_reason, contradiction_note = p.contradiction_note,
+        settled_at_ms = p.settled_at_ms, settled_reason = p.settled_reason,
+        reference = p.reference, pending = p.pending, charged_amount = p.charged_amount, extra_charges = p.extra_charges,
+        recording = p.recording, closed_reason = p.closed_reason, left_to_pay = p.left_to_pay,
+        resend_until_ms = p.resend_until_ms, superseded = p.superseded,
+        sends = p.sends, quiet_age_ms = p.quiet_age_ms, lookup_age_ms = p.lookup_age_ms
+    WHERE attempt_id = was.attempt_id AND p *<> was;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_admit(e reward_payment_event, OUT outcome text, OUT differing text[], OUT p payment_attempt)
+LANGUAGE plpgsql AS $$
+DECLARE
+    is_repriced boolean;
+BEGIN
+    e.at_ms := coalesce(e.at_ms, reward_now_ms());
+    -- A contradicted attempt may have been charged, so no other is adopted in its place.
+    IF e.attempt_id IS NULL AND NOT EXISTS (SELECT FROM payment_attempt a WHERE order_key = e.order_key AND reward_payment_is_contradicted(a)) THEN
+        SELECT attempt_id INTO e.attempt_id FROM payment_attempt
+        WHERE order_key = e.order_key AND status <> 'failed' AND (e.intent = 'pay' OR e.data IS NULL OR e.data = data)
+        ORDER BY started_at_ms, attempt_id;
+    END IF;
+    e.attempt_id := coalesce(e.attempt_id, reward_idempotency_key(e.order_key, e.currency, e.amount));
+
+    SELECT * INTO p FROM payment_attempt WHERE attempt_id = e.attempt_id;
+    IF FOUND THEN
+        is_repriced := (e.intent = 'pay' AND e.gateway = p.gateway AND reward_payment_state_at(p, e.at_ms) = 'expired') IS true;
+        differing := nullif(array_remove(ARRAY[
+            CASE WHEN p.order_key IS DISTINCT FROM e.order_key THEN 'order_id' END,
+            CASE WHEN p.resource <> e.resource THEN 'resource' END,
+            CASE WHEN p.currency <> e.currency AND NOT is_repriced THEN 'currency' END,
+            CASE WHEN p.amount <> e.amount AND NOT is_repriced THEN 'amount' END,
+            CASE WHEN (p.order_in_kind IS NULL) <> (e.order_in_kind IS NULL) AND e.older_call IS NULL THEN 'kind' END,
+            CASE WHEN p.gateway <> coalesce(e.gateway, '') AND e.intent = 'start'
+                AND (reward_payment_is_open(p) OR (p.status = 'approved' AND p.recording NOT IN ('done', 'closed'))) THEN 'gateway' END
+        ], NULL), '{}');
+    END IF;
+    outcome := CASE WHEN differing IS NOT NULL THEN 'conflict' WHEN e.token < e.seen THEN 'stale' WHEN FOUND THEN 'existing' END;
+    IF outcome = 'existing' AND e.intent = 'start' THEN
+        p := (reward_payment_apply(p, e)).p;
+        outcome := CASE WHEN reward_payment_is_open(p) AND p.resend_until_ms <= e.at_ms THEN 'expired' ELSE outcome END;
+    END IF;
+    IF outcome IS NOT NULL THEN
+        RETURN;
+    END IF;
+
+    SELECT * INTO p FROM payment_attempt a WHERE order_key = e.order_key AND (status <> 'failed' OR reward_payment_is_contradicted(a))
+    ORDER BY reward_payment_is_contradicted(a) DESC, started_at_ms, attempt_id LIMIT 1;
+    IF FOUND THEN
+        outcome := CASE WHEN reward_payment_is_contradicted(p) THEN 'contradicted' ELSE 'blocked' END;
+    ELSIF (SELECT count(*) FROM payment_attempt WHERE order_key = e.order_key) >= 100 THEN
+        outcome := 'too_many';
+    ELSE
+        -- The last tenth of a key's lifetime is left for a request that is in flight.
+        INSERT INTO payment_attempt (attempt_id, order_id, order_key, order_in_kind, resource, fencing_token, currency, amount,
+            started_at_ms, status, active_key, gateway, data, resend_until_ms, recording)
+        VALUES (e.attempt_id, e.order_id, e.order_key, e.order_in_kind, e.resource, e.token, e.currency, e.amount,
+            e.at_ms, 'READY', 'active', e.gateway, e.data, e.at_ms + e.key_lifetime_ms / 10 * 9, CASE WHEN e.gateway IS NOT NULL THEN 'due' END)
+        ON CONFLICT (attempt_id) DO NOTHING RETURNING * INTO p;
+        outcome := 'started';
+        IF NOT FOUND THEN
+            SELECT 'conflict', ARRAY['order_id'], e.attempt_id INTO outcome, differing, p.attempt_id;
+        END IF;
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_amend(attempt text, event jsonb) RETURNS bigint
+LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM reward_begin(true), reward_check_import();
+    PERFORM reward_lock_order(order_key) FROM payment_attempt WHERE attempt_id = attempt;
+    RETURN (SELECT count((reward_payment_apply(a, reward_payment_event_of(event))).step) FROM payment_attempt a WHERE attempt_id = attempt);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_json(p payment_attempt) RETURNS jsonb
+LANGUAGE plpgsql AS $$
+DECLARE
+    resource pg_catalog.text;
+BEGIN
+    BEGIN
+        resource := convert_from(p.resource, 'UTF8');
+    EXCEPTION WHEN data_exception THEN
+        -- The library accepts lease names that are not text.
+        resource := NULL;
+    END;
+    RETURN jsonb_build_object('attempt_id', p.attempt_id, 'order_id', coalesce(p.order_in_kind, p.order_id),
+        'kind', CASE WHEN p.order_in_kind IS NOT NULL THEN split_part(p.order_id, ':', 1) END,
+        'currency', p.currency, 'amount', p.amount::text, 'state', reward_payment_state_at(p, reward_now_ms()), 'resource', resource,
+        'gateway', p.gateway, 'reference', p.reference, 'data', p.data, 'note', coalesce(p.note, ''),
+        'age_ms', greatest(reward_now_ms() - p.started_at_ms, 0));
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_parse(request jsonb, OUT e reward_payment_event)
+LANGUAGE plpgsql AS $$
+DECLARE
+    problem pg_catalog.text;
+BEGIN
+    -- reward_payment_call lists the other public fields.
+    SELECT 'unknown field ' || left(field, 80) INTO problem FROM jsonb_object_keys(request) field
+    WHERE field NOT IN ('resend_window_ms', 'lookup_lag_ms', 'pending_lifetime_ms')
+        AND (SELECT to_jsonb(jsonb_populate_record(NULL::reward_payment_call, '{}'))) -> field IS NULL;
+    e := reward_payment_event_of(CASE WHEN problem IS NULL THEN request END);
+    problem := coalesce(problem, CASE
+        WHEN (e.intent IN ('pay', 'notify', 'cancel', 'finish')) IS NOT true THEN 'intent must be pay, notify, cancel or finish'
+        WHEN e.result NOT IN ('approved', 'failed', 'refused', 'pending', 'unknown', 'absent') THEN
+            'result must be approved, failed, refused, pending, unknown or absent'
+        WHEN e.result IS NOT NULL AND e.attempt_id IS NULL THEN 'a result needs the id of its attempt'
+        WHEN e.result = 'refused' AND e.after IS DISTINCT FROM 'charge' THEN 'only a charge can be refused'
+        WHEN e.result = 'approved' AND e.gateway IS NOT NULL AND e.charged_amount IS NULL THEN 'an approval needs its charged_amount'
+        WHEN e.gateway !~ '^[a-z][a-z0-9_-]{0,31}$' THEN
+            'the name of the gateway must be a lower-case letter and up to 31 more letters, digits, - or _'
+        WHEN octet_length(e.data) > 1024 THEN 'data must have at most 1024 bytes'
+        WHEN least(e.key_lifetime_ms, e.resend_window_ms, e.lookup_lag_ms, e.pending_lifetime_ms) < 0 THEN 'a duration must not be negative'
+        END);
+    IF problem IS NOT NULL THEN
+        RAISE 'invalid payment request: %', problem USING ERRCODE = '23514';
+    END IF;
+    e.order_in_kind := CASE WHEN e.kind IS NOT NULL THEN e.order_id END;
+    e.order_id := reward_order_of_kind(e.kind, e.order_id);
+    e.order_key := reward_order_key(e.order_id);
+    e.reference := nullif(reward_note(e.reference), '');
+    IF e.gateway IS NOT NULL THEN
+        e.awaits_payment := e.amount IS NOT NULL;
+        e.resend_window_ms := coalesce(e.resend_window_ms, 15 * 60000);
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_run(name text, token bigint, e reward_payment_event,
+    OUT step text, OUT outcome text, OUT p payment_attempt, OUT is_blocked boolean)
+LANGUAGE plpgsql AS $$
+DECLARE
+    start   pg_catalog.record;
+    decided pg_catalog.record;
+BEGIN
+    e.seen := reward_fence_enter(name, token);
+    PERFORM reward_check_token(name, token, e.seen) WHERE e.result IS NULL;
+    PERFORM reward_lock_order(e.order_key), reward_check_order_keys();
+    SELECT convert_to(name, 'UTF8'), token, reward_now_ms() INTO e.resource, e.token, e.at_ms;
+    SELECT * INTO p FROM payment_attempt a
+    WHERE order_key = e.order_key AND attempt_id = coalesce(e.attempt_id, attempt_id)
+        AND (e.attempt_id IS NOT NULL OR e.intent = 'notify' OR status <> 'failed' OR reward_payment_is_contradicted(a))
+    ORDER BY (reference = e.reference) IS true DESC, status <> 'failed' DESC, started_at_ms DESC LIMIT 1;
+    step := 'done';
+    outcome := CASE WHEN FOUND THEN 'existing' WHEN e.intent = 'notify' AND e.attempt_id IS NOT NULL THEN 'missing' ELSE 'skipped' END;
+    -- The older default name has no schema. Any other name may belong to another type of order.
+    IF e.gateway IS NOT NULL AND name = format('lock:%s:order-%s', current_schema(), e.order_key)
+        AND p.resource = convert_to('lock:order-' || e.order_key, 'UTF8') THEN
+        step := 'add_lease';
+        outcome := 'foreign';
+    ELSIF e.intent = 'pay' AND e.attempt_id IS NULL AND e.amount IS NOT NULL THEN
+        PERFORM reward_check_payment(e);
+        start := reward_payment_admit(e);
+        p := start.p;
+        outcome := start.outcome;
+        PERFORM reward_payment_conflict(p.attempt_id, start.differing);
+    END IF;
+
+    IF outcome NOT IN ('existing', 'started') THEN
+        RETURN;
+    ELSIF (p.order_in_kind IS NULL) <> (e.kind IS NULL) THEN
+        PERFORM reward_payment_conflict(p.attempt_id, '{kind}');
+    ELSIF reward_payment_state_at(p, e.at_ms) NOT IN ('approved', 'closed') AND (p.gateway <> coalesce(e.gateway, '') OR p.resource <> e.resource) THEN
+        outcome := 'foreign';
+        RETURN;
+    ELSIF e.result IS NOT NULL AND p.resource <> e.resource THEN
+        PERFORM reward_payment_conflict(p.attempt_id, '{resource}');
+    END IF;
+    e.is_new := outcome = 'started';
+    decided := reward_payment_apply(p, e);
+    p := decided.p;
+    step := decided.step;
+    outcome := decided.outcome;
+    is_blocked := reward_payment_is_open(p) AND reward_payment_is_replaced(p, e);
+    IF step = 'look_up' AND e.attempt_id IS NOT NULL THEN
+        -- A webhook's reference is stored only when the gateway confirms it.
+        p.reference := coalesce(e.reference, p.reference);
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_payment_step(resource text, token bigint, request jsonb,
+    OUT step text, OUT outcome text, OUT payment jsonb, OUT started_at_ms ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+BEGIN
+    SELECT s.step, s.outcome, (p).started_at_ms,
+        CASE WHEN is_blocked THEN reward_payment_json(p) || '{"blocked": true}' WHEN (p).attempt_id IS NOT NULL THEN reward_payment_json(p) END
+    INTO step, outcome, started_at_ms, payment
+    FROM reward_payment_run(resource, token, reward_payment_parse(request)) s;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_open_payments(older_than interval) RETURNS SETOF payment_attempt
+LANGUAGE plpgsql AS $$
+DECLARE
+    before bigint := reward_now_ms() - 1000 * date_part('epoch', older_than);
+BEGIN
+    IF older_than IS NULL THEN
+        RAISE 'older_than must not be null' USING ERRCODE = '23514';
+    END IF;
+    RETURN QUERY SELECT * FROM payment_attempt
+    WHERE started_at_ms <= before AND attempt_id = ANY (ARRAY(
+        SELECT attempt_id FROM payment_attempt WHERE status IN ('READY', 'unknown')
+        UNION ALL SELECT attempt_id FROM payment_attempt_unrecorded))
+    ORDER BY started_at_ms, attempt_id;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_open_payments(older_than interval DEFAULT '5 minutes')
+RETURNS TABLE (payment jsonb, started_at_ms ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+BEGIN
+    RETURN QUERY SELECT reward_payment_json(p), p.started_at_ms::ledger_number FROM reward_open_payments(older_than) p;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_due_payments(older_than interval DEFAULT '5 minutes')
+RETURNS TABLE (payment jsonb, started_at_ms ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+    now_ms bigint := reward_now_ms();
+    hour   bigint := 3600000;
+BEGIN
+    RETURN QUERY SELECT reward_payment_json(p), p.started_at_ms::ledger_number FROM reward_open_payments(older_than) p
+    WHERE p.status = 'approved' OR p.contradicted_at_ms IS NOT NULL OR coalesce(p.lookup_age_ms, 0) < hour
+        OR now_ms - p.started_at_ms >= p.lookup_age_ms + least(p.lookup_age_ms / 4, 24 * hour)
+    ORDER BY array_position(ARRAY['unrecorded', 'unknown'], reward_payment_state_at(p, now_ms)), p.started_at_ms, p.attempt_id;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_payment_close(attempt text, reason text, OUT closed ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '5s' AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(closed), 0)).schema || ', pg_temp', true);
+BEGIN
+    IF btrim(reward_note(reason)) = '' THEN
+        RAISE 'closing a payment attempt needs a reason' USING ERRCODE = '23514';
+    END IF;
+    closed := reward_payment_amend(attempt::text, jsonb_build_object('intent', 'close', 'reason', reward_note(reason)));
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_payment_close(attempt uuid, reason text, OUT closed ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '5s' AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(closed), 0)).schema || ', pg_temp', true);
+BEGIN
+    IF btrim(reward_note(reason)) = '' THEN
+        RAISE 'closing a payment attempt needs a reason' USING ERRCODE = '23514';
+    END IF;
+    closed := reward_payment_amend(attempt::text, jsonb_build_object('intent', 'close', 'reason', reward_note(reason)));
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_older_status(p payment_attempt) RETURNS text
+LANGUAGE sql IMMUTABLE AS $$
+    SELECT CASE WHEN p.status = 'approved' AND p.recording = 'due' AND p.gateway IS NULL AND p.found_by_token IS NOT NULL
+        AND NOT reward_payment_is_contradicted(p) THEN 'unknown' ELSE lower(p.status COLLATE "C") END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_check_older_call(p payment_attempt) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF reward_payment_older_status(p) = 'approved' AND p.recording IN ('due', 'closed') AND NOT reward_payment_is_contradicted(p) THEN
+        RAISE 'this call cannot record the payment attempt %; use pay or notify of version 0.4, or ledger_payment_step',
+            p.attempt_id USING ERRCODE = 'FN003', CONSTRAINT = 'attempt_id';
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_older_start(name text, e reward_payment_event, OUT outcome text, OUT p payment_attempt)
+LANGUAGE plpgsql AS $$
+DECLARE
+    start pg_catalog.record;
+    state pg_catalog.text;
+BEGIN
+    PERFORM reward_check_payment(e);
+    SELECT reward_fence_enter(name, e.token), convert_to(name, 'UTF8'), reward_order_key(e.order_id) INTO e.seen, e.resource, e.order_key;
+    PERFORM reward_lock_order(e.order_key), reward_check_order_keys();
+    start := reward_payment_admit(e);
+    p := start.p;
+    PERFORM reward_payment_conflict(p.attempt_id, start.differing), reward_check_token(name, e.token, e.seen);
+    outcome := CASE start.outcome WHEN 'expired' THEN 'existing' ELSE start.outcome END;
+    state := reward_payment_state_at(p, reward_now_ms());
+    IF outcome = 'existing' AND state IN ('expired', 'mismatched') THEN
+        RAISE 'the payment attempt % is %, and must not be resent', p.attempt_id, state USING ERRCODE = 'FN003', CONSTRAINT = 'attempt_id';
+    END IF;
+    PERFORM reward_payment_check_older_call(p) WHERE outcome = 'existing';
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_payment_start(resource text, token bigint, order_id text, currency text, amount bigint,
+    attempt text DEFAULT NULL,
+    OUT outcome text, OUT attempt_id text, OUT status text, OUT note text, OUT contradicted boolean, OUT stale_approval text,
+    OUT started_at_ms ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+    event  jsonb := jsonb_build_object('intent', 'start', 'older_call', 'start', 'token', token,
+        'order_id', order_id::text, 'currency', currency, 'amount', amount, 'attempt_id', attempt);
+BEGIN
+    SELECT s.outcome, (p).attempt_id, reward_payment_older_status(p), (p).note, reward_payment_is_contradicted(p), (p).started_at_ms,
+        CASE WHEN reward_payment_is_open(p) THEN (p).contradiction_note WHEN reward_payment_older_status(p) = 'unknown' THEN (p).note END
+    INTO outcome, attempt_id, status, note, contradicted, started_at_ms, stale_approval
+    FROM reward_payment_older_start(resource, reward_payment_event_of(event)) s;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_payment_start(resource text, token bigint, order_id bigint, currency text, amount bigint,
+    attempt text DEFAULT NULL,
+    OUT outcome text, OUT attempt_id text, OUT status text, OUT note text, OUT contradicted boolean, OUT stale_approval text,
+    OUT started_at_ms ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+    event  jsonb := jsonb_build_object('intent', 'start', 'older_call', 'start', 'token', token,
+        'order_id', order_id::text, 'currency', currency, 'amount', amount, 'attempt_id', attempt);
+BEGIN
+    SELECT s.outcome, (p).attempt_id, reward_payment_older_status(p), (p).note, reward_payment_is_contradicted(p), (p).started_at_ms,
+        CASE WHEN reward_payment_is_open(p) THEN (p).contradiction_note WHEN reward_payment_older_status(p) = 'unknown' THEN (p).note END
+    INTO outcome, attempt_id, status, note, contradicted, started_at_ms, stale_approval
+    FROM reward_payment_older_start(resource, reward_payment_event_of(event)) s;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_payment_start(resource text, token bigint, order_id uuid, currency text, amount bigint,
+    attempt text DEFAULT NULL,
+    OUT outcome text, OUT attempt_id text, OUT status text, OUT note text, OUT contradicted boolean, OUT stale_approval text,
+    OUT started_at_ms ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+    event  jsonb := jsonb_build_object('intent', 'start', 'older_call', 'start', 'token', token,
+        'order_id', order_id::text, 'currency', currency, 'amount', amount, 'attempt_id', attempt);
+BEGIN
+    SELECT s.outcome, (p).attempt_id, reward_payment_older_status(p), (p).note, reward_payment_is_contradicted(p), (p).started_at_ms,
+        CASE WHEN reward_payment_is_open(p) THEN (p).contradiction_note WHEN reward_payment_older_status(p) = 'unknown' THEN (p).note END
+    INTO outcome, attempt_id, status, note, contradicted, started_at_ms, stale_approval
+    FROM reward_payment_older_start(resource, reward_payment_event_of(event)) s;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_older_report(older_call text, name text, token bigint, attempt text, result text, message text,
+    OUT outcome text, OUT changed boolean, OUT p payment_attempt)
+LANGUAGE plpgsql AS $$
+DECLARE
+    seen    bigint;
+    decided pg_catalog.record;
+BEGIN
+    IF result IS NULL OR result NOT IN ('approved', 'failed', 'unknown') THEN
+        RAISE 'the result must be approved, failed or unknown, not %', quote_nullable(left(result, 80)) USING ERRCODE = '23514';
+    END IF;
+    PERFORM reward_check_token(name, token, NULL), reward_begin(true), reward_check_import(), reward_check_order_keys();
+    SELECT * INTO p FROM payment_attempt WHERE attempt_id = attempt AND resource = convert_to(name, 'UTF8');
+    IF NOT FOUND THEN
+        RAISE 'no payment attempt % was started under %', left(attempt, 128), left(name, 1024)
+            USING ERRCODE = 'FN003', CONSTRAINT = 'attempt_id';
+    END IF;
+    seen := reward_fence_raise(p.resource, 0);
+    PERFORM reward_fence_raise(p.resource, token), reward_lock_order(p.order_key);
+    SELECT * INTO p FROM payment_attempt WHERE attempt_id = attempt;
+    decided := reward_payment_apply(p, reward_payment_event_of(jsonb_build_object(
+        'intent', 'report', 'older_call', older_call, 'token', token, 'seen', seen, 'result', result, 'note', message)));
+    p := decided.p;
+    changed := decided.step IS NOT NULL;
+    outcome := CASE WHEN token >= seen AND reward_payment_older_status(p) = 'unknown' THEN 'recorded' ELSE decided.outcome END;
+    PERFORM reward_payment_check_older_call(p) WHERE token >= seen;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_payment_report(resource text, token bigint, attempt text, result text, note text DEFAULT '',
+    OUT outcome text, OUT status text, OUT changed boolean, OUT contradicted boolean, OUT started_at_ms ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+BEGIN
+    SELECT s.outcome, reward_payment_older_status(p), s.changed, reward_payment_is_contradicted(p), (p).started_at_ms
+    INTO outcome, status, changed, contradicted, started_at_ms
+    FROM reward_payment_older_report('report', resource, token, attempt::text, result, note) s;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_payment_report(resource text, token bigint, attempt uuid, result text, note text DEFAULT '',
+    OUT outcome text, OUT status text, OUT changed boolean, OUT contradicted boolean, OUT started_at_ms ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+BEGIN
+    SELECT s.outcome, reward_payment_older_status(p), s.changed, reward_payment_is_contradicted(p), (p).started_at_ms
+    INTO outcome, status, changed, contradicted, started_at_ms
+    FROM reward_payment_older_report('report', resource, token, attempt::text, result, note) s;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_payment_report_only(resource text, token bigint, attempt text, result text, note text DEFAULT '',
+    OUT outcome text, OUT status text, OUT changed boolean, OUT contradicted boolean, OUT started_at_ms ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+BEGIN
+    SELECT s.outcome, reward_payment_older_status(p), s.changed, reward_payment_is_contradicted(p), (p).started_at_ms
+    INTO outcome, status, changed, contradicted, started_at_ms
+    FROM reward_payment_older_report('report_only', resource, token, attempt::text, result, note) s;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_payment_report_only(resource text, token bigint, attempt uuid, result text, note text DEFAULT '',
+    OUT outcome text, OUT status text, OUT changed boolean, OUT contradicted boolean, OUT started_at_ms ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+BEGIN
+    SELECT s.outcome, reward_payment_older_status(p), s.changed, reward_payment_is_contradicted(p), (p).started_at_ms
+    INTO outcome, status, changed, contradicted, started_at_ms
+    FROM reward_payment_older_report('report_only', resource, token, attempt::text, result, note) s;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_payment_mark_due(attempt text, OUT marked ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '5s' AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(marked), 0)).schema || ', pg_temp', true);
+BEGIN
+    marked := reward_payment_amend(attempt::text, '{"intent": "mark_due"}');
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_payment_mark_due(attempt uuid, OUT marked ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '5s' AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(marked), 0)).schema || ', pg_temp', true);
+BEGIN
+    marked := reward_payment_amend(attempt::text, '{"intent": "mark_due"}');
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_unresolved_payments(older_than interval DEFAULT '5 minutes')
+RETURNS TABLE (attempt_id text, order_id text, resource text, currency text, amount bigint, status text, started_at_ms ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+BEGIN
+    RETURN QUERY SELECT p.attempt_id, p.order_id, reward_payment_json(p) ->> 'resource', p.currency, p.amount,
+        reward_payment_older_status(p), p.started_at_ms::ledger_number
+    FROM reward_open_payments(older_than) p WHERE reward_payment_older_status(p) <> 'approved';
+END
+$$;
+
 CREATE OR REPLACE FUNCTION reward_claim_check_voids() RETURNS trigger
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -7421,6 +8279,7 @@ BEGIN
         WHERE ARRAY[added.oid, released.oid] <@ ARRAY(SELECT reward_public_functions()::oid) AND added.oid <> ALL (existing)
             AND (added.proname, released.proname) IN (
                 ('ledger_has_wallet', 'ledger_void_source'),
+                ('ledger_due_payments', 'ledger_open_payments'),
                 ('ledger_lock_player', 'ledger_fence'),
                 ('ledger_internal_reversals', 'ledger_internal_void'),
                 ('ledger_owed', 'ledger_internal_void'),

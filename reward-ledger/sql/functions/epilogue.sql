@@ -41,6 +41,7 @@ BEGIN
         WHERE ARRAY[added.oid, released.oid] <@ ARRAY(SELECT reward_public_functions()::oid) AND added.oid <> ALL (existing)
             AND (added.proname, released.proname) IN (
                 ('ledger_has_wallet', 'ledger_void_source'),
+                ('ledger_due_payments', 'ledger_open_payments'),
                 ('ledger_lock_player', 'ledger_fence'),
                 ('ledger_internal_reversals', 'ledger_internal_void'),
                 ('ledger_owed', 'ledger_internal_void'),

@@ -1,4 +1,4 @@
--- An application's payment attempts. The rules are those of core/payment.rs for a worker.
+-- Locks, reads and writes payment attempts, for applications and for the service. payment_rules.sql decides each change.
 
 -- The canonical form of an ASCII order id, as OrderId::canonical.
 CREATE OR REPLACE FUNCTION reward_order_key(id text) RETURNS text
@@ -31,11 +31,6 @@ BEGIN
             USING ERRCODE = '55000', CONSTRAINT = 'order_key';
     END IF;
 END
-$$;
-
-CREATE OR REPLACE FUNCTION reward_payment_is_contradicted(p payment_attempt) RETURNS boolean
-LANGUAGE sql IMMUTABLE AS $$
-    SELECT p.status IN ('approved', 'failed') AND p.contradicted_at_ms IS NOT NULL AND p.settled_at_ms IS NULL
 $$;
 
 -- A gateway's message as Note::new stores it: without control characters, and cut to 256 bytes.
@@ -71,112 +66,126 @@ LANGUAGE sql STABLE AS $$
         reward_next_attempt_id(key), currency, amount) parts
 $$;
 
--- Returns the attempt that the outcome concerns. Without an attempt id, it adopts the order's active attempt, if there is one.
-CREATE OR REPLACE FUNCTION reward_payment_start(name text, token bigint, order_text text, currency text, amount bigint, attempt text,
-    OUT outcome text, OUT p payment_attempt)
+CREATE OR REPLACE FUNCTION reward_check_payment(e reward_payment_event) RETURNS void
 LANGUAGE plpgsql AS $$
-DECLARE
-    key       pg_catalog.text;
-    seen      bigint;
-    differing pg_catalog.text;
 BEGIN
-    IF (octet_length(order_text) <= 128 AND order_text ~ '^[ -~]+$') IS NOT true THEN
+    IF (octet_length(e.order_id) <= 128 AND e.order_id ~ '^[ -~]+$') IS NOT true THEN
         RAISE 'the order id must be 1 to 128 printable ASCII characters' USING ERRCODE = '23514',
             HINT = 'Pay an order whose id is in another script with POST /v1/payments.';
-    ELSIF amount IS NULL OR amount < 1 THEN
-        RAISE 'the amount must be 1 or more, not %', amount USING ERRCODE = '23514';
+    ELSIF e.amount IS NULL OR e.amount < 1 THEN
+        RAISE 'the amount must be 1 or more, not %', e.amount USING ERRCODE = '23514';
     END IF;
-    key := reward_order_key(order_text);
-    seen := reward_fence_enter(name, token);
-    PERFORM reward_lock_order(key), reward_check_order_keys();
-    -- A contradicted attempt may have been charged, so no other is adopted in its place.
-    IF attempt IS NULL AND NOT EXISTS (SELECT FROM payment_attempt a WHERE order_key = key AND reward_payment_is_contradicted(a)) THEN
-        SELECT attempt_id INTO attempt FROM payment_attempt WHERE order_key = key AND status <> 'failed' ORDER BY started_at_ms, attempt_id;
-    END IF;
-    attempt := coalesce(attempt, reward_idempotency_key(key, currency, amount));
-    PERFORM reward_receipt_text('currency', currency, 0, 128), reward_receipt_text('attempt id', attempt, 1, 128);
+    PERFORM reward_receipt_text('currency', e.currency, 0, 128);
+    PERFORM reward_receipt_text('attempt id', e.attempt_id, 1, 128) WHERE e.attempt_id IS NOT NULL;
+END
+$$;
 
-    SELECT * INTO p FROM payment_attempt WHERE attempt_id = attempt;
-    differing := concat_ws(', ',
-        CASE WHEN p.order_key <> key THEN 'order_id' END, CASE WHEN p.resource <> convert_to(name, 'UTF8') THEN 'resource' END,
-        CASE WHEN p.currency <> currency THEN 'currency' END, CASE WHEN p.amount <> amount THEN 'amount' END);
-    IF differing <> '' THEN
-        RAISE 'the payment attempt % was started with a different %', attempt, differing USING ERRCODE = 'FN003', CONSTRAINT = 'attempt_id';
+CREATE OR REPLACE FUNCTION reward_payment_conflict(attempt text, differing text[]) RETURNS void
+LANGUAGE plpgsql STRICT AS $$
+BEGIN
+    RAISE 'the payment attempt % was started with a different %', attempt, array_to_string(differing, ', ')
+        USING ERRCODE = 'FN003', CONSTRAINT = 'attempt_id';
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_event_of(fields jsonb) RETURNS reward_payment_event
+LANGUAGE sql AS $$ SELECT jsonb_populate_record(NULL::reward_payment_event, fields) $$;
+
+-- The only function that changes an attempt. The caller has locked its order.
+CREATE OR REPLACE FUNCTION reward_payment_apply(was payment_attempt, e reward_payment_event,
+    OUT p payment_attempt, OUT step text, OUT outcome text)
+LANGUAGE plpgsql AS $$
+DECLARE
+    decided pg_catalog.record;
+BEGIN
+    e.at_ms := coalesce(e.at_ms, reward_now_ms());
+    SELECT bool_or(status <> 'failed'), bool_or(reward_payment_is_contradicted(a)) INTO e.other_active, e.other_contradicted
+    FROM payment_attempt a WHERE order_key = was.order_key AND attempt_id <> was.attempt_id;
+    e.voided_references := ARRAY(SELECT key FROM unnest(ARRAY[was.reference, e.reference]) key
+        WHERE (SELECT true FROM reward_void WHERE player_id = 0 AND event_key = 'source_key ' || key));
+    decided := reward_payment_transition(was, e);
+    p := decided.p;
+    step := decided.step;
+    outcome := decided.outcome;
+    UPDATE payment_attempt SET fencing_token = p.fencing_token,
+        status = p.status, active_key = CASE WHEN p.status <> 'failed' THEN 'active' END,
+        found_at_ms = p.found_at_ms, found_by_token = p.found_by_token, found_by_reason = p.found_by_reason, note = p.note,
+        contradicted_at_ms = p.contradicted_at_ms, contradicted_by_token = p.contradicted_by_token,
+        contradicted_by_reason = p.contradicted_by_reason, contradiction_note = p.contradiction_note,
+        settled_at_ms = p.settled_at_ms, settled_reason = p.settled_reason,
+        reference = p.reference, pending = p.pending, charged_amount = p.charged_amount, extra_charges = p.extra_charges,
+        recording = p.recording, closed_reason = p.closed_reason, left_to_pay = p.left_to_pay,
+        resend_until_ms = p.resend_until_ms, superseded = p.superseded,
+        sends = p.sends, quiet_age_ms = p.quiet_age_ms, lookup_age_ms = p.lookup_age_ms
+    WHERE attempt_id = was.attempt_id AND p *<> was;
+END
+$$;
+
+-- Starts or adopts an attempt, as payment::start, and returns the one that the outcome concerns. The caller has locked the
+-- fence and the order.
+CREATE OR REPLACE FUNCTION reward_payment_admit(e reward_payment_event, OUT outcome text, OUT differing text[], OUT p payment_attempt)
+LANGUAGE plpgsql AS $$
+DECLARE
+    is_repriced boolean;
+BEGIN
+    e.at_ms := coalesce(e.at_ms, reward_now_ms());
+    -- A contradicted attempt may have been charged, so no other is adopted in its place.
+    IF e.attempt_id IS NULL AND NOT EXISTS (SELECT FROM payment_attempt a WHERE order_key = e.order_key AND reward_payment_is_contradicted(a)) THEN
+        SELECT attempt_id INTO e.attempt_id FROM payment_attempt
+        WHERE order_key = e.order_key AND status <> 'failed' AND (e.intent = 'pay' OR e.data IS NULL OR e.data = data)
+        ORDER BY started_at_ms, attempt_id;
     END IF;
-    PERFORM reward_check_token(name, token, seen);
-    IF p.attempt_id IS NOT NULL THEN
-        UPDATE payment_attempt SET fencing_token = token WHERE attempt_id = attempt AND fencing_token < token;
-        outcome := 'existing';
+    e.attempt_id := coalesce(e.attempt_id, reward_idempotency_key(e.order_key, e.currency, e.amount));
+
+    SELECT * INTO p FROM payment_attempt WHERE attempt_id = e.attempt_id;
+    IF FOUND THEN
+        is_repriced := (e.intent = 'pay' AND e.gateway = p.gateway AND reward_payment_state_at(p, e.at_ms) = 'expired') IS true;
+        differing := nullif(array_remove(ARRAY[
+            CASE WHEN p.order_key IS DISTINCT FROM e.order_key THEN 'order_id' END,
+            CASE WHEN p.resource <> e.resource THEN 'resource' END,
+            CASE WHEN p.currency <> e.currency AND NOT is_repriced THEN 'currency' END,
+            CASE WHEN p.amount <> e.amount AND NOT is_repriced THEN 'amount' END,
+            CASE WHEN (p.order_in_kind IS NULL) <> (e.order_in_kind IS NULL) AND e.older_call IS NULL THEN 'kind' END,
+            CASE WHEN p.gateway <> coalesce(e.gateway, '') AND e.intent = 'start'
+                AND (reward_payment_is_open(p) OR (p.status = 'approved' AND p.recording NOT IN ('done', 'closed'))) THEN 'gateway' END
+        ], NULL), '{}');
+    END IF;
+    outcome := CASE WHEN differing IS NOT NULL THEN 'conflict' WHEN e.token < e.seen THEN 'stale' WHEN FOUND THEN 'existing' END;
+    IF outcome = 'existing' AND e.intent = 'start' THEN
+        p := (reward_payment_apply(p, e)).p;
+        outcome := CASE WHEN reward_payment_is_open(p) AND p.resend_until_ms <= e.at_ms THEN 'expired' ELSE outcome END;
+    END IF;
+    IF outcome IS NOT NULL THEN
         RETURN;
     END IF;
 
-    SELECT * INTO p FROM payment_attempt a WHERE order_key = key AND (status <> 'failed' OR reward_payment_is_contradicted(a))
+    SELECT * INTO p FROM payment_attempt a WHERE order_key = e.order_key AND (status <> 'failed' OR reward_payment_is_contradicted(a))
     ORDER BY reward_payment_is_contradicted(a) DESC, started_at_ms, attempt_id LIMIT 1;
     IF FOUND THEN
         outcome := CASE WHEN reward_payment_is_contradicted(p) THEN 'contradicted' ELSE 'blocked' END;
-    ELSIF (SELECT count(*) FROM payment_attempt WHERE order_key = key) >= 100 THEN
+    ELSIF (SELECT count(*) FROM payment_attempt WHERE order_key = e.order_key) >= 100 THEN
         outcome := 'too_many';
     ELSE
-        INSERT INTO payment_attempt (attempt_id, order_id, order_key, resource, fencing_token, currency, amount, started_at_ms, status, active_key)
-        VALUES (attempt, order_text, key, convert_to(name, 'UTF8'), token, currency, amount, reward_now_ms(), 'READY', 'active')
+        -- The last tenth of a key's lifetime is left for a request that is in flight.
+        INSERT INTO payment_attempt (attempt_id, order_id, order_key, order_in_kind, resource, fencing_token, currency, amount,
+            started_at_ms, status, active_key, gateway, data, resend_until_ms, recording)
+        VALUES (e.attempt_id, e.order_id, e.order_key, e.order_in_kind, e.resource, e.token, e.currency, e.amount,
+            e.at_ms, 'READY', 'active', e.gateway, e.data, e.at_ms + e.key_lifetime_ms / 10 * 9, CASE WHEN e.gateway IS NOT NULL THEN 'due' END)
         ON CONFLICT (attempt_id) DO NOTHING RETURNING * INTO p;
-        IF NOT FOUND THEN
-            RAISE 'the payment attempt % was started with a different order_id', attempt USING ERRCODE = 'FN003', CONSTRAINT = 'attempt_id';
-        END IF;
         outcome := 'started';
+        IF NOT FOUND THEN
+            SELECT 'conflict', ARRAY['order_id'], e.attempt_id INTO outcome, differing, p.attempt_id;
+        END IF;
     END IF;
 END
 $$;
 
--- `changed` is whether this call changed the attempt's status.
-CREATE OR REPLACE FUNCTION reward_payment_report(name text, token bigint, attempt text, result text, message text,
-    OUT outcome text, OUT changed boolean, OUT p payment_attempt)
+-- Applies an operator's event. Returns 1 if it changed the attempt, and otherwise 0.
+CREATE OR REPLACE FUNCTION reward_payment_amend(attempt text, event jsonb) RETURNS bigint
 LANGUAGE plpgsql AS $$
-DECLARE
-    seen bigint;
 BEGIN
-    IF result IS NULL OR result NOT IN ('approved', 'failed', 'unknown') THEN
-        RAISE 'the result must be approved, failed or unknown, not %', quote_nullable(left(result, 80)) USING ERRCODE = '23514';
-    END IF;
-    PERFORM reward_check_token(name, token, NULL), reward_begin(true), reward_check_import(), reward_check_order_keys();
-    SELECT * INTO p FROM payment_attempt WHERE attempt_id = attempt AND resource = convert_to(name, 'UTF8');
-    IF NOT FOUND THEN
-        RAISE 'no payment attempt % was started under %', left(attempt, 128), left(name, 1024)
-            USING ERRCODE = 'FN003', CONSTRAINT = 'attempt_id';
-    END IF;
-    seen := reward_fence_raise(p.resource, 0);
-    PERFORM reward_lock_order(p.order_key);
-    IF token > seen THEN
-        PERFORM reward_fence_raise(p.resource, token);
-        UPDATE payment_attempt SET fencing_token = token WHERE attempt_id = attempt AND fencing_token < token;
-    END IF;
-    SELECT * INTO p FROM payment_attempt WHERE attempt_id = attempt;
-    message := reward_note(message);
-    changed := false;
-    -- Only an operator resolves a charge of another amount.
-    IF p.charged_amount IS NOT NULL AND p.status IN ('READY', 'unknown') THEN
-        result := 'unknown';
-    END IF;
-    IF result = 'unknown' AND message = '' THEN
-        message := coalesce(p.note, '');
-    END IF;
-
-    IF token >= seen AND p.status IN ('READY', 'unknown') THEN
-        changed := p.status <> result;
-        -- An approval confirms that of a stale worker.
-        UPDATE payment_attempt SET contradicted_at_ms = NULL, contradicted_by_token = NULL, contradicted_by_reason = NULL,
-            contradiction_note = NULL, settled_at_ms = NULL, settled_reason = NULL
-        WHERE attempt_id = attempt AND result = 'approved' AND contradicted_at_ms IS NOT NULL;
-        UPDATE payment_attempt SET status = result, active_key = CASE WHEN result <> 'failed' THEN 'active' END,
-            found_at_ms = reward_now_ms(), found_by_token = token, found_by_reason = NULL, note = message
-        WHERE attempt_id = attempt RETURNING * INTO p;
-    -- An approval is evidence of a charge, even from a stale worker. A retry does not reopen a settled contradiction.
-    ELSIF result <> p.status AND (result = 'approved' OR (result = 'failed' AND token >= seen))
-        AND (p.contradicted_by_token, p.contradiction_note) IS DISTINCT FROM (token, message) THEN
-        UPDATE payment_attempt SET contradicted_at_ms = reward_now_ms(), contradicted_by_token = token, contradicted_by_reason = NULL,
-            contradiction_note = message, settled_at_ms = NULL, settled_reason = NULL
-        WHERE attempt_id = attempt RETURNING * INTO p;
-    END IF;
-    outcome := CASE WHEN token < seen THEN 'stale' WHEN p.status = result THEN 'recorded' ELSE 'final' END;
+    PERFORM reward_begin(true), reward_check_import();
+    PERFORM reward_lock_order(order_key) FROM payment_attempt WHERE attempt_id = attempt;
+    RETURN (SELECT count((reward_payment_apply(a, reward_payment_event_of(event))).step) FROM payment_attempt a WHERE attempt_id = attempt);
 END
 $$;
