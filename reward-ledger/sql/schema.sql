@@ -3,7 +3,7 @@
 -- It is one statement, so it applies all pending migrations or none. It can be run again at any time.
 -- It uses the schema in the setting reward.schema, or else the existing ledger, or else the current schema.
 --
--- scripts/ledger-sql generates schema.sql from installer.sql.in and the migrations. Do not edit schema.sql.
+-- scripts/ledger-sql generates schema.sql from installer.sql.in, baseline.sql and the migrations. Do not edit schema.sql.
 
 DO $installer$
 DECLARE
@@ -96,6 +96,454 @@ GROUP BY kind, catalog, id, in_schema.owner
     $query$;
     list_tables    text := format($$SELECT identity::regclass FROM (%s) o WHERE kind = 'TABLE'$$, list_objects);
     list_misowned  text := format('SELECT * FROM (%s) o WHERE owner <> ledger_owner', list_objects);
+    -- A new ledger skips the migrations before this one, which defines every function.
+    baseline_version integer := 14;
+    baseline       text := $baseline$
+-- The current types and tables. A new ledger is created from this file, and a test compares it with an upgraded one.
+--
+-- Text keys sort by their bytes (COLLATE "C"), as in the other stores. In every table, the player_id of a player whose id is
+-- not a number is the first 8 bytes of the SHA-256 of its canonical form.
+
+-- Each public function finds its schema through a result of this type.
+CREATE DOMAIN ledger_number AS bigint;
+
+-- A valid claim.
+CREATE TYPE reward_request AS (
+    -- Null, with token 0, for an unfenced claim.
+    resource    bytea,
+    token       bigint,
+    player_id   bigint,
+    player_text text,
+    part        smallint,
+    event       text COLLATE "C",
+    event_key   text COLLATE "C",
+    item        text,
+    amount      bigint,
+    attempt     text COLLATE "C",
+    source_key  text COLLATE "C",
+    source_once boolean,
+    -- The position in its bundle times 256, plus the bundle's size.
+    bundle      integer,
+    at_ms       bigint,
+    -- With any claim id.
+    receipt     bytea
+);
+
+CREATE TYPE reward_decision AS (
+    -- applied, replayed, stale, conflict (of the event), attempt, source, spelling or voided.
+    outcome     text,
+    -- The fields that differ: resource 1, player 2, event 4, item 8, amount 16, source key 32, bundle 64.
+    fields      smallint,
+    seen        bigint,
+    -- Of the earlier grant.
+    receipt     bytea,
+    -- The spelling under which the event was granted, and the event that the attempt id is bound to for this player.
+    earlier     text,
+    bound_event text,
+    -- The void, or the reversal of a replayed grant.
+    void_player text,
+    void_event  text,
+    reversal_id bigint,
+    at_ms       bigint,
+    reason      text,
+    -- What to write: the token, the answer to the attempt, the attempt itself, and the source key as redeemed.
+    raises      boolean,
+    answers     boolean,
+    binds       boolean,
+    redeems     boolean
+);
+
+-- The argument of a wallet function: a row of reward_ledger. A reversal has a negative amount.
+CREATE TYPE ledger_entry AS (
+    id        bigint,
+    player_id text,
+    event_id  text,
+    item      text,
+    amount    bigint
+);
+
+-- Only the functions of version 0.4 use this type.
+CREATE TYPE reward_payment_call AS (
+    intent          text,
+    order_id        text,
+    kind            text,
+    gateway         text,
+    key_lifetime_ms bigint,
+    currency        text,
+    amount          bigint,
+    data            text,
+    attempt_id      text,
+    after           text,
+    result          text,
+    reference       text,
+    note            text,
+    charged_amount  bigint,
+    record_failed   boolean,
+    awaits_payment  boolean
+);
+
+-- A row of ledger_grant_many.
+CREATE TYPE reward_grant_result AS (
+    outcome          text,
+    claim_id         ledger_number,
+    delivery         text,
+    balances         jsonb,
+    error_code       text,
+    error_message    text,
+    error_constraint text,
+    takeovers        integer
+);
+
+-- What became of entries that were passed to the wallet function together.
+CREATE TYPE reward_wallet_result AS (
+    balances         bigint[],
+    -- Null if all of them were applied. Otherwise none was.
+    error_code       text,
+    error_message    text,
+    error_constraint text,
+    -- Whether the function could not run, as opposed to rejecting an entry.
+    is_broken        boolean
+);
+
+-- The input of reward_payment_transition.
+CREATE TYPE reward_payment_event AS (
+    -- The request of ledger_payment_step. Other callers have the intents start, report, close and mark_due.
+    intent              text,
+    order_id            text,
+    kind                text,
+    gateway             text,
+    key_lifetime_ms     bigint,
+    resend_window_ms    bigint,
+    lookup_lag_ms       bigint,
+    pending_lifetime_ms bigint,
+    currency            text,
+    amount              bigint,
+    data                text,
+    attempt_id          text,
+    after               text,
+    result              text,
+    reference           text,
+    note                text,
+    charged_amount      bigint,
+    record_failed       boolean,
+    awaits_payment      boolean,
+    -- As in payment_attempt.
+    order_key           text COLLATE "C",
+    order_in_kind       text,
+    resource            bytea,
+    -- A worker has a token, and an operator has a reason.
+    token               bigint,
+    reason              text,
+    -- Whether the worker says that its own write has committed.
+    recorded            boolean,
+    -- The superseded function that was called, if any: start, report or report_only.
+    older_call          text,
+    -- The rest is read by the ledger. `seen` is the fence's token.
+    at_ms               bigint,
+    seen                bigint,
+    is_new              boolean,
+    other_active        boolean,
+    other_contradicted  boolean,
+    voided_references   text[]
+);
+
+GRANT USAGE ON TYPE reward_request, reward_decision, ledger_number TO PUBLIC;
+
+-- The highest token of each resource, or 0 if none was accepted. The free space lets a new token add no index entry.
+CREATE TABLE resource_fence (
+    resource     bytea  PRIMARY KEY,
+    token        bigint NOT NULL CHECK (token >= 0),
+    -- The latest reset by an operator.
+    reset_from   bigint,
+    reset_at_ms  bigint,
+    reset_reason text,
+    CHECK (num_nulls(reset_from, reset_at_ms, reset_reason) IN (0, 3))
+) WITH (fillfactor = 95);
+
+-- One row for each player and source key, which exists only to be locked.
+CREATE TABLE reward_subject_lock (
+    hash bigint PRIMARY KEY
+);
+
+-- Numbers claims and reversals. A number is taken after the fence is locked, so a resource's tokens rise with the numbers.
+CREATE SEQUENCE reward_claim_number AS bigint MINVALUE 1 NO CYCLE;
+
+-- One granted item.
+CREATE TABLE reward_claim (
+    claim_id        bigint      PRIMARY KEY,
+    player_id       bigint      NOT NULL,
+    reward_event_id text        COLLATE "C" NOT NULL,
+    -- Both are null in an unfenced claim.
+    resource        bytea,
+    fence_token     bigint,
+    item            text        NOT NULL,
+    amount          bigint      NOT NULL,
+    attempt_id      text        NOT NULL,
+    status          text        NOT NULL DEFAULT 'applied',
+    recorded_at_ms  bigint      NOT NULL,
+    updated_at      timestamptz NOT NULL,
+    receipt         bytea       NOT NULL,
+    -- The canonical event id. Null in rows written by 0.1.0.
+    event_key       text        COLLATE "C",
+    -- The event had already been granted under another spelling, which 0.1.0 allowed.
+    is_duplicate    boolean     NOT NULL DEFAULT false,
+    -- The player id as it was sent, unless that is player_id in decimal.
+    player_text     text        COLLATE "C",
+    -- The source key, in the first claim that has it. Later claims have it only in their receipts.
+    redeemed_source text        COLLATE "C",
+    CONSTRAINT reward_claim_once UNIQUE (player_id, reward_event_id)
+);
+CREATE INDEX reward_claim_event ON reward_claim (reward_event_id, claim_id);
+CREATE INDEX reward_claim_token ON reward_claim (resource, fence_token, claim_id);
+CREATE INDEX reward_claim_time ON reward_claim (recorded_at_ms, claim_id);
+CREATE UNIQUE INDEX reward_claim_source ON reward_claim (redeemed_source) WHERE redeemed_source IS NOT NULL;
+
+CREATE TABLE reward_reversal (
+    claim_id        bigint PRIMARY KEY REFERENCES reward_claim,
+    reversal_id     bigint NOT NULL UNIQUE,
+    player_id       bigint NOT NULL,
+    reward_event_id text   NOT NULL,
+    at_ms           bigint NOT NULL,
+    reason          text   NOT NULL
+);
+
+-- Voided source keys, and events that were voided before their grant.
+CREATE TABLE reward_void (
+    player_id       bigint NOT NULL,
+    event_key       text   COLLATE "C" NOT NULL,
+    -- Both ids as they were sent.
+    player_text     text   NOT NULL,
+    reward_event_id text   NOT NULL,
+    at_ms           bigint NOT NULL,
+    reason          text   NOT NULL,
+    PRIMARY KEY (player_id, event_key)
+);
+
+-- `id` is the number of a claim, or of a reversal, which has a negative amount.
+CREATE TABLE reward_ledger (
+    id              bigint      PRIMARY KEY,
+    player_id       bigint      NOT NULL,
+    reward_event_id text        COLLATE "C" NOT NULL,
+    item            text        NOT NULL,
+    amount          bigint      NOT NULL CHECK (amount <> 0),
+    created_at      timestamptz NOT NULL
+);
+CREATE INDEX reward_ledger_player ON reward_ledger (player_id, id);
+CREATE UNIQUE INDEX reward_ledger_once ON reward_ledger (player_id, reward_event_id) WHERE amount > 0;
+CREATE UNIQUE INDEX reward_ledger_reversed_once ON reward_ledger (player_id, reward_event_id) WHERE amount < 0;
+
+-- Deliveries. `claim_id` is the number of the claim or reversal, and `about` is that of the claim.
+CREATE TABLE reward_outbox (
+    claim_id        bigint   PRIMARY KEY,
+    player_id       bigint   NOT NULL,
+    reward_event_id text     COLLATE "C" NOT NULL,
+    about           bigint   NOT NULL,
+    part            smallint NOT NULL,
+    state           text     NOT NULL,
+    -- When a publisher may take the row. Null once it is no longer open.
+    due_ms          bigint,
+    owner           text,
+    since_ms        bigint,
+    ended_ms        bigint,
+    epoch           bigint   NOT NULL,
+    tries           bigint   NOT NULL,
+    first_sent_ms   bigint,
+    in_doubt        boolean  NOT NULL,
+    note            text     NOT NULL,
+    -- Why an operator resent a row that the target may have applied.
+    resend_reason   text
+);
+CREATE INDEX reward_outbox_open ON reward_outbox (part, player_id, claim_id) INCLUDE (due_ms) WHERE due_ms IS NOT NULL;
+CREATE INDEX reward_outbox_dead ON reward_outbox (claim_id) WHERE state = 'dead';
+
+-- Each player's first open outbox row, maintained by triggers. Publishers find their work here.
+CREATE TABLE reward_outbox_head (
+    player_id bigint   PRIMARY KEY,
+    part      smallint NOT NULL,
+    claim_id  bigint   NOT NULL,
+    due_ms    bigint   NOT NULL
+) WITH (
+    -- Each move leaves a dead entry at the front of the index, so vacuum runs often, and without an exclusive lock.
+    autovacuum_vacuum_scale_factor = 0,
+    autovacuum_vacuum_threshold = 1000,
+    vacuum_index_cleanup = on,
+    vacuum_truncate = off
+);
+CREATE INDEX reward_outbox_head_due ON reward_outbox_head (part, due_ms, player_id);
+
+-- Runs of consecutive grants that have no outbox row, because they were pruned or credited. Any other missing row is damage.
+CREATE TABLE reward_outbox_pruned (
+    first_id        bigint  NOT NULL,
+    last_id         bigint  PRIMARY KEY,
+    delivered_by_ms bigint  NOT NULL,
+    credited        boolean NOT NULL DEFAULT false,
+    CHECK (first_id <= last_id)
+);
+
+CREATE TABLE payment_attempt (
+    attempt_id             text    COLLATE "C" PRIMARY KEY,
+    order_id               text    COLLATE "C" NOT NULL,
+    status                 text    NOT NULL CHECK (status IN ('READY', 'unknown', 'approved', 'failed')),
+    resource               bytea   NOT NULL,
+    fencing_token          bigint  NOT NULL,
+    currency               text    NOT NULL,
+    amount                 bigint  NOT NULL CHECK (amount > 0),
+    started_at_ms          bigint  NOT NULL,
+    -- Null once the attempt has failed, so an order has at most one that may be charged.
+    active_key             text    CHECK (active_key = 'active'),
+    -- The report that set the status: a worker's, with its token, or an operator's, with a reason.
+    found_at_ms            bigint,
+    found_by_token         bigint,
+    found_by_reason        text,
+    note                   text,
+    -- The canonical order id. Null in rows written by 0.1.0.
+    order_key              text    COLLATE "C",
+    -- A report that disagrees with the final status, and its settlement.
+    contradicted_at_ms     bigint,
+    contradicted_by_token  bigint,
+    contradicted_by_reason text,
+    contradiction_note     text,
+    settled_at_ms          bigint,
+    settled_reason         text,
+    -- For an order of a named kind, its id as the caller spelled it. order_id is then KIND:ID.
+    order_in_kind          text,
+    gateway                text,
+    reference              text,
+    data                   text,
+    -- Whether the gateway has the attempt, and has yet to decide. It matters only while the status is unknown.
+    pending                boolean NOT NULL DEFAULT false,
+    resend_until_ms        bigint,
+    -- The amount of an approval, if it differs.
+    charged_amount         bigint,
+    -- The references of further charges, one on each line.
+    extra_charges          text,
+    -- Whether a deprecated call approved the attempt, and is known not to have fulfilled the order.
+    left_to_pay            boolean NOT NULL DEFAULT false,
+    -- The state of the application's write for an approval. Null if the caller does not track it.
+    recording              text,
+    closed_reason          text,
+    -- The rest schedules a checkout's gateway calls, and is not exported. Ages count from started_at_ms.
+    -- How often the charge was sent, and the age from which no request is in flight. Null if that is not known.
+    sends                  integer,
+    quiet_age_ms           bigint,
+    -- When the latest look-up began.
+    lookup_age_ms          bigint,
+    -- Whether the buyer has since chosen other data.
+    superseded             boolean NOT NULL DEFAULT false,
+    -- Deferrable, because one statement may fail an attempt and start another.
+    CONSTRAINT payment_attempt_one_active UNIQUE (order_id, active_key) DEFERRABLE INITIALLY IMMEDIATE,
+    CHECK ((status = 'READY') = (found_at_ms IS NULL)),
+    CHECK ((found_at_ms IS NULL) = (note IS NULL)),
+    CHECK (num_nonnulls(found_by_token, found_by_reason) = num_nonnulls(found_at_ms)),
+    CONSTRAINT payment_attempt_contradiction CHECK (
+        (contradicted_at_ms IS NULL) = (contradiction_note IS NULL)
+        AND num_nonnulls(contradicted_by_token, contradicted_by_reason) = num_nonnulls(contradicted_at_ms)
+        AND (settled_at_ms IS NULL) = (settled_reason IS NULL)
+        AND (settled_at_ms IS NULL OR contradicted_at_ms IS NOT NULL))
+);
+CREATE INDEX payment_attempt_order ON payment_attempt (order_id, attempt_id);
+CREATE INDEX payment_attempt_order_key ON payment_attempt (order_key);
+CREATE INDEX payment_attempt_contradicted ON payment_attempt (attempt_id)
+    WHERE contradicted_at_ms IS NOT NULL AND settled_at_ms IS NULL;
+CREATE INDEX payment_attempt_unresolved ON payment_attempt (attempt_id) WHERE status IN ('READY', 'unknown');
+
+-- The payment attempts that are charged but not recorded, maintained by triggers.
+CREATE TABLE payment_attempt_unrecorded (
+    attempt_id text COLLATE "C" PRIMARY KEY
+);
+
+-- The claim that an attempt id was first used for.
+CREATE TABLE claim_attempt (
+    attempt_id      text   COLLATE "C" PRIMARY KEY,
+    resource        bytea,
+    player_id       bigint NOT NULL,
+    reward_event_id text   NOT NULL,
+    item            text   NOT NULL,
+    amount          bigint NOT NULL
+);
+
+-- The first reply to an attempt id with a token, which is 0 if it was unfenced. Refusals are deleted by age.
+CREATE TABLE claim_answer (
+    attempt_id    text   COLLATE "C",
+    fence_token   bigint,
+    outcome       text   NOT NULL,
+    at_ms         bigint NOT NULL,
+    -- For a stale token: the highest token then, and whether the reply had a receipt.
+    seen          bigint,
+    receipt_shown boolean,
+    -- For a conflict: as in reward_decision.
+    fields        smallint,
+    PRIMARY KEY (attempt_id, fence_token)
+);
+CREATE INDEX claim_answer_refused ON claim_answer (at_ms) WHERE outcome <> 'accepted';
+
+-- The latest commit of each writing connection, so that one whose reply was lost can be looked up.
+CREATE TABLE reward_lane (
+    lane      uuid        PRIMARY KEY,
+    committed bigint      NOT NULL,
+    seen_at   timestamptz NOT NULL DEFAULT now()
+);
+
+-- The export that this ledger was imported from, if any. Nothing is served until the import has finished.
+CREATE TABLE reward_import (
+    one         boolean PRIMARY KEY DEFAULT true CHECK (one),
+    exported_ms bigint  NOT NULL,
+    is_finished boolean NOT NULL
+);
+
+-- Where the outbox was last seen. If this row is missing or does not match, the database was restored or has failed over.
+CREATE TABLE reward_origin (
+    one          boolean PRIMARY KEY DEFAULT true CHECK (one),
+    identity     jsonb   NOT NULL,
+    -- Equals xmin, unless the row was loaded from a dump. Every update resets it.
+    written_by   bigint  NOT NULL DEFAULT txid_current() % 4294967296,
+    -- The outbox records every delivery that was sent before this time.
+    confirmed_ms bigint  NOT NULL DEFAULT 0,
+    -- Undelivered rows up to this id remain to be marked as in doubt.
+    doubt_upto   bigint
+);
+
+CREATE TABLE reward_setting (
+    name  text PRIMARY KEY,
+    value text NOT NULL
+);
+
+-- The installer puts the newest migration of sql/functions here.
+@FUNCTIONS@
+
+CREATE UNIQUE INDEX reward_claim_spelled_once ON reward_claim (reward_claim_key(player_id, reward_event_id, event_key))
+    WHERE NOT is_duplicate;
+
+-- NOT VALID only matches an upgraded ledger, whose older rows were not scanned. Every new row is checked.
+ALTER TABLE reward_claim ADD CONSTRAINT reward_claim_agrees
+    CHECK (reward_claim_is_valid(claim_id, player_id, amount, resource, fence_token, status, receipt)) NOT VALID;
+ALTER TABLE reward_outbox ADD CONSTRAINT reward_outbox_valid
+    CHECK (reward_outbox_is_valid(state, due_ms, owner, since_ms, ended_ms)) NOT VALID;
+ALTER TABLE claim_answer ADD CONSTRAINT claim_answer_valid
+    CHECK (reward_answer_is_valid(outcome, seen, receipt_shown, fields)) NOT VALID;
+ALTER TABLE payment_attempt ADD CONSTRAINT payment_attempt_recording
+    CHECK (recording IN ('due', 'done', 'closed', 'unchecked', 'uncertain')) NOT VALID;
+
+CREATE TRIGGER reward_outbox_inserted AFTER INSERT ON reward_outbox
+    REFERENCING NEW TABLE AS changed FOR EACH STATEMENT EXECUTE FUNCTION reward_outbox_move_heads();
+CREATE TRIGGER reward_outbox_updated AFTER UPDATE ON reward_outbox
+    REFERENCING NEW TABLE AS changed FOR EACH STATEMENT EXECUTE FUNCTION reward_outbox_move_heads();
+CREATE TRIGGER reward_outbox_deleted AFTER DELETE ON reward_outbox
+    REFERENCING OLD TABLE AS changed FOR EACH STATEMENT EXECUTE FUNCTION reward_outbox_move_heads();
+CREATE TRIGGER reward_claim_of_older_process BEFORE INSERT ON reward_claim FOR EACH ROW
+    WHEN (current_setting('reward.checks_voids', true) IS DISTINCT FROM 'on') EXECUTE FUNCTION reward_claim_check_voids();
+CREATE TRIGGER reward_setting_changed BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE ON reward_setting
+    FOR EACH STATEMENT EXECUTE FUNCTION reward_setting_guard();
+CREATE TRIGGER reward_void_inserted BEFORE INSERT ON reward_void FOR EACH ROW
+    WHEN (NEW.player_text <> '' AND current_setting('reward.checks_voids', true) = 'on') EXECUTE FUNCTION reward_void_guard();
+CREATE TRIGGER payment_attempt_inserted AFTER INSERT ON payment_attempt FOR EACH ROW
+    WHEN (NEW.status = 'approved' AND NEW.recording NOT IN ('done', 'closed'))
+    EXECUTE FUNCTION reward_payment_list_unrecorded();
+CREATE TRIGGER payment_attempt_updated AFTER UPDATE ON payment_attempt FOR EACH ROW
+    WHEN ((OLD.status = 'approved' AND OLD.recording NOT IN ('done', 'closed')) IS true
+        <> ((NEW.status = 'approved' AND NEW.recording NOT IN ('done', 'closed')) IS true))
+    EXECUTE FUNCTION reward_payment_list_unrecorded();
+    $baseline$;
     -- Each has a version, a name and its statements.
     migrations     text[] := ARRAY[
 ['1', 'claims', $migration$
@@ -5651,11 +6099,166 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_ledger_lock() RETURNS bigint
+LANGUAGE sql STABLE AS $$ SELECT x'7265776c00000000'::bigint + 'reward_migration'::regclass::oid::bigint $$;
+
+CREATE OR REPLACE FUNCTION reward_now_ms() RETURNS bigint
+LANGUAGE sql AS $$ SELECT floor(date_part('epoch', clock_timestamp()) * 1000)::bigint $$;
+
+CREATE OR REPLACE FUNCTION reward_is_uncommitted(writer xid) RETURNS boolean
+LANGUAGE sql AS $$
+    SELECT txid_status(txid_current() + (writer::text::bigint - txid_current())::bit(32)::integer) = 'in progress'
+$$;
+
+CREATE OR REPLACE FUNCTION reward_begin(allow_fsync_off boolean) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    unused pg_catalog.text;
+    unsafe pg_catalog.text := CASE
+        WHEN current_setting('fsync') = 'off' AND NOT allow_fsync_off THEN 'fsync'
+        WHEN current_setting('synchronous_commit') = 'off' THEN 'synchronous_commit' END;
+BEGIN
+    IF unsafe IS NOT NULL THEN
+        RAISE '% is off, so a crash could lose this transaction; turn it on', unsafe
+            USING ERRCODE = '55000', CONSTRAINT = unsafe;
+    END IF;
+    -- An older snapshot would miss a void that was committed while its lock was awaited.
+    IF current_setting('transaction_isolation') <> 'read committed' THEN
+        RAISE 'the ledger requires the isolation level READ COMMITTED' USING ERRCODE = '25000';
+    END IF;
+    unused := pg_advisory_xact_lock_shared(reward_ledger_lock());
+    unused := set_config('reward.checks_voids', 'on', true);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_check_import() RETURNS void
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF EXISTS (SELECT FROM reward_import WHERE one AND NOT is_finished) THEN
+        RAISE 'an import into this ledger was not finished' USING ERRCODE = '55000', CONSTRAINT = 'import';
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_check_sequence(highest bigint) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF highest > coalesce(pg_sequence_last_value('reward_claim_number'), 0) THEN
+        -- That function returns null after setval(.., false).
+        IF highest > (SELECT last_value - (NOT is_called)::int FROM reward_claim_number) THEN
+            RAISE 'the claim sequence is behind the highest claim id %; as its owner, run: SELECT setval(%, %);',
+                highest, quote_literal((pg_identify_object('pg_class'::regclass, 'reward_claim_number'::regclass, 0)).identity), highest
+                USING ERRCODE = '55000', CONSTRAINT = 'sequence';
+        END IF;
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_check_numbering() RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM (SELECT reward_check_import() FROM reward_import WHERE one AND NOT is_finished),
+        reward_check_sequence((SELECT id FROM reward_ledger ORDER BY id DESC LIMIT 1));
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_subject_hash(subject text) RETURNS bigint
+LANGUAGE sql IMMUTABLE AS $$ SELECT hashtextextended(subject COLLATE "C", 0) $$;
+
+CREATE OR REPLACE FUNCTION reward_lock_subject(subject text) RETURNS void
+LANGUAGE plpgsql STRICT AS $$
+BEGIN
+    INSERT INTO reward_subject_lock VALUES (reward_subject_hash(subject)) ON CONFLICT (hash) DO UPDATE SET hash = 0 WHERE false;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_try_lock_subject(subject text) RETURNS boolean
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF NOT EXISTS (SELECT FROM reward_subject_lock WHERE hash = reward_subject_hash(subject)) THEN
+        PERFORM reward_lock_subject(subject);
+    END IF;
+    RETURN EXISTS (SELECT FROM reward_subject_lock WHERE hash = reward_subject_hash(subject) FOR UPDATE SKIP LOCKED);
+END
+$$;
+
 CREATE OR REPLACE FUNCTION reward_bigint(digits text) RETURNS bigint
 LANGUAGE sql IMMUTABLE AS $$
     SELECT CASE WHEN digits !~ '^[+-]?[0-9]+$' THEN NULL
         WHEN octet_length(digits) < 19 THEN digits::bigint
         WHEN digits::numeric BETWEEN -9223372036854775808 AND 9223372036854775807 THEN digits::bigint END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_player_canonical(id text) RETURNS text
+LANGUAGE plpgsql IMMUTABLE STRICT AS $$
+DECLARE
+    bare pg_catalog.text;
+BEGIN
+    IF id ~ '^[0-9]+$' THEN
+        id := CASE length(id) WHEN 32 THEN id ELSE coalesce(nullif(ltrim(id, '0'), ''), '0') END;
+        IF length(id) <> 32 THEN
+            RETURN id;
+        END IF;
+    END IF;
+    bare := regexp_replace(lower(id COLLATE "C"), '^(?:[{](.*)[}]|urn:uuid:(.*))$', E'\\1\\2');
+    RETURN CASE
+        WHEN bare ~ '^([0-9a-f]{32}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12})$' THEN bare::uuid::text
+        WHEN id ~ '^[0-9A-Fa-f]{12,}$' THEN lpad(bare, greatest(16, length(bare)), '0')
+        ELSE id END;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_player_parse(id text) RETURNS text
+LANGUAGE plpgsql IMMUTABLE STRICT AS $$
+BEGIN
+    IF id ~ '^(0|-?[1-9][0-9]{0,18})$' THEN
+        IF id::numeric BETWEEN -9223372036854775808 AND 9223372036854775807 THEN
+            RETURN id;
+        END IF;
+    END IF;
+    IF octet_length(id) > 64 OR id !~ '[A-Za-z0-9]' OR lower(id COLLATE "C") IN ('null', 'nil', 'none', 'undefined', 'nan')
+        OR (id !~ '^[A-Za-z0-9_.:@|+=-]+$' AND (id !~ '^[{]' OR reward_player_canonical(id) = id))
+        OR (id ~ '^[+-]?[0-9]+$' AND id !~ '^[0-9]{16,}$')
+        OR (id ~ '[.+]' AND lower(id COLLATE "C") ~ '^[+-]?(([0-9]+[.]?[0-9]*|[.][0-9]+)(e[+-]?[0-9]+)?|inf|infinity|nan)$') THEN
+        RETURN NULL;
+    END IF;
+    RETURN reward_player_canonical(id);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_player_has_spellings(id text) RETURNS boolean
+LANGUAGE sql IMMUTABLE AS $$
+    SELECT reward_player_canonical(id) ~ '^([+-]?[0-9]+|[0-9a-f]{16,}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12})$'
+$$;
+
+CREATE OR REPLACE FUNCTION reward_player_id_type() RETURNS text
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN coalesce((SELECT value FROM reward_setting WHERE name = 'player_id_type'), 'auto');
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_player_of_type(id text, id_type text) RETURNS text
+LANGUAGE plpgsql IMMUTABLE STRICT AS $$
+BEGIN
+    CASE id_type
+        WHEN 'auto' THEN
+            RETURN reward_player_parse(id);
+        WHEN 'integer' THEN
+            IF id ~ '^(0|-?[1-9][0-9]{0,19})$' THEN
+                RETURN CASE WHEN id::numeric BETWEEN -9223372036854775808 AND 18446744073709551615 THEN id END;
+            END IF;
+        WHEN 'uuid' THEN
+            IF id !~ '^[0-9]{33}' THEN
+                RETURN substring(reward_player_parse(id) FROM '^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$');
+            END IF;
+        WHEN 'text' THEN
+            IF (octet_length(id) <= 64 AND id ~ '^[+-]?[0-9]+$') OR reward_player_parse(id) IS NOT NULL THEN
+                RETURN id;
+            END IF;
+    END CASE;
+    RETURN NULL;
+END
 $$;
 
 CREATE OR REPLACE FUNCTION reward_is_canonical_uuid(id text) RETURNS boolean
@@ -5687,6 +6290,27 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_player(id text, OUT canonical text, OUT key bigint)
+LANGUAGE plpgsql AS $$
+DECLARE
+    unused pg_catalog.text := pg_advisory_xact_lock_shared(reward_ledger_lock());
+    parsed pg_catalog.record := reward_player(id, reward_player_id_type());
+BEGIN
+    canonical := parsed.canonical;
+    key := parsed.key;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_check_player(player_id bigint, player_text text, id_type text) RETURNS void
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF (reward_player(coalesce(player_text, player_id::text), id_type)).key <> player_id THEN
+        RAISE 'this process did not read player id % as the type %; upgrade it, or retry if the type has just changed',
+            player_text, id_type USING ERRCODE = '23514', CONSTRAINT = 'player_id';
+    END IF;
+END
+$$;
+
 CREATE OR REPLACE FUNCTION reward_player_spellings(player_key bigint) RETURNS text[]
 LANGUAGE sql STABLE AS $$
     SELECT ARRAY(SELECT coalesce(player_text, player_id::text) FROM reward_claim WHERE player_id = player_key
@@ -5704,6 +6328,302 @@ BEGIN
     RETURN coalesce((
         SELECT known FROM unnest(reward_player_spellings(parsed.key)) WITH ORDINALITY AS spellings (known, place)
         WHERE reward_player_canonical(known) = parsed.canonical ORDER BY known <> parsed.canonical, place LIMIT 1), id);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_partition(player bigint) RETURNS smallint
+LANGUAGE sql IMMUTABLE AS $$
+    SELECT (mod((player & x'000fffffffffffff'::bigint) * 11400714819323198485, 4503599627370496)::bigint >> 48)::smallint
+$$;
+
+CREATE OR REPLACE FUNCTION reward_lock_settings() RETURNS void
+LANGUAGE plpgsql SET lock_timeout = '2s' AS $$
+DECLARE
+    owner pg_catalog.regrole := (SELECT relowner FROM pg_catalog.pg_class WHERE oid = 'reward_setting'::regclass);
+BEGIN
+    IF NOT pg_has_role(owner, 'USAGE') THEN
+        RAISE 'only the owner of the ledger, role %, can change its settings', owner
+            USING ERRCODE = 'insufficient_privilege', CONSTRAINT = 'settings';
+    END IF;
+    PERFORM pg_advisory_xact_lock(reward_ledger_lock());
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_set_player_id_type(id_type text, OUT changed ledger_number)
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(changed), 0)).schema || ', pg_temp', true);
+    player text;
+BEGIN
+    IF (id_type IN ('auto', 'integer', 'uuid', 'text')) IS NOT true THEN
+        RAISE 'the type of player id must be auto, integer, uuid or text, not %', quote_nullable(left(id_type, 80))
+            USING ERRCODE = '23514';
+    END IF;
+    PERFORM reward_lock_settings(), reward_begin(true);
+    PERFORM reward_check_import();
+    changed := (id_type <> reward_player_id_type())::integer;
+    IF changed = 0 THEN
+        RETURN;
+    END IF;
+
+    -- The other types differ only in which ids they accept.
+    IF 'text' IN (id_type, reward_player_id_type()) THEN
+        SELECT id INTO player FROM (
+            SELECT coalesce(player_text, player_id::text) FROM reward_claim
+            UNION ALL
+            SELECT player_text FROM reward_void) stored (id)
+        WHERE reward_player_has_spellings(id) LIMIT 1;
+        IF FOUND THEN
+            RAISE 'the type of player id cannot change from % to %: the events of player % could be paid again under '
+                'another spelling of that id', reward_player_id_type(), id_type, player
+                USING ERRCODE = '55000', CONSTRAINT = 'settings';
+        END IF;
+    END IF;
+    -- The row stays for auto too, because a running service may still assume the previous type.
+    INSERT INTO reward_setting VALUES ('player_id_type', id_type) ON CONFLICT (name) DO UPDATE SET value = excluded.value;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_set_name(ledger_name text, OUT changed ledger_number)
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(changed), 0)).schema || ', pg_temp', true);
+BEGIN
+    PERFORM reward_receipt_text('name', ledger_name, 1, 128), reward_lock_settings();
+    INSERT INTO reward_setting AS s VALUES ('name', ledger_name)
+    ON CONFLICT (name) DO UPDATE SET value = excluded.value WHERE s.value <> excluded.value;
+    changed := FOUND::integer;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_fold_event(event text) RETURNS text
+LANGUAGE plpgsql IMMUTABLE AS $$
+DECLARE
+    joiners    pg_catalog.text := $re$\u200C\u200D\uFE00-\uFE0F\U000E0100-\U000E01EF$re$;
+    forbidden  pg_catalog.text := $re$\u0001-\u0020\u007F-\u00A0\u00AD\u034F\u061C\u115F\u1160\u1680\u17B4\u17B5\u180B-\u180F$re$
+        || $re$\u2000-\u200B\u200E\u200F\u2028-\u202F\u205F-\u206F\u2800\u3000\u3164\uFEFF\uFFA0\uFFF0-\uFFFB\uFFFD$re$
+        || $re$\U0001BCA0-\U0001BCA3\U0001D173-\U0001D17A\U000E0000-\U000E00FF\U000E01F0-\U000E0FFF$re$;
+    -- Their normal forms were defined after Unicode 13, so they depend on the server's version.
+    recent     pg_catalog.text := $re$\u0558\u058B\u058C\u209D-\u209F\uA7F1-\uA7F4\U000105C0-\U000105FF\U00010780-\U000107BF$re$
+        || $re$\U00011380-\U000113CF\U00016100-\U0001613F\U00016D60-\U00016D6F\U0001B123-\U0001B126\U0001CCD6-\U0001CCF9$re$
+        || $re$\U0001D6A6\U0001DF95\U0001DFCD-\U0001DFFF\U0001E030-\U0001E06F$re$;
+    lookalikes pg_catalog.text := '"'
+        || $json$\u2010\u2012\u2013\u2014\u2015\u2043\u2212\u02D7\u2018\u2019\u201A\u201B\u2032\u02BC\u201C\u201D\u201E$json$
+        || $json$\u201F\u2236\uA789\u2044\u2215\u0391\u0410\u0392\u0412\u0421\u0395\u0415\u0397\u041D\u0399\u0406\u0408$json$
+        || $json$\u039A\u041A\u039C\u041C\u039D\u039F\u041E\u03A1\u0420\u0405\u03A4\u0422\u03A7\u0425\u03A5\u0423\u0396$json$
+        || $json$\u03B1\u0430\u0441\u0501\u0435\u03B9\u0456\u0458\u03BF\u043E\u03C1\u0440\u0455\u0445\u0443$json$ || '"';
+BEGIN
+    IF getdatabaseencoding() <> 'UTF8' OR current_setting('server_version_num')::integer < 130000 THEN
+        RAISE 'the event id must have only visible ASCII characters; others need PostgreSQL 13 and the encoding UTF8, or the HTTP API'
+            USING ERRCODE = '23514';
+    ELSIF event ~ format('[%s]|(?:^|[ -~])[%s]', forbidden, joiners) THEN
+        RAISE 'the event id must not contain whitespace, control characters or invisible characters' USING ERRCODE = '23514';
+    ELSIF event ~ format('[%s]', recent) THEN
+        RAISE 'the event id has a character that PostgreSQL may not normalize; use the HTTP API' USING ERRCODE = '23514';
+    END IF;
+    event := "normalize"(regexp_replace(event, format('[%s]', joiners), '', 'g'), 'NFKD');
+    RETURN "normalize"(translate(event, lookalikes::jsonb #>> '{}',
+        $ascii$--------''''''"""":://AABBCEEHHIIJKKMMNOOPPSTTXXYYZaacdeiijooppsxy$ascii$), 'NFC');
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_lower_case(folded text) RETURNS text
+LANGUAGE plpgsql IMMUTABLE AS $$
+BEGIN
+    IF folded ~ '^[ -~]*$' THEN
+        RETURN lower(folded COLLATE "C");
+    END IF;
+    -- Every `step`-th code point from `low` to `high` moves by `shift`.
+    WITH run (low, high, step, shift) AS (VALUES
+        (198, 208, 1, 32), (216, 222, 1, 32), (272, 294, 2, 1), (305, 305, 1, -200),
+        (321, 321, 1, 1), (330, 358, 2, 1), (385, 385, 1, 210), (386, 388, 2, 1),
+        (390, 390, 1, 206), (391, 391, 1, 1), (393, 394, 1, 205), (395, 395, 1, 1),
+        (398, 398, 1, 79), (399, 399, 1, 202), (400, 400, 1, 203), (401, 401, 1, 1),
+        (403, 403, 1, 205), (404, 404, 1, 207), (406, 406, 1, 211), (407, 407, 1, 209),
+        (408, 408, 1, 1), (412, 412, 1, 211), (413, 413, 1, 213), (415, 415, 1, 214),
+        (418, 420, 2, 1), (422, 422, 1, 218), (423, 423, 1, 1), (425, 425, 1, 218),
+        (428, 428, 1, 1), (430, 430, 1, 218), (433, 434, 1, 217), (435, 437, 2, 1),
+        (439, 439, 1, 219), (440, 440, 1, 1), (444, 444, 1, 1), (484, 484, 1, 1),
+        (502, 502, 1, -97), (503, 503, 1, -56), (540, 540, 1, 1), (544, 544, 1, -130),
+        (546, 548, 2, 1), (570, 570, 1, 10795), (571, 571, 1, 1), (573, 573, 1, -163),
+        (574, 574, 1, 10792), (577, 577, 1, 1), (579, 579, 1, -195), (580, 580, 1, 69),
+        (581, 581, 1, 71), (582, 590, 2, 1), (837, 837, 1, -732), (880, 886, 2, 1),
+        (895, 895, 1, 116), (915, 928, 1, 32), (931, 937, 1, 32), (946, 946, 1, -848),
+        (949, 949, 1, -848), (950, 950, 1, -828), (951, 951, 1, -847), (954, 956, 2, -847),
+        (957, 957, 1, -847), (962, 962, 1, 1), (964, 964, 1, -848), (965, 965, 1, -844),
+        (967, 967, 1, -847), (975, 975, 1, 8), (984, 1006, 2, 1), (1015, 1015, 1, 1),
+        (1018, 1018, 1, 1), (1021, 1023, 1, -130), (1026, 1039, 1, 80), (1041, 1071, 1, 32),
+        (1074, 1074, 1, -976), (1082, 1084, 2, -975), (1085, 1085, 1, -981), (1090, 1090, 1, -974),
+        (1120, 1152, 2, 1), (1162, 1214, 2, 1), (1216, 1216, 1, 15), (1219, 1229, 2, 1),
+        (1236, 1278, 2, 1), (1280, 1280, 1, -1180), (1282, 1326, 2, 1), (1329, 1366, 1, 48),
+        (4256, 4293, 1, 7264), (4295, 4295, 1, 7264), (4301, 4301, 1, 7264), (5024, 5103, 1, 38864),
+        (5104, 5109, 1, 8), (7296, 7296, 1, -7198), (7297, 7297, 1, -6221), (7298, 7298, 1, -7187),
+        (7299, 7299, 1, -7200), (7300, 7300, 1, -7184), (7301, 7301, 1, -7185), (7302, 7302, 1, -6204),
+        (7303, 7303, 1, -6180), (7304, 7304, 1, 35267), (7305, 7305, 1, 1), (7312, 7354, 1, -3008),
+        (7357, 7359, 1, -3008), (7838, 7838, 1, -7615), (7930, 7934, 2, 1), (8498, 8498, 1, 28),
+        (8579, 8579, 1, 1), (11264, 11311, 1, 48), (11360, 11360, 1, 1), (11362, 11362, 1, -10743),
+        (11363, 11363, 1, -3814), (11364, 11364, 1, -10727), (11367, 11371, 2, 1), (11373, 11373, 1, -10780),
+        (11374, 11374, 1, -10749), (11375, 11375, 1, -10783), (11376, 11376, 1, -10782), (11378, 11378, 1, 1),
+        (11381, 11381, 1, 1), (11390, 11391, 1, -10815), (11392, 11490, 2, 1), (11499, 11501, 2, 1),
+        (11506, 11506, 1, 1), (42560, 42604, 2, 1), (42624, 42650, 2, 1), (42786, 42798, 2, 1),
+        (42802, 42862, 2, 1), (42873, 42875, 2, 1), (42877, 42877, 1, -35332), (42878, 42886, 2, 1),
+        (42891, 42891, 1, 1), (42893, 42893, 1, -42280), (42896, 42898, 2, 1), (42902, 42920, 2, 1),
+        (42922, 42922, 1, -42308), (42923, 42923, 1, -42319), (42924, 42924, 1, -42315), (42925, 42925, 1, -42305),
+        (42926, 42926, 1, -42308), (42928, 42928, 1, -42258), (42929, 42929, 1, -42282), (42930, 42930, 1, -42261),
+        (42931, 42931, 1, 928), (42932, 42946, 2, 1), (42948, 42948, 1, -48), (42949, 42949, 1, -42307),
+        (42950, 42950, 1, -35384), (42951, 42953, 2, 1), (42955, 42955, 1, -42343), (42956, 42970, 2, 1),
+        (42972, 42972, 1, -42561), (42997, 42997, 1, 1), (66560, 66599, 1, 40), (66736, 66771, 1, 40),
+        (66928, 66938, 1, 39), (66940, 66954, 1, 39), (66956, 66962, 1, 39), (66964, 66965, 1, 39),
+        (68736, 68786, 1, 64), (68944, 68965, 1, 32), (71840, 71871, 1, 32), (93760, 93791, 1, 32),
+        (93856, 93880, 1, 27), (125184, 125217, 1, 34)
+    )
+    SELECT string_agg(chr(point + CASE WHEN point < 128 THEN 0 ELSE
+        coalesce((SELECT shift FROM run WHERE point BETWEEN low AND high AND (point - low) % step = 0), 0) END), '' ORDER BY place)
+    INTO folded FROM unnest(string_to_array("normalize"(folded, 'NFD'), NULL)) WITH ORDINALITY AS c (letter, place), ascii(letter) point;
+    RETURN "normalize"(lower(folded COLLATE "C"), 'NFC');
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_claim_key(player bigint, event text, event_key text) RETURNS text
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE AS $$
+DECLARE
+    id pg_catalog.text;
+BEGIN
+    IF event_key IS NOT NULL THEN
+        RETURN player::text || ' ' || event_key;
+    END IF;
+    id := btrim(regexp_replace(lower(event COLLATE "C"), '::+', ':', 'g'), ':');
+    IF id !~ '^[a-z0-9_.-]+:player-[+-]?[0-9]+:[a-z0-9_.-]+(:(?!v[0-9]+:)[a-z0-9_.-]+(:v[0-9]+)?)?$' THEN
+        RETURN player::text || ' ' || event;
+    END IF;
+    IF id ~ ':player-[+0-]|:v[01]' THEN
+        id := regexp_replace(id, '^([^:]+:player-)(?:[+]|-(?=0+:))', E'\\1');
+        id := regexp_replace(id, '^([^:]+:player--?)0+(?=[0-9])', E'\\1');
+        id := regexp_replace(id, '^((?:[^:]+:){3,4}v)0+(?=[0-9]+$)', E'\\1');
+        id := regexp_replace(id, '^((?:[^:]+:){2,3}[^:]+):v[01]$', E'\\1');
+    END IF;
+    RETURN player::text || ' ' || id;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_event_structured(event text) RETURNS text
+LANGUAGE plpgsql IMMUTABLE AS $$
+DECLARE
+    part  pg_catalog.text := '(?:[a-z0-9_.-]|[^ -~])+';
+    parts pg_catalog.text[];
+BEGIN
+    IF event !~ ':[^:]{6}-[+-]?[0-9]+:' THEN
+        RETURN NULL;
+    END IF;
+    parts := regexp_match(btrim(regexp_replace(reward_lower_case(event), '::+', ':', 'g'), ':'),
+        format('^(%1$s):player-([+-]?[0-9]+):(%1$s(?::(?!v[0-9]+(?::|$))%1$s)?)(?::v([0-9]+))?$', part));
+    RETURN parts[1] || ':player-' || parts[2]::numeric::text || ':' || parts[3]
+        || CASE WHEN parts[4]::numeric > 1 THEN ':v' || parts[4]::numeric::text ELSE '' END;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_event_respelled(event text, player text) RETURNS text
+LANGUAGE plpgsql IMMUTABLE AS $$
+DECLARE
+    unpadded pg_catalog.text := CASE WHEN length(ltrim(player, '0')) BETWEEN 8 AND length(player) - 1 THEN ltrim(player, '0') END;
+    form     pg_catalog.text;
+    done     pg_catalog.text;
+    place    integer;
+BEGIN
+    FOREACH form IN ARRAY CASE
+        WHEN player ~ '^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$'
+            THEN ARRAY[replace(player, '-', ''), '{' || player || '}', 'urn:uuid:' || player, player]
+        WHEN player ~ '^[0-9a-f]{16,}$' THEN array_remove(ARRAY[player, unpadded], NULL)
+        ELSE '{}' END
+    LOOP
+        done := '';
+        LOOP
+            place := strpos(reverse(lower(event COLLATE "C")), reverse(form));
+            EXIT WHEN place = 0;
+            done := right(event, place - 1) || done;
+            place := length(event) - place - length(form) + 1;
+            -- After a letter or a digit, an unpadded id cannot be told from the end of a longer one.
+            done := CASE WHEN form = unpadded AND left(event, place) ~ '[A-Za-z0-9]$'
+                THEN substr(event, place + 1, length(form)) ELSE player END || done;
+            event := left(event, place);
+        END LOOP;
+        event := event || done;
+    END LOOP;
+    RETURN event;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_event_parse(event text, player text, allow_random_look boolean) RETURNS text
+LANGUAGE plpgsql IMMUTABLE AS $$
+DECLARE
+    is_text   boolean := reward_bigint(player)::text IS DISTINCT FROM player;
+    digits    pg_catalog.text := CASE WHEN split_part(event, ':', 2) LIKE 'player-%' THEN substr(split_part(event, ':', 2), 8) END;
+    folded    pg_catalog.text;
+    respelled pg_catalog.text;
+    head      pg_catalog.text;
+    own       pg_catalog.text;
+    canonical pg_catalog.text;
+    named     pg_catalog.text;
+    masked    pg_catalog.text;
+    problem   pg_catalog.text;
+BEGIN
+    IF event IS NULL OR octet_length(event) NOT BETWEEN 1 AND 256 THEN
+        RAISE 'the event id must be 1 to 256 bytes long' USING ERRCODE = '23514';
+    END IF;
+    folded := CASE WHEN event ~ '^[!-~]+$' THEN event ELSE reward_fold_event(event) END;
+    respelled := CASE WHEN is_text THEN reward_event_respelled(folded, player) ELSE folded END;
+    IF is_text THEN
+        head := substring(respelled FROM '^:*[^:]+:+[^:].{6}');
+        IF right(head, 7) ~ '^[ -~]+$' AND starts_with(respelled, head || player || ':') THEN
+            own := reward_event_structured(head || '0' || substr(respelled, length(head || player) + 1));
+        END IF;
+    END IF;
+    IF own IS NOT NULL THEN
+        canonical := overlay(own PLACING player FROM strpos(own, ':') + 8 FOR 1);
+    ELSE
+        canonical := reward_event_structured(respelled);
+        named := reward_bigint(substr(split_part(canonical, ':', 2), 8))::text;
+        canonical := coalesce(canonical, respelled);
+        IF named IS NULL AND is_text THEN
+            named := substring(canonical FROM '^[^:]*:player-([0-9A-Fa-f-]+)(?::|$)');
+            named := CASE WHEN length(replace(named, '-', '')) >= 16 AND named <> player THEN reward_player_parse(named) END;
+        END IF;
+    END IF;
+    masked := CASE WHEN length(player) < 8 THEN folded ELSE replace(respelled, player, ':') END;
+
+    IF named <> player THEN
+        problem := format('names player %s, but the claim is for player %s', named, player);
+    ELSIF reward_bigint(digits)::text <> digits AND digits <> player AND digits !~ '^[0-9]{16,}$' THEN
+        problem := 'must name its player without a plus sign or leading zeros';
+    ELSIF reward_bigint(digits) IS NOT NULL AND event ~ '^([^:]*:){3,}v[0-9]+$'
+        AND (event ~ ':v(0[0-9]*|1)$' OR substring(event FROM '[0-9]+$')::numeric > 4294967295) THEN
+        problem := 'must omit version 1, and write any other from v2 to v4294967295 without leading zeros';
+    ELSIF octet_length(canonical) > 256 THEN
+        problem := 'is longer than 256 bytes in its canonical spelling';
+    ELSIF allow_random_look IS NOT true AND masked ~ '[0-9A-Za-z]{12}' THEN
+        SELECT 'looks random, and a retry with a new id would be paid again; build it from what the reward is, '
+            'or pass allow_random_look => true' INTO problem
+        WHERE masked ~ '[0-9A-Fa-f]{8}(-[0-9A-Fa-f]{4}){3}-[0-9A-Fa-f]{12}' OR EXISTS (
+            SELECT FROM unnest(ARRAY['[0-9A-Fa-f]{16,}', '[0-9A-Za-z]{20,}']) pattern, regexp_matches(masked, pattern, 'g') run
+            WHERE run[1] ~ '[0-9]' AND run[1] ~ '[A-Za-z]');
+    END IF;
+    IF problem IS NOT NULL THEN
+        RAISE 'the event id % %', event, problem USING ERRCODE = '23514';
+    END IF;
+    RETURN canonical;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_event_key(event text, player text, allow_random_look boolean) RETURNS text
+LANGUAGE plpgsql IMMUTABLE AS $$
+DECLARE
+    rest pg_catalog.text := replace(event, ':player-' || player || ':', ':');
+BEGIN
+    IF octet_length(event) <= 256 AND rest ~ '^[a-z0-9_.-]+(?::[a-z0-9_.-]+)*$' AND rest !~ 'player-|:v[0-9]|[a-z0-9]{12}'
+        AND player !~ '^0[0-9a-f]*$|:' THEN
+        RETURN event;
+    END IF;
+    RETURN reward_event_parse(event, player, allow_random_look);
 END
 $$;
 
@@ -5794,10 +6714,159 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_receipt_text(what text, value text, min_bytes integer, max_bytes integer) RETURNS bytea
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    bytes pg_catalog.bytea := convert_to(value, 'UTF8');
+BEGIN
+    IF bytes IS NULL OR length(bytes) NOT BETWEEN min_bytes AND max_bytes THEN
+        RAISE 'the % must be % to % bytes long', what, min_bytes, max_bytes USING ERRCODE = '23514';
+    END IF;
+    IF what <> 'resource' AND value !~ '^[ -~]*$' AND encode(bytes, 'hex') ~ '^(..)*([01].|7f|c2[89].)' THEN
+        RAISE 'the % must not contain control characters', what USING ERRCODE = '23514';
+    END IF;
+    RETURN int2send(length(bytes)::smallint) || bytes;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_receipt_extras(receipt bytea, OUT source_key text, OUT source_once boolean, OUT bundle integer)
+LANGUAGE plpgsql IMMUTABLE AS $$
+DECLARE
+    place integer := 41;
+    -- The four texts before the first tag count as the values of tag 0.
+    tag   integer := 0;
+    value pg_catalog.bytea;
+BEGIN
+    source_once := false;
+    WHILE substr(receipt, 1, 1) = decode('02', 'hex') LOOP
+        FOR unused IN 1 .. CASE tag WHEN 0 THEN 4 WHEN 4 THEN 2 WHEN 5 THEN 0 ELSE 1 END LOOP
+            EXIT WHEN place + 2 > length(receipt);
+            value := substr(receipt, place + 3, get_byte(receipt, place) * 256 + get_byte(receipt, place + 1));
+            place := place + 2 + length(value);
+        END LOOP;
+        IF tag = 2 THEN
+            source_key := replace(encode(value, 'escape'), E'\\\\', E'\\');
+        ELSIF tag = 3 AND length(value) = 2 THEN
+            bundle := get_byte(value, 0) * 256 + get_byte(value, 1);
+        ELSIF tag = 5 THEN
+            source_once := true;
+        END IF;
+        EXIT WHEN place >= length(receipt);
+        tag := get_byte(receipt, place);
+        place := place + 1;
+    END LOOP;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_receipt_metadata(receipt bytea, OUT metadata jsonb)
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    place  integer := 41;
+    tag    integer := 0;
+    fields pg_catalog.bytea[];
+BEGIN
+    metadata := '{}';
+    LOOP
+        FOR field IN 1 .. CASE tag WHEN 0 THEN 4 WHEN 4 THEN 2 WHEN 5 THEN 0 ELSE 1 END LOOP
+            fields[field] := substr(receipt, place + 3, get_byte(receipt, place) * 256 + get_byte(receipt, place + 1));
+            place := place + 2 + length(fields[field]);
+        END LOOP;
+        IF tag = 4 THEN
+            metadata := metadata || jsonb_build_object(convert_from(fields[1], 'UTF8'), convert_from(fields[2], 'UTF8'));
+        END IF;
+        EXIT WHEN place >= length(receipt);
+        tag := get_byte(receipt, place);
+        place := place + 1;
+    END LOOP;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_metadata_fields(metadata jsonb, OUT tagged bytea)
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    entries integer;
+BEGIN
+    IF jsonb_typeof(metadata) <> 'object' OR metadata @? 'strict $.* ? (@.type() != "string")' THEN
+        RAISE 'metadata must be a JSON object whose values are strings' USING ERRCODE = '23514';
+    END IF;
+    SELECT count(*), coalesce(string_agg(
+        decode('04', 'hex') || reward_receipt_text('metadata key', key, 1, 1024) || reward_receipt_text('metadata value', value, 0, 1024),
+        '' ORDER BY convert_to(key, 'UTF8')), '')
+    INTO entries, tagged FROM jsonb_each_text(metadata);
+    -- Each entry has a tag and two lengths.
+    IF entries > 16 OR length(tagged) - 5 * entries > 1024 THEN
+        RAISE 'metadata must have at most 16 entries and 1024 bytes' USING ERRCODE = '23514';
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_receipt_id(receipt bytea) RETURNS bigint
+LANGUAGE sql STABLE AS $$ SELECT ('x' || encode(substr(receipt, 2, 8), 'hex'))::bit(64)::bigint $$;
+
 CREATE OR REPLACE FUNCTION reward_receipt_with_attempt(r reward_request) RETURNS bytea
 LANGUAGE sql STABLE AS $$
     SELECT overlay(r.receipt PLACING int2send(length(r.attempt)::smallint) || convert_to(r.attempt, 'UTF8')
         FROM 48 + coalesce(length(r.resource), 0) + length(convert_to(r.event || reward_item_name(r.item), 'UTF8')) FOR 2)
+$$;
+
+CREATE OR REPLACE FUNCTION reward_receipt_draft(r reward_request, resource text, metadata jsonb) RETURNS bytea
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    tagged pg_catalog.bytea := '';
+BEGIN
+    IF r.player_text IS NOT NULL THEN
+        tagged := decode('01', 'hex') || reward_receipt_text('player id', r.player_text, 1, 64);
+    END IF;
+    IF r.source_key IS NOT NULL THEN
+        tagged := tagged || decode('02', 'hex') || reward_receipt_text('source key', r.source_key, 1, 512);
+    END IF;
+    IF r.bundle IS NOT NULL THEN
+        tagged := tagged || decode('030002', 'hex') || int2send(r.bundle::smallint);
+    END IF;
+    IF metadata IS NOT NULL THEN
+        tagged := tagged || reward_metadata_fields(metadata);
+    END IF;
+    IF r.source_once THEN
+        tagged := tagged || decode('05', 'hex');
+    END IF;
+    RETURN decode(CASE tagged WHEN '' THEN '01' ELSE '02' END, 'hex')
+        || int8send(0) || int8send(r.at_ms) || int8send(r.player_id) || int8send(r.amount) || int8send(r.token)
+        || CASE r.token WHEN 0 THEN decode('0000', 'hex') ELSE reward_receipt_text('resource', resource, 1, 1024) END
+        || reward_receipt_text('event id', r.event COLLATE "default", 1, 256) || reward_receipt_text('item', r.item, 0, 128)
+        || CASE WHEN r.attempt IS NULL THEN decode('0000', 'hex')
+            ELSE reward_receipt_text('attempt id', r.attempt COLLATE "default", 1, 128) END
+        || tagged;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_check_token(resource text, token bigint, seen bigint) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF token IS NULL OR token < 1 THEN
+        RAISE 'fencing token must be 1 or more, not %', token USING ERRCODE = 'FN002';
+    ELSIF seen > token THEN
+        RAISE 'stale fencing token % for %: % was seen', token, resource, seen
+            USING ERRCODE = 'FN001', HINT = 'The lease has had a newer holder. Roll back, and do not retry under this lease.';
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_fence_raise(resource bytea, token bigint) RETURNS bigint
+LANGUAGE plpgsql AS $$
+#variable_conflict use_column
+BEGIN
+    -- An upsert would leave its lock on the new row version. Locking that again after a savepoint creates a MultiXact.
+    UPDATE resource_fence SET token = $2 WHERE resource = $1 AND token < $2;
+    IF FOUND THEN
+        RETURN $2;
+    END IF;
+    INSERT INTO resource_fence AS f (resource, token) VALUES ($1, $2)
+    ON CONFLICT (resource) DO UPDATE SET token = excluded.token WHERE f.token < excluded.token;
+    IF FOUND THEN
+        RETURN $2;
+    END IF;
+    RETURN (SELECT f.token FROM resource_fence f WHERE f.resource = $1);
+END
 $$;
 
 CREATE OR REPLACE FUNCTION reward_lock_named_player(resource text) RETURNS void
@@ -5857,6 +6926,77 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_fence_enter(resource text, token bigint) RETURNS bigint
+LANGUAGE plpgsql AS $$
+DECLARE
+    unused  pg_catalog.text := reward_check_token(resource, token, NULL);
+    name    pg_catalog.bytea := substr(reward_receipt_text('resource', resource, 1, 1024), 3);
+    highest bigint;
+BEGIN
+    unused := reward_begin(true);
+    unused := reward_check_import();
+    highest := reward_fence_raise(name, token);
+    IF highest = token THEN
+        unused := reward_lock_named_player(resource);
+    END IF;
+    RETURN highest;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_fence(resource text, token bigint, OUT highest ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(highest), 0)).schema || ', pg_temp', true);
+BEGIN
+    highest := reward_fence_enter(resource, token);
+    unused := reward_check_token(resource, token, highest);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_mark_hash(resource text) RETURNS bigint
+LANGUAGE sql STABLE AS $$
+    SELECT ('x' || encode(sha256(int8send(reward_ledger_lock()) || convert_to(resource, 'UTF8')), 'hex'))::bit(64)::bigint
+$$;
+
+CREATE OR REPLACE FUNCTION reward_takeovers() RETURNS integer
+LANGUAGE sql AS $$ SELECT coalesce(nullif(current_setting('reward.takeovers', true), '')::integer, 0) $$;
+
+CREATE OR REPLACE FUNCTION reward_marked_transactions(hash bigint) RETURNS TABLE (pid integer, lowest bigint, highest bigint)
+LANGUAGE sql AS $$
+    WITH half AS MATERIALIZED (
+        SELECT l.pid, l.virtualtransaction, l.classid::bigint AS hash_half, l.objid::bigint AS token_half FROM pg_locks l
+        WHERE l.locktype = 'advisory' AND l.objsubid = 2 AND l.mode = 'ShareLock' AND l.pid <> pg_backend_pid()
+            AND l.database = (SELECT oid FROM pg_database WHERE datname = current_database())
+    )
+    SELECT pid, min(high.token_half << 32 | low.token_half), max(high.token_half << 32 | low.token_half)
+    FROM half high JOIN half low USING (pid, virtualtransaction)
+    WHERE high.hash_half = (hash >> 32) & 4294967295 AND low.hash_half = hash & 4294967295
+    GROUP BY pid
+$$;
+
+CREATE OR REPLACE FUNCTION reward_end_earlier_holders(resource text, token bigint, hash bigint) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    other pg_catalog.record;
+BEGIN
+    FOR other IN SELECT * FROM reward_marked_transactions(hash) ORDER BY lowest DESC LOOP
+        PERFORM reward_check_token(resource, token, other.lowest);
+        CONTINUE WHEN other.highest >= token;
+        BEGIN
+            -- Ending one session can let the next one finish, so its mark is read again.
+            PERFORM pg_terminate_backend(pid) FROM reward_marked_transactions(hash) WHERE pid = other.pid AND highest < token;
+        EXCEPTION WHEN insufficient_privilege THEN
+            RAISE 'process % holds the fence of % under the stale token %, and role % may not end it; '
+                'run all workers as one role that is not a superuser, or run: GRANT pg_signal_backend TO %;',
+                other.pid, resource, other.highest, current_user, quote_ident(current_user)
+                USING ERRCODE = 'FN007', DETAIL = SQLERRM;
+        END;
+        PERFORM set_config('reward.takeovers', (reward_takeovers() + 1)::text, true);
+        RAISE LOG 'token % took over % from token % in process %', token, quote_literal(resource), other.highest, other.pid;
+    END LOOP;
+END
+$$;
+
 CREATE OR REPLACE FUNCTION reward_take_over(resource text, token bigint, wait interval, allow_stale boolean, OUT highest bigint)
 LANGUAGE plpgsql SET lock_timeout = '500ms' AS $$
 DECLARE
@@ -5908,6 +7048,29 @@ LANGUAGE sql IMMUTABLE AS $$ SELECT '{resource,player_id,reward_event_id,item,am
 
 CREATE OR REPLACE FUNCTION reward_conflict_in(field text, differs boolean DEFAULT true) RETURNS integer
 LANGUAGE sql IMMUTABLE AS $$ SELECT differs::integer << (array_position(reward_conflict_fields(), field) - 1) $$;
+
+CREATE OR REPLACE FUNCTION reward_claim_of(player bigint, event text) RETURNS SETOF reward_claim
+LANGUAGE sql STABLE AS $$
+    SELECT * FROM (
+        SELECT * FROM reward_claim WHERE (player_id, reward_event_id) >= (player, event) AND player_id <= player
+        ORDER BY player_id, reward_event_id LIMIT 1) c
+    WHERE reward_event_id = event
+$$;
+
+CREATE OR REPLACE FUNCTION reward_claim_first(player bigint, canonical text) RETURNS SETOF reward_claim
+LANGUAGE sql STABLE AS $$
+    SELECT * FROM reward_claim
+    WHERE reward_claim_key(player_id, reward_event_id, event_key) = player::text || ' ' || canonical AND NOT is_duplicate LIMIT 1
+$$;
+
+CREATE OR REPLACE FUNCTION reward_claim_is_new(player bigint, event text, canonical text, attempt text) RETURNS SETOF boolean
+LANGUAGE sql STABLE AS $$
+    SELECT true WHERE coalesce(
+        (SELECT true FROM claim_attempt WHERE attempt_id = attempt),
+        (SELECT true FROM reward_claim_of(player, event)),
+        (SELECT true FROM reward_claim_first(player, canonical)),
+        (SELECT true FROM reward_void WHERE player_id = player AND event_key = canonical)) IS NULL
+$$;
 
 CREATE OR REPLACE FUNCTION reward_claim_decide(r reward_request, OUT d reward_decision)
 LANGUAGE plpgsql STABLE AS $$
@@ -6022,12 +7185,229 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_forget_refusals(before_ms bigint) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    attempts pg_catalog.text[] := ARRAY(SELECT attempt_id FROM claim_attempt WHERE attempt_id = ANY (ARRAY(
+        SELECT attempt_id FROM claim_answer WHERE outcome <> 'accepted' AND at_ms < before_ms ORDER BY at_ms LIMIT 1024))
+        FOR UPDATE SKIP LOCKED);
+BEGIN
+    DELETE FROM claim_answer WHERE attempt_id = ANY (attempts) AND outcome <> 'accepted' AND at_ms < before_ms;
+    DELETE FROM claim_attempt a WHERE attempt_id = ANY (attempts)
+        AND (SELECT true FROM claim_answer w WHERE w.attempt_id = a.attempt_id LIMIT 1) IS NULL;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_answer(d reward_decision)
+RETURNS TABLE (outcome text, seen bigint, receipt_shown boolean, fields smallint)
+LANGUAGE sql IMMUTABLE AS $$
+    SELECT CASE WHEN d.outcome IN ('applied', 'replayed') THEN 'accepted' ELSE d.outcome END, d.seen,
+        CASE d.outcome WHEN 'stale' THEN d.receipt IS NOT NULL END, CASE d.outcome WHEN 'conflict' THEN d.fields END
+    WHERE d.answers
+$$;
+
+CREATE OR REPLACE FUNCTION reward_derived_attempt(claim_id bigint, at_ms bigint) RETURNS text
+LANGUAGE sql IMMUTABLE AS $$ SELECT 'sql.' || to_hex(at_ms) || '.' || claim_id::text $$;
+
+CREATE OR REPLACE FUNCTION reward_store_derived_attempt(attempt text) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    WITH claim AS (
+        SELECT * FROM reward_claim WHERE claim_id = reward_bigint(split_part(attempt, '.', 3)) AND attempt_id = attempt
+    ), stored AS (
+        INSERT INTO claim_attempt (attempt_id, resource, player_id, reward_event_id, item, amount)
+        SELECT attempt, resource, player_id, reward_event_id, item, amount FROM claim ON CONFLICT DO NOTHING RETURNING true
+    )
+    INSERT INTO claim_answer (attempt_id, fence_token, outcome, at_ms)
+    SELECT attempt, coalesce(fence_token, 0), 'accepted', recorded_at_ms FROM claim, stored;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_record_attempts(requests reward_request[], decisions reward_decision[]) RETURNS boolean
+LANGUAGE plpgsql AS $$
+DECLARE
+    unbound  requests%TYPE := '{}';
+    inserted integer;
+BEGIN
+    FOR place IN 1 .. cardinality(requests) LOOP
+        IF (decisions[place]).answers AND (decisions[place]).binds THEN
+            unbound := unbound || requests[place];
+        END IF;
+    END LOOP;
+    INSERT INTO claim_attempt (attempt_id, resource, player_id, reward_event_id, item, amount)
+    SELECT attempt, resource, player_id, event, item, amount FROM unnest(unbound) ON CONFLICT (attempt_id) DO NOTHING;
+    GET DIAGNOSTICS inserted = ROW_COUNT;
+    IF inserted < cardinality(unbound) THEN
+        RETURN false;
+    END IF;
+    INSERT INTO claim_answer (attempt_id, fence_token, at_ms, outcome, seen, receipt_shown, fields)
+    SELECT (r).attempt, (r).token, (r).at_ms, a.* FROM (SELECT unnest(requests) AS r, unnest(decisions) AS d) pairs, reward_answer(d) a;
+    RETURN true;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_outbox_move_heads() RETURNS trigger
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    -- Because of the SET clause above, this lasts only until the function returns.
+    PERFORM set_config('search_path', format('%I, pg_temp', TG_TABLE_SCHEMA), true);
+
+    -- An older snapshot would miss a new claim, and take away the head that it needs.
+    IF TG_OP <> 'INSERT' AND current_setting('transaction_isolation') <> 'read committed' THEN
+        RAISE 'change reward_outbox at the isolation level READ COMMITTED';
+    END IF;
+
+    -- With a wallet, nothing would deliver an open row, and its writer may or may not have credited it. A writer that
+    -- credits such rows before it commits says so in this setting.
+    IF TG_OP <> 'DELETE' AND current_setting('reward.credits_wallet', true) IS DISTINCT FROM 'on' THEN
+        PERFORM FROM changed WHERE due_ms IS NOT NULL AND (SELECT reward_wallet()) IS NOT NULL LIMIT 1;
+        IF FOUND THEN
+            RAISE 'this ledger credits the wallet function %, which this call would bypass; use grant, voidEvent or voidSource '
+                '(ledger_grant, ledger_void_event or ledger_void_source_key), pass credited => true if the caller applies the '
+                'entry itself, or upgrade reward-ledger to 0.4.0', reward_wallet() USING ERRCODE = '55000', CONSTRAINT = 'wallet';
+        END IF;
+    END IF;
+
+    -- Moves each head back to the first changed row, if that lies before it, and locks it either way; in the order of players.
+    INSERT INTO reward_outbox_head AS head (player_id, part, claim_id, due_ms)
+    SELECT DISTINCT ON (player_id) player_id, part, claim_id, coalesce(due_ms, 0) FROM changed
+    WHERE due_ms IS NOT NULL OR TG_OP <> 'INSERT'
+    ORDER BY player_id, claim_id
+    ON CONFLICT (player_id) DO UPDATE SET part = excluded.part, claim_id = excluded.claim_id, due_ms = excluded.due_ms
+    WHERE excluded.claim_id < head.claim_id OR (excluded.claim_id = head.claim_id AND excluded.part <> head.part);
+    IF TG_OP = 'INSERT' THEN
+        RETURN NULL;
+    END IF;
+
+    -- Moves it on to the first open row. A statement of its own, so that it sees what was committed while it waited for the
+    -- locks. Whole keys are compared, so that no other index than reward_outbox_open gives the order.
+    WITH moved AS (
+        SELECT head.player_id, head.part, first.claim_id, first.due_ms
+        FROM reward_outbox_head head LEFT JOIN LATERAL (
+            SELECT o.claim_id, o.due_ms FROM reward_outbox o
+            WHERE o.part = head.part AND o.due_ms IS NOT NULL
+                AND (o.player_id, o.claim_id) >= (head.player_id, head.claim_id) AND o.player_id <= head.player_id
+            ORDER BY o.player_id, o.claim_id LIMIT 1
+        ) first ON true
+        WHERE head.player_id = ANY (ARRAY(SELECT player_id FROM changed))
+    ), emptied AS (
+        DELETE FROM reward_outbox_head WHERE player_id = ANY (ARRAY(SELECT player_id FROM moved WHERE claim_id IS NULL))
+    )
+    INSERT INTO reward_outbox_head (player_id, part, claim_id, due_ms)
+    SELECT * FROM moved WHERE claim_id IS NOT NULL
+    ON CONFLICT (player_id) DO UPDATE SET claim_id = excluded.claim_id, due_ms = excluded.due_ms;
+    RETURN NULL;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_outbox_add(id bigint, about bigint, player bigint, event text, at_ms bigint, credited boolean)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    IF credited THEN
+        INSERT INTO reward_outbox (claim_id, player_id, reward_event_id, about, part, state, ended_ms, epoch, tries, in_doubt, note)
+        VALUES (id, player, event, about, reward_partition(player), 'delivered', at_ms, 0, 0, false, 'credited');
+    ELSE
+        INSERT INTO reward_outbox (claim_id, player_id, reward_event_id, about, part, state, due_ms, epoch, tries, in_doubt, note)
+        VALUES (id, player, event, about, reward_partition(player), 'pending', at_ms, 0, 0, false, '');
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_outbox_state(id bigint) RETURNS text
+LANGUAGE sql STABLE AS $$
+    SELECT coalesce(
+        (SELECT state FROM reward_outbox WHERE claim_id = id),
+        (SELECT CASE WHEN first_id <= id THEN 'delivered' END FROM reward_outbox_pruned WHERE last_id >= id ORDER BY last_id LIMIT 1),
+        'discarded')
+$$;
+
 CREATE OR REPLACE FUNCTION reward_entries(ids bigint[])
 RETURNS TABLE (id ledger_number, player_id text, event_id text, item text, amount bigint)
 LANGUAGE sql STABLE AS $$
     SELECT l.id::ledger_number, coalesce(c.player_text, c.player_id::text), l.reward_event_id,
         reward_item_name(l.item), reward_wallet_amount(l.item, l.amount)
     FROM reward_ledger l, reward_claim_of(l.player_id, l.reward_event_id) c WHERE l.id = ANY (ids) ORDER BY l.id
+$$;
+
+CREATE OR REPLACE FUNCTION reward_outbox_hold(id bigint, problem text) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    UPDATE reward_outbox SET state = 'dead', note = reward_note(problem) WHERE claim_id = id AND reward_is_uncommitted(xmin);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_outbox_close(id bigint) RETURNS boolean
+LANGUAGE plpgsql AS $$
+DECLARE
+    next        pg_catalog.record;
+    grant_state pg_catalog.text;
+    problem     pg_catalog.text;
+BEGIN
+    SELECT * INTO STRICT next FROM reward_outbox WHERE claim_id = id AND due_ms IS NOT NULL;
+    grant_state := CASE WHEN next.about <> id THEN reward_outbox_state(next.about) END;
+    problem := CASE
+        -- A retry with a reason clears first_sent_ms.
+        WHEN next.state = 'leased' OR (next.in_doubt AND next.first_sent_ms IS NOT NULL)
+            THEN 'held: it may have been applied already; retry it with a reason, or discard it'
+        WHEN grant_state <> 'delivered' AND (grant_state <> 'discarded' OR next.resend_reason IS NULL)
+            THEN reward_undelivered_grant_note() END;
+    UPDATE reward_outbox
+    SET state = CASE WHEN problem IS NULL THEN 'delivered' ELSE 'dead' END, note = coalesce(problem, 'credited'),
+        in_doubt = problem IS NOT NULL AND (in_doubt OR state = 'leased'), first_sent_ms = coalesce(first_sent_ms, since_ms),
+        ended_ms = reward_now_ms(), due_ms = NULL, owner = NULL, since_ms = NULL
+    WHERE claim_id = id;
+    RETURN problem IS NULL;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_undelivered_grant_note() RETURNS text
+LANGUAGE sql IMMUTABLE AS $$ SELECT 'held: the grant was not delivered; resolve the grant, then retry or discard this reversal' $$;
+
+CREATE OR REPLACE FUNCTION reward_outbox_take(max_rows integer) RETURNS SETOF bigint
+LANGUAGE plpgsql AS $$
+DECLARE
+    now_ms bigint := reward_now_ms();
+    turn   integer := 0;
+    busy   bigint[] := '{}';
+    next   pg_catalog.record;
+BEGIN
+    IF max_rows IS NULL OR max_rows NOT BETWEEN 1 AND 1000 THEN
+        RAISE 'max_rows must be 1 to 1000, not %', max_rows USING ERRCODE = '23514';
+    END IF;
+    -- The caller is about to lock the wallets of many players, and must not keep them while it waits for a paused worker.
+    IF current_setting('lock_timeout') = '0' THEN
+        SET LOCAL lock_timeout = '250ms';
+    END IF;
+    PERFORM reward_begin(true), reward_check_import();
+    WHILE turn < max_rows LOOP
+        -- Each turn starts at another partition.
+        SELECT h.* INTO next FROM generate_series(now_ms + turn, now_ms + turn + 15) p, LATERAL (
+            SELECT claim_id, player_id FROM reward_outbox_head
+            WHERE part = (p % 16)::smallint AND due_ms <= now_ms AND player_id <> ALL (busy)
+            ORDER BY due_ms LIMIT 1 FOR UPDATE SKIP LOCKED) h LIMIT 1;
+        EXIT WHEN NOT FOUND;
+        IF NOT reward_try_lock_subject(next.player_id::text) THEN
+            busy := busy || next.player_id;
+            CONTINUE;
+        END IF;
+        turn := turn + 1;
+        IF reward_outbox_close(next.claim_id) THEN
+            RETURN NEXT next.claim_id;
+        END IF;
+    END LOOP;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_outbox_mark_credited(ids bigint[], OUT marked bigint)
+LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM reward_begin(true), reward_check_import();
+    PERFORM FROM reward_outbox_head WHERE player_id = ANY (ARRAY(SELECT player_id FROM reward_outbox WHERE claim_id = ANY (ids)))
+    ORDER BY player_id FOR UPDATE;
+    UPDATE reward_outbox SET state = 'delivered', note = 'credited', in_doubt = false, ended_ms = reward_now_ms(), due_ms = NULL
+    WHERE claim_id = ANY (ids) AND state IN ('pending', 'dead');
+    GET DIAGNOSTICS marked = ROW_COUNT;
+END
 $$;
 
 CREATE OR REPLACE FUNCTION reward_bound_settings() RETURNS jsonb
@@ -6129,6 +7509,25 @@ LANGUAGE sql AS $$
     WHERE wallet IS NOT NULL AND NOT EXISTS (SELECT FROM reward_wallet_candidates() WHERE ARRAY[schema, name] = parse_ident(wallet))
 $$;
 
+CREATE OR REPLACE FUNCTION reward_resolve_wallet(wallet text, entry_type regtype, path text) RETURNS text
+LANGUAGE plpgsql STRICT SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    signature text := format('%s(%s)', wallet, entry_type);
+    unused    text := set_config('search_path', path, true);
+    routine   record;
+BEGIN
+    PERFORM parse_ident(wallet);
+    SELECT * INTO routine FROM pg_proc WHERE oid = to_regprocedure(signature) AND pronamespace <> pg_my_temp_schema();
+    IF NOT FOUND THEN
+        RAISE 'function % does not exist', signature USING ERRCODE = 'undefined_function';
+    ELSIF routine.prorettype <> ALL ('{bigint,integer}'::regtype[]) OR routine.proretset OR routine.provolatile <> 'v' THEN
+        RAISE 'function % must be VOLATILE, and return the new balance as one bigint', signature
+            USING ERRCODE = 'invalid_function_definition';
+    END IF;
+    RETURN format('%s.%I', routine.pronamespace::regnamespace, routine.proname);
+END
+$$;
+
 CREATE OR REPLACE FUNCTION reward_set_wallet(wallet text, spends boolean, pending text, path text, OUT closed bigint)
 LANGUAGE plpgsql AS $$
 DECLARE
@@ -6194,6 +7593,9 @@ BEGIN
     registered := num_nonnulls(reward_wallet());
 END
 $$;
+
+CREATE OR REPLACE FUNCTION reward_delivery(wallet text) RETURNS text
+LANGUAGE sql IMMUTABLE AS $$ SELECT CASE WHEN wallet IS NULL THEN 'outbox' ELSE 'wallet' END $$;
 
 CREATE OR REPLACE FUNCTION reward_entry(id bigint, r reward_request) RETURNS ledger_entry
 LANGUAGE sql IMMUTABLE AS $$
@@ -6383,6 +7785,49 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_claim_lock(requests reward_request[], first_round_end integer, OUT created bytea[])
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF (requests[1]).attempt IS NULL THEN
+        -- Such claims are never answered from an earlier attempt, so they raise existing fences at once too.
+        INSERT INTO resource_fence AS f (resource, token)
+        SELECT DISTINCT ON (resource) resource, token FROM unnest(requests) WHERE resource IS NOT NULL ORDER BY resource, token DESC
+        ON CONFLICT (resource) DO UPDATE SET token = excluded.token WHERE f.token < excluded.token;
+    ELSE
+        WITH inserted AS (
+            INSERT INTO resource_fence (resource, token)
+            SELECT DISTINCT ON (resource) resource, CASE WHEN ordinality <= first_round_end THEN token ELSE 0 END
+            FROM unnest(requests) WITH ORDINALITY WHERE resource IS NOT NULL ORDER BY resource, ordinality
+            ON CONFLICT (resource) DO UPDATE SET token = 0 WHERE false
+            RETURNING resource
+        )
+        SELECT ARRAY(SELECT resource FROM inserted) INTO created;
+    END IF;
+
+    -- As reward_lock_subject. A replay does not wait for the other claims of its source key or player.
+    FOR place IN 1 .. cardinality(requests) LOOP
+        CONTINUE WHEN (requests[place]).source_key IS NULL;
+        INSERT INTO reward_subject_lock
+        SELECT DISTINCT reward_subject_hash(source_key) FROM unnest(requests) r
+        WHERE source_key IS NOT NULL AND (SELECT true FROM reward_claim_of(r.player_id, r.event)) IS NULL ORDER BY 1
+        ON CONFLICT (hash) DO UPDATE SET hash = 0 WHERE false;
+        EXIT;
+    END LOOP;
+    -- An unfenced replay does, because some row lock must make its commit wait for a synchronous standby.
+    INSERT INTO reward_subject_lock
+    SELECT DISTINCT ON (1) reward_subject_hash(player_id::text) FROM unnest(requests) r
+    WHERE resource IS NULL OR (SELECT true FROM reward_claim_of(r.player_id, r.event)) IS NULL ORDER BY 1
+    ON CONFLICT (hash) DO UPDATE SET hash = 0 WHERE false;
+
+    -- A known attempt is locked so that it is not forgotten meanwhile.
+    IF (requests[1]).attempt IS NOT NULL THEN
+        PERFORM (SELECT true FROM claim_attempt a WHERE a.attempt_id = r.attempt FOR KEY SHARE),
+            CASE WHEN r.attempt LIKE 'sql.%' THEN reward_store_derived_attempt(r.attempt) END
+        FROM unnest(requests) r;
+    END IF;
+END
+$$;
+
 CREATE OR REPLACE FUNCTION reward_claim_lock_one(r reward_request) RETURNS void
 LANGUAGE plpgsql AS $$
 BEGIN
@@ -6391,6 +7836,124 @@ BEGIN
     INSERT INTO reward_subject_lock
     SELECT reward_subject_hash(r.player_id::text) WHERE NOT EXISTS (SELECT FROM reward_claim_of(r.player_id, r.event))
     ON CONFLICT (hash) DO UPDATE SET hash = 0 WHERE false;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_claim_insert(grants reward_request[], ids bigint[], sources text[], delivery text) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    run_start integer := 1;
+BEGIN
+    WITH claims AS (
+        INSERT INTO reward_claim (claim_id, player_id, reward_event_id, resource, fence_token, item, amount, attempt_id,
+            recorded_at_ms, updated_at, receipt, event_key, player_text, redeemed_source)
+        SELECT ids[ordinality], player_id, event, resource, nullif(token, 0), item, amount, attempt, at_ms,
+            timestamptz 'epoch' + at_ms * interval '1 millisecond', receipt, event_key, player_text, sources[ordinality]
+        FROM unnest(grants) WITH ORDINALITY
+        RETURNING claim_id, player_id, reward_event_id, item, amount, updated_at
+    )
+    INSERT INTO reward_ledger (id, player_id, reward_event_id, item, amount, created_at) SELECT * FROM claims;
+
+    IF delivery = 'outbox' THEN
+        INSERT INTO reward_outbox (claim_id, player_id, reward_event_id, about, part, state, due_ms, epoch, tries, in_doubt, note)
+        SELECT ids[ordinality], player_id, event, ids[ordinality], coalesce(part, reward_partition(player_id)), 'pending', at_ms,
+            0, 0, false, ''
+        FROM unnest(grants) WITH ORDINALITY;
+    ELSIF delivery = 'caller' THEN
+        PERFORM reward_outbox_add(ids[ordinality], ids[ordinality], player_id, event, at_ms, true) FROM unnest(grants) WITH ORDINALITY;
+    ELSE
+        -- One row for each run of consecutive ids records that they are credited.
+        FOR place IN 1 .. cardinality(ids) LOOP
+            CONTINUE WHEN ids[place + 1] = ids[place] + 1;
+            INSERT INTO reward_outbox_pruned (first_id, last_id, delivered_by_ms, credited)
+            VALUES (ids[run_start], ids[place], (grants[place]).at_ms, true);
+            run_start := place + 1;
+        END LOOP;
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_claim_write(requests reward_request[], created bytea[], delivery text,
+    OUT ids bigint[], OUT decisions reward_decision[], OUT r reward_request, OUT granted reward_decision)
+LANGUAGE plpgsql AS $$
+DECLARE
+    unused       pg_catalog.text;
+    decided      pg_catalog.record;
+    moves_fences boolean := false;
+    grants       requests%TYPE := '{}';
+    sources      pg_catalog.text[] := '{}';
+BEGIN
+    granted.outcome := 'applied';
+    granted.raises := true;
+    granted.answers := true;
+    granted.binds := true;
+    LOOP
+        decisions := '{}';
+        FOR decided IN
+            SELECT c.resource, c.token > f.token AS is_higher, CASE
+                WHEN c.source_key IS NULL AND c.token >= coalesce(f.token, 0)
+                    AND (SELECT true FROM reward_claim_is_new(c.player_id, c.event, c.event_key, c.attempt))
+                THEN granted ELSE reward_claim_decide(c) END AS d
+            FROM unnest(requests) c LEFT JOIN LATERAL (SELECT token FROM resource_fence WHERE resource = c.resource LIMIT 1) f ON true
+        LOOP
+            decisions := decisions || decided.d;
+            moves_fences := moves_fences OR CASE WHEN (decided.d).raises THEN decided.is_higher ELSE decided.resource = ANY (created) END;
+        END LOOP;
+        EXIT WHEN (requests[1]).attempt IS NULL;
+        EXIT WHEN reward_record_attempts(requests, decisions);
+    END LOOP;
+
+    -- Raises fences, and clears a new one that no claim was entitled to raise.
+    IF moves_fences THEN
+        INSERT INTO resource_fence AS f (resource, token)
+        SELECT (c).resource, max(CASE WHEN (d).raises THEN (c).token ELSE 0 END)
+        FROM (SELECT unnest(requests) AS c, unnest(decisions) AS d) pairs
+        WHERE (c).resource IS NOT NULL AND ((d).raises OR (c).resource = ANY (created)) GROUP BY 1
+        ON CONFLICT (resource) DO UPDATE SET token = excluded.token WHERE f.token < excluded.token OR excluded.token = 0;
+    END IF;
+
+    -- The numbers are drawn in quick succession, so that they form few runs.
+    FOR place IN 1 .. cardinality(requests) LOOP
+        ids[place] := CASE (decisions[place]).outcome WHEN 'applied' THEN nextval('reward_claim_number') END;
+    END LOOP;
+    FOR place IN 1 .. cardinality(requests) LOOP
+        CONTINUE WHEN ids[place] IS NULL;
+        r := requests[place];
+        r.receipt := overlay(r.receipt PLACING int8send(ids[place]) FROM 2);
+        IF r.attempt IS NULL THEN
+            r.attempt := reward_derived_attempt(ids[place], r.at_ms);
+            r.receipt := reward_receipt_with_attempt(r);
+        END IF;
+        grants := grants || r;
+        sources := sources || CASE WHEN (decisions[place]).redeems THEN r.source_key END;
+    END LOOP;
+    IF cardinality(grants) > 0 THEN
+        unused := reward_claim_insert(grants, array_remove(ids, NULL), sources, delivery);
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_claim_rounds(requests reward_request[], round_ends integer[], forget_before_ms bigint,
+    delivery text, OUT ids bigint[], OUT decisions reward_decision[])
+LANGUAGE plpgsql
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashagg = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+    unused      pg_catalog.text := reward_check_numbering();
+    round_start integer := 1;
+    round_end   integer;
+    created     pg_catalog.bytea[];
+    written     pg_catalog.record;
+BEGIN
+    PERFORM reward_check_player(r.player_id, r.player_text, s.value) FROM reward_setting s, unnest(requests) r WHERE s.name = 'player_id_type';
+    PERFORM reward_forget_refusals(forget_before_ms) FROM claim_answer WHERE outcome <> 'accepted' AND at_ms < forget_before_ms LIMIT 1;
+    created := reward_claim_lock(requests, round_ends[1]);
+    FOREACH round_end IN ARRAY round_ends LOOP
+        written := reward_claim_write(requests[round_start:round_end], created, delivery);
+        ids := ids || written.ids;
+        decisions := decisions || written.decisions;
+        round_start := round_end + 1;
+        created := NULL;
+    END LOOP;
 END
 $$;
 
@@ -6408,6 +7971,15 @@ BEGIN
         FROM (SELECT unnest(written.ids) AS id, unnest(requests) AS r) pairs WHERE id IS NOT NULL HAVING count(*) > 0;
     END IF;
     RETURN QUERY SELECT unnest(written.ids), unnest(written.decisions);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_check_source_key(source_key text) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF (octet_length(source_key) <= 512 AND source_key ~ '^[!-~]+$') IS NOT true THEN
+        RAISE 'the source key must be 1 to 512 visible ASCII characters' USING ERRCODE = '23514';
+    END IF;
 END
 $$;
 
@@ -6429,6 +8001,104 @@ BEGIN
             WHEN 'voided' THEN format('the event %s was voided: %s', event, d.reason)
             WHEN 'spelling' THEN format('%s is another spelling of %s, which was already granted; use that id', event, d.earlier)
             ELSE format('the event id %s was already used with a different %s', event, differing) END;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_warn_of_second_evaluation(id bigint) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    is_new boolean := (
+        SELECT reward_is_uncommitted(xmin) FROM reward_claim
+        WHERE claim_id = id AND updated_at >= date_trunc('milliseconds', statement_timestamp()));
+BEGIN
+    IF is_new AND current_query() ~* 'update|delete|merge' THEN
+        RAISE WARNING 'this statement applied claim % and then replayed it, so a write that depends on the outcome may be skipped', id
+            USING HINT = 'Make the claim in a statement of its own.';
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_item_names(items jsonb, OUT names jsonb)
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    names := jsonb_path_query_array(items, 'strict $.keyvalue().key', silent => true);
+    IF coalesce(jsonb_array_length(names), 0) NOT BETWEEN 1 AND 32 THEN
+        RAISE 'items must be a JSON object with 1 to 32 entries, such as {"gold": 500}' USING ERRCODE = '23514';
+    ELSIF jsonb_array_length(names) > 1 THEN
+        SELECT jsonb_agg(name ORDER BY convert_to(name, 'UTF8')) INTO names FROM jsonb_object_keys(items) name;
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_item_amount(items jsonb, item text, OUT amount bigint)
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    amount := reward_bigint(items ->> item);
+    IF amount IS NULL THEN
+        RAISE 'the amount of % must be a 64-bit integer', quote_literal(left(item, 128)) USING ERRCODE = '23514';
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_claim_request(resource text, token bigint, player text, id_type text, event text, item text,
+    amount bigint, attempt text, source_key text, source_once boolean, allow_random_look boolean, bundle integer, metadata jsonb,
+    OUT r reward_request)
+LANGUAGE plpgsql AS $$
+DECLARE
+    unused pg_catalog.text;
+    parsed pg_catalog.record := reward_player(player, id_type);
+BEGIN
+    IF amount IS NULL OR amount < 1 THEN
+        RAISE 'the amount must be 1 or more, not %', amount USING ERRCODE = '23514';
+    ELSIF source_key IS NOT NULL THEN
+        unused := reward_check_source_key(source_key);
+    ELSIF source_once THEN
+        RAISE 'source_once requires a source key' USING ERRCODE = '23514';
+    END IF;
+    r := ROW(convert_to(resource, 'UTF8'), token, parsed.key, nullif(player, parsed.key::text), NULL,
+        event, reward_event_key(event, parsed.canonical, allow_random_look), item, amount, attempt,
+        source_key, source_once IS true, bundle, reward_now_ms(), NULL)::reward_request;
+    r.receipt := reward_receipt_draft(r, resource, metadata);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_claim_record(r reward_request, credited boolean, OUT id bigint, OUT d reward_decision)
+LANGUAGE plpgsql AS $$
+DECLARE
+    written pg_catalog.record := reward_claim_write(
+        ARRAY[r], reward_claim_lock(ARRAY[r], 1), CASE WHEN credited THEN 'caller' ELSE 'outbox' END);
+BEGIN
+    id := written.ids[1];
+    d := written.decisions[1];
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_claim_item(resource text, token bigint, player text, event text, item text, amount bigint,
+    attempt text, source_key text, source_once boolean, allow_random_look boolean, bundle integer, credited boolean,
+    OUT outcome text, OUT claim_id bigint, OUT receipt bytea, OUT reversed boolean, OUT r reward_request, OUT d reward_decision)
+LANGUAGE plpgsql AS $$
+DECLARE
+    unused pg_catalog.text := reward_check_token(resource, token, NULL);
+    result pg_catalog.record;
+BEGIN
+    unused := reward_begin(true);
+    r := reward_claim_request(resource, token, player, reward_player_id_type(), event, item, amount, coalesce(attempt, ''),
+        source_key, source_once, allow_random_look, bundle, NULL);
+    unused := reward_check_numbering();
+    result := reward_claim_record(r, credited);
+    d := result.d;
+    outcome := d.outcome;
+    reversed := d.reversal_id IS NOT NULL;
+    IF outcome = 'applied' THEN
+        claim_id := result.id;
+        receipt := overlay(r.receipt PLACING int8send(claim_id) FROM 2);
+    ELSIF outcome = 'replayed' THEN
+        receipt := d.receipt;
+        claim_id := reward_receipt_id(receipt);
+        unused := reward_warn_of_second_evaluation(claim_id);
+    ELSE
+        PERFORM reward_claim_refuse(resource, token, event, attempt, d);
+    END IF;
 END
 $$;
 
@@ -6895,6 +8565,22 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_grant_take_over(request jsonb, OUT takeovers integer, OUT error_code text, OUT error_message text)
+LANGUAGE plpgsql AS $$
+DECLARE
+    earlier integer := reward_takeovers();
+BEGIN
+    takeovers := 0;
+    IF (request ->> 'blocked_ms')::numeric >= 500 AND request ->> 'token' IS NOT NULL THEN
+        PERFORM reward_end_earlier_holders(request ->> 'resource', (request ->> 'token')::bigint, reward_mark_hash(request ->> 'resource'));
+        takeovers := reward_takeovers() - earlier;
+    END IF;
+EXCEPTION WHEN SQLSTATE 'FN000' OR data_exception THEN
+    error_code := SQLSTATE;
+    error_message := SQLERRM;
+END
+$$;
+
 CREATE OR REPLACE FUNCTION reward_grant_group(requests jsonb, path text, deferred text, OUT results reward_grant_result[])
 LANGUAGE plpgsql AS $$
 DECLARE
@@ -7016,6 +8702,12 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_claim_spelled(player bigint, event text, canonical text) RETURNS SETOF reward_claim
+LANGUAGE sql STABLE AS $$
+    SELECT * FROM (SELECT * FROM reward_claim_of(player, event) UNION ALL SELECT * FROM reward_claim_first(player, canonical)) c
+    ORDER BY c.reward_event_id <> event LIMIT 1
+$$;
+
 CREATE OR REPLACE FUNCTION reward_claims_of_bundle(first_id bigint) RETURNS bigint[]
 LANGUAGE plpgsql STABLE STRICT AS $$
 BEGIN
@@ -7054,6 +8746,74 @@ BEGIN
         INSERT INTO reward_void (player_id, event_key, player_text, reward_event_id, at_ms, reason)
         VALUES (parsed.key, canonical, player, event, reward_now_ms(), reason);
     END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_claims_of_source(source_key text) RETURNS SETOF bigint
+LANGUAGE sql STABLE AS $$
+    SELECT c.claim_id FROM (
+        SELECT claim_id, receipt FROM reward_claim
+        WHERE player_id = (SELECT player_id FROM reward_claim WHERE redeemed_source = source_key)
+            AND position(convert_to(source_key, 'UTF8') IN receipt) > 0 OFFSET 0
+    ) c WHERE (reward_receipt_extras(c.receipt)).source_key = source_key ORDER BY 1
+$$;
+
+CREATE OR REPLACE FUNCTION reward_void_source(source_key text, reason text, credited boolean) RETURNS SETOF bigint
+LANGUAGE plpgsql AS $$
+DECLARE
+    now_ms bigint;
+BEGIN
+    PERFORM reward_check_source_key(source_key), reward_receipt_text('reason', reason, 1, 256);
+    PERFORM reward_begin(true), reward_check_numbering();
+    -- A transaction that holds the player's fence may need the key next, so a known player is locked first.
+    PERFORM reward_lock_subject(player_id::text) FROM reward_claim WHERE redeemed_source = source_key;
+    PERFORM reward_lock_subject(source_key);
+    PERFORM reward_lock_subject(player_id::text) FROM reward_claim WHERE redeemed_source = source_key;
+    now_ms := reward_now_ms();
+    INSERT INTO reward_void (player_id, event_key, player_text, reward_event_id, at_ms, reason)
+    VALUES (0, 'source_key ' || source_key, '', '', now_ms, reason) ON CONFLICT DO NOTHING;
+    RETURN QUERY SELECT reward_reverse(ARRAY(SELECT reward_claims_of_source(source_key)), reason, now_ms, credited);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_internal_void(by_source boolean, subject text, event text, reason text,
+    OUT wallet text, OUT entries ledger_entry[], OUT held ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(held), 0)).schema || ', pg_temp', true);
+    ids    bigint[];
+BEGIN
+    unused := reward_begin(true);
+    wallet := reward_wallet();
+    -- The reversals are written as open rows, and closed below.
+    unused := set_config('reward.credits_wallet', 'on', true);
+    -- Older calls may have granted an incomplete id, which must remain voidable.
+    IF by_source THEN
+        PERFORM reward_check_complete('source key', subject, true, NULL)
+        WHERE NOT EXISTS (SELECT FROM reward_claim WHERE redeemed_source = subject);
+        ids := ARRAY(SELECT reward_void_source(subject, reason, false));
+    ELSE
+        PERFORM reward_check_complete('event id', event, true, NULL)
+        FROM reward_player(subject) p WHERE NOT EXISTS (SELECT FROM reward_claim_of(p.key, event));
+        ids := ARRAY(SELECT reward_void_event(subject, event, reason, false));
+    END IF;
+    unused := set_config('reward.credits_wallet', '', true);
+    held := cardinality(ids);
+    IF wallet IS NOT NULL THEN
+        ids := ARRAY(SELECT id FROM unnest(ids) id WHERE reward_outbox_close(id));
+    END IF;
+    held := held - cardinality(ids);
+    entries := ARRAY(SELECT ROW(e.*)::ledger_entry FROM reward_entries(ids) e);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_internal_hold(reversal bigint, problem text, OUT id ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(id), 0)).schema || ', pg_temp', true);
+BEGIN
+    unused := reward_outbox_hold(reversal, problem);
+    id := reversal;
 END
 $$;
 
@@ -7105,6 +8865,64 @@ BEGIN
     outcome := CASE reversals WHEN 0 THEN 'voided' ELSE 'reversed' END;
     SELECT r.delivery, r.problem INTO delivery, problem FROM ledger_internal_reversals(by_source, subject, event) r;
 END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_void_event(player text, event text, reason text, wait interval DEFAULT '5 seconds',
+    OUT outcome text, OUT reversals ledger_number, OUT delivery text, OUT balances jsonb, OUT problem text)
+LANGUAGE plpgsql AS $$
+DECLARE
+    path   text := current_setting('search_path');
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(reversals), 0)).schema || ', pg_temp', true);
+BEGIN
+    SELECT * INTO outcome, reversals, delivery, balances, problem FROM reward_refund(false, player::text, event, reason, wait, path);
+    unused := set_config('search_path', path, true);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_void_event(player bigint, event text, reason text, wait interval DEFAULT '5 seconds',
+    OUT outcome text, OUT reversals ledger_number, OUT delivery text, OUT balances jsonb, OUT problem text)
+LANGUAGE plpgsql AS $$
+DECLARE
+    path   text := current_setting('search_path');
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(reversals), 0)).schema || ', pg_temp', true);
+BEGIN
+    SELECT * INTO outcome, reversals, delivery, balances, problem FROM reward_refund(false, player::text, event, reason, wait, path);
+    unused := set_config('search_path', path, true);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_void_event(player uuid, event text, reason text, wait interval DEFAULT '5 seconds',
+    OUT outcome text, OUT reversals ledger_number, OUT delivery text, OUT balances jsonb, OUT problem text)
+LANGUAGE plpgsql AS $$
+DECLARE
+    path   text := current_setting('search_path');
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(reversals), 0)).schema || ', pg_temp', true);
+BEGIN
+    SELECT * INTO outcome, reversals, delivery, balances, problem FROM reward_refund(false, player::text, event, reason, wait, path);
+    unused := set_config('search_path', path, true);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_void_source_key(source_key text, reason text, wait interval DEFAULT '5 seconds',
+    OUT outcome text, OUT reversals ledger_number, OUT delivery text, OUT balances jsonb, OUT problem text)
+LANGUAGE plpgsql AS $$
+DECLARE
+    path   text := current_setting('search_path');
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(reversals), 0)).schema || ', pg_temp', true);
+BEGIN
+    SELECT * INTO outcome, reversals, delivery, balances, problem FROM reward_refund(true, source_key, NULL, reason, wait, path);
+    unused := set_config('search_path', path, true);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_delivery_of(id bigint) RETURNS text
+LANGUAGE sql STABLE AS $$
+    SELECT coalesce(
+        (SELECT CASE WHEN due_ms IS NOT NULL THEN 'outbox' WHEN state = 'dead' THEN 'dead_letter'
+            WHEN state = 'delivered' AND note = 'credited' THEN 'wallet' ELSE state END FROM reward_outbox WHERE claim_id = id),
+        (SELECT CASE WHEN first_id > id THEN NULL WHEN credited THEN 'wallet' ELSE 'delivered' END
+            FROM reward_outbox_pruned WHERE last_id >= id ORDER BY last_id LIMIT 1),
+        'discarded')
 $$;
 
 CREATE OR REPLACE FUNCTION reward_least_delivery(ids bigint[]) RETURNS text
@@ -7395,6 +9213,47 @@ BEGIN
 END
 $$;
 
+DO $$
+DECLARE
+    is_new  boolean := to_regclass('ledger_history') IS NULL;
+    grantee text;
+BEGIN
+CREATE OR REPLACE VIEW ledger_history AS
+    SELECT entry.id,
+        coalesce(claim.player_text, claim.player_id::text) AS player,
+        entry.reward_event_id AS event,
+        replace(entry.item, E'cost\t', '') AS item,
+        CASE WHEN starts_with(entry.item, E'cost\t') THEN -entry.amount ELSE entry.amount END AS amount,
+        entry.created_at,
+        (reward_receipt_extras(claim.receipt)).source_key,
+        reversal.claim_id AS reverses,
+        reversal.reason,
+        coalesce(outbox.state = 'delivered', true) AS applied,
+        entry.player_id AS player_key
+    FROM reward_ledger entry
+    JOIN reward_claim claim ON (claim.player_id, claim.reward_event_id) = (entry.player_id, entry.reward_event_id)
+    LEFT JOIN reward_reversal reversal ON reversal.reversal_id = entry.id
+    LEFT JOIN reward_outbox outbox ON outbox.claim_id = entry.id;
+
+    -- It reads with its owner's privileges, so default privileges would bypass any row security on the tables.
+    FOR grantee IN
+        SELECT DISTINCT CASE acl.grantee WHEN 0 THEN 'PUBLIC' ELSE acl.grantee::regrole::text END
+        FROM pg_class, aclexplode(relacl) acl WHERE is_new AND oid = 'ledger_history'::regclass AND acl.grantee <> relowner
+    LOOP
+        EXECUTE format('REVOKE ALL ON ledger_history FROM %s', grantee);
+    END LOOP;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_player_key(player text, OUT key ledger_number)
+LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(key), 0)).schema || ', pg_temp', true);
+BEGIN
+    key := (reward_player(player, reward_player_id_type())).key;
+END
+$$;
+
 CREATE OR REPLACE FUNCTION ledger_clear_for_test(database text, OUT cleared ledger_number)
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -7421,8 +9280,125 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION ledger_claim_items(resource text, token bigint, player text, event text, items jsonb,
+    credited boolean DEFAULT false, attempt text DEFAULT NULL,
+    source_key text DEFAULT NULL, source_once boolean DEFAULT false, allow_random_look boolean DEFAULT false,
+    OUT outcome text, OUT claim_id ledger_number, OUT reversed boolean)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    claim  record := reward_claim_items(resource, token, player::text, event, items, attempt,
+        source_key, source_once, allow_random_look, credited);
+BEGIN
+    outcome := claim.outcome;
+    claim_id := claim.claim_id;
+    reversed := claim.reversed;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_claim_items(resource text, token bigint, player bigint, event text, items jsonb,
+    credited boolean DEFAULT false, attempt text DEFAULT NULL,
+    source_key text DEFAULT NULL, source_once boolean DEFAULT false, allow_random_look boolean DEFAULT false,
+    OUT outcome text, OUT claim_id ledger_number, OUT reversed boolean)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    claim  record := reward_claim_items(resource, token, player::text, event, items, attempt,
+        source_key, source_once, allow_random_look, credited);
+BEGIN
+    outcome := claim.outcome;
+    claim_id := claim.claim_id;
+    reversed := claim.reversed;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_claim_items(resource text, token bigint, player uuid, event text, items jsonb,
+    credited boolean DEFAULT false, attempt text DEFAULT NULL,
+    source_key text DEFAULT NULL, source_once boolean DEFAULT false, allow_random_look boolean DEFAULT false,
+    OUT outcome text, OUT claim_id ledger_number, OUT reversed boolean)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    claim  record := reward_claim_items(resource, token, player::text, event, items, attempt,
+        source_key, source_once, allow_random_look, credited);
+BEGIN
+    outcome := claim.outcome;
+    claim_id := claim.claim_id;
+    reversed := claim.reversed;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_void(player text, event text, reason text, credited boolean DEFAULT false)
+RETURNS TABLE (id ledger_number, player_id text, event_id text, item text, amount bigint)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(id), 0)).schema || ', pg_temp', true);
+    ids    bigint[] := ARRAY(SELECT reward_void_event(player::text, event, reason, credited));
+BEGIN
+    RETURN QUERY SELECT * FROM reward_entries(ids);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_void(player bigint, event text, reason text, credited boolean DEFAULT false)
+RETURNS TABLE (id ledger_number, player_id text, event_id text, item text, amount bigint)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(id), 0)).schema || ', pg_temp', true);
+    ids    bigint[] := ARRAY(SELECT reward_void_event(player::text, event, reason, credited));
+BEGIN
+    RETURN QUERY SELECT * FROM reward_entries(ids);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_void(player uuid, event text, reason text, credited boolean DEFAULT false)
+RETURNS TABLE (id ledger_number, player_id text, event_id text, item text, amount bigint)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(id), 0)).schema || ', pg_temp', true);
+    ids    bigint[] := ARRAY(SELECT reward_void_event(player::text, event, reason, credited));
+BEGIN
+    RETURN QUERY SELECT * FROM reward_entries(ids);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_void_source(source_key text, reason text, credited boolean DEFAULT false)
+RETURNS TABLE (id ledger_number, player_id text, event_id text, item text, amount bigint)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(id), 0)).schema || ', pg_temp', true);
+    ids    bigint[] := ARRAY(SELECT reward_void_source(source_key, reason, credited));
+BEGIN
+    RETURN QUERY SELECT * FROM reward_entries(ids);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_take_deliveries(max_rows integer DEFAULT 100)
+RETURNS TABLE (id ledger_number, player_id text, event_id text, item text, amount bigint)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(id), 0)).schema || ', pg_temp', true);
+    ids    bigint[] := ARRAY(SELECT reward_outbox_take(max_rows));
+BEGIN
+    RETURN QUERY SELECT * FROM reward_entries(ids);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_mark_credited(ids bigint[], OUT marked ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(marked), 0)).schema || ', pg_temp', true);
+BEGIN
+    marked := reward_outbox_mark_credited(ids);
+END
+$$;
+
 CREATE OR REPLACE FUNCTION reward_payment_is_open(p payment_attempt) RETURNS boolean
 LANGUAGE sql IMMUTABLE AS $$ SELECT p.status IN ('READY', 'unknown') $$;
+
+CREATE OR REPLACE FUNCTION reward_payment_is_contradicted(p payment_attempt) RETURNS boolean
+LANGUAGE sql IMMUTABLE AS $$
+    SELECT p.status IN ('approved', 'failed') AND p.contradicted_at_ms IS NOT NULL AND p.settled_at_ms IS NULL
+$$;
 
 CREATE OR REPLACE FUNCTION reward_payment_state_at(p payment_attempt, at_ms bigint) RETURNS text
 LANGUAGE sql IMMUTABLE AS $$
@@ -7727,6 +9703,65 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_order_key(id text) RETURNS text
+LANGUAGE plpgsql IMMUTABLE AS $$
+DECLARE
+    word pg_catalog.text;
+BEGIN
+    id := btrim(regexp_replace(id, ' +', ' ', 'g'));
+    IF right(id, 36) ~ '^[0-9A-Fa-f]{8}(?:-[0-9A-Fa-f]{4}){3}-[0-9A-Fa-f]{12}$' THEN
+        id := left(id, -36) || lower(right(id, 36) COLLATE "C");
+    END IF;
+    word := coalesce(substring(id FROM '^[A-Za-z]+[^A-Za-z0-9]'), '');
+    RETURN lower(word COLLATE "C") || substr(id, length(word) + 1);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_lock_order(key text) RETURNS void
+LANGUAGE sql AS $$
+    SELECT pg_advisory_xact_lock_shared(x'72657764'::int, hashtext(key COLLATE "C"));
+    SELECT pg_advisory_xact_lock(x'7265776f'::int, hashtext(reward_ledger_lock() || ':' || key COLLATE "C"))
+$$;
+
+CREATE OR REPLACE FUNCTION reward_check_order_keys() RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF EXISTS (SELECT FROM payment_attempt WHERE order_key IS NULL) THEN
+        RAISE 'some payment attempts were written by version 0.1.0; stop its services, and run reward-ledger migrate'
+            USING ERRCODE = '55000', CONSTRAINT = 'order_key';
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_note(note text) RETURNS text
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    -- Works on bytes, so that the result is the same in a SQL_ASCII database.
+    hex  pg_catalog.text := regexp_replace(encode(convert_to(coalesce(note, ''), 'UTF8'), 'hex')::varchar(1040), '(..)', E' \\1', 'g');
+    kept pg_catalog.bytea := decode(regexp_replace(hex, ' ([01].|7f|c2 [89].)', ' 20', 'g') || '00', 'hex');
+    size integer := least(256, length(kept) - 1);
+BEGIN
+    WHILE get_byte(kept, size) BETWEEN 128 AND 191 LOOP
+        size := size - 1;
+    END LOOP;
+    RETURN convert_from(substr(kept, 1, size), 'UTF8');
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_next_attempt_id(key text) RETURNS text
+LANGUAGE sql STABLE AS $$
+    SELECT encode(substr(sha256(timestamptz_send(installed) || int8send(attempts) || convert_to(key, 'UTF8')), 1, 16), 'hex')::uuid::text
+    FROM (SELECT min(applied_at) FROM reward_migration) AS ledger (installed),
+        (SELECT count(*) FROM payment_attempt WHERE order_key = key) AS earlier (attempts)
+$$;
+
+CREATE OR REPLACE FUNCTION reward_idempotency_key(key text, currency text, amount bigint) RETURNS text
+LANGUAGE sql STABLE AS $$
+    SELECT encode(substr(sha256(convert_to(parts::text, 'UTF8')), 1, 16), 'hex')::uuid::text
+    FROM jsonb_build_array(current_database(), current_schema(), (SELECT value FROM reward_setting WHERE name = 'name'),
+        reward_next_attempt_id(key), currency, amount) parts
+$$;
+
 CREATE OR REPLACE FUNCTION reward_check_payment(e reward_payment_event) RETURNS void
 LANGUAGE plpgsql AS $$
 BEGIN
@@ -7844,6 +9879,20 @@ BEGIN
     PERFORM reward_begin(true), reward_check_import();
     PERFORM reward_lock_order(order_key) FROM payment_attempt WHERE attempt_id = attempt;
     RETURN (SELECT count((reward_payment_apply(a, reward_payment_event_of(event))).step) FROM payment_attempt a WHERE attempt_id = attempt);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_order_of_kind(kind text, id text) RETURNS text
+LANGUAGE plpgsql IMMUTABLE AS $$
+BEGIN
+    IF kind !~ '^[a-z][a-z0-9_-]{0,31}$' THEN
+        RAISE 'the kind of order must be a lower-case letter and up to 31 more letters, digits, - or _' USING ERRCODE = '23514';
+    ELSIF kind IS NOT NULL AND octet_length(id) > 95 THEN
+        RAISE 'the id of an order with a kind must have at most 95 bytes' USING ERRCODE = '23514';
+    ELSIF (btrim(id) <> '') IS NOT true THEN
+        RAISE 'the order id must be 1 to 128 printable ASCII characters' USING ERRCODE = '23514';
+    END IF;
+    RETURN coalesce(kind || ':' || reward_order_key(id), id);
 END
 $$;
 
@@ -7968,6 +10017,19 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION ledger_order_payments(order_id text, kind text DEFAULT NULL)
+RETURNS TABLE (payment jsonb, started_at_ms ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+    key    pg_catalog.text := reward_order_key(reward_order_of_kind(kind, order_id));
+BEGIN
+    PERFORM reward_check_order_keys();
+    RETURN QUERY SELECT reward_payment_json(p), p.started_at_ms::ledger_number FROM payment_attempt p
+    WHERE p.order_key = key ORDER BY p.started_at_ms, p.attempt_id;
+END
+$$;
+
 CREATE OR REPLACE FUNCTION reward_open_payments(older_than interval) RETURNS SETOF payment_attempt
 LANGUAGE plpgsql AS $$
 DECLARE
@@ -8030,6 +10092,80 @@ BEGIN
         RAISE 'closing a payment attempt needs a reason' USING ERRCODE = '23514';
     END IF;
     closed := reward_payment_amend(attempt::text, jsonb_build_object('intent', 'close', 'reason', reward_note(reason)));
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_claim_is_valid(claim_id bigint, player_id bigint, amount bigint, resource bytea, fence_token bigint,
+    status text, receipt bytea) RETURNS boolean
+LANGUAGE plpgsql IMMUTABLE AS $$
+BEGIN
+    RETURN amount > 0 AND status = 'applied' AND (resource IS NULL) = (fence_token IS NULL)
+        AND substr(receipt, 2, 8) = int8send(claim_id)
+        AND substr(receipt, 18, 24) = int8send(player_id) || int8send(amount) || int8send(coalesce(fence_token, 0));
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_outbox_is_valid(state text, due_ms bigint, owner text, since_ms bigint, ended_ms bigint) RETURNS boolean
+LANGUAGE plpgsql IMMUTABLE AS $$
+BEGIN
+    IF state IN ('pending', 'leased') THEN
+        RETURN due_ms IS NOT NULL AND ended_ms IS NULL AND (state = 'leased') = (owner IS NOT NULL AND since_ms IS NOT NULL);
+    END IF;
+    RETURN state IN ('delivered', 'dead', 'discarded') AND due_ms IS NULL AND ended_ms IS NOT NULL
+        AND (owner IS NULL OR since_ms IS NULL);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_answer_is_valid(outcome text, seen bigint, receipt_shown boolean, fields smallint) RETURNS boolean
+LANGUAGE plpgsql IMMUTABLE AS $$
+BEGIN
+    RETURN outcome IN ('accepted', 'stale', 'conflict') AND (outcome = 'conflict') = (fields IS NOT NULL)
+        AND (outcome = 'stale') = (seen IS NOT NULL AND receipt_shown IS NOT NULL);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_identity(OUT identity jsonb)
+LANGUAGE plpgsql AS $$
+BEGIN
+    SELECT jsonb_build_object('database', oid, 'table', 'reward_outbox'::regclass::oid) INTO identity
+    FROM pg_database WHERE datname = current_database();
+    identity := identity || jsonb_build_object('system', (pg_control_system()).system_identifier);
+    -- The control file shows a new timeline only after the next checkpoint.
+    identity := identity || jsonb_build_object('timeline', left(pg_walfile_name(pg_current_wal_lsn()), 8));
+EXCEPTION WHEN insufficient_privilege OR feature_not_supported OR object_not_in_prerequisite_state THEN
+    RETURN;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_setting_guard() RETURNS trigger
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    PERFORM set_config('search_path', format('%I, pg_temp', TG_TABLE_SCHEMA), true);
+    PERFORM reward_lock_settings();
+    RETURN NULL;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_void_guard() RETURNS trigger
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    PERFORM set_config('search_path', format('%I, pg_temp', TG_TABLE_SCHEMA), true);
+    PERFORM reward_check_player(NEW.player_id, NEW.player_text, value) FROM reward_setting
+    WHERE name = 'player_id_type' AND NOT EXISTS (SELECT FROM reward_import WHERE NOT is_finished);
+    RETURN NEW;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_list_unrecorded() RETURNS trigger
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    PERFORM set_config('search_path', format('%I, pg_temp', TG_TABLE_SCHEMA), true);
+    IF NEW.status = 'approved' AND NEW.recording NOT IN ('done', 'closed') THEN
+        INSERT INTO payment_attempt_unrecorded VALUES (NEW.attempt_id) ON CONFLICT DO NOTHING;
+    ELSE
+        DELETE FROM payment_attempt_unrecorded WHERE attempt_id = NEW.attempt_id;
+    END IF;
+    RETURN NULL;
 END
 $$;
 
@@ -8227,6 +10363,155 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION ledger_claim(resource text, token bigint, player text, event text, item text, amount bigint, attempt text,
+    source_key text DEFAULT NULL, source_once boolean DEFAULT false, allow_random_look boolean DEFAULT false,
+    OUT outcome text, OUT claim_id ledger_number, OUT receipt bytea, OUT reversed boolean)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    claim  record := reward_claim_item(resource, token, player::text, event, item, amount, attempt::text,
+        source_key, source_once, allow_random_look, NULL, false);
+BEGIN
+    outcome := claim.outcome;
+    claim_id := claim.claim_id;
+    receipt := claim.receipt;
+    reversed := claim.reversed;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_claim(resource text, token bigint, player text, event text, item text, amount bigint, attempt uuid,
+    source_key text DEFAULT NULL, source_once boolean DEFAULT false, allow_random_look boolean DEFAULT false,
+    OUT outcome text, OUT claim_id ledger_number, OUT receipt bytea, OUT reversed boolean)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    claim  record := reward_claim_item(resource, token, player::text, event, item, amount, attempt::text,
+        source_key, source_once, allow_random_look, NULL, false);
+BEGIN
+    outcome := claim.outcome;
+    claim_id := claim.claim_id;
+    receipt := claim.receipt;
+    reversed := claim.reversed;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_claim(resource text, token bigint, player bigint, event text, item text, amount bigint, attempt text,
+    source_key text DEFAULT NULL, source_once boolean DEFAULT false, allow_random_look boolean DEFAULT false,
+    OUT outcome text, OUT claim_id ledger_number, OUT receipt bytea, OUT reversed boolean)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    claim  record := reward_claim_item(resource, token, player::text, event, item, amount, attempt::text,
+        source_key, source_once, allow_random_look, NULL, false);
+BEGIN
+    outcome := claim.outcome;
+    claim_id := claim.claim_id;
+    receipt := claim.receipt;
+    reversed := claim.reversed;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_claim(resource text, token bigint, player bigint, event text, item text, amount bigint, attempt uuid,
+    source_key text DEFAULT NULL, source_once boolean DEFAULT false, allow_random_look boolean DEFAULT false,
+    OUT outcome text, OUT claim_id ledger_number, OUT receipt bytea, OUT reversed boolean)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    claim  record := reward_claim_item(resource, token, player::text, event, item, amount, attempt::text,
+        source_key, source_once, allow_random_look, NULL, false);
+BEGIN
+    outcome := claim.outcome;
+    claim_id := claim.claim_id;
+    receipt := claim.receipt;
+    reversed := claim.reversed;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_claim(resource text, token bigint, player uuid, event text, item text, amount bigint, attempt text,
+    source_key text DEFAULT NULL, source_once boolean DEFAULT false, allow_random_look boolean DEFAULT false,
+    OUT outcome text, OUT claim_id ledger_number, OUT receipt bytea, OUT reversed boolean)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    claim  record := reward_claim_item(resource, token, player::text, event, item, amount, attempt::text,
+        source_key, source_once, allow_random_look, NULL, false);
+BEGIN
+    outcome := claim.outcome;
+    claim_id := claim.claim_id;
+    receipt := claim.receipt;
+    reversed := claim.reversed;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_claim(resource text, token bigint, player uuid, event text, item text, amount bigint, attempt uuid,
+    source_key text DEFAULT NULL, source_once boolean DEFAULT false, allow_random_look boolean DEFAULT false,
+    OUT outcome text, OUT claim_id ledger_number, OUT receipt bytea, OUT reversed boolean)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    claim  record := reward_claim_item(resource, token, player::text, event, item, amount, attempt::text,
+        source_key, source_once, allow_random_look, NULL, false);
+BEGIN
+    outcome := claim.outcome;
+    claim_id := claim.claim_id;
+    receipt := claim.receipt;
+    reversed := claim.reversed;
+END
+$$;
+
+DO $$
+DECLARE
+    routine     regprocedure;
+    replacement text;
+BEGIN
+    FOR routine, replacement IN
+        SELECT p.oid, successor FROM pg_proc p JOIN (VALUES
+            ('ledger_claim', 'ledger_grant'),
+            ('ledger_payment_mark_due', 'ledger_payment_step'),
+            ('ledger_payment_report', 'ledger_payment_step'),
+            ('ledger_payment_report_only', 'ledger_payment_step'),
+            ('ledger_payment_start', 'ledger_payment_step'),
+            ('ledger_unresolved_payments', 'ledger_open_payments')) deprecated (name, successor) ON name = proname
+        WHERE 'ledger_number'::regtype = ANY (proallargtypes)
+    LOOP
+        EXECUTE format('COMMENT ON FUNCTION %s IS %L', routine, format('Deprecated: use %s.', replacement));
+    END LOOP;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_void_lock(subject text) RETURNS bigint
+LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM reward_lock_subject(subject);
+    RETURN x'7265776172650000'::bigint + (hashtext(subject COLLATE "C") & 255);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_claim_many(requests reward_request[], round_ends integer[], forget_before_ms bigint, allow_fsync_off boolean)
+RETURNS TABLE (claim_id bigint, decision reward_decision)
+LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM reward_begin(allow_fsync_off);
+    RETURN QUERY SELECT unnest(ids), unnest(decisions) FROM reward_claim_rounds(requests, round_ends, forget_before_ms, 'outbox');
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_receipt(r reward_request, resource text) RETURNS bytea
+LANGUAGE sql STABLE AS $$ SELECT reward_receipt_draft(r, resource, NULL) $$;
+
+CREATE OR REPLACE FUNCTION reward_claim_one(resource text, token bigint, player text, event text, item text, amount bigint, attempt text,
+    source_key text, source_once boolean, allow_random_look boolean,
+    OUT outcome text, OUT claim_id bigint, OUT receipt bytea, OUT reversed boolean, OUT r reward_request, OUT d reward_decision)
+LANGUAGE plpgsql AS $$
+BEGIN
+    SELECT c.outcome, c.claim_id, c.receipt, c.reversed INTO outcome, claim_id, receipt, reversed
+    FROM reward_claim_item(resource, token, player, event, item, amount, attempt, source_key, source_once, allow_random_look, NULL, false) c;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_claim_grant_new(r reward_request) RETURNS bigint
+LANGUAGE sql AS $$ SELECT NULL::bigint $$;
+
 CREATE OR REPLACE FUNCTION reward_claim_check_voids() RETURNS trigger
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -8243,6 +10528,482 @@ BEGIN
     END IF;
     RETURN NEW;
 END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_claim_draw(lock_key bigint, count bigint) RETURNS bigint
+LANGUAGE plpgsql AS $$
+DECLARE
+    first bigint;
+    last  bigint;
+BEGIN
+    SELECT min(n), max(n) INTO first, last FROM (SELECT nextval('reward_claim_number') FROM generate_series(1, $2)) drawn (n);
+    IF last - first + 1 <> count THEN
+        RAISE 'another session drew claim ids meanwhile' USING ERRCODE = '40001';
+    END IF;
+    RETURN first;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_start(name text, token bigint, order_text text, currency text, amount bigint, attempt text,
+    OUT outcome text, OUT p payment_attempt)
+LANGUAGE plpgsql AS $$
+DECLARE
+    key       pg_catalog.text;
+    seen      bigint;
+    differing pg_catalog.text;
+BEGIN
+    IF (octet_length(order_text) <= 128 AND order_text ~ '^[ -~]+$') IS NOT true THEN
+        RAISE 'the order id must be 1 to 128 printable ASCII characters' USING ERRCODE = '23514',
+            HINT = 'Pay an order whose id is in another script with POST /v1/payments.';
+    ELSIF amount IS NULL OR amount < 1 THEN
+        RAISE 'the amount must be 1 or more, not %', amount USING ERRCODE = '23514';
+    END IF;
+    key := reward_order_key(order_text);
+    seen := reward_fence_enter(name, token);
+    PERFORM reward_lock_order(key), reward_check_order_keys();
+    -- A contradicted attempt may have been charged, so no other is adopted in its place.
+    IF attempt IS NULL AND NOT EXISTS (SELECT FROM payment_attempt a WHERE order_key = key AND reward_payment_is_contradicted(a)) THEN
+        SELECT attempt_id INTO attempt FROM payment_attempt WHERE order_key = key AND status <> 'failed' ORDER BY started_at_ms, attempt_id;
+    END IF;
+    attempt := coalesce(attempt, reward_idempotency_key(key, currency, amount));
+    PERFORM reward_receipt_text('currency', currency, 0, 128), reward_receipt_text('attempt id', attempt, 1, 128);
+
+    SELECT * INTO p FROM payment_attempt WHERE attempt_id = attempt;
+    differing := concat_ws(', ',
+        CASE WHEN p.order_key <> key THEN 'order_id' END, CASE WHEN p.resource <> convert_to(name, 'UTF8') THEN 'resource' END,
+        CASE WHEN p.currency <> currency THEN 'currency' END, CASE WHEN p.amount <> amount THEN 'amount' END);
+    IF differing <> '' THEN
+        RAISE 'the payment attempt % was started with a different %', attempt, differing USING ERRCODE = 'FN003', CONSTRAINT = 'attempt_id';
+    END IF;
+    PERFORM reward_check_token(name, token, seen);
+    IF p.attempt_id IS NOT NULL THEN
+        UPDATE payment_attempt SET fencing_token = token WHERE attempt_id = attempt AND fencing_token < token;
+        outcome := 'existing';
+        RETURN;
+    END IF;
+
+    SELECT * INTO p FROM payment_attempt a WHERE order_key = key AND (status <> 'failed' OR reward_payment_is_contradicted(a))
+    ORDER BY reward_payment_is_contradicted(a) DESC, started_at_ms, attempt_id LIMIT 1;
+    IF FOUND THEN
+        outcome := CASE WHEN reward_payment_is_contradicted(p) THEN 'contradicted' ELSE 'blocked' END;
+    ELSIF (SELECT count(*) FROM payment_attempt WHERE order_key = key) >= 100 THEN
+        outcome := 'too_many';
+    ELSE
+        INSERT INTO payment_attempt (attempt_id, order_id, order_key, resource, fencing_token, currency, amount, started_at_ms, status, active_key)
+        VALUES (attempt, order_text, key, convert_to(name, 'UTF8'), token, currency, amount, reward_now_ms(), 'READY', 'active')
+        ON CONFLICT (attempt_id) DO NOTHING RETURNING * INTO p;
+        IF NOT FOUND THEN
+            RAISE 'the payment attempt % was started with a different order_id', attempt USING ERRCODE = 'FN003', CONSTRAINT = 'attempt_id';
+        END IF;
+        outcome := 'started';
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_report(name text, token bigint, attempt text, result text, message text,
+    OUT outcome text, OUT changed boolean, OUT p payment_attempt)
+LANGUAGE plpgsql AS $$
+DECLARE
+    seen bigint;
+BEGIN
+    IF result IS NULL OR result NOT IN ('approved', 'failed', 'unknown') THEN
+        RAISE 'the result must be approved, failed or unknown, not %', quote_nullable(left(result, 80)) USING ERRCODE = '23514';
+    END IF;
+    PERFORM reward_check_token(name, token, NULL), reward_begin(true), reward_check_import(), reward_check_order_keys();
+    SELECT * INTO p FROM payment_attempt WHERE attempt_id = attempt AND resource = convert_to(name, 'UTF8');
+    IF NOT FOUND THEN
+        RAISE 'no payment attempt % was started under %', left(attempt, 128), left(name, 1024)
+            USING ERRCODE = 'FN003', CONSTRAINT = 'attempt_id';
+    END IF;
+    seen := reward_fence_raise(p.resource, 0);
+    PERFORM reward_lock_order(p.order_key);
+    IF token > seen THEN
+        PERFORM reward_fence_raise(p.resource, token);
+        UPDATE payment_attempt SET fencing_token = token WHERE attempt_id = attempt AND fencing_token < token;
+    END IF;
+    SELECT * INTO p FROM payment_attempt WHERE attempt_id = attempt;
+    message := reward_note(message);
+    changed := false;
+    -- Only an operator resolves a charge of another amount.
+    IF p.charged_amount IS NOT NULL AND p.status IN ('READY', 'unknown') THEN
+        result := 'unknown';
+    END IF;
+    IF result = 'unknown' AND message = '' THEN
+        message := coalesce(p.note, '');
+    END IF;
+
+    IF token >= seen AND p.status IN ('READY', 'unknown') THEN
+        changed := p.status <> result;
+        -- An approval confirms that of a stale worker.
+        UPDATE payment_attempt SET contradicted_at_ms = NULL, contradicted_by_token = NULL, contradicted_by_reason = NULL,
+            contradiction_note = NULL, settled_at_ms = NULL, settled_reason = NULL
+        WHERE attempt_id = attempt AND result = 'approved' AND contradicted_at_ms IS NOT NULL;
+        UPDATE payment_attempt SET status = result, active_key = CASE WHEN result <> 'failed' THEN 'active' END,
+            found_at_ms = reward_now_ms(), found_by_token = token, found_by_reason = NULL, note = message
+        WHERE attempt_id = attempt RETURNING * INTO p;
+    -- An approval is evidence of a charge, even from a stale worker. A retry does not reopen a settled contradiction.
+    ELSIF result <> p.status AND (result = 'approved' OR (result = 'failed' AND token >= seen))
+        AND (p.contradicted_by_token, p.contradiction_note) IS DISTINCT FROM (token, message) THEN
+        UPDATE payment_attempt SET contradicted_at_ms = reward_now_ms(), contradicted_by_token = token, contradicted_by_reason = NULL,
+            contradiction_note = message, settled_at_ms = NULL, settled_reason = NULL
+        WHERE attempt_id = attempt RETURNING * INTO p;
+    END IF;
+    outcome := CASE WHEN token < seen THEN 'stale' WHEN p.status = result THEN 'recorded' ELSE 'final' END;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_public_functions() RETURNS SETOF regprocedure
+LANGUAGE sql STABLE AS $$
+    SELECT p.oid::regprocedure FROM pg_proc p JOIN pg_type t ON t.oid = ANY (p.proallargtypes) AND t.typnamespace = p.pronamespace
+    WHERE t.oid = 'ledger_number'::regtype AND p.prosecdef AND starts_with(p.proname, 'ledger_')
+$$;
+
+CREATE OR REPLACE FUNCTION reward_call_wallet(wallet text, entries ledger_entry[], path text, deferred text, OUT balances bigint[])
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    -- The statement is planned at every call, so one entry gets a simpler one.
+    template text := CASE cardinality(entries)
+        WHEN 1 THEN 'SELECT ARRAY[%I.%I($1[1])::bigint]' ELSE 'SELECT ARRAY(SELECT %I.%I(pg_catalog.unnest($1))::bigint)' END;
+    -- The name may come from an imported file, so it is quoted again.
+    call     text := format(template, VARIADIC parse_ident(wallet));
+    unused   text := set_config('search_path', path, true);
+    violated text;
+BEGIN
+    EXECUTE call INTO balances USING entries;
+    IF array_position(balances, NULL) IS NOT NULL THEN
+        RAISE 'it returned null instead of the new balance' USING ERRCODE = 'null_value_not_allowed';
+    ELSIF deferred = 'settle' THEN
+        SET CONSTRAINTS ALL IMMEDIATE;
+        SET CONSTRAINTS ALL DEFERRED;
+    ELSIF deferred = 'probe' THEN
+        BEGIN
+            SET CONSTRAINTS ALL IMMEDIATE;
+            RAISE SQLSTATE 'FN0OK';
+        EXCEPTION WHEN SQLSTATE 'FN0OK' THEN
+            NULL;
+        END;
+    END IF;
+EXCEPTION
+    WHEN lock_not_available OR transaction_rollback OR insufficient_resources OR operator_intervention OR system_error THEN
+        RAISE;
+    WHEN OTHERS OR assert_failure THEN
+        GET STACKED DIAGNOSTICS violated = CONSTRAINT_NAME;
+        RAISE 'the wallet function % rejected an entry: % (SQLSTATE %)', wallet, SQLERRM, SQLSTATE
+            USING ERRCODE = 'FN008', CONSTRAINT = violated;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_call_wallet_with_defaults(wallet text, entries ledger_entry[], path text DEFAULT NULL) RETURNS void
+LANGUAGE plpgsql SET enable_seqscan = on SET enable_bitmapscan = on SET enable_hashjoin = on SET enable_mergejoin = on
+SET jit = off SET plan_cache_mode = auto AS $$
+BEGIN
+    IF cardinality(entries) > 0 THEN
+        PERFORM set_config(name, NULL, true)
+        FROM unnest('{enable_seqscan,enable_bitmapscan,enable_hashjoin,enable_mergejoin,jit,plan_cache_mode}'::text[]) name;
+        PERFORM reward_call_wallet(wallet, entries, path, CASE WHEN path IS NULL THEN 'settle' END);
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_grant(requests jsonb, path text, deferred text,
+    OUT outcomes text[], OUT claim_ids bigint[], OUT balances jsonb[], OUT delivery text)
+LANGUAGE plpgsql AS $$
+DECLARE
+    granted pg_catalog.record := ledger_internal_grant(requests);
+    amounts bigint[];
+    place   integer;
+BEGIN
+    outcomes := granted.outcomes;
+    claim_ids := granted.claim_ids;
+    delivery := reward_delivery(granted.wallet);
+    IF granted.wallet IS NOT NULL AND granted.owners IS NOT NULL THEN
+        amounts := reward_call_wallet(granted.wallet, granted.entries, path, deferred);
+        FOR entry IN 1 .. cardinality(amounts) LOOP
+            place := granted.owners[entry];
+            balances[place] := coalesce(balances[place], '{}') || jsonb_build_object((granted.entries[entry]).item, amounts[entry]::text);
+        END LOOP;
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_approved_step(c reward_payment_call, p payment_attempt, changed boolean) RETURNS text
+LANGUAGE sql AS $$
+    SELECT CASE
+        WHEN p.recording = 'done' THEN 'done'
+        WHEN c.gateway IS NULL AND changed THEN 'record'
+        WHEN c.gateway IS NULL AND c.after IS DISTINCT FROM 'check_order' THEN 'check_order'
+        -- Only in `pay`, because the reporting program may be about to fulfil the order itself.
+        WHEN p.left_to_pay AND c.gateway IS NULL AND c.intent = 'pay' AND c.awaits_payment THEN 'record'
+        -- An order that awaits payment may have been fulfilled and then reopened.
+        WHEN p.recording IS DISTINCT FROM 'due' THEN CASE WHEN c.awaits_payment IS NULL THEN 'done' ELSE 'store_check' END
+        WHEN (c.currency, c.amount) <> (p.currency, p.amount) THEN 'done'
+        -- A judgement has no reference, and `record` may need one.
+        WHEN p.gateway IS NOT NULL AND p.found_by_reason IS NOT NULL AND p.reference IS NULL AND coalesce(c.result, 'unknown') = 'unknown' THEN
+            CASE WHEN c.result IS NULL THEN 'look_up' ELSE 'done' END
+        -- If a program cannot read its order, its operators fulfil the orders that they approve.
+        WHEN coalesce(c.awaits_payment, p.found_by_reason IS NULL) THEN 'record'
+        ELSE 'done' END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_store_check(attempt text, awaits_payment boolean) RETURNS payment_attempt
+LANGUAGE sql AS $$
+    UPDATE payment_attempt SET left_to_pay = left_to_pay AND awaits_payment,
+        recording = CASE WHEN awaits_payment THEN 'uncertain' ELSE nullif(recording, 'unchecked') END
+    WHERE attempt_id = attempt RETURNING *
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_hand_over(p payment_attempt, is_own boolean) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF p.status = 'approved' AND p.recording = 'due' AND p.gateway IS NULL AND (is_own OR p.found_by_reason IS NOT NULL) THEN
+        UPDATE payment_attempt SET recording = 'unchecked' WHERE attempt_id = p.attempt_id;
+    ELSIF reward_payment_state(p) IN ('unrecorded', 'closed') AND p.recording IN ('due', 'closed') THEN
+        RAISE 'this call cannot record the payment attempt %; use pay or notify of version 0.4, or ledger_payment_step',
+            p.attempt_id USING ERRCODE = 'FN003', CONSTRAINT = 'attempt_id';
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_state(p payment_attempt) RETURNS text
+LANGUAGE sql AS $$
+    SELECT CASE
+        WHEN reward_payment_is_contradicted(p) THEN 'contradicted'
+        WHEN p.status = 'approved' AND p.recording NOT IN ('done', 'closed') THEN 'unrecorded'
+        WHEN p.status = 'approved' AND p.recording = 'closed' THEN 'closed'
+        WHEN p.status IN ('approved', 'failed') THEN p.status
+        WHEN p.charged_amount IS NOT NULL THEN 'mismatched'
+        WHEN p.pending THEN 'pending'
+        WHEN p.resend_until_ms <= reward_now_ms() THEN 'expired'
+        ELSE 'unknown' END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_request(request jsonb, OUT c reward_payment_call)
+LANGUAGE plpgsql AS $$
+DECLARE
+    problem pg_catalog.text;
+BEGIN
+    c := jsonb_populate_record(c, request);
+    SELECT 'unknown field ' || left(field, 80) INTO problem FROM jsonb_object_keys(request) field WHERE to_jsonb(c) -> field IS NULL;
+    problem := CASE
+        WHEN (c.intent IN ('pay', 'notify', 'cancel', 'finish')) IS NOT true THEN 'intent must be pay, notify, cancel or finish'
+        WHEN c.result NOT IN ('approved', 'failed', 'pending', 'unknown', 'absent') THEN
+            'result must be approved, failed, pending, unknown or absent'
+        WHEN c.result IS NOT NULL AND c.attempt_id IS NULL THEN 'a result needs the id of its attempt'
+        WHEN c.result = 'approved' AND c.gateway IS NOT NULL AND c.charged_amount IS NULL THEN 'an approval needs its charged_amount'
+        WHEN c.gateway !~ '^[a-z][a-z0-9_-]{0,31}$' THEN
+            'the name of the gateway must be a lower-case letter and up to 31 more letters, digits, - or _'
+        WHEN octet_length(c.data) > 1024 THEN 'data must have at most 1024 bytes'
+        WHEN c.key_lifetime_ms < 0 THEN 'the lifetime of a key must not be negative'
+        ELSE problem END;
+    IF problem IS NOT NULL THEN
+        RAISE 'invalid payment request: %', problem USING ERRCODE = '23514';
+    END IF;
+    c.reference := nullif(reward_note(c.reference), '');
+    IF c.gateway IS NOT NULL THEN
+        c.awaits_payment := c.amount IS NOT NULL;
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_find(name text, token bigint, c reward_payment_call, OUT outcome text, OUT p payment_attempt)
+LANGUAGE plpgsql AS $$
+DECLARE
+    id    pg_catalog.text := reward_order_of_kind(c.kind, c.order_id);
+    key   pg_catalog.text := reward_order_key(id);
+    start pg_catalog.record;
+    seen  bigint := reward_fence_enter(name, token);
+BEGIN
+    PERFORM reward_check_token(name, token, seen) WHERE c.result IS NULL;
+    PERFORM reward_lock_order(key), reward_check_order_keys();
+    SELECT * INTO p FROM payment_attempt a
+    WHERE order_key = key AND attempt_id = coalesce(c.attempt_id, attempt_id)
+        AND (c.attempt_id IS NOT NULL OR c.intent = 'notify' OR status <> 'failed' OR reward_payment_is_contradicted(a))
+    ORDER BY (reference = c.reference) IS true DESC, status <> 'failed' DESC, started_at_ms DESC LIMIT 1;
+    outcome := CASE WHEN FOUND THEN 'existing' WHEN c.intent = 'notify' AND c.attempt_id IS NOT NULL THEN 'missing' ELSE 'skipped' END;
+    -- The older default name has no schema. Any other name may belong to another type of order.
+    IF c.gateway IS NOT NULL AND name = format('lock:%s:order-%s', current_schema(), key)
+        AND p.resource = convert_to('lock:order-' || key, 'UTF8') THEN
+        outcome := 'add_lease';
+        RETURN;
+    ELSIF c.intent = 'pay' AND c.attempt_id IS NULL AND c.amount IS NOT NULL THEN
+        start := reward_payment_start(name, token, id, c.currency, c.amount, NULL);
+        outcome := start.outcome;
+        p := start.p;
+    END IF;
+    IF outcome = 'existing' AND (p.order_in_kind IS NULL) <> (c.kind IS NULL) THEN
+        RAISE 'the payment attempt % was started with a different kind', p.attempt_id USING ERRCODE = 'FN003', CONSTRAINT = 'attempt_id';
+    ELSIF outcome = 'existing' AND reward_payment_state(p) NOT IN ('approved', 'closed')
+        AND (p.gateway <> coalesce(c.gateway, '') OR p.resource <> convert_to(name, 'UTF8')) THEN
+        outcome := 'foreign';
+    ELSIF p.status IN ('READY', 'unknown') AND c.result IS NULL THEN
+        -- The last tenth of a key's lifetime is left for a request that is in flight.
+        UPDATE payment_attempt SET recording = coalesce(recording, 'due'),
+            resend_until_ms = least(resend_until_ms, started_at_ms + c.key_lifetime_ms / 10 * 9,
+                CASE c.intent WHEN 'cancel' THEN reward_now_ms() END)
+        WHERE attempt_id = p.attempt_id RETURNING * INTO p;
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_other_reference(token bigint, p payment_attempt, INOUT c reward_payment_call)
+LANGUAGE plpgsql AS $$
+DECLARE
+    message pg_catalog.text := reward_note('also charged as ' || c.reference);
+    known   pg_catalog.text[] := string_to_array(coalesce(p.extra_charges, ''), chr(10));
+    is_new  boolean := c.result = 'approved' AND c.reference <> ALL (known);
+    is_open boolean := p.status <> 'approved' AND p.contradicted_at_ms IS NULL;
+BEGIN
+    IF is_open AND p.charged_amount IS NULL THEN
+        -- The first approval's reference replaces that of an earlier reply.
+        UPDATE payment_attempt SET reference = c.reference WHERE attempt_id = p.attempt_id AND c.result = 'approved';
+        RETURN;
+    END IF;
+    UPDATE payment_attempt SET extra_charges = concat_ws(chr(10), extra_charges, c.reference)
+    WHERE attempt_id = p.attempt_id AND is_new AND cardinality(known) < 10;
+    c.reference := NULL;
+    IF c.result = 'approved' AND NOT is_open THEN
+        c.result := 'unknown';
+        -- A stale worker's approval was the first charge.
+        UPDATE payment_attempt SET status = 'approved', found_at_ms = contradicted_at_ms, found_by_token = contradicted_by_token,
+            note = contradiction_note
+        WHERE attempt_id = p.attempt_id AND status IN ('READY', 'unknown');
+        UPDATE payment_attempt SET contradicted_at_ms = reward_now_ms(), contradicted_by_token = token, contradicted_by_reason = NULL,
+            contradiction_note = message, settled_at_ms = NULL, settled_reason = NULL
+        WHERE attempt_id = p.attempt_id AND is_new;
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_reply(name text, token bigint, c reward_payment_call, INOUT p payment_attempt,
+    OUT stale boolean, OUT changed boolean)
+LANGUAGE plpgsql AS $$
+DECLARE
+    result pg_catalog.text;
+    report pg_catalog.record;
+BEGIN
+    IF c.intent = 'notify' AND c.after = 'look_up' AND c.result <> 'approved' AND coalesce(c.reference, '') <> p.reference THEN
+        -- The failure of a second charge says nothing about the first.
+        c.result := 'unknown';
+        c.reference := NULL;
+    ELSIF c.reference <> p.reference THEN
+        c := reward_payment_other_reference(token, p, c);
+    END IF;
+    result := CASE WHEN c.result IN ('pending', 'absent') THEN 'unknown' ELSE c.result END;
+    IF result = 'approved' AND c.charged_amount NOT IN (p.amount, coalesce(p.charged_amount, p.amount)) THEN
+        UPDATE payment_attempt SET charged_amount = c.charged_amount WHERE attempt_id = p.attempt_id;
+        c.note := format('the gateway charged %s instead of %s', c.charged_amount, p.amount);
+        -- It contradicts an approval as well as a failure.
+        result := CASE p.status WHEN 'approved' THEN 'failed' ELSE result END;
+    ELSIF result = 'failed' AND p.gateway IS DISTINCT FROM c.gateway THEN
+        -- Another gateway may have charged it.
+        result := 'unknown';
+    ELSIF (c.intent = 'notify' OR (c.after = 'look_up' AND p.status = 'approved')) AND p.settled_at_ms IS NOT NULL
+        AND NOT (result = 'approved' AND p.reference IS NULL AND c.reference IS NOT NULL) THEN
+        -- A webhook or a look-up is repeated under a new token, and must not reopen what an operator has settled.
+        result := 'unknown';
+    END IF;
+    report := reward_payment_report(name, token, p.attempt_id, result, c.note);
+    stale := report.outcome = 'stale';
+    changed := report.changed;
+    UPDATE payment_attempt SET
+        reference = CASE WHEN changed THEN coalesce(c.reference, reference) ELSE coalesce(reference, c.reference) END,
+        recording = coalesce(recording, CASE WHEN changed THEN 'due' WHEN status = 'failed' AND result = 'approved' THEN 'unchecked' END),
+        pending = CASE WHEN stale OR c.result = 'unknown' THEN pending ELSE c.result = 'pending' AND status = 'unknown' END
+    WHERE attempt_id = p.attempt_id RETURNING * INTO p;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_next(c reward_payment_call, p payment_attempt, changed boolean, OUT step text, OUT outcome text)
+LANGUAGE plpgsql AS $$
+DECLARE
+    replaces boolean := c.intent = 'pay' AND c.amount IS NOT NULL AND c.data <> coalesce(p.data, '') AND c.gateway = p.gateway;
+BEGIN
+    step := 'done';
+    outcome := reward_payment_state(p);
+    IF c.intent = 'notify' AND c.result IS NULL AND c.attempt_id IS NOT NULL AND c.reference <> p.reference THEN
+        -- It may be a second charge.
+        step := 'look_up';
+    ELSIF outcome IN ('contradicted', 'mismatched', 'closed') THEN
+        RETURN;
+    ELSIF p.status = 'approved' THEN
+        step := reward_payment_approved_step(c, p, changed);
+    ELSIF c.intent = 'notify' AND c.result IS NULL THEN
+        step := 'look_up';
+    ELSIF outcome = 'failed' THEN
+        step := CASE WHEN NOT changed THEN 'done' WHEN replaces THEN 'replace' ELSE 'decline' END;
+    ELSIF EXISTS (SELECT FROM payment_attempt a WHERE order_key = p.order_key AND reward_payment_is_contradicted(a)) THEN
+        outcome := 'contradicted';
+    ELSIF c.result IS NULL THEN
+        step := 'look_up';
+    ELSIF outcome = 'pending' AND (replaces OR c.intent = 'cancel') AND c.after <> 'cancel' THEN
+        step := 'cancel';
+    ELSIF outcome = 'unknown' AND c.result = 'absent' AND p.reference IS NULL AND c.intent IN ('pay', 'finish')
+        AND (c.currency, c.amount) = (p.currency, p.amount)
+        -- An attempt without a gateway may be another one's.
+        AND p.gateway IS NOT DISTINCT FROM c.gateway THEN
+        step := 'charge';
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_step(name text, token bigint, c reward_payment_call,
+    OUT step text, OUT outcome text, OUT p payment_attempt)
+LANGUAGE plpgsql AS $$
+DECLARE
+    attempt pg_catalog.record := reward_payment_find(name, token, c);
+    reply   pg_catalog.record;
+    changed boolean := false;
+BEGIN
+    p := attempt.p;
+    outcome := attempt.outcome;
+    step := CASE outcome WHEN 'started' THEN 'charge' ELSE 'done' END;
+    IF outcome = 'add_lease' THEN
+        step := outcome;
+        outcome := 'foreign';
+    ELSIF outcome = 'existing' THEN
+        -- A stale worker's approval proves the charge.
+        IF p.status IN ('READY', 'unknown') AND p.contradicted_at_ms IS NOT NULL AND coalesce(c.result, 'absent') = 'absent' THEN
+            c.result := 'approved';
+            c.note := p.contradiction_note;
+            c.reference := NULL;
+        END IF;
+        IF c.result IS NOT NULL THEN
+            reply := reward_payment_reply(name, token, c, p);
+            p := reply.p;
+            changed := reply.changed;
+            IF reply.stale THEN
+                outcome := 'stale';
+                RETURN;
+            END IF;
+        END IF;
+        SELECT * INTO step, outcome FROM reward_payment_next(c, p, changed);
+    END IF;
+
+    IF step = 'charge' THEN
+        outcome := 'unknown';
+        UPDATE payment_attempt SET gateway = c.gateway, data = coalesce(data, c.data),
+            order_in_kind = coalesce(order_in_kind, CASE WHEN c.kind IS NOT NULL THEN c.order_id END)
+        WHERE attempt_id = p.attempt_id RETURNING * INTO p;
+    ELSIF step = 'record' THEN
+        UPDATE payment_attempt SET recording = CASE WHEN c.record_failed THEN 'due' ELSE 'done' END
+        WHERE attempt_id = p.attempt_id RETURNING * INTO p;
+        step := CASE WHEN c.record_failed THEN 'done' ELSE step END;
+        outcome := reward_payment_state(p);
+    ELSIF step = 'store_check' THEN
+        p := reward_payment_store_check(p.attempt_id, c.awaits_payment);
+        step := 'done';
+        outcome := reward_payment_state(p);
+    ELSIF step = 'look_up' AND c.attempt_id IS NOT NULL THEN
+        -- A webhook's reference is stored only when the gateway confirms it.
+        p.reference := coalesce(c.reference, p.reference);
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_public_functions() RETURNS SETOF regprocedure
+LANGUAGE sql STABLE AS $$
+    SELECT p.oid::regprocedure FROM pg_proc p JOIN pg_type t ON t.oid = ANY (p.proallargtypes) AND t.typnamespace = p.pronamespace
+    WHERE t.oid = 'ledger_number'::regtype AND p.prosecdef AND starts_with(p.proname, 'ledger_')
 $$;
 
 DO $$
@@ -8301,6 +11062,7 @@ $migration$]
     installed      integer;
     ledger_table   regclass;
     has_rows       boolean;
+    is_new         boolean;
     is_schema_only boolean;
     misowned       record;
     busy_tables    oid[];
@@ -8372,14 +11134,24 @@ BEGIN
                     END IF;
                 END LOOP;
                 EXECUTE format('SELECT max(version) FROM (%s) o', list_objects) INTO installed USING target, sources;
+                RAISE WARNING 'schema % had a ledger''s tables without any rows, and is now an empty ledger', target
+                    USING ERRCODE = '01FN0';
+            END IF;
+
+            is_new := installed = 0 AND latest >= baseline_version;
+            IF is_new THEN
+                migration := '{1,new ledger}';
+                EXECUTE replace(baseline, '@FUNCTIONS@', migrations[baseline_version][3]);
+                migration := NULL;
+                installed := baseline_version;
+            END IF;
+            IF is_new OR is_schema_only THEN
                 INSERT INTO reward_migration (version, name) SELECT n, migrations[n][2] FROM generate_series(1, installed) n;
                 IF installed >= 8 THEN
                     INSERT INTO reward_origin (identity) VALUES (reward_identity());
                     -- The default does not return the id of a subtransaction.
                     UPDATE reward_origin SET written_by = xmin::text::bigint WHERE one;
                 END IF;
-                RAISE WARNING 'schema % had a ledger''s tables without any rows, and is now an empty ledger', target
-                    USING ERRCODE = '01FN0';
             END IF;
 
             IF installed > 0 AND installed < latest THEN

@@ -84,6 +84,42 @@ fn the_sql_reference_lists_every_public_function() {
 }
 
 #[test]
+fn older_functions_are_marked_and_unused() {
+    let older = listed(&must_read(COMPATIBILITY_PAGE), "## Older SQL functions", "###");
+    let comments = must_read("reward-ledger/sql/functions/compat_calls.sql");
+    let marked = comments
+        .lines()
+        .filter_map(|line| line.trim().strip_prefix("('")?.split_once('\''))
+        .map(|(name, _)| name.to_owned());
+    expect_same(COMPATIBILITY_PAGE, &older, &marked.collect());
+
+    let current = [
+        "README",
+        "benches/",
+        "clients/",
+        "docs/",
+        "examples/",
+        "reward-ledger/sql/functions/",
+    ];
+    let files = TEXT_FILES.iter().filter(|file| {
+        let path = file.path.to_lowercase();
+        current.iter().any(|prefix| file.path.starts_with(prefix))
+            && !path.contains("compat")
+            && !path.contains("/test/")
+    });
+    let uses = files.flat_map(|file| {
+        let called = older
+            .iter()
+            .filter(|name| file.text.contains(&format!("{name}(")));
+        called.map(|name| Finding::new(&file.path, 0, format!("calls `{name}`")))
+    });
+    expect_none(
+        uses.collect(),
+        "Call the replacement, or move this to a compat file.",
+    );
+}
+
+#[test]
 fn the_sql_reference_lists_every_table() {
     let documented = listed(&must_read(SQL_PAGE), "## Tables", "|");
     let sql = source(MIGRATIONS) + &must_read(MIGRATION_RUNNER);

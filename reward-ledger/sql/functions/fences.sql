@@ -86,3 +86,13 @@ BEGIN
     RETURN highest;
 END
 $$;
+
+CREATE OR REPLACE FUNCTION ledger_fence(resource text, token bigint, OUT highest ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := @ENTER_SCHEMA_OF(highest)@;
+BEGIN
+    highest := reward_fence_enter(resource, token);
+    unused := reward_check_token(resource, token, highest);
+END
+$$;

@@ -15,7 +15,7 @@ BEGIN
 END
 $$;
 
--- Unlike the functions in api.sql, this runs with its caller's privileges. `changed` is 1, or 0 if the ledger had this type.
+-- Unlike most public functions, this runs with its caller's privileges. `changed` is 1, or 0 if the ledger had this type.
 CREATE OR REPLACE FUNCTION ledger_set_player_id_type(id_type text, OUT changed ledger_number)
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE

@@ -133,7 +133,7 @@ async fn the_listed_objects_are_those_in_the_catalog() {
     }
     let url = older().await;
     let relations = "SELECT relname FROM pg_class \
-         WHERE relnamespace = 'public'::regnamespace AND relkind IN ('r', 'S', 'v') ORDER BY 1";
+         WHERE relnamespace = 'public'::regnamespace AND relkind IN ('r', 'S') ORDER BY 1";
     assert_eq!(
         execute(&url, relations).await.unwrap(),
         Vec::from_iter(RELATIONS.iter().map(|(name, _)| *name))

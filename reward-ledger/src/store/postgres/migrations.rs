@@ -62,6 +62,7 @@ pub(super) fn installer(migrations: &[Migration], schema: Option<&str>) -> Strin
     let statement = INSTALLER
         .replace("@FIND_LEDGER@\n", schema::FIND_LEDGER)
         .replace("@LEDGER_OBJECTS@\n", LEDGER_OBJECTS)
+        .replace("@BASELINE@\n", include_str!("../../../sql/baseline.sql"))
         .replace("@MIGRATIONS@", &Vec::from_iter(rows).join(",\n"));
     match schema {
         Some(name) => statement.replacen(NAMED_SCHEMA, &schema::literal(name), 1),

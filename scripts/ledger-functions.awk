@@ -1,8 +1,13 @@
-# Prints the function sources without the definitions that a released migration already installs.
+# Prints every function of an up-to-date ledger: the sources, and the released definitions that have been removed from them.
+# An upgrade keeps those for the calls in flight, and a new ledger gets them so that both have the same catalog.
 #
-# Usage: awk -f changed-functions.awk MIGRATION.. is_source=1 SOURCE..      with the migrations in their order
+# Usage: awk -f ledger-functions.awk MIGRATION.. is_source=1 SOURCE..      with the migrations in their order
 #
 # It expands the macros that sql/functions/prologue.sql describes.
+
+FNR == 1 && FILENAME ~ /epilogue/ {
+    print_retired()
+}
 
 /^(CREATE (OR REPLACE )?FUNCTION|DO) / && statement == "" {
     name = $0
@@ -42,16 +47,21 @@ function print_overloads(definition,    before, after, parts, types, count, i) {
     for (i = 1; i <= count; i++) print_overloads(before types[i] after)
 }
 
-function finish_statement(    with_text) {
+function print_retired(    i) {
+    for (i = 1; i <= released_count; i++) {
+        if (released_names[i] in released) printf "%s", released[released_names[i]]
+    }
+}
+
+function finish_statement() {
     if (is_source) {
-        # Migrations up to 12 spell out only this overload.
-        with_text = statement
-        gsub(/@ANY_OF[^@]*@/, "text", with_text)
-        if (!is_function || !index(released[name], with_text)) print_overloads(statement)
-    } else {
+        print_overloads(statement)
+        delete released[name]
+    } else if (is_function) {
+        if (!(name in released)) released_names[++released_count] = name
         # Only the latest migration that defines a name counts. It may define several overloads.
         if (released_in[name] != FILENAME) released[name] = ""
-        released[name] = released[name] statement
+        released[name] = released[name] "\n" statement
         released_in[name] = FILENAME
     }
     statement = ""

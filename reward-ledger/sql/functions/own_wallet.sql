@@ -1,31 +1,4 @@
--- The public functions for transactions that apply their own entries.
--- docs/reference/compatibility.md describes them.
-
-CREATE OR REPLACE FUNCTION ledger_fence(resource text, token bigint, OUT highest ledger_number)
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-    unused text := @ENTER_SCHEMA_OF(highest)@;
-BEGIN
-    highest := reward_fence_enter(resource, token);
-    unused := reward_check_token(resource, token, highest);
-END
-$$;
-
-CREATE OR REPLACE FUNCTION ledger_claim(resource text, token bigint, player @ANY_OF(text, bigint, uuid)@, event text, item text, amount bigint, attempt @ANY_OF(text, uuid)@,
-    source_key text DEFAULT NULL, source_once boolean DEFAULT false, allow_random_look boolean DEFAULT false,
-    OUT outcome text, OUT claim_id ledger_number, OUT receipt bytea, OUT reversed boolean)
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-    unused text := @ENTER_SCHEMA_OF(claim_id)@;
-    claim  record := reward_claim_item(resource, token, player::text, event, item, amount, attempt::text,
-        source_key, source_once, allow_random_look, NULL, false);
-BEGIN
-    outcome := claim.outcome;
-    claim_id := claim.claim_id;
-    receipt := claim.receipt;
-    reversed := claim.reversed;
-END
-$$;
+-- The public functions for transactions that apply their own entries. docs/ledger/own-wallet.md describes them.
 
 CREATE OR REPLACE FUNCTION ledger_claim_items(resource text, token bigint, player @ANY_OF(text, bigint, uuid)@, event text, items jsonb,
     credited boolean DEFAULT false, attempt text DEFAULT NULL,

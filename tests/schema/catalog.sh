@@ -1,0 +1,68 @@
+# shellcheck shell=bash
+# Tests of what the installer creates. tests/schema/run sources this file.
+
+# Compares the ledgers that test_psql has upgraded with the one that it has created. Their dumps had no privileges.
+compare_catalogs() {
+    local start
+    for start in "${STARTS[@]:1}"; do
+        # A wallet function changes the catalog. test_privileges covers that release's migrations.
+        [[ $(sql "psql-$start" --command "SELECT ledger_has_wallet()") == 0 ]] || continue
+        diff <(dump psql-empty --schema-only --no-privileges) <(dump "psql-$start" --schema-only --no-privileges)
+    done
+    echo "psql: the upgraded ledgers have the catalog of a new one"
+}
+
+test_privileges() {
+    local name
+    for name in new migrated; do
+        createdb "$name"
+        sql "$name" --command "ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO service" \
+            --command "ALTER DEFAULT PRIVILEGES GRANT ALL ON FUNCTIONS TO service"
+    done
+    expect "is at migration" sql new --file "$SCHEMA"
+    sed 's/is_new := installed = 0 .*/is_new := latest < 0;/' "$SCHEMA" >"$work/without-baseline.sql"
+    grep --quiet 'is_new := latest < 0;' "$work/without-baseline.sql"
+    expect "is at migration" sql migrated --file "$work/without-baseline.sql"
+    diff <(dump new --schema-only) <(dump migrated --schema-only)
+    expect "permission denied" sql new --username service --command "TABLE ledger_history"
+
+    createdb granted
+    sql granted --single-transaction --file "$DATA/0.4.0/postgres.sql" \
+        --command "REVOKE ALL ON ALL FUNCTIONS IN SCHEMA public FROM PUBLIC" \
+        --command "GRANT ALL ON public.wallet TO service" \
+        --command "GRANT ALL ON ALL FUNCTIONS IN SCHEMA public TO service" >/dev/null
+    local before
+    before=$(dump granted --schema-only | grep '^GRANT' | sort)
+    expect "is at migration" sql granted --file "$SCHEMA"
+    dump granted --schema-only | sort | comm -13 - <(echo "$before") | diff /dev/null -
+    expect applied sql granted --username service \
+        --command "SELECT outcome FROM ledger_grant(101, 'gift', '{\"gold\": 5}', 'lock:101', 7)"
+    echo "a new ledger has the privileges of a migrated one, and an upgrade keeps the application's"
+}
+
+# sql_block PAGE HEADING NUMBER: prints that SQL block of the section.
+sql_block() {
+    awk -v heading="$2" -v number="$3" '
+        /^#/ { in_section = $0 == heading }
+        /^```$/ { in_block = 0 }
+        in_block { print }
+        in_section && /^```sql$/ { in_block = ++count == number }' "$1"
+}
+
+test_history() {
+    local page=docs/reference/ledger-sql.md query plan
+    createdb history
+    sql --username postgres postgres --command "CREATE ROLE reports LOGIN"
+    expect "is at migration" sql history --command "SET reward.schema = ledger" --file "$SCHEMA"
+    sql history --file tests/schema/history.sql --command "$(sql_block "$page" "## History" 1)" >/dev/null
+    query=$(sql_block "$page" "## History" 2)
+    sql history --username reports --command "$query" | cut --delimiter '|' --fields 2- | diff - <(
+        printf '%s\n' 'purchase:1|gold|500|' 'shop:7|gold|-100|' 'shop:7#2|sword|1|' 'purchase:1|gold|-500|refunded'
+    )
+    expect "equal: true" sql history --command "SELECT 'equal: ' || (
+        ARRAY(SELECT (player, item, sum(amount))::text FROM ledger.ledger_history WHERE applied GROUP BY player, item ORDER BY 1)
+        = ARRAY(SELECT wallet::text FROM wallet ORDER BY 1))"
+    plan=$(sql history --username reports --command "EXPLAIN $query")
+    if grep -E 'Seq Scan on reward_(claim|ledger)' <<<"$plan"; then return 1; fi
+    echo "the history view agrees with the wallet, and finds a player through indexes"
+}
