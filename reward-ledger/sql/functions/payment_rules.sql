@@ -109,6 +109,9 @@ BEGIN
         p.settled_reason := e.reason;
         decides := NOT agrees;
         IF decides THEN
+            -- The two reports change places.
+            SELECT p.contradicted_at_ms, p.contradicted_by_token, p.contradicted_by_reason, p.contradiction_note
+            INTO e.at_ms, e.token, e.reason, note;
             SELECT p.found_at_ms, p.found_by_token, p.found_by_reason, p.note
             INTO p.contradicted_at_ms, p.contradicted_by_token, p.contradicted_by_reason, p.contradiction_note;
         END IF;
