@@ -3879,7 +3879,11 @@ BEGIN
         AND (e.attempt_id IS NOT NULL OR e.intent = 'notify' OR status <> 'failed' OR reward_payment_is_contradicted(a))
     ORDER BY (reference = e.reference) IS true DESC, status <> 'failed' DESC, started_at_ms DESC LIMIT 1;
     step := 'done';
-    outcome := CASE WHEN FOUND THEN 'existing' WHEN e.intent = 'notify' AND e.attempt_id IS NOT NULL THEN 'missing' ELSE 'skipped' END;
+    outcome := CASE
+        WHEN FOUND THEN 'existing'
+        -- `ledger.payments`, which names no gateway, does not know this outcome.
+        WHEN e.attempt_id IS NOT NULL AND (e.intent = 'notify' OR e.gateway IS NOT NULL) THEN 'missing'
+        ELSE 'skipped' END;
     -- The older default name has no schema. Any other name may belong to another type of order.
     IF e.gateway IS NOT NULL AND name = format('lock:%s:order-%s', current_schema(), e.order_key)
         AND p.resource = convert_to('lock:order-' || e.order_key, 'UTF8') THEN
