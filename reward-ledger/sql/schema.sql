@@ -8956,7 +8956,9 @@ RETURNS TABLE (id ledger_number, player_id text, event_id text, item text, amoun
 LANGUAGE sql STABLE AS $$
     SELECT e.*, o.note FROM reward_outbox o, reward_entries(ARRAY[o.claim_id]) e
     WHERE o.claim_id = ANY (ids) AND o.state = 'dead'
-        AND CASE o.claim_id WHEN o.about THEN reward_reversals_of(ARRAY[o.about]) = '{}' ELSE reward_outbox_state(o.about) = 'delivered' END
+        AND CASE o.claim_id WHEN o.about THEN reward_reversals_of(ARRAY[o.about]) = '{}'
+            ELSE NOT EXISTS (SELECT FROM reward_outbox g
+                WHERE g.claim_id = o.about AND g.state NOT IN ('delivered', 'leased') AND NOT g.in_doubt) END
     ORDER BY o.claim_id
 $$;
 

@@ -21,9 +21,9 @@ async fn the_cases_hold_on_postgres() {
     if !installed_or_skip() {
         return;
     }
+    let (_, ledger, session) = opened().await;
+    assert_eq!(run(&session, WALLET).await, "0");
     for case in Case::all() {
-        let (_, ledger, session) = opened().await;
-        assert_eq!(run(&session, WALLET).await, "0");
         case.run(&ledger).await;
         for (item, balance) in &case.balances {
             let query = format!(
@@ -32,6 +32,8 @@ async fn the_cases_hold_on_postgres() {
             assert_eq!(run(&session, &query).await, balance.to_string(), "{}", case.name);
         }
         assert_eq!(run(&session, AUDIT).await, "");
+        let clear = "SELECT ledger_clear_for_test(current_database()); TRUNCATE wallet";
+        session.batch_execute(clear).await.unwrap();
     }
 }
 
@@ -107,5 +109,25 @@ async fn rust_and_sql_find_the_same_missing_values() {
                 "{check}"
             );
         }
+    }
+}
+
+#[tokio::test]
+async fn rust_and_sql_count_a_held_reversal_as_owed_if_its_grant_may_have_arrived() {
+    if !installed_or_skip() {
+        return;
+    }
+    let (_, ledger, session) = opened().await;
+    let rewards = Rewards::unfenced(ledger.clone());
+    rewards.grant(7, "pack", [("gold", 500)]).await.unwrap();
+    rewards.void_event(7, "pack", "refunded").await.unwrap();
+    for (in_doubt, owed) in [(false, 0), (true, 500)] {
+        let give_up = format!(
+            "UPDATE reward_outbox SET state = 'dead', due_ms = NULL, ended_ms = 1, in_doubt = {in_doubt} AND claim_id = about"
+        );
+        assert_eq!(run(&session, &give_up).await, "");
+        assert_eq!(ledger.audit().await.unwrap().owed, i128::from(owed));
+        let record = rewards.get(7, "pack").await.unwrap().unwrap();
+        assert_eq!(record.owed.values().sum::<i64>(), owed);
     }
 }
