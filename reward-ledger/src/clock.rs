@@ -1,7 +1,7 @@
 //! The only file that reads clocks.
 
 use std::fmt;
-#[cfg(any(feature = "sled", feature = "postgres", feature = "server"))]
+#[cfg(any(feature = "sled", feature = "postgres", feature = "server", feature = "sqlx"))]
 use std::time::Instant;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -27,8 +27,34 @@ impl Clock for SystemClock {
 }
 
 /// A point on a clock that only goes forward, to measure how long something takes.
-#[cfg(any(feature = "sled", feature = "postgres", feature = "server"))]
+#[cfg(any(feature = "sled", feature = "postgres", feature = "server", feature = "sqlx"))]
 #[expect(clippy::disallowed_methods, reason = "this is the crate's clock")]
 pub(crate) fn monotonic_now() -> Instant {
     Instant::now()
+}
+
+/// A wall clock that advances with Tokio's, which a test can pause.
+#[cfg(feature = "test-store")]
+#[derive(Debug)]
+pub(crate) struct TokioClock {
+    start: UnixMillis,
+    started: tokio::time::Instant,
+}
+
+#[cfg(feature = "test-store")]
+impl TokioClock {
+    #[expect(clippy::disallowed_methods, reason = "this is the crate's clock")]
+    pub(crate) fn start() -> Self {
+        Self {
+            start: SystemClock.now(),
+            started: tokio::time::Instant::now(),
+        }
+    }
+}
+
+#[cfg(feature = "test-store")]
+impl Clock for TokioClock {
+    fn now(&self) -> UnixMillis {
+        self.start.after(self.started.elapsed())
+    }
 }

@@ -18,8 +18,8 @@
 //! # }
 //! ```
 //!
-//! In production, open a [`SledStore`] and call [`Ledger::keep_balances`], or open a [`PostgresStore`] that has a wallet
-//! function. With [`Rewards::new`], each grant and spend also takes its player's lease.
+//! In production, open a [`SledStore`] and call [`Ledger::keep_balances`], or use [`Ledger::on_postgres`] or `SqlxLedger`
+//! with a wallet function. With [`Rewards::new`], each grant and spend also takes its player's lease.
 //!
 //! # Claims with your own token
 //! A lease cannot stop a worker that was paused past its expiry from writing. The ledger can: each claim carries its
@@ -66,8 +66,11 @@
 //! * `sled` (default): the embedded store, [`SledStore`].
 //! * `server` (default): the HTTP service [`Service`], exports, imports, payouts, and the command line `reward-ledger`.
 //! * `http-target` (with `server`): deliveries over HTTP.
-//! * `lease-guard` (default): [`Rewards::new`], and publishers that divide the partitions using lease-store leases.
+//! * `leases` (with `lease-guard`): [`Rewards::new`].
+//! * `lease-guard` (default): publishers that divide the partitions using lease-store leases.
 //! * `postgres` (default): the shared store, [`PostgresStore`].
+//! * `sqlx`: `SqlxLedger`, for [`Rewards`] on your own pool or transaction.
+//! * `test-store`: `Rewards::for_test`, with a lease store in memory.
 //! * `test-util`: the `testing` module.
 #![cfg_attr(
     not(any(test, feature = "test-util")),
@@ -136,6 +139,8 @@ pub use outbox::{HttpTarget, HttpTargetBuilder};
 pub use payout::{InvalidPayout, Payout, PayoutOptions, PayoutRow};
 pub use reward_error::RewardError;
 pub use rewards::{Grant, Rewards, Spend};
+#[cfg(feature = "sqlx")]
+pub use rewards::{SqlxLedger, SqlxTransaction};
 pub use store::{
     Amended, ArchivePage, ArchiveTable, Archived, ClaimRecord, Cursor, Deliveries, Health, ImportStart,
     MemoryStore, OutboxQuery, PaymentQuery, Payments, Pruned, Query, Records, Snapshot, Standing, Store,

@@ -46,7 +46,7 @@ pub enum RewardError {
         /// The cause and the remedy.
         problem: String,
     },
-    /// The ledger has seen a higher token for the player's lease.
+    /// The ledger has seen a higher token for the lease. A retry needs a new lease.
     #[error("{problem}")]
     StaleToken {
         /// A message with both tokens.
@@ -92,6 +92,23 @@ impl RewardError {
     #[must_use]
     pub const fn may_have_applied(&self) -> bool {
         matches!(self, Self::Store(error) if error.may_have_applied())
+    }
+
+    /// Returns the status with which the ledger's HTTP service reports this error.
+    ///
+    /// ```
+    /// assert_eq!(reward_ledger::RewardError::LeaseStoreUnavailable.http_status(), 503);
+    /// ```
+    #[must_use]
+    pub const fn http_status(&self) -> u16 {
+        match self {
+            Self::Invalid { .. } => 400,
+            Self::InsufficientBalance { .. } | Self::NoBalances { .. } | Self::StaleToken { .. } => 409,
+            Self::Conflict { .. } | Self::Voided { .. } | Self::Rejected { .. } => 422,
+            Self::Blocked { .. } | Self::LeaseStoreUnavailable | Self::Store(_) => 503,
+            #[cfg(feature = "leases")]
+            Self::Lease(_) => 503,
+        }
     }
 
     pub(crate) fn invalid(cause: impl std::error::Error) -> Self {

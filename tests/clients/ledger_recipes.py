@@ -2,10 +2,11 @@
 
 Usage: ledger_recipes.py PROGRAM
 
-PROGRAM is the ledger's binary: the examples find it on PATH as reward-ledger. A free port replaces 7430.
+PROGRAM is the ledger's binary: the examples find it on PATH as reward-ledger. Free ports replace 7430 and 7440.
 `[..]` in an output matches any text within a line.
 """
 
+import collections
 import os
 import re
 import shutil
@@ -66,7 +67,8 @@ def main():
     place = Path(tempfile.mkdtemp())
     (place / "bin").mkdir()
     (place / "bin" / "reward-ledger").symlink_to(program)
-    port = f":{free_port()}"
+    # Each is chosen when its service starts, so that they differ.
+    ports = collections.defaultdict(free_port)
     environment = {name: value for name, value in os.environ.items() if not name.startswith("REWARD_LEDGER_")}
     environment["PATH"] = os.pathsep.join([str(place / "bin"), environment["PATH"]])
     os.environ.clear()
@@ -75,7 +77,7 @@ def main():
     try:
         for code, expected in recipes():
             ran += 1
-            code, expected = code.replace(":7430", port), expected.replace(":7430", port)
+            code, expected = (re.sub(":74[34]0", lambda port: f":{ports[port[0]]}", text) for text in (code, expected))
             if "reward-ledger serve" in code:
                 serving, printed = serve(code, expected, place)
                 served.append(serving)

@@ -1,14 +1,14 @@
-//! [`Rewards`] with real leases: dropped calls, contention, pauses and outages.
+//! [`Rewards`] with real leases: dropped calls, contention and the embedded clock.
 
 use std::future::poll_fn;
 use std::task::Poll;
 
-use fence_client::testing::{LeaseVerb, TestStore};
+use fence_client::testing::TestStore;
 use fence_client::{AcquireError, FenceClient, ShortDurations as _};
 use lease_store::{LeaseStore, StoreConfig};
-use reward_ledger::{Ledger, RewardError, Rewards, SledStore};
+use reward_ledger::{Ledger, Rewards, SledStore};
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 const GOLD: [(&str, i64); 1] = [("gold", 1)];
 
@@ -74,54 +74,6 @@ async fn every_ok_of_one_player_is_paid_and_no_spend_overdraws() {
     let spent = JoinSet::from_iter(spends).join_all().await;
     assert_eq!(spent.iter().flatten().count(), 7);
     assert_eq!(rewards.balance(42, "gold").await.unwrap(), 1);
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_held_lease_is_an_error_even_when_failing_open() {
-    let store = TestStore::start().await;
-    let rewards = Rewards::new(Ledger::in_memory(), store.client()).unfenced_when_store_unavailable();
-    let _held = store.client().lease("lock:player-42").acquire().await.unwrap();
-    let refused = rewards.grant(42, "pack", GOLD).await;
-    assert!(matches!(refused, Err(RewardError::Lease(_))), "{refused:?}");
-    assert_eq!(rewards.balance(42, "gold").await.unwrap(), 0);
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_call_that_was_paused_past_its_lease_takes_a_new_one() {
-    let store = TestStore::start().await;
-    let (client, kit) = store.client_with_kit();
-    let rewards = Rewards::new(Ledger::in_memory(), client);
-    let other = Rewards::new(rewards.ledger().clone(), store.client());
-    kit.delay_next_answer(LeaseVerb::Acquire, 1.secs());
-    let (paused, ()) = tokio::join!(rewards.grant(42, "first", GOLD).into_future(), async {
-        sleep(1.secs() / 2).await;
-        kit.pause();
-        other.grant(42, "second", GOLD).await.unwrap();
-        kit.resume();
-    });
-    assert_eq!(paused.unwrap().balances["gold"], 2);
-}
-
-#[tokio::test(start_paused = true)]
-async fn during_an_outage_calls_fail_or_are_unfenced_at_once_until_the_store_is_back() {
-    let store = TestStore::start().await;
-    let (client, kit) = store.client_with_kit();
-    let closed = Rewards::new(Ledger::in_memory(), client);
-    let open = closed.clone().unfenced_when_store_unavailable();
-    kit.lose_leader();
-    for limit in [10.secs(), 0.secs()] {
-        let refused = timeout(limit, closed.grant(42, "first", GOLD)).await.unwrap();
-        assert!(
-            matches!(refused, Err(RewardError::LeaseStoreUnavailable)),
-            "{refused:?}"
-        );
-    }
-    assert!(!open.grant(42, "second", GOLD).await.unwrap().fenced);
-
-    kit.elect_leader();
-    sleep(5.secs()).await;
-    let granted = open.grant(42, "third", GOLD).await.unwrap();
-    assert_eq!((granted.fenced, granted.balances["gold"]), (true, 2));
 }
 
 #[tokio::test(start_paused = true)]

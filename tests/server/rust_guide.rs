@@ -27,16 +27,14 @@ async fn play(rewards: &Rewards) -> Result<i64, RewardError> {
 
 #[tokio::test(start_paused = true)]
 async fn a_paused_worker_is_refused() -> Result<(), Box<dyn Error>> {
-    let store = fence_client::testing::TestStore::start().await;
-    let rewards = Rewards::new(Ledger::in_memory(), store.client());
+    let (rewards, store) = Rewards::for_test().await;
     let (worker, kit) = store.client_with_kit();
     let lease = worker.lease("lock:player-42").acquire().await?;
     kit.pause();
     rewards.grant(42, "rank-3", [("gold", 500)]).await?; // Waits until the lease expires.
 
-    let late = reward_ledger::Claim::builder(lease.fence(), 42, "rank-2".parse()?, 900);
-    let outcome = rewards.ledger().claim(late.item("gold").build()?).await?;
-    assert_eq!(outcome.name(), "stale-token");
+    let late = rewards.grant(42, "rank-2", [("gold", 900)]).fence(lease.fence());
+    assert!(matches!(late.await, Err(RewardError::StaleToken { .. })));
     assert_eq!(rewards.balance(42, "gold").await?, 500);
     Ok(())
 }
@@ -44,9 +42,13 @@ async fn a_paused_worker_is_refused() -> Result<(), Box<dyn Error>> {
 #[tokio::test]
 async fn the_guides_code_grants_a_reward() {
     let page = include_str!("../../docs/start/rust.md");
+    let tested = concat!(
+        include_str!("rust_guide.rs"),
+        include_str!("../../reward-ledger/src/rewards/on_sqlx/guide_tests.rs")
+    );
     for block in page.split("```rust\n").skip(1) {
         let (code, _) = block.split_once("```").unwrap();
-        assert!(include_str!("rust_guide.rs").contains(code), "{code}");
+        assert!(tested.contains(code), "{code}");
     }
 
     let (node, dir) = (tests::Launch::in_memory().start(), tempfile::tempdir().unwrap());

@@ -42,6 +42,7 @@ const SQL: Confined = Confined {
     crates: &["sqlx", "tokio_postgres", "postgres", "deadpool_postgres"],
     homes: &[
         "reward-ledger/src/store/postgres/",
+        "reward-ledger/src/rewards/on_sqlx/",
         "reward-ledger/src/testing/server/",
         "tests/",
         "benches/",

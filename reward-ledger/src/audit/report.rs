@@ -1,8 +1,10 @@
+use serde::{Serialize, Serializer};
+
 use super::Violation;
 use crate::limits::VIOLATIONS_KEPT_MAX;
 
 /// The result of an audit.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, Serialize)]
 #[non_exhaustive]
 pub struct AuditReport {
     /// The number of claims checked.
@@ -39,6 +41,7 @@ pub struct AuditReport {
     /// The number of callers' receipts compared with the ledger.
     pub receipts: u64,
     /// The first 1,000 violations.
+    #[serde(serialize_with = "as_messages")]
     pub violations: Vec<Violation>,
     /// The total number of violations.
     pub violations_found: u64,
@@ -60,4 +63,8 @@ impl AuditReport {
     pub const fn is_clean(&self) -> bool {
         self.violations_found == 0
     }
+}
+
+fn as_messages<S: Serializer>(violations: &[Violation], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_seq(violations.iter().map(ToString::to_string))
 }

@@ -72,6 +72,9 @@ pub(super) struct ServeArgs {
     /// Accept claims without a fencing token; only the unique event id protects them
     #[arg(long, env = "REWARD_LEDGER_ALLOW_UNFENCED", value_parser = BoolishValueParser::new())]
     allow_unfenced: bool,
+    /// Keep the players' balances in a new sled ledger, instead of delivering its entries; this is permanent
+    #[arg(long, env = "REWARD_LEDGER_KEEP_BALANCES", conflicts_with = "target", value_parser = BoolishValueParser::new())]
+    keep_balances: bool,
     /// Regularly prune grants that were delivered longer ago than this, such as 30d [default: keep them]
     #[arg(long, env = "REWARD_LEDGER_OUTBOX_RETENTION", value_name = "AGE", value_parser = retention)]
     outbox_retention: Option<Duration>,
@@ -100,11 +103,7 @@ pub(super) async fn serve(args: ServeArgs, common: &Common) -> Result<Ended, Fai
     let scheme = if tls.is_some() { "https" } else { "http" };
     // First the signals, so that none is missed from the ready line on.
     let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
-    let mut builder = common.store.open().await?;
-    if args.allow_unfenced {
-        builder = builder.allow_unfenced();
-    }
-    let ledger = builder.open();
+    let ledger = open_ledger(&args, common).await?;
     let mut service = Service::bind(ledger.clone(), args.listen, access).await?;
     service = service.max_bulk_rows(args.max_bulk_rows);
     if let Some(tls) = tls {
@@ -151,6 +150,18 @@ pub(super) async fn serve(args: ServeArgs, common: &Common) -> Result<Ended, Fai
             Ok(Ended::Done)
         }
     }
+}
+
+async fn open_ledger(args: &ServeArgs, common: &Common) -> Result<Ledger, Failure> {
+    let mut builder = common.store.open().await?;
+    if args.allow_unfenced {
+        builder = builder.allow_unfenced();
+    }
+    let ledger = builder.open();
+    if args.keep_balances {
+        ledger.keep_balances().await?;
+    }
+    Ok(ledger)
 }
 
 /// Refuses zero, which could be meant as no pruning.

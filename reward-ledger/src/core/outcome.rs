@@ -1,12 +1,14 @@
 use std::fmt;
 
 use lease_core::FenceToken;
+use serde::{Deserialize, Serialize};
 
 use crate::event_id::RewardEventId;
 use crate::types::{ClaimField, Receipt, Reversal, Void};
 
 /// The result of a claim. A refusal is a result, not an error.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 #[must_use = "the claim may have been refused"]
 #[non_exhaustive]
 pub enum ClaimOutcome {
@@ -127,7 +129,8 @@ impl fmt::Display for ClaimOutcome {
 }
 
 /// The id that a conflicting claim shares with a stored one.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum ConflictSubject {
     /// The attempt id: it was used for another claim.
@@ -151,7 +154,8 @@ impl ConflictSubject {
 }
 
 /// The result of an all-or-nothing batch.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 #[must_use = "the claim may have been refused"]
 pub enum BatchOutcome {
     /// Every claim was granted, now or before; in the order of the batch.
@@ -161,7 +165,7 @@ pub enum BatchOutcome {
 }
 
 /// A claim that caused its batch to be refused.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RefusedClaim {
     /// Its zero-based position in the batch.
     pub index: usize,

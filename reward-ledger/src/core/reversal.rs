@@ -1,5 +1,7 @@
 //! Taking a grant back: a linked row, at most one a claim.
 
+use serde::{Deserialize, Serialize};
+
 use crate::core::NextClaim;
 use crate::types::{
     Bundle, DeliveryProgress, DeliveryState, Doubt, PlayerId, Reason, Receipt, Reversal, SourceVoid,
@@ -7,7 +9,8 @@ use crate::types::{
 };
 
 /// The result of a reversal.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 #[must_use = "a refusal is an answer, not an error"]
 #[non_exhaustive]
 pub enum ReversalOutcome {
@@ -29,7 +32,8 @@ impl ReversalOutcome {
 }
 
 /// The result of voiding an event.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 #[must_use = "the request may have been refused"]
 #[non_exhaustive]
 pub enum VoidOutcome {
@@ -44,7 +48,8 @@ pub enum VoidOutcome {
 }
 
 /// Why a void was refused. Retrying does not help.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum VoidRefusal {
     /// The event id names this other player.
@@ -59,7 +64,7 @@ pub enum VoidRefusal {
 }
 
 /// The result of voiding a source key.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct SourceVoidOutcome {
     /// The first void of the key, with its reason.

@@ -13,7 +13,9 @@ use tokio::sync::Semaphore;
 use super::State;
 use crate::clock::monotonic_now;
 use crate::core::ClaimOutcome;
+use crate::reward_error::RewardError;
 use crate::store::Health;
+use crate::types::{RewardOutcome, RewardResult};
 
 /// How long the store is asked how far it has come: scrapers wait some seconds.
 const STANDING_WITHIN: Duration = Duration::from_secs(1);
@@ -64,6 +66,22 @@ impl Metrics {
             | ClaimOutcome::SpellingConflict { .. }
             | ClaimOutcome::Voided(_) => conflict,
             ClaimOutcome::Rejected { .. } => rejected,
+        };
+        counter.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Counts a grant or a spend as one claim.
+    pub(super) fn note_reward(&self, result: &Result<RewardResult, RewardError>) {
+        let [applied, replayed, stale, conflict, rejected] = &self.claims;
+        let counter = match result.as_ref().map(|result| result.outcome) {
+            Ok(RewardOutcome::Applied) => applied,
+            Ok(RewardOutcome::Replayed) => replayed,
+            Err(RewardError::StaleToken { .. }) => stale,
+            Ok(RewardOutcome::Voided) | Err(RewardError::Conflict { .. } | RewardError::Voided { .. }) => {
+                conflict
+            }
+            Err(RewardError::Rejected { .. }) => rejected,
+            Err(_) => return,
         };
         counter.fetch_add(1, Ordering::Relaxed);
     }

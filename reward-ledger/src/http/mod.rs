@@ -33,6 +33,10 @@ mod request;
 #[cfg(test)]
 mod request_tests;
 mod reversals;
+mod rewards;
+#[cfg(test)]
+#[cfg(all(feature = "sled", feature = "postgres"))]
+mod rewards_tests;
 mod roles;
 mod search;
 mod settings;
@@ -204,15 +208,21 @@ struct Api {
 static API: LazyLock<Api> = LazyLock::new(|| {
     // A layer applies to the routes above it.
     let voids = OpenApiRouter::default()
+        .routes(routes!(rewards::refund))
+        .routes(routes!(rewards::void))
         .routes(routes!(reversals::void))
         .routes(routes!(reversals::void_source))
         .layer(from_fn(roles::log));
     let (application, of_application) = OpenApiRouter::default()
+        .routes(routes!(rewards::grant))
+        .routes(routes!(rewards::spend))
         .routes(routes!(claims::claim))
         .routes(routes!(claims::bundle))
         .routes(routes!(claims::batch))
         .layer(from_fn(roles::log_if_named))
         .merge(voids)
+        .routes(routes!(rewards::get))
+        .routes(routes!(rewards::balance))
         .routes(routes!(claims::record))
         .routes(routes!(wallet::check))
         .routes(routes!(wallet::players))

@@ -65,6 +65,9 @@ pub(super) fn document(guarded: OpenApi, application: &OpenApi, public: &OpenApi
     schemas["Bundle"] = claim(&variant(&schemas["Claim"], "", [("items", items)]));
     schemas["Claim"]["properties"]["item"] = json!({ "oneOf": [{ "type": "null" }, schema("Item")] });
     schemas["Claim"] = claim(&variant(&schemas["Claim"], "", [("amount", schema("Positive"))]));
+    for name in ["GrantRequest", "SpendRequest"] {
+        schemas[name] = claim(&schemas[name]);
+    }
     schemas["PaymentRequest"] = payment(&schemas["PaymentRequest"], &schemas["Name"]);
     schemas["AuditRequest"]["properties"]["books"]["items"] = book();
     for (name, schema) in entries(schemas) {

@@ -3,10 +3,11 @@
 use axum::Json;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use crate::error::{ClaimError, ResetError, StorageFailure, StoreError};
 use crate::json::BadField;
+use crate::reward_error::RewardError;
 
 /// What the types of problems begin with.
 const TYPE: &str = "urn:reward-ledger:problem:";
@@ -96,8 +97,7 @@ impl IntoResponse for Problem {
 impl From<BadField> for Problem {
     fn from(bad: BadField) -> Self {
         let detail = bad.to_string();
-        Self::new(StatusCode::BAD_REQUEST, "bad-field", detail)
-            .with(serde_json::json!({ "field": bad.field }))
+        Self::new(StatusCode::BAD_REQUEST, "bad-field", detail).with(json!({ "field": bad.field }))
     }
 }
 
@@ -119,7 +119,7 @@ impl From<StoreError> for Problem {
             None => error.to_string(),
         };
         Self::unavailable("store-unavailable", &detail)
-            .with(serde_json::json!({ "may_have_applied": error.may_have_applied() }))
+            .with(json!({ "may_have_applied": error.may_have_applied() }))
     }
 }
 
@@ -130,7 +130,7 @@ impl From<ClaimError> for Problem {
             ClaimError::Store(error) => error.into(),
             ClaimError::UnfencedNotAllowed => {
                 Self::new(StatusCode::FORBIDDEN, "unfenced-not-allowed", detail)
-                    .with(serde_json::json!({ "field": "unfenced" }))
+                    .with(json!({ "field": "unfenced" }))
             }
             ClaimError::BatchTooLarge { .. } => BadField::new("claims", detail).into(),
         }
@@ -143,5 +143,27 @@ impl From<ResetError> for Problem {
             ResetError::Store(error) => error.into(),
             ResetError::Field(error) => BadField::new("reason", error.to_string()).into(),
         }
+    }
+}
+
+impl From<RewardError> for Problem {
+    fn from(error: RewardError) -> Self {
+        let status = StatusCode::from_u16(error.http_status()).unwrap_or(StatusCode::SERVICE_UNAVAILABLE);
+        let detail = error.to_string();
+        let unavailable = ("store-unavailable", json!({ "may_have_applied": false }));
+        let (kind, more) = match error {
+            RewardError::Store(error) => return error.into(),
+            RewardError::Invalid { .. } => ("bad-field", json!({ "field": "body" })),
+            RewardError::InsufficientBalance { item } => ("insufficient-balance", json!({ "item": item })),
+            RewardError::Conflict { subject, .. } => ("conflict", json!({ "subject": subject.name() })),
+            RewardError::Voided { .. } => ("voided", Value::Null),
+            RewardError::Rejected { problem } => ("rejected", json!({ "reason": problem })),
+            RewardError::NoBalances { .. } => ("no-balances", Value::Null),
+            RewardError::StaleToken { .. } => ("stale-token", Value::Null),
+            RewardError::Blocked { .. } | RewardError::LeaseStoreUnavailable => unavailable,
+            #[cfg(feature = "leases")]
+            RewardError::Lease(_) => unavailable,
+        };
+        Self::new(status, kind, detail).with(more)
     }
 }

@@ -206,9 +206,9 @@ fn refused(refusal: VoidRefusal) -> Problem {
 
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-struct SourceVoidRequest {
-    source_key: json::SourceKey,
-    reason: json::Reason,
+pub(super) struct SourceVoidRequest {
+    pub(super) source_key: json::SourceKey,
+    pub(super) reason: json::Reason,
 }
 
 /// Cancel a source key: reverse every grant with it, and refuse claims with it in future

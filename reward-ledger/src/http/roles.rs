@@ -12,6 +12,7 @@ use tracing::{Instrument as _, Span};
 use super::Reply;
 use super::problem::Problem;
 use crate::core::ClaimOutcome;
+use crate::types::ClaimId;
 
 /// The header in which a client names the person that it acts for. It is logged and not verified.
 pub(crate) const OPERATOR_HEADER: &str = "x-operator";
@@ -83,6 +84,11 @@ pub(super) fn record_grants<'a>(outcomes: impl IntoIterator<Item = &'a ClaimOutc
     if let [_, .., last] = receipts.as_slice() {
         span.record("last", last.to_string());
     }
+}
+
+/// Adds the first claim of a grant or a spend to the request's log entry, if it has one.
+pub(super) fn record_first_claim(id: Option<ClaimId>) {
+    Span::current().record("first", id.map(|id| format!("claim {id}")));
 }
 
 /// Logs when it is dropped, because a request whose client disconnects may still be applied.

@@ -5,6 +5,8 @@ use super::settings::{all_typed, setting_error};
 use crate::error::SettingError;
 use crate::reward_error::RewardError;
 use crate::store::{BatchRequest, MemoryStore};
+#[cfg(feature = "postgres")]
+use crate::store::{OpenPostgresError, PostgresConfig, PostgresStore};
 use crate::types::{Authority, Bundle, RewardResult};
 
 impl Ledger {
@@ -12,6 +14,28 @@ impl Ledger {
     #[must_use]
     pub fn in_memory() -> Self {
         Self::open(MemoryStore::with_balances())
+    }
+
+    /// Opens the ledger of a PostgreSQL database, or creates one in the schema `ledger`, as the Node.js and Java clients do.
+    /// For other settings, use [`PostgresStore::open_with`].
+    ///
+    /// ```no_run
+    /// # async fn example() -> Result<(), reward_ledger::OpenPostgresError> {
+    /// let ledger = reward_ledger::Ledger::on_postgres("postgres://game@127.0.0.1/game").await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// As [`PostgresStore::open`].
+    ///
+    /// # Cancel safety
+    /// Safe: migrations run in one transaction.
+    #[cfg(feature = "postgres")]
+    pub async fn on_postgres(url: impl Into<String>) -> Result<Self, OpenPostgresError> {
+        let config = PostgresConfig::builder(url).build()?;
+        let config = Box::pin(config.in_clients_schema()).await?;
+        Box::pin(PostgresStore::open_with(config)).await.map(Self::open)
     }
 
     /// Makes a ledger on sled or in memory keep the players' balances. Every claim and reversal then changes its balance in

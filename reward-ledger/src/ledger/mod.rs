@@ -79,7 +79,7 @@ impl Ledger {
     /// # Cancel safety
     /// A claim whose future is dropped may or may not be granted; send the same claim again to learn it.
     pub async fn claim(&self, claim: Claim) -> Result<ClaimOutcome, ClaimError> {
-        self.check_authority(&claim)?;
+        self.check_authority(claim.authority())?;
         let at = self.now();
         let written = self.write_typed(|id_type| {
             Ok(self.store.claim(ClaimRequest {
@@ -194,7 +194,7 @@ impl Ledger {
     ) -> Result<T, ClaimError> {
         check_batch(claims)?;
         for claim in claims {
-            self.check_authority(claim)?;
+            self.check_authority(claim.authority())?;
         }
         let at = self.now();
         let written = self.write_typed(|id_type| {
@@ -207,8 +207,8 @@ impl Ledger {
         Ok(written.await?)
     }
 
-    fn check_authority(&self, claim: &Claim) -> Result<(), ClaimError> {
-        if *claim.authority() == Authority::Unfenced && !self.config.allows_unfenced {
+    pub(crate) fn check_authority(&self, authority: &Authority) -> Result<(), ClaimError> {
+        if *authority == Authority::Unfenced && !self.config.allows_unfenced {
             return Err(ClaimError::UnfencedNotAllowed);
         }
         Ok(())

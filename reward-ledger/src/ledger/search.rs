@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use lease_core::{Fence, FenceToken, LeaseName};
+use serde::{Deserialize, Serialize};
 
 use super::Ledger;
 use crate::error::StoreError;
@@ -78,7 +79,7 @@ impl ClaimFilter {
 }
 
 /// What a player has been granted and has spent of one item.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ItemTotal {
     /// The item.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use fence_client::{AcquireError, ErrorWord, FenceClient, Lease, LeaseRequest};
 use tokio::task::JoinSet;
 
+use super::backend::Call;
 use crate::mutex::lock;
 use crate::reward_error::RewardError;
 use crate::types::{Authority, PlayerId};
@@ -35,14 +36,11 @@ impl PlayerLeases {
     }
 
     /// Runs `write` under the player's lease. Dropping a lease releases it in the background.
-    pub(super) async fn run<T, F>(
+    pub(super) async fn run<'a, T>(
         &self,
         player: PlayerId,
-        write: impl Fn(Authority) -> F,
-    ) -> Result<T, RewardError>
-    where
-        F: Future<Output = Result<T, RewardError>>,
-    {
+        write: impl Fn(Authority) -> Call<'a, T>,
+    ) -> Result<T, RewardError> {
         let mut leases = 0;
         loop {
             leases += 1;

@@ -1,25 +1,35 @@
 //! A reward, a sale or a refund as one call. This layer validates and takes the lease; the store decides.
 
+mod backend;
 #[cfg(test)]
 #[cfg(feature = "sled")]
 mod balance_tests;
+#[cfg(test)]
+#[cfg(feature = "test-store")]
+mod lease_tests;
 #[cfg(feature = "leases")]
 mod leases;
+#[cfg(feature = "sqlx")]
+mod on_sqlx;
 mod requests;
 #[cfg(test)]
 pub(crate) mod tests;
+#[cfg(test)]
+#[cfg(feature = "postgres")]
+pub(crate) mod wallet_tests;
 
 use std::fmt::Display;
+use std::sync::Arc;
 
+use self::backend::Backend;
+#[cfg(feature = "sqlx")]
+pub use self::on_sqlx::{SqlxLedger, SqlxTransaction};
 use self::requests::Request;
 pub use self::requests::{Grant, Spend};
 use crate::event_id::RewardEventId;
 use crate::ledger::Ledger;
 use crate::reward_error::RewardError;
-use crate::types::{
-    Authority, Bundle, Item, PlayerId, Reason, RewardDelivery, RewardRecord, RewardResult, SourceVoid, Void,
-    VoidResult, check_source_key,
-};
+use crate::types::{Item, PlayerId, Reason, RewardDelivery, RewardRecord, VoidResult, check_source_key};
 
 /// Grants, sells and refunds, each exactly once. Clones are cheap and share the ledger.
 ///
@@ -27,23 +37,32 @@ use crate::types::{
 /// displays as its [id](PlayerId), such as an integer, a string or a UUID.
 ///
 /// Entries change the [ledger's own balances](Ledger::keep_balances), or go to the wallet function on PostgreSQL. Without
-/// either, they go to the outbox.
+/// either, they go to the outbox. `L` is a [`Ledger`] or, with the feature `sqlx`, an `SqlxLedger` on your own pool.
 ///
 /// # Cancel safety
 /// A call that is dropped applies everything or nothing, and releases its lease. Repeat it to complete it.
 #[derive(Debug, Clone)]
-pub struct Rewards {
-    ledger: Ledger,
+pub struct Rewards<L = Ledger> {
+    ledger: L,
     #[cfg(feature = "leases")]
     leases: Option<leases::PlayerLeases>,
 }
 
 #[cfg(feature = "leases")]
-impl Rewards {
+impl<L: Backend + Clone> Rewards<L> {
     /// Runs each grant and spend under the lease `lock:player-ID`, with the client's default TTL. Leases are not reentrant,
-    /// so do not make these calls while you hold that lease.
+    /// so if you hold that lease already, pass its [fence](Grant::fence).
+    ///
+    /// ```
+    /// # use reward_ledger::{Ledger, Rewards};
+    /// # fn example(ledger: Ledger, client: fence_client::FenceClient) {
+    /// let rewards = Rewards::new(ledger, client)
+    ///     .wait(std::time::Duration::from_secs(5))
+    ///     .unfenced_when_store_unavailable();
+    /// # }
+    /// ```
     #[must_use]
-    pub fn new(ledger: Ledger, client: fence_client::FenceClient) -> Self {
+    pub fn new(ledger: L, client: fence_client::FenceClient) -> Self {
         let leases = Some(leases::PlayerLeases::new(client));
         Self { ledger, leases }
     }
@@ -67,11 +86,11 @@ impl Rewards {
     }
 }
 
-impl Rewards {
+impl<L: Backend + Clone> Rewards<L> {
     /// Takes no leases, whether or not the ledger allows unfenced claims. Each event is still paid once, and no spend
     /// overdraws a balance, but the calls do not exclude your other work for the player.
     #[must_use]
-    pub const fn unfenced(ledger: Ledger) -> Self {
+    pub const fn unfenced(ledger: L) -> Self {
         Self {
             ledger,
             #[cfg(feature = "leases")]
@@ -81,7 +100,7 @@ impl Rewards {
 
     /// Returns the ledger, for audits, searches and closing.
     #[must_use]
-    pub const fn ledger(&self) -> &Ledger {
+    pub const fn ledger(&self) -> &L {
         &self.ledger
     }
 
@@ -99,13 +118,16 @@ impl Rewards {
     /// # Ok(())
     /// # }
     /// ```
-    pub fn grant(
+    pub fn grant<'a>(
         &self,
         player: impl Display,
         event: impl AsRef<str>,
         items: impl IntoIterator<Item = (impl AsRef<str>, i64)>,
-    ) -> Grant {
-        Request::new(self, player.to_string(), event.as_ref(), items).into_grant()
+    ) -> Grant<'a>
+    where
+        L: 'a,
+    {
+        Request::new(self.erased(), player.to_string(), event.as_ref(), items).into_grant()
     }
 
     /// Takes a cost from the player's balances and gives the [items](Spend::items), once for this player and event.
@@ -122,13 +144,16 @@ impl Rewards {
     /// # Ok(())
     /// # }
     /// ```
-    pub fn spend(
+    pub fn spend<'a>(
         &self,
         player: impl Display,
         event: impl AsRef<str>,
         cost: impl IntoIterator<Item = (impl AsRef<str>, i64)>,
-    ) -> Spend {
-        Request::new(self, player.to_string(), event.as_ref(), cost).into_spend()
+    ) -> Spend<'a>
+    where
+        L: 'a,
+    {
+        Request::new(self.erased(), player.to_string(), event.as_ref(), cost).into_spend()
     }
 
     /// Refunds a purchase: reverses every grant with this source key, and prevents later ones. It takes no lease.
@@ -152,17 +177,10 @@ impl Rewards {
         reason: impl AsRef<str>,
     ) -> Result<VoidResult, RewardError> {
         check_source_key(source_key.as_ref())?;
-        let void = SourceVoid {
-            source_key: source_key.as_ref().to_owned(),
-            recorded_at: self.ledger.now(),
-            reason: Reason::new(reason)?,
-        };
-        self.ledger
-            .store()
-            .rewards()
-            .refund_source(void)
-            .await?
-            .inspect(warn_if_owed)
+        let void = self
+            .ledger
+            .refund_source(source_key.as_ref().to_owned(), Reason::new(reason)?);
+        void.await.inspect(warn_if_owed)
     }
 
     /// Cancels a grant or a spend, before or after it happens. It takes no lease.
@@ -187,15 +205,9 @@ impl Rewards {
         event: impl AsRef<str>,
         reason: impl AsRef<str>,
     ) -> Result<VoidResult, RewardError> {
-        let player = self.ledger.player_id_type().await?.parse(player.to_string())?;
-        let event = event_of(player, event.as_ref())?;
-        let void = Void::new(player, &event, self.ledger.now(), Reason::new(reason)?);
-        self.ledger
-            .store()
-            .rewards()
-            .refund_event(void)
-            .await?
-            .inspect(warn_if_owed)
+        let (player, event) = parse_ids(&player.to_string(), event.as_ref())?;
+        let void = self.ledger.refund_event(player, event, Reason::new(reason)?);
+        void.await.inspect(warn_if_owed)
     }
 
     /// Returns an event that was granted, spent or voided.
@@ -219,10 +231,40 @@ impl Rewards {
         player: impl Display,
         event: impl AsRef<str>,
     ) -> Result<Option<RewardRecord>, RewardError> {
-        let player = PlayerId::parse_untyped(&player.to_string())?;
-        let player = self.ledger.resolve(player).await?;
-        let event = event_of(player, event.as_ref())?;
-        self.ledger.store().rewards().reward(player, event).await?
+        let (player, event) = parse_ids(&player.to_string(), event.as_ref())?;
+        self.ledger.reward(player, event).await
+    }
+
+    fn erased<'a>(&self) -> AnyRewards<'a>
+    where
+        L: 'a,
+    {
+        Rewards {
+            ledger: Arc::new(self.ledger.clone()),
+            #[cfg(feature = "leases")]
+            leases: self.leases.clone(),
+        }
+    }
+}
+
+impl Rewards {
+    /// Starts a lease store and a ledger with balances, both in memory. They and the store's clients follow Tokio's clock,
+    /// also under `start_paused`.
+    ///
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
+    /// # async fn main() {
+    /// let (rewards, store) = reward_ledger::Rewards::for_test().await;
+    /// let _held = store.client().lease("lock:player-42").acquire().await.unwrap();
+    /// assert!(rewards.grant(42, "welcome", [("gold", 500)]).await.is_err());
+    /// # }
+    /// ```
+    #[cfg(feature = "test-store")]
+    pub async fn for_test() -> (Self, fence_client::testing::TestStore) {
+        let store = fence_client::testing::TestStore::start().await;
+        let ledger = Ledger::builder(crate::store::MemoryStore::with_balances());
+        let ledger = ledger.clock(crate::clock::TokioClock::start()).open();
+        (Self::new(ledger, store.client()), store)
     }
 
     /// Returns a balance, by reading one row. It is negative if a void took back what the player had already spent.
@@ -247,19 +289,15 @@ impl Rewards {
         let (player, item) = (self.ledger.resolve(player).await?, Item::new(item)?);
         self.ledger.store().rewards().balance(player, item).await?
     }
-
-    async fn apply(&self, bundle: &Bundle) -> Result<RewardResult, RewardError> {
-        let write = |authority| self.ledger.apply_reward(bundle, authority);
-        #[cfg(feature = "leases")]
-        if let Some((leases, first)) = self.leases.as_ref().zip(bundle.claims().first()) {
-            return leases.run(first.player(), write).await;
-        }
-        write(Authority::Unfenced).await
-    }
 }
 
-fn event_of(player: PlayerId, event: &str) -> Result<RewardEventId, RewardError> {
-    RewardEventId::parse_of(player, event).map_err(RewardError::invalid)
+/// Lets a request borrow a transaction without naming its type.
+type AnyRewards<'a> = Rewards<Arc<dyn Backend + 'a>>;
+
+fn parse_ids(player: &str, event: &str) -> Result<(PlayerId, RewardEventId), RewardError> {
+    let player = PlayerId::parse_untyped(player)?;
+    let event = RewardEventId::parse_of(player, event).map_err(RewardError::invalid)?;
+    Ok((player, event))
 }
 
 fn warn_if_owed(result: &VoidResult) {

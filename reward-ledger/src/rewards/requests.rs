@@ -1,37 +1,37 @@
 //! The builders of grants and spends. Their arguments are validated before a lease is taken.
 
-use std::pin::Pin;
+use lease_core::Fence;
 
-use super::Rewards;
+use super::backend::Call;
+use super::{AnyRewards, parse_ids};
 use crate::core::spend;
-use crate::event_id::RewardEventId;
 use crate::reward_error::RewardError;
 use crate::types::missing_value::{check_complete, check_complete_parts, check_item_name, check_spend_event};
-use crate::types::{Amount, Bundle, Claim, Extras, InvalidField, Item, PlayerId, RewardResult};
+use crate::types::{Amount, Authority, Bundle, Claim, Extras, InvalidField, Item, RewardResult};
 
 type Entries = Result<Vec<(Item, Amount)>, InvalidField>;
-type RewardFuture = Pin<Box<dyn Future<Output = Result<RewardResult, RewardError>> + Send>>;
 
-/// A call of [`Rewards::grant`]. Await it to send it.
+/// A call of [`Rewards::grant`](super::Rewards::grant). Await it to send it.
 #[derive(Debug, Clone)]
 #[must_use = "a grant does nothing until it is awaited"]
-pub struct Grant {
-    request: Request,
+pub struct Grant<'a> {
+    request: Request<'a>,
     allows_random_look: bool,
 }
 
-/// A call of [`Rewards::spend`]. Await it to send it.
+/// A call of [`Rewards::spend`](super::Rewards::spend). Await it to send it.
 #[derive(Debug, Clone)]
 #[must_use = "a spend does nothing until it is awaited"]
-pub struct Spend {
-    request: Request,
+pub struct Spend<'a> {
+    request: Request<'a>,
     items: Entries,
 }
 
 /// What grants and spends have in common.
 #[derive(Debug, Clone)]
-pub(super) struct Request {
-    rewards: Rewards,
+pub(super) struct Request<'a> {
+    rewards: AnyRewards<'a>,
+    fence: Option<Fence>,
     player: String,
     event: String,
     /// The items of a grant, or the cost of a spend.
@@ -39,7 +39,7 @@ pub(super) struct Request {
     extras: Extras,
 }
 
-impl Grant {
+impl Grant<'_> {
     /// Sets the id that the purchase's refund will carry. The key pays for this event only, whose id may then look random.
     pub fn source_key(mut self, key: impl Into<String>) -> Self {
         self.request.extras.source_key = Some(key.into());
@@ -66,6 +66,26 @@ impl Grant {
         self
     }
 
+    /// Uses a lease that you hold, instead of taking the player's. Keep the lease until the call returns.
+    ///
+    /// ```
+    /// # use reward_ledger::*;
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let rewards = Rewards::unfenced(Ledger::in_memory());
+    /// # let earlier = Fence::new(LeaseName::new("lock:player-42")?, FenceToken::new(101)?);
+    /// # let later = Fence::new(LeaseName::new("lock:player-42")?, FenceToken::new(102)?);
+    /// rewards.grant(42, "rank-3", [("gold", 500)]).fence(later).await?;
+    /// let late = rewards.grant(42, "rank-2", [("gold", 900)]).fence(earlier).await;
+    /// assert!(matches!(late, Err(RewardError::StaleToken { .. })));
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn fence(mut self, fence: Fence) -> Self {
+        self.request.fence = Some(fence);
+        self
+    }
+
     fn bundle(&self) -> Result<Bundle, RewardError> {
         let (claim, items) = self.request.validate("items")?;
         if !self.allows_random_look && !claim.extras.source_once {
@@ -80,10 +100,16 @@ impl Grant {
     }
 }
 
-impl Spend {
+impl Spend<'_> {
     /// Sets what the player gets. The cost and the items have up to 32 different entries in all.
     pub fn items(mut self, items: impl IntoIterator<Item = (impl AsRef<str>, i64)>) -> Self {
         self.items = entries(items);
+        self
+    }
+
+    /// Uses a lease that you hold, as [`Grant::fence`] does.
+    pub fn fence(mut self, fence: Fence) -> Self {
+        self.request.fence = Some(fence);
         self
     }
 
@@ -94,38 +120,39 @@ impl Spend {
     }
 }
 
-impl IntoFuture for Grant {
+impl<'a> IntoFuture for Grant<'a> {
     type Output = Result<RewardResult, RewardError>;
-    type IntoFuture = RewardFuture;
+    type IntoFuture = Call<'a, RewardResult>;
 
-    fn into_future(self) -> RewardFuture {
-        Box::pin(async move { self.request.rewards.apply(&self.bundle()?).await })
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(async move { self.request.send(&self.bundle()?).await })
     }
 }
 
-impl IntoFuture for Spend {
+impl<'a> IntoFuture for Spend<'a> {
     type Output = Result<RewardResult, RewardError>;
-    type IntoFuture = RewardFuture;
+    type IntoFuture = Call<'a, RewardResult>;
 
-    fn into_future(self) -> RewardFuture {
+    fn into_future(self) -> Self::IntoFuture {
         Box::pin(async move {
             let (claim, cost) = self.request.validate("cost")?;
             check_spend_event(&self.request.event)?;
             let bundle = spend::entries(&claim, &cost, &self.items?)?;
-            self.request.rewards.apply(&bundle).await
+            self.request.send(&bundle).await
         })
     }
 }
 
-impl Request {
+impl<'a> Request<'a> {
     pub(super) fn new(
-        rewards: &Rewards,
+        rewards: AnyRewards<'a>,
         player: String,
         event: &str,
         amounts: impl IntoIterator<Item = (impl AsRef<str>, i64)>,
     ) -> Self {
         Self {
-            rewards: rewards.clone(),
+            rewards,
+            fence: None,
             player,
             event: event.to_owned(),
             entries: entries(amounts),
@@ -133,24 +160,35 @@ impl Request {
         }
     }
 
-    pub(super) const fn into_grant(self) -> Grant {
+    pub(super) const fn into_grant(self) -> Grant<'a> {
         Grant {
             request: self,
             allows_random_look: false,
         }
     }
 
-    pub(super) const fn into_spend(self) -> Spend {
+    pub(super) const fn into_spend(self) -> Spend<'a> {
         Spend {
             request: self,
             items: Ok(Vec::new()),
         }
     }
 
+    async fn send(&self, bundle: &Bundle) -> Result<RewardResult, RewardError> {
+        let write = |authority| self.rewards.ledger.apply(bundle, authority);
+        if let Some(fence) = &self.fence {
+            return write(Authority::Fenced(fence.clone())).await;
+        }
+        #[cfg(feature = "leases")]
+        if let Some((leases, first)) = self.rewards.leases.as_ref().zip(bundle.claims().first()) {
+            return leases.run(first.player(), write).await;
+        }
+        write(Authority::Unfenced).await
+    }
+
     /// Returns the entries, and a claim with the fields that they share.
     fn validate(&self, what: &'static str) -> Result<(Claim, Vec<(Item, Amount)>), RewardError> {
-        let player = PlayerId::parse_untyped(&self.player)?;
-        let event = RewardEventId::parse_of(player, &self.event).map_err(RewardError::invalid)?;
+        let (player, event) = parse_ids(&self.player, &self.event)?;
         check_complete("the event id", &self.event)?;
         self.extras.check()?;
         if let Some(key) = &self.extras.source_key {
@@ -159,9 +197,11 @@ impl Request {
         let entries = self.entries.clone()?;
         let problem = "must have at least one entry";
         let (_, amount) = entries.first().ok_or(InvalidField::Format { what, problem })?;
-        let mut claim = Claim::unfenced_builder(player, event, *amount)
-            .build()
-            .map_err(RewardError::invalid)?;
+        let builder = match self.fence.clone() {
+            Some(fence) => Claim::builder(fence, player, event, *amount),
+            None => Claim::unfenced_builder(player, event, *amount),
+        };
+        let mut claim = builder.build().map_err(RewardError::invalid)?;
         claim.extras = self.extras.clone();
         Ok((claim, entries))
     }

@@ -8,26 +8,30 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::{Amounts, Ledger, MemoryStore, OutboxQuery, RewardDelivery, RewardError, Rewards, SettingError};
+use super::backend::Backend;
+use crate::{
+    Amounts, Claim, ClaimOutcome, Fence, FenceToken, LeaseName, Ledger, MemoryStore, OutboxQuery,
+    RewardDelivery, RewardError, Rewards, SettingError,
+};
 
 #[derive(Debug, Deserialize)]
 pub(crate) struct Case {
     pub(crate) name: String,
-    steps: Vec<Step>,
+    pub(crate) steps: Vec<Step>,
     pub(crate) balances: Amounts,
 }
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-struct Step {
-    call: String,
-    player: String,
-    event: String,
-    items: Amounts,
-    cost: Amounts,
-    source_key: Option<String>,
-    source_once: Option<bool>,
-    metadata: BTreeMap<String, String>,
+pub(crate) struct Step {
+    pub(crate) call: String,
+    pub(crate) player: String,
+    pub(crate) event: String,
+    pub(crate) items: Amounts,
+    pub(crate) cost: Amounts,
+    pub(crate) source_key: Option<String>,
+    pub(crate) source_once: Option<bool>,
+    pub(crate) metadata: BTreeMap<String, String>,
     expect: Value,
 }
 
@@ -39,11 +43,7 @@ impl Case {
     pub(crate) async fn run(&self, ledger: &Ledger) {
         let rewards = Rewards::unfenced(ledger.clone());
         for step in &self.steps {
-            let mut found = step.send(&rewards).await.unwrap_or_else(|error| describe(&error));
-            if let Some(fields) = found.as_object_mut() {
-                fields.retain(|name, _| name == "error" || step.expect.get(name).is_some());
-            }
-            assert_eq!(found, step.expect, "{}: {step:?}", self.name);
+            step.run(&rewards).await;
         }
         assert_eq!(ledger.audit().await.unwrap().violations, [], "{}", self.name);
     }
@@ -67,7 +67,18 @@ impl Case {
 }
 
 impl Step {
-    async fn send(&self, rewards: &Rewards) -> Result<Value, RewardError> {
+    pub(super) async fn run(&self, rewards: &Rewards<impl Backend + Clone>) {
+        self.check(self.send(rewards).await.unwrap_or_else(|error| describe(&error)));
+    }
+
+    pub(crate) fn check(&self, mut found: Value) {
+        if let Some(fields) = found.as_object_mut() {
+            fields.retain(|name, _| name == "error" || self.expect.get(name).is_some());
+        }
+        assert_eq!(found, self.expect, "{self:?}");
+    }
+
+    async fn send(&self, rewards: &Rewards<impl Backend + Clone>) -> Result<Value, RewardError> {
         let (player, event, items) = (&self.player, &self.event, self.items.clone());
         Ok(match self.call.as_str() {
             "grant" => {
@@ -147,4 +158,60 @@ async fn without_balances_a_purchase_and_its_refund_are_deliveries_that_cancel_o
         Vec::from_iter(page.deliveries.iter().map(|it| it.signed_amount())),
         [500, -500]
     );
+}
+
+pub(crate) fn fence(token: u64) -> Fence {
+    Fence::new(
+        LeaseName::new("lock:player-42").unwrap(),
+        FenceToken::new(token).unwrap(),
+    )
+}
+
+#[tokio::test]
+async fn a_callers_stale_fence_neither_grants_nor_spends() {
+    let (rewards, gold) = (Rewards::unfenced(Ledger::in_memory()), [("gold", 500)]);
+    // The replay raises the fence too.
+    for token in [1, 3] {
+        rewards.grant(42, "pack", gold).fence(fence(token)).await.unwrap();
+    }
+    let granted = rewards.grant(42, "late", gold).fence(fence(2)).await;
+    let spent = rewards.spend(42, "shop", gold).fence(fence(2)).await;
+    for refused in [granted, spent] {
+        assert!(
+            matches!(refused, Err(RewardError::StaleToken { .. })),
+            "{refused:?}"
+        );
+    }
+    assert_eq!(rewards.balance(42, "gold").await.unwrap(), 500);
+}
+
+#[tokio::test]
+async fn the_result_of_a_claim_survives_serde_with_its_reversal() {
+    let (ledger, event) = (Ledger::in_memory(), "pack".parse().unwrap());
+    let claim = Claim::builder(fence(1), 42, event, 500)
+        .item("gold")
+        .build()
+        .unwrap();
+    assert!(ledger.claim(claim.clone()).await.unwrap().is_accepted());
+    Rewards::unfenced(ledger.clone())
+        .void_event(42, "pack", "refunded")
+        .await
+        .unwrap();
+    let replayed = ledger.claim(claim).await.unwrap();
+
+    let mut value = json!(replayed);
+    assert_eq!(value["replayed"]["reversal"]["reason"], "refunded");
+    let read = ClaimOutcome::deserialize(&value).unwrap();
+    assert_eq!((&read, read.reversal()), (&replayed, replayed.reversal()));
+    value["replayed"]["signed_amount"] = json!(501);
+    assert!(ClaimOutcome::deserialize(&value).is_err());
+}
+
+/// Not among the shared cases, because the released `ledger_grant` accepts it.
+#[tokio::test]
+async fn an_empty_item_is_refused() {
+    let rewards = Rewards::unfenced(Ledger::in_memory());
+    let refused = rewards.grant(42, "pack", [("", 500)]).await;
+    assert!(matches!(refused, Err(RewardError::Invalid { .. })));
+    assert_eq!(rewards.balance(42, "").await.unwrap(), 0);
 }

@@ -22,6 +22,8 @@ mod requests;
 mod rewards;
 mod rules;
 pub(crate) mod schema;
+#[cfg(any(feature = "postgres", feature = "sqlx"))]
+pub(crate) mod sql_calls;
 
 use std::fmt;
 use std::future::Future;

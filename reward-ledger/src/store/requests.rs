@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use lease_core::{Fence, FenceToken, LeaseName};
+use serde::Serialize;
 
 use super::Cursor;
 use super::records::ReceiptShown;
@@ -128,7 +129,8 @@ pub(crate) enum Amendment {
 }
 
 /// The result of retrying or discarding an outbox row, with the row in its current state.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
 #[must_use = "the request may have been refused"]
 #[non_exhaustive]
 pub enum Amended {
@@ -197,7 +199,7 @@ pub enum Query {
 }
 
 /// A claim with its delivery and reversal.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct ClaimRecord {
     /// The receipt.

@@ -1,6 +1,7 @@
 use std::fmt;
 
 use lease_core::{Fence, FenceToken, LeaseName};
+use serde::{Deserialize, Serialize};
 
 use super::{Amount, AttemptId, ClaimBuilder, Extras, Item, PlayerId, SpendPart};
 use crate::event_id::RewardEventId;
@@ -158,7 +159,8 @@ impl ClaimBody {
 }
 
 /// A field in which two claims disagree.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum ClaimField {
     /// The fenced resource.

@@ -1,12 +1,14 @@
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 
+use serde::Serialize;
+
 use super::{ClaimId, Note, PublisherId, Reason, Receipt, Reversal, UnixMillis};
 
 /// Encoded in the key of a non-ASCII event id, in addition to the non-ASCII bytes.
 const ENCODED: &AsciiSet = &CONTROLS.add(b'%');
 
 /// An outbox row: a grant or reversal to deliver, and its progress.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Delivery {
     /// The id of the claim or reversal. A player's rows are delivered in this order.
@@ -64,7 +66,7 @@ impl Delivery {
 }
 
 /// The delivery state and history of an outbox row.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct DeliveryProgress {
     pub(crate) state: DeliveryState,
     pub(crate) epoch: u64,
@@ -147,7 +149,8 @@ impl DeliveryProgress {
 }
 
 /// The state of an outbox row.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum DeliveryState {
     /// Waiting for a publisher.
@@ -202,7 +205,8 @@ impl DeliveryState {
 }
 
 /// Whether an undelivered row may have been applied.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Doubt {
     /// Not applied: never sent, rejected, or confirmed by a status query.
     NotDone,

@@ -1,9 +1,11 @@
+use serde::{Deserialize, Serialize};
+
 use super::{Amount, ClaimId, Item, Note, PlayerId, Reason, Receipt, UnixMillis};
 use crate::event_id::RewardEventId;
 
 /// The reversal of a grant: a separate row linked to its claim, at most one per claim. The claim remains, so its event
 /// is never granted again.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Reversal {
     /// The reversal's id, from the same sequence as claim ids.
@@ -23,7 +25,7 @@ pub struct Reversal {
 
 /// What a reversal has not taken back, because it is a dead letter. Pass the reversal's id to
 /// [`Ledger::retry_delivery`](crate::Ledger::retry_delivery) or [`Ledger::discard_delivery`](crate::Ledger::discard_delivery).
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Owed {
     /// The item.

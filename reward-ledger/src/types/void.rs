@@ -1,8 +1,10 @@
+use serde::{Deserialize, Serialize};
+
 use super::{PlayerId, Reason, UnixMillis};
 use crate::event_id::RewardEventId;
 
 /// An event that was cancelled before it was granted. It can never be granted to this player.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Void {
     /// The player.
@@ -32,7 +34,7 @@ impl Void {
 }
 
 /// A source key that was cancelled. No claim with this key is granted again.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct SourceVoid {
     /// The source key.

@@ -12,6 +12,7 @@ use super::stage::PostgresStage;
 use crate::core::Protections;
 use crate::error::{InvalidConfig, StorageFailure};
 use crate::store::hook::Hook;
+use crate::store::sql_calls;
 
 /// Connections that write at the most: each holds a group of claims, and a server has some hundred in all.
 const WRITERS_MAX: usize = 64;
@@ -23,8 +24,6 @@ const PATIENCE_MIN: Duration = Duration::from_millis(100);
 const PATIENCE_MAX: Duration = Duration::from_secs(300);
 /// A restart of the server, or a failover that is quick, goes unseen.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// The server truncates longer identifiers.
-const SCHEMA_BYTES_MAX: usize = 63;
 
 /// The configuration of a [`PostgresStore`](super::PostgresStore).
 #[derive(Clone)]
@@ -233,16 +232,5 @@ impl PostgresConfigBuilder {
 }
 
 pub(super) fn check_schema_name(name: &str) -> Result<(), InvalidConfig> {
-    if !(1..=SCHEMA_BYTES_MAX).contains(&name.len())
-        || name.contains('\0')
-        || name.trim() != name
-        || name.starts_with("pg_")
-        || name == "$user"
-    {
-        return Err(invalid(format!(
-            "invalid schema name {name:?}; use 1 to {SCHEMA_BYTES_MAX} bytes without surrounding spaces, \
-             and not the reserved $user or pg_*"
-        )));
-    }
-    Ok(())
+    sql_calls::check_schema_name(name).map_err(invalid)
 }

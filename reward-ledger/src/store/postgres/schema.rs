@@ -4,8 +4,9 @@ use super::decode::column;
 use super::link::Link;
 use super::trouble::{Trouble, failed};
 use super::{OpenPostgresError, PostgresConfig};
+use crate::store::sql_calls::DEFAULT_SCHEMA;
+pub(super) use crate::store::sql_calls::{FIND_LEDGER, quoted};
 
-pub(super) const FIND_LEDGER: &str = include_str!("../../../sql/find_ledger.sql");
 const IS_ON_PATH: &str = "SELECT WHERE $1::text = ANY (current_schemas(false))";
 
 /// The ledgers of a database, by schema.
@@ -43,6 +44,20 @@ pub(super) async fn locate(link: &Link, config: &PostgresConfig) -> Result<Ledge
     })
 }
 
+impl PostgresConfig {
+    /// Names the schema that the Node.js and Java clients would select. If that is ambiguous, opening the store reports it.
+    pub(crate) async fn in_clients_schema(mut self) -> Result<Self, OpenPostgresError> {
+        let find = FIND_LEDGER
+            .replace("$1", "NULL")
+            .replace("$2", &literal(DEFAULT_SCHEMA));
+        let query = format!("SELECT CASE WHEN NOT ambiguous THEN schema END FROM ({find}) found");
+        let link = Link::open(&self).await?;
+        let row = link.last_row("find the ledger's schema", &query).await?;
+        self.options.schema = row.get(0).map(str::to_owned);
+        Ok(self)
+    }
+}
+
 /// Makes unqualified names refer to `schema` from the next transaction on. A search path that reaches it is kept, because an
 /// application's triggers may depend on the rest of that path.
 pub(super) async fn select(
@@ -68,9 +83,4 @@ pub(super) fn literal(text: &str) -> String {
         .replace('\'', "''")
         .replace('$', r"\x24");
     format!("E'{escaped}'")
-}
-
-/// Quotes an SQL identifier.
-pub(super) fn quoted(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
 }

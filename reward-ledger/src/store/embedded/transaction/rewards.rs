@@ -273,7 +273,8 @@ fn spend_refusal(event: &RewardEventId, refusal: Refusal) -> RewardError {
 }
 
 fn no_balances() -> RewardError {
-    let problem =
-        "this ledger keeps no balances; call Ledger::keep_balances before its first grant".to_owned();
+    let problem = "this ledger keeps no balances; before its first grant, call Ledger::keep_balances \
+         or run serve --keep-balances"
+        .to_owned();
     RewardError::NoBalances { problem }
 }

@@ -1,0 +1,187 @@
+//! The calls of [`Rewards`]. As in SQL, the caller brings the lease.
+
+use std::collections::BTreeMap;
+
+use axum::http::StatusCode;
+use lease_core::Fence;
+use serde::Deserialize;
+use utoipa::{IntoParams, ToSchema};
+
+use super::claims::{ClaimPath, ReasonRequest};
+use super::problem::Problem;
+use super::request::{Json, Params, Path, answer, ok};
+use super::reversals::SourceVoidRequest;
+use super::{Reply, State, roles};
+use crate::json::{self, BadField, Fields};
+use crate::reward_error::RewardError;
+use crate::rewards::Rewards;
+use crate::types::{Authority, RewardOutcome, RewardResult};
+
+// Both requests omit the fence, which `read_fence` reads and `openapi::document` adds.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct GrantRequest {
+    player_id: json::Player,
+    reward_event_id: json::Event,
+    /// 1 to 32 amounts by item
+    items: BTreeMap<String, json::Amount>,
+    source_key: Option<json::SourceKey>,
+    /// If false, the source key may pay for several events of one player; true by default
+    source_once: Option<bool>,
+    /// At most 16 entries and 1,024 bytes in all
+    metadata: Option<BTreeMap<String, String>>,
+    /// Accept an event id that looks random; every retry must use the same id
+    allow_random_event_id: Option<bool>,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct SpendRequest {
+    player_id: json::Player,
+    reward_event_id: json::Event,
+    /// What the player pays
+    cost: BTreeMap<String, json::Amount>,
+    /// What the player gets. The cost and the items have up to 32 different entries in all
+    items: Option<BTreeMap<String, json::Amount>>,
+    /// At most 16 entries and 1,024 bytes in all
+    metadata: Option<BTreeMap<String, String>>,
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Path)]
+struct BalancePath {
+    player_id: json::Player,
+    item: json::Item,
+}
+
+/// Grant items once for a player and an event
+#[utoipa::path(post, path = "/v1/grants", request_body = GrantRequest, responses(
+    (status = 201, description = "Applied", body = json::RewardResult),
+    (status = 200, description = "Replayed or voided; nothing changed", body = json::RewardResult),
+    (status = 403), (status = 409), (status = 422),
+))]
+pub(super) async fn grant(state: State, Json(mut body): Json) -> Reply {
+    let request: GrantRequest = body.part()?;
+    let (player, event) = (request.player_id.0, request.reward_event_id.0);
+    let mut call = rewards(&state).grant(player, event.as_str(), amounts(request.items));
+    call = match (request.source_key, request.source_once) {
+        (Some(key), Some(false)) => call.shared_source_key(key.0),
+        (Some(key), _) => call.source_key(key.0),
+        (None, Some(true)) => return Err(BadField::new("source_key", "is required with source_once").into()),
+        (None, _) => call,
+    };
+    if request.allow_random_event_id == Some(true) {
+        call = call.allow_random_look();
+    }
+    for (key, value) in request.metadata.unwrap_or_default() {
+        call = call.metadata(key, value);
+    }
+    if let Some(fence) = read_fence(&state, body)? {
+        call = call.fence(fence);
+    }
+    reply(&state, state.metrics.timed(call.into_future()).await)
+}
+
+/// Take a cost from a player's balances and give items, once for an event
+#[utoipa::path(post, path = "/v1/spends", request_body = SpendRequest, responses(
+    (status = 201, description = "Applied", body = json::RewardResult),
+    (status = 200, description = "Replayed; nothing changed", body = json::RewardResult),
+    (status = 403), (status = 409), (status = 422),
+))]
+pub(super) async fn spend(state: State, Json(mut body): Json) -> Reply {
+    let request: SpendRequest = body.part()?;
+    let (player, event) = (request.player_id.0, request.reward_event_id.0);
+    let mut call = rewards(&state)
+        .spend(player, event.as_str(), amounts(request.cost))
+        .items(amounts(request.items.unwrap_or_default()));
+    for (key, value) in request.metadata.unwrap_or_default() {
+        call = call.metadata(key, value);
+    }
+    if let Some(fence) = read_fence(&state, body)? {
+        call = call.fence(fence);
+    }
+    reply(&state, state.metrics.timed(call.into_future()).await)
+}
+
+/// Refund a purchase: reverse every grant with a source key, and prevent later ones
+#[utoipa::path(post, path = "/v1/refunds", request_body = SourceVoidRequest, responses(
+    (status = 200, description = "The void is in force", body = json::RefundResult),
+))]
+pub(super) async fn refund(state: State, Params(params): Params, Json(body): Json) -> Reply {
+    params.end()?;
+    let SourceVoidRequest { source_key, reason } = body.read()?;
+    let (source_key, reason) = (source_key.0, reason.0.as_str());
+    tracing::info!(source_key, reason, "void requested");
+    let result = rewards(&state).void_source(source_key, reason).await?;
+    ok(json::RefundResult::from(result))
+}
+
+/// Cancel a grant or a spend, before or after it happens
+#[utoipa::path(
+    post, path = "/v1/rewards/{player_id}/{reward_event_id}/void", operation_id = "voidReward",
+    params(ClaimPath), request_body = ReasonRequest,
+    responses((status = 200, description = "The void is in force", body = json::RefundResult), (status = 409), (status = 422)),
+)]
+pub(super) async fn void(state: State, Path(path): Path<true>, Json(body): Json) -> Reply {
+    let (player, event) = ClaimPath::ids(path)?;
+    let ReasonRequest { reason } = body.read()?;
+    let result = rewards(&state)
+        .void_event(player, event.as_str(), reason.0.as_str())
+        .await?;
+    ok(json::RefundResult::from(result))
+}
+
+/// Get an event that was granted, spent or voided
+#[utoipa::path(
+    get, path = "/v1/rewards/{player_id}/{reward_event_id}", operation_id = "getReward", params(ClaimPath),
+    responses((status = 200, description = "The event", body = json::RewardRecord), (status = 404)),
+)]
+pub(super) async fn get(state: State, Path(path): Path) -> Reply {
+    let (player, event) = ClaimPath::ids(path)?;
+    let record = rewards(&state).get(player, event.as_str()).await?;
+    let record = record.ok_or_else(|| Problem::not_found("event"))?;
+    ok(json::RewardRecord::from(record))
+}
+
+/// Get a balance that the ledger keeps
+#[utoipa::path(
+    get, path = "/v1/players/{player_id}/balances/{item}", operation_id = "getBalance", params(BalancePath),
+    responses((status = 200, description = "The balance, which is 0 for an unknown player or item", body = json::Balance), (status = 404), (status = 409)),
+)]
+pub(super) async fn balance(state: State, Path(path): Path) -> Reply {
+    let BalancePath { player_id, item } = path.read()?;
+    let amount = rewards(&state).balance(player_id.0, item.0).await?;
+    ok(json::Balance::from(amount))
+}
+
+fn rewards(state: &State) -> Rewards {
+    Rewards::unfenced(state.ledger.clone())
+}
+
+fn amounts(entries: BTreeMap<String, json::Amount>) -> impl Iterator<Item = (String, i64)> {
+    entries.into_iter().map(|(item, amount)| (item, amount.0.get()))
+}
+
+/// Reads the remaining fields. Returns `None` for an unfenced request that the service allows.
+fn read_fence(state: &State, mut fields: Fields) -> Result<Option<Fence>, Problem> {
+    let fence = match fields.get("unfenced")? {
+        Some(true) => None,
+        Some(false) | None => Some(fields.fence()?),
+    };
+    fields.end()?;
+    if fence.is_none() {
+        state.ledger.check_authority(&Authority::Unfenced)?;
+    }
+    Ok(fence)
+}
+
+fn reply(state: &State, result: Result<RewardResult, RewardError>) -> Reply {
+    state.metrics.note_reward(&result);
+    let result = result?;
+    let status = match result.outcome {
+        RewardOutcome::Applied => StatusCode::CREATED,
+        RewardOutcome::Replayed | RewardOutcome::Voided => StatusCode::OK,
+    };
+    roles::record_first_claim(result.claim_id);
+    answer(status, json::RewardResult::from(result))
+}

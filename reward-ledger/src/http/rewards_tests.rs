@@ -1,0 +1,154 @@
+//! Runs `tests/data/reward-cases.json` over HTTP.
+
+use serde_json::{Value, json};
+
+use super::Access;
+use super::tests::{Running, serve};
+use crate::json::{merged, without_nulls};
+use crate::rewards::tests::{Case, Step};
+use crate::rewards::wallet_tests::{check_and_clear, register_wallet};
+use crate::testing::server::{PostgresServer, installed_or_skip};
+use crate::{Amounts, Ledger, MemoryStore, SledStore};
+
+fn as_text(amounts: &Amounts) -> Value {
+    amounts
+        .iter()
+        .map(|(item, amount)| (item.clone(), amount.to_string()))
+        .collect()
+}
+
+/// Turns the API's decimal strings into the table's numbers.
+fn with_numbers(value: Value) -> Value {
+    if let Value::Object(fields) = value {
+        return fields
+            .into_iter()
+            .map(|(name, inner)| (name, with_numbers(inner)))
+            .collect();
+    }
+    let number = value.as_str().and_then(|text| text.parse::<i64>().ok());
+    number.map_or(value, Value::from)
+}
+
+async fn send(service: &Running, step: &Step) -> (u16, Value) {
+    let event = format!("/v1/rewards/{}/{}", step.player, step.event.replace('#', "%23"));
+    let write = json!({
+        "resource": "lock:player-42",
+        "fence_token": 1,
+        "player_id": step.player,
+        "reward_event_id": step.event,
+        "items": as_text(&step.items),
+        "cost": (step.call == "spend").then(|| as_text(&step.cost)),
+        "source_key": step.source_key,
+        "source_once": step.source_once,
+        "metadata": step.metadata,
+    });
+    let void = json!({ "source_key": step.source_key, "reason": "refunded" });
+    let (path, body) = match step.call.as_str() {
+        "grant" => ("/v1/grants".to_owned(), write),
+        "spend" => ("/v1/spends".to_owned(), write),
+        "void_source" => ("/v1/refunds".to_owned(), void),
+        "void_event" => (format!("{event}/void"), void),
+        _ => return service.get(&event).await,
+    };
+    service.post(&path, &without_nulls(body)).await
+}
+
+fn problem_name(body: &Value) -> Option<&str> {
+    body["type"].as_str()?.rsplit(':').next()
+}
+
+async fn run(service: &Running, case: &Case) {
+    for step in &case.steps {
+        let (status, mut body) = send(service, step).await;
+        assert_eq!(status == 201, body["outcome"] == "applied");
+        assert_eq!(
+            body["reversals"].as_str() > Some("0"),
+            body["outcome"] == "reversed"
+        );
+        match (status, problem_name(&body)) {
+            (404, _) => body = Value::Null,
+            (400, _) => body["error"] = json!("invalid"),
+            (_, Some(name)) => body["error"] = json!(name.replace('-', "_")),
+            (_, None) => {}
+        }
+        step.check(with_numbers(body));
+    }
+}
+
+#[tokio::test]
+async fn the_cases_hold_over_http_in_memory_and_on_sled() {
+    for case in Case::all() {
+        let dir = tempfile::tempdir().unwrap();
+        for ledger in [
+            Ledger::in_memory(),
+            Ledger::open(SledStore::open(dir.path()).unwrap()),
+        ] {
+            ledger.keep_balances().await.unwrap();
+            let service = serve(ledger.clone(), Access::LoopbackOnly).await;
+            run(&service, &case).await;
+            for (item, balance) in &case.balances {
+                let found = service.get(&format!("/v1/players/42/balances/{item}")).await;
+                assert_eq!(found, (200, json!({ "balance": balance.to_string() })));
+            }
+            ledger.close().await.unwrap();
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_cases_hold_over_http_on_postgres_with_the_manuals_wallet() {
+    if !installed_or_skip() {
+        return;
+    }
+    let url = PostgresServer::shared().await.database().await;
+    let service = serve(Ledger::on_postgres(&url).await.unwrap(), Access::LoopbackOnly).await;
+    register_wallet(&url).await;
+    for case in Case::all() {
+        run(&service, &case).await;
+        check_and_clear(&url, &case).await;
+    }
+    let (status, body) = service.get("/v1/players/42/balances/gold").await;
+    assert_eq!((status, problem_name(&body)), (409, Some("no-balances")));
+}
+
+#[tokio::test]
+async fn a_grant_or_spend_needs_a_current_token_unless_the_service_allows_none() {
+    let service = serve(Ledger::in_memory(), Access::LoopbackOnly).await;
+    let request = |event: &str, entries: &str, fence: Value| {
+        merged(
+            json!({ "player_id": 42, "reward_event_id": event, entries: { "gold": 5 } }),
+            fence,
+        )
+    };
+    let token = |token: u64| json!({ "resource": "lock:player-42", "fence_token": token });
+    assert_eq!(
+        service
+            .post("/v1/grants", &request("pack", "items", token(2)))
+            .await
+            .0,
+        201
+    );
+    for (path, entries) in [("/v1/grants", "items"), ("/v1/spends", "cost")] {
+        for (fence, status, name) in [
+            (token(1), 409, "stale-token"),
+            (json!({}), 400, "bad-field"),
+            (json!({ "unfenced": true, "fence_token": 1 }), 400, "bad-field"),
+            (json!({ "unfenced": true }), 403, "unfenced-not-allowed"),
+        ] {
+            let (found, body) = service.post(path, &request("late", entries, fence)).await;
+            assert_eq!((found, problem_name(&body)), (status, Some(name)));
+        }
+    }
+    assert_eq!(
+        service.get("/v1/players/42/balances/gold").await.1["balance"],
+        "5"
+    );
+
+    let ledger = Ledger::builder(MemoryStore::new()).allow_unfenced().open();
+    let service = serve(ledger, Access::LoopbackOnly).await;
+    let unfenced = request("pack", "items", json!({ "unfenced": true }));
+    assert_eq!(
+        service.post("/v1/grants", &unfenced).await.1["delivery"],
+        "outbox"
+    );
+}

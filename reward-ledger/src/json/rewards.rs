@@ -1,0 +1,73 @@
+//! The results of grants, spends and refunds. They have the fields and outcomes of the SQL functions.
+
+use std::collections::BTreeMap;
+
+use utoipa::openapi::ObjectBuilder;
+
+use super::objects::objects;
+use super::scalars::{Count, Id, Millis};
+use super::shapes::one_of;
+use crate::types::{self, Amounts, RewardDelivery, RewardOutcome};
+
+objects! {
+    struct RewardResult from result: types::RewardResult {
+        #[schema(schema_with = outcomes)]
+        outcome: RewardOutcome = result.outcome,
+        /// The event's first claim, unless it was voided before any grant
+        claim_id: Option<Id> = result.claim_id.map(Id),
+        /// wallet or outbox, if this request applied the entries
+        #[schema(value_type = Option<String>)]
+        delivery: Option<RewardDelivery> = result.delivery,
+        /// The balances that this request changed
+        balances: BTreeMap<String, String> = as_text(result.balances),
+    }
+
+    struct RefundResult from result: types::VoidResult {
+        /// reversed if this request reversed an entry, and otherwise voided
+        outcome: &'static str = if result.reversals > 0 { "reversed" } else { "voided" },
+        /// False if nothing was ever granted under the event or key
+        was_granted: bool = result.was_granted,
+        reversals: Count = Count(result.reversals),
+        /// Where the reversals are, including those of earlier requests
+        #[schema(value_type = Option<String>)]
+        delivery: Option<RewardDelivery> = result.delivery,
+        /// The balances that this request changed
+        balances: BTreeMap<String, String> = as_text(result.balances),
+        /// What dead letters have not taken back
+        owed: BTreeMap<String, String> = as_text(result.owed),
+        /// Why a reversal is a dead letter
+        problem: Option<String> = result.problem,
+    }
+
+    struct RewardRecord from record: types::RewardRecord {
+        voided: bool = record.voided,
+        claim_id: Option<Id> = record.claim_id.map(Id),
+        items: BTreeMap<String, String> = as_text(record.items),
+        cost: BTreeMap<String, String> = as_text(record.cost),
+        source_key: Option<String> = record.source_key,
+        metadata: BTreeMap<String, String> = record.metadata,
+        granted_at_ms: Option<Millis> = record.granted_at.map(Millis),
+        #[schema(value_type = Option<String>)]
+        delivery: Option<RewardDelivery> = record.delivery,
+        /// The reason for the void or reversal
+        reason: Option<String> = record.reason,
+        /// What dead letters have not taken back
+        owed: BTreeMap<String, String> = as_text(record.owed),
+    }
+
+    struct Balance from balance: i64 {
+        /// A signed 64-bit integer as a decimal string
+        balance: String = balance.to_string(),
+    }
+}
+
+fn outcomes() -> ObjectBuilder {
+    one_of(["applied", "replayed", "voided"])
+}
+
+fn as_text(amounts: Amounts) -> BTreeMap<String, String> {
+    amounts
+        .into_iter()
+        .map(|(item, amount)| (item, amount.to_string()))
+        .collect()
+}

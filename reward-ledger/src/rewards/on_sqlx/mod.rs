@@ -1,0 +1,66 @@
+//! [`Rewards`] on the application's own sqlx pool or transaction.
+
+#[cfg(test)]
+#[cfg(all(feature = "postgres", feature = "test-store"))]
+mod guide_tests;
+mod pool;
+mod statements;
+#[cfg(test)]
+#[cfg(all(feature = "postgres", feature = "test-store"))]
+mod tests;
+mod transaction;
+
+use lease_core::Fence;
+use sqlx::PgTransaction;
+
+pub use self::pool::SqlxLedger;
+pub use self::transaction::SqlxTransaction;
+use super::Rewards;
+use crate::reward_error::RewardError;
+
+impl Rewards<SqlxLedger> {
+    /// Returns the same calls on your transaction, which must be at `READ COMMITTED`. They commit or roll back with it,
+    /// and take neither a lease nor a second connection.
+    ///
+    /// The transaction can continue after [`RewardError::InsufficientBalance`]. After other errors, roll it back.
+    ///
+    /// ```no_run
+    /// # use reward_ledger::{Rewards, SqlxLedger};
+    /// # async fn example(rewards: Rewards<SqlxLedger>, pool: sqlx::PgPool) -> Result<(), Box<dyn std::error::Error>> {
+    /// let mut tx = pool.begin().await?;
+    /// rewards.join(&mut tx).grant(42, "quest-9", [("gold", 500)]).await?;
+    /// tx.commit().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn join<'a>(&self, transaction: &'a mut PgTransaction<'_>) -> Rewards<SqlxTransaction<'a>> {
+        Rewards::unfenced(SqlxTransaction::new(
+            transaction,
+            self.ledger.named_schema.clone(),
+        ))
+    }
+
+    /// Protects a whole transaction with a lease that you hold, and ends the open transactions of its earlier holders.
+    /// Call it before the transaction's first read, and keep the lease until the commit.
+    ///
+    /// ```no_run
+    /// # use reward_ledger::{Fence, Rewards, SqlxLedger};
+    /// # async fn example(rewards: Rewards<SqlxLedger>, pool: sqlx::PgPool, fence: Fence) -> Result<(), Box<dyn std::error::Error>> {
+    /// let mut tx = pool.begin().await?;
+    /// rewards.fence(&mut tx, fence).await?;
+    /// sqlx::query("UPDATE quest SET done = true WHERE player = 42").execute(&mut *tx).await?;
+    /// tx.commit().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// [`RewardError::StaleToken`] if the lease has had a newer holder. That aborts the transaction.
+    ///
+    /// # Cancel safety
+    /// After a dropped call, roll back.
+    pub async fn fence(&self, transaction: &mut PgTransaction<'_>, fence: Fence) -> Result<(), RewardError> {
+        self.join(transaction).ledger.take_over(&fence).await
+    }
+}

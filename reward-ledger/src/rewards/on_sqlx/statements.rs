@@ -1,0 +1,62 @@
+//! Statements on an sqlx connection, and the meaning of their errors.
+
+use sqlx::postgres::{PgDatabaseError, PgSeverity};
+use sqlx::{AssertSqlSafe, PgConnection, Postgres};
+
+use crate::error::Certainty;
+use crate::reward_error::RewardError;
+use crate::store::sql_calls::{self, Arguments, DEFAULT_SCHEMA, FIND_LEDGER, failure};
+
+pub(super) async fn fetch(
+    connection: &mut PgConnection,
+    schema: &str,
+    function: &str,
+    arguments: Arguments<'_>,
+) -> sqlx::Result<Vec<String>> {
+    let statement = sql_calls::statement(&sql_calls::quoted(schema), function);
+    let mut query = sqlx::query_scalar::<Postgres, String>(AssertSqlSafe(statement));
+    for argument in arguments {
+        query = query.bind(*argument);
+    }
+    query.fetch_all(connection).await
+}
+
+/// Returns the ledger's schema, and a warning if it may be the wrong one.
+pub(super) async fn find_schema(
+    connection: &mut PgConnection,
+) -> Result<(String, Option<String>), RewardError> {
+    let statement = format!("SELECT schema, warning FROM ({FIND_LEDGER}) found WHERE installed");
+    let query = sqlx::query_as::<Postgres, (String, Option<String>)>(AssertSqlSafe(statement));
+    let found = query
+        .bind("")
+        .bind(DEFAULT_SCHEMA)
+        .fetch_optional(connection)
+        .await;
+    let missing =
+        "found no ledger; call SqlxLedger::install_schema, or name its schema with SqlxLedger::in_schema";
+    found
+        .map_err(not_applied)?
+        .ok_or_else(|| failure(Certainty::NotApplied, missing))
+}
+
+pub(super) fn not_applied(error: sqlx::Error) -> RewardError {
+    failure(Certainty::NotApplied, error)
+}
+
+/// `earlier` says whether the call's earlier statements may have committed.
+pub(super) fn classify(error: sqlx::Error, earlier: Certainty) -> RewardError {
+    let raised = error
+        .as_database_error()
+        .and_then(|error| error.try_downcast_ref::<PgDatabaseError>());
+    // The server or a pooler can end the session after the commit.
+    let raised = raised.filter(|it| it.severity() == PgSeverity::Error && !it.code().starts_with("08"));
+    let Some(raised) = raised else {
+        return failure(Certainty::Unknown, error);
+    };
+    let refusal = match raised.code() {
+        // A lock timeout or a deadlock.
+        "55P03" | "40P01" => Some(sql_calls::blocked_error()),
+        code => sql_calls::refusal(code, raised.constraint(), raised.message()),
+    };
+    refusal.unwrap_or_else(|| failure(earlier, error))
+}

@@ -1,0 +1,126 @@
+//! The calls on an sqlx pool and in its transactions.
+
+use std::time::Duration;
+
+use fence_client::testing::TestStore;
+use sqlx::PgPool;
+use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
+use tokio::task::JoinSet;
+
+use crate::rewards::tests::{Case, fence};
+use crate::rewards::wallet_tests::{balance, check_and_clear, register_wallet};
+use crate::testing::server::{PostgresServer, execute, installed_or_skip};
+use crate::{RewardError, Rewards, SqlxLedger};
+
+const GOLD: [(&str, i64); 1] = [("gold", 500)];
+
+pub(super) async fn database(connections: u32) -> (String, PgPool) {
+    let server = PostgresServer::shared().await;
+    let url = server.database().await;
+    let setting = |name: &str| url.split(' ').find_map(|part| part.strip_prefix(name)).unwrap();
+    let options = PgConnectOptions::new_without_pgpass()
+        .socket(server.socket_dir())
+        .port(server.port().unwrap_or(5432))
+        .username(setting("user="))
+        .database(setting("dbname="));
+    let pool = PgPoolOptions::new()
+        .max_connections(connections)
+        .connect_lazy_with(options);
+    (url, pool)
+}
+
+async fn shop() -> (String, PgPool, Rewards<SqlxLedger>) {
+    let (url, pool) = database(2).await;
+    let ledger = SqlxLedger::new(pool.clone());
+    ledger.install_schema().await.unwrap();
+    register_wallet(&url).await;
+    (url, pool, Rewards::new(ledger, TestStore::start().await.client()))
+}
+
+#[tokio::test]
+async fn the_cases_hold_on_a_pool_and_in_transactions() {
+    if !installed_or_skip() {
+        return;
+    }
+    let (url, pool, rewards) = shop().await;
+    for case in Case::all() {
+        for step in &case.steps {
+            step.run(&rewards).await;
+        }
+        check_and_clear(&url, &case).await;
+        for step in &case.steps {
+            let mut tx = pool.begin().await.unwrap();
+            step.run(&rewards.join(&mut tx)).await;
+            tx.commit().await.unwrap();
+        }
+        check_and_clear(&url, &case).await;
+    }
+}
+
+#[tokio::test]
+async fn a_transaction_survives_a_refused_spend_but_not_a_newer_holder() {
+    if !installed_or_skip() {
+        return;
+    }
+    let (url, pool, rewards) = shop().await;
+    let mut paused = pool.begin().await.unwrap();
+    let joined = rewards.join(&mut paused);
+    let refused = joined.spend(42, "shop:1", GOLD).await;
+    assert!(matches!(refused, Err(RewardError::InsufficientBalance { .. })));
+    joined.grant(42, "first", GOLD).fence(fence(1)).await.unwrap();
+
+    rewards.grant(42, "second", GOLD).fence(fence(2)).await.unwrap();
+    assert!(paused.commit().await.is_err());
+
+    let mut stale = pool.begin().await.unwrap();
+    rewards.join(&mut stale).grant(42, "third", GOLD).await.unwrap();
+    let refused = rewards.fence(&mut stale, fence(1)).await;
+    assert!(matches!(refused, Err(RewardError::StaleToken { .. })));
+    // PostgreSQL answers the commit of an aborted transaction with a rollback.
+    drop(stale.commit().await);
+    assert_eq!(balance(&url, "gold").await, 500);
+}
+
+#[tokio::test]
+async fn a_hundred_callers_that_hang_up_share_two_connections() {
+    if !installed_or_skip() {
+        return;
+    }
+    let (url, _, rewards) = shop().await;
+    let callers = (0..100).map(|caller| {
+        let grant = rewards.grant(caller % 50, format!("quest:{caller}"), GOLD);
+        async move {
+            drop(tokio::time::timeout(Duration::from_millis(3 * caller), grant.clone()).await);
+            assert!(grant.await.unwrap().fenced);
+        }
+    });
+    JoinSet::from_iter(callers).join_all().await;
+    let paid = execute(&url, "SELECT count(*) FROM wallet WHERE balance = 1000").await;
+    assert_eq!(paid.unwrap(), ["50"]);
+}
+
+#[tokio::test]
+async fn a_named_schema_is_quoted_and_a_blocked_void_is_retried() {
+    if !installed_or_skip() {
+        return;
+    }
+    let (url, pool) = database(2).await;
+    assert!(SqlxLedger::in_schema(pool.clone(), "").is_err());
+    let rewards = Rewards::unfenced(SqlxLedger::in_schema(pool.clone(), "Our \"Game\"").unwrap());
+    rewards.ledger().install_schema().await.unwrap();
+    let mut tx = pool.begin().await.unwrap();
+    rewards.join(&mut tx).grant(42, "pack", GOLD).await.unwrap();
+
+    let commit_after_two_tries = async {
+        let waiting = "SELECT query_start FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'";
+        let mut tries = std::collections::BTreeSet::new();
+        while tries.len() < 2 {
+            tries.extend(execute(&url, waiting).await.unwrap());
+        }
+        tx.commit().await.unwrap();
+        Ok(())
+    };
+    let (voided, ()) =
+        tokio::try_join!(rewards.void_event(42, "pack", "refunded"), commit_after_two_tries).unwrap();
+    assert_eq!(voided.reversals, 1);
+}

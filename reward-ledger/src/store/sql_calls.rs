@@ -1,0 +1,356 @@
+//! The calls of [`Rewards`](crate::Rewards) as calls of the ledger's public SQL functions, for any driver.
+//!
+//! Arguments are text and rows are JSON, so a driver needs to know no other type.
+
+use std::collections::BTreeMap;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use lease_core::LeaseName;
+use serde::de::{DeserializeOwned, Error as _};
+use serde::{Deserialize, Deserializer};
+use serde_json::json;
+use tokio::sync::Semaphore;
+
+use super::rewards::Decided;
+use crate::clock::monotonic_now;
+use crate::core::ConflictSubject;
+use crate::error::{Cause, Certainty, StorageFailure, StoreError};
+use crate::reward_error::RewardError;
+use crate::types::{
+    Amounts, Authority, Claim, ClaimId, InvalidField, Reason, RewardDelivery, RewardOutcome, RewardRecord,
+    RewardResult, UnixMillis, VoidResult,
+};
+
+pub(crate) const FIND_LEDGER: &str = include_str!("../../sql/find_ledger.sql");
+/// Where the clients create a ledger.
+pub(crate) const DEFAULT_SCHEMA: &str = "ledger";
+pub(crate) const ACTION: &str = "call a ledger function";
+/// How long a call waits while another transaction holds its locks.
+pub(crate) const BLOCKED_MAX: Duration = Duration::from_secs(5);
+/// The server truncates longer identifiers.
+const SCHEMA_BYTES_MAX: usize = 63;
+
+const APPLY: &str = "ledger_grant_many($1::text::jsonb)";
+const VOID_EVENT: &str =
+    "ledger_void_event($1::text, $2, $3, coalesce($4, current_setting('lock_timeout'))::interval)";
+const VOID_SOURCE: &str =
+    "ledger_void_source_key($1, $2, coalesce($3, current_setting('lock_timeout'))::interval)";
+const GET: &str = "ledger_get($1::text, $2)";
+const OWED: &str = "ledger_owed($1, $2, $3)";
+
+pub(crate) type Arguments<'a> = &'a [Option<&'a str>];
+pub(crate) type RowsFuture<'a, E> = Pin<Box<dyn Future<Output = Result<Vec<String>, E>> + Send + 'a>>;
+
+/// A connection whose statements fail with `E`.
+pub(crate) trait Driver<E>: Send {
+    /// Runs the [`statement`] of a function.
+    fn call<'a>(&'a mut self, function: &'a str, arguments: Arguments<'a>) -> RowsFuture<'a, E>;
+}
+
+/// What a void cancels.
+#[derive(Clone, Copy)]
+pub(crate) enum Subject<'a> {
+    /// A player and an event id.
+    Event(&'a str, &'a str),
+    Source(&'a str),
+}
+
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum ApplyRow {
+    Refused {
+        error_code: String,
+        error_constraint: Option<String>,
+        error_message: String,
+    },
+    Done {
+        outcome: RewardOutcome,
+        claim_id: Option<ClaimId>,
+        delivery: Option<RewardDelivery>,
+        #[serde(deserialize_with = "amounts")]
+        balances: Amounts,
+    },
+    Other {
+        outcome: String,
+    },
+}
+
+#[derive(Deserialize)]
+struct VoidRow {
+    reversals: u64,
+    delivery: Option<RewardDelivery>,
+    #[serde(deserialize_with = "amounts")]
+    balances: Amounts,
+    problem: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct EventRow {
+    status: String,
+    claim_id: Option<ClaimId>,
+    #[serde(deserialize_with = "amounts")]
+    items: Amounts,
+    source_key: Option<String>,
+    metadata: Option<BTreeMap<String, String>>,
+    granted_at_ms: Option<UnixMillis>,
+    delivery: Option<RewardDelivery>,
+    reason: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct OwedRow {
+    item: String,
+    amount: i64,
+}
+
+pub(crate) fn statement(quoted_schema: &str, function: &str) -> String {
+    format!("SELECT to_json(result)::text FROM {quoted_schema}.{function} result")
+}
+
+/// Repeats a call while it is blocked, and tells it for how long it has been. Repeats share `turn`, so that they leave
+/// connections to other calls.
+pub(crate) async fn retry_blocked<T, F>(turn: &Semaphore, send: impl Fn(Duration) -> F) -> Decided<T>
+where
+    F: Future<Output = Decided<T>>,
+{
+    let mut result = send(Duration::ZERO).await;
+    let (since, mut last_tries) = (monotonic_now(), 0);
+    // A try can end an earlier holder, so another one follows even if the time has run out.
+    while matches!(result, Err(RewardError::Blocked { .. })) && last_tries < 2 {
+        let _turn = turn.acquire().await;
+        let blocked = monotonic_now() - since;
+        last_tries += u8::from(blocked >= BLOCKED_MAX);
+        result = send(blocked).await;
+    }
+    result
+}
+
+/// Tries a grant or a spend once, waiting 100 ms for each lock. A refusal leaves the transaction usable.
+pub(crate) async fn apply<E: From<RewardError>>(
+    driver: &mut dyn Driver<E>,
+    claims: &[Claim],
+    authority: &Authority,
+    blocked: Duration,
+) -> Result<RewardResult, E> {
+    let request = request(claims, authority, blocked)?;
+    let rows = driver.call(APPLY, &[Some(&request)]).await?;
+    let error = match decode(rows.first())? {
+        ApplyRow::Done {
+            outcome,
+            claim_id,
+            delivery,
+            balances,
+        } => {
+            let fenced = *authority != Authority::Unfenced;
+            return Ok(RewardResult {
+                outcome,
+                claim_id,
+                delivery,
+                balances,
+                fenced,
+            });
+        }
+        ApplyRow::Refused {
+            error_code,
+            error_constraint,
+            error_message,
+        } => refusal(&error_code, error_constraint.as_deref(), &error_message)
+            .unwrap_or_else(|| failure(Certainty::NotApplied, error_message)),
+        ApplyRow::Other { outcome } if outcome == "blocked" => blocked_error(),
+        ApplyRow::Other { outcome } => failure(
+            Certainty::Unknown,
+            format!("invalid result with the outcome {outcome}"),
+        ),
+    };
+    Err(error.into())
+}
+
+/// The argument of `ledger_grant_many`.
+fn request(claims: &[Claim], authority: &Authority, blocked: Duration) -> Decided<String> {
+    let first = claims
+        .first()
+        .ok_or_else(|| failure(Certainty::NotApplied, "the request has no entry"))?;
+    let (mut cost, mut items) = (BTreeMap::new(), BTreeMap::new());
+    for claim in claims {
+        let entries = if claim.is_cost() { &mut cost } else { &mut items };
+        entries.insert(claim.item.as_str(), claim.amount.to_string());
+    }
+    let mut fields = BTreeMap::from([
+        ("player", json!(first.player)),
+        ("event", json!(first.event)),
+        ("items", json!(items)),
+        ("source_key", json!(first.extras.source_key)),
+        ("source_once", json!(first.extras.source_once)),
+        // The request's builder has checked the event id.
+        ("allow_random_look", json!(true)),
+        ("blocked_ms", json!(blocked.as_millis())),
+    ]);
+    if !cost.is_empty() {
+        fields.insert("cost", json!(cost));
+    }
+    if !first.extras.metadata.is_empty() {
+        fields.insert("metadata", json!(first.extras.metadata));
+    }
+    if let Authority::Fenced(fence) = authority {
+        fields.insert("resource", json!(resource_text(&fence.resource)?));
+        fields.insert("token", json!(fence.token.get()));
+    } else {
+        fields.insert("unfenced", json!(true));
+    }
+    Ok(json!([fields]).to_string())
+}
+
+pub(crate) fn resource_text(name: &LeaseName) -> Decided<&str> {
+    let (what, problem) = ("resource", "must be UTF-8 on PostgreSQL");
+    str::from_utf8(name.as_bytes()).map_err(|_| InvalidField::Format { what, problem }.into())
+}
+
+/// Without `wait`, the transaction's lock timeout applies.
+pub(crate) async fn void<E: From<RewardError>>(
+    driver: &mut dyn Driver<E>,
+    subject: Subject<'_>,
+    reason: &Reason,
+    wait: Option<Duration>,
+) -> Result<VoidResult, E> {
+    let wait = wait.map(|wait| format!("{}ms", wait.as_millis()));
+    let (function, mut arguments) = match subject {
+        Subject::Event(player, event) => (VOID_EVENT, vec![Some(player), Some(event)]),
+        Subject::Source(key) => (VOID_SOURCE, vec![Some(key)]),
+    };
+    arguments.extend([Some(reason.as_str()), wait.as_deref()]);
+    let rows = driver.call(function, &arguments).await?;
+    let row: VoidRow = decode(rows.first())?;
+    Ok(VoidResult {
+        owed: owed(driver, row.delivery, subject).await?,
+        was_granted: row.delivery.is_some(),
+        reversals: row.reversals,
+        delivery: row.delivery,
+        balances: row.balances,
+        problem: row.problem,
+    })
+}
+
+pub(crate) async fn get<E: From<RewardError>>(
+    driver: &mut dyn Driver<E>,
+    player: &str,
+    event: &str,
+) -> Result<Option<RewardRecord>, E> {
+    let rows = driver.call(GET, &[Some(player), Some(event)]).await?;
+    if rows.is_empty() {
+        return Ok(None);
+    }
+    let row: EventRow = decode(rows.first())?;
+    let mut record = RewardRecord {
+        owed: owed(driver, row.delivery, Subject::Event(player, event)).await?,
+        voided: row.status == "voided",
+        claim_id: row.claim_id,
+        source_key: row.source_key,
+        metadata: row.metadata.unwrap_or_default(),
+        granted_at: row.granted_at_ms,
+        delivery: row.delivery,
+        reason: row.reason,
+        ..RewardRecord::default()
+    };
+    for (item, amount) in row.items {
+        record.add_entry(item, amount);
+    }
+    Ok(Some(record))
+}
+
+async fn owed<E: From<RewardError>>(
+    driver: &mut dyn Driver<E>,
+    delivery: Option<RewardDelivery>,
+    subject: Subject<'_>,
+) -> Result<Amounts, E> {
+    let mut sums = Amounts::new();
+    if delivery != Some(RewardDelivery::DeadLetter) {
+        return Ok(sums);
+    }
+    let arguments = match subject {
+        Subject::Event(player, event) => [Some(player), Some(event), None],
+        Subject::Source(key) => [None, None, Some(key)],
+    };
+    for row in driver.call(OWED, &arguments).await? {
+        let OwedRow { item, amount } = decode(Some(&row))?;
+        if amount < 0 {
+            let sum = sums.entry(item).or_default();
+            *sum = sum.saturating_sub(amount);
+        }
+    }
+    Ok(sums)
+}
+
+fn decode<T: DeserializeOwned>(row: Option<&String>) -> Decided<T> {
+    let row = row.ok_or_else(|| failure(Certainty::Unknown, "the server returned no row"))?;
+    serde_json::from_str(row).map_err(|error| failure(Certainty::Unknown, error))
+}
+
+/// Reads null, or an object whose values are decimal strings.
+fn amounts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Amounts, D::Error> {
+    let texts = Option::<BTreeMap<String, String>>::deserialize(deserializer)?;
+    let mut amounts = Amounts::new();
+    for (item, text) in texts.unwrap_or_default() {
+        amounts.insert(item, text.parse().map_err(D::Error::custom)?);
+    }
+    Ok(amounts)
+}
+
+/// The refusal that an SQLSTATE stands for, or `None` for a failure.
+pub(crate) fn refusal(code: &str, constraint: Option<&str>, message: &str) -> Option<RewardError> {
+    let problem = message.to_owned();
+    Some(match (code, constraint) {
+        ("FN001", _) => RewardError::StaleToken { problem },
+        ("FN003", Some("void")) => RewardError::Voided { problem },
+        ("FN003", Some("source_key")) => RewardError::Conflict {
+            subject: ConflictSubject::SourceKey,
+            problem,
+        },
+        ("FN003", _) => RewardError::Conflict {
+            subject: ConflictSubject::Event,
+            problem,
+        },
+        ("FN007", _) => RewardError::Blocked { problem },
+        ("FN008", _) => RewardError::Rejected { problem },
+        ("FN010", item) => RewardError::InsufficientBalance {
+            item: item.unwrap_or_default().to_owned(),
+        },
+        ("55000", Some("spends")) => RewardError::NoBalances { problem },
+        _ if code == "23514" || code.starts_with("22") => RewardError::Invalid { problem },
+        _ => return None,
+    })
+}
+
+pub(crate) fn blocked_error() -> RewardError {
+    let problem = "another transaction has blocked the call; nothing was stored".to_owned();
+    RewardError::Blocked { problem }
+}
+
+pub(crate) fn failure(certainty: Certainty, cause: impl Into<Cause>) -> RewardError {
+    let failure = Arc::new(StorageFailure::Database {
+        action: ACTION,
+        source: cause.into(),
+    });
+    RewardError::Store(StoreError::Unavailable { certainty, failure })
+}
+
+pub(crate) fn check_schema_name(name: &str) -> Result<(), String> {
+    if !(1..=SCHEMA_BYTES_MAX).contains(&name.len())
+        || name.contains('\0')
+        || name.trim() != name
+        || name.starts_with("pg_")
+        || name == "$user"
+    {
+        return Err(format!(
+            "invalid schema name {name:?}; use 1 to {SCHEMA_BYTES_MAX} bytes without surrounding spaces, \
+             and not the reserved $user or pg_*"
+        ));
+    }
+    Ok(())
+}
+
+/// Quotes an SQL identifier.
+pub(crate) fn quoted(name: &str) -> String {
+    format!("\"{}\"", name.replace('"', "\"\""))
+}
