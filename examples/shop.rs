@@ -3,8 +3,6 @@
 //! Start a lease store, then run `cargo run --release --example shop -- 127.0.0.1:7420 shop-data 127.0.0.1:3000`. Every
 //! request can be repeated. A real shop must also authenticate its players and its payment provider.
 
-use std::error::Error;
-
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::routing::{get, post};
@@ -17,7 +15,7 @@ type Reply<T> = Result<Json<T>, (StatusCode, String)>;
 type PlayerPath = Path<(u64, String)>;
 
 #[tokio::main]
-async fn main() -> Result<(), Box<dyn Error>> {
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let [_, servers, dir, listen] = &Vec::from_iter(std::env::args())[..] else {
         return Err("usage: shop LEASE_SERVERS DATA_DIR LISTEN_ADDRESS".into());
     };
@@ -57,11 +55,7 @@ async fn balance(rewards: State<Rewards>, Path((player, item)): PlayerPath) -> R
 }
 
 fn reply<T>(result: Result<T, RewardError>) -> Reply<T> {
-    result.map(Json).map_err(|error| {
-        let status = match error.is_retryable() || matches!(error, RewardError::Store(_)) {
-            true => StatusCode::SERVICE_UNAVAILABLE,
-            false => StatusCode::UNPROCESSABLE_ENTITY,
-        };
-        (status, error.to_string())
-    })
+    let status = |error: &RewardError| error.http_status().try_into().unwrap_or(StatusCode::BAD_GATEWAY);
+    let refusal = |error| (status(&error), error.to_string());
+    result.map(Json).map_err(refusal)
 }

@@ -2,8 +2,8 @@
 # Runs the Rust examples, and checks the project's pages in a browser.
 
 # Each must finish within EXAMPLE_SECONDS_MAX. tests/tidy compares the lists with examples/.
-EXAMPLES=(duplicate_reward embedded_store guarded_worker item_trade protection_ladder)
-# Examples that serve until they are stopped: built only.
+EXAMPLES=(duplicate_reward embedded_store first_reward guarded_worker item_trade protection_ladder)
+# Examples that serve until they are stopped.
 SERVERS=(item_server payment_gateway shop)
 EXAMPLE_SECONDS_MAX=120
 PAGES=target/pages
@@ -15,12 +15,33 @@ run_examples() {
     mkdir -p "$PAGES"
     for name in "${EXAMPLES[@]}"; do
         printf '\n>>> cargo run --example %s\n' "$name"
+        if [[ $name == first_reward ]]; then
+            first_reward
+            continue
+        fi
         arguments=()
         [[ $name != protection_ladder ]] || arguments=(--html "$PAGES/ladder.html")
         bounded "$LEASE_TEST_PROGRAMS/examples/$name" ${arguments[@]+"${arguments[@]}"}
     done
+    shop
     pages
-    printf '\n%d examples ran, %d were only built\n' "${#EXAMPLES[@]}" "${#SERVERS[@]}"
+    printf '\n%d examples ran, and %d servers were built\n' "${#EXAMPLES[@]}" "${#SERVERS[@]}"
+}
+
+# The second run finds the data of the first.
+first_reward() (
+    data=$(mktemp -d)
+    trap 'rm -rf "$data"' EXIT
+    for _ in 1 2; do
+        bounded env -C "$data" "$LEASE_TEST_PROGRAMS/examples/first_reward" >"$data/printed"
+        printf '%s\n' "refused: worker A's lease is stale" "balance: 500 gold" | diff - "$data/printed"
+    done
+)
+
+shop() {
+    need_python "it sends the shop's requests" || return 0
+    printf '\n>>> the shop, with dropped requests and kills\n'
+    bounded python3 -B tests/clients/shop.py "$LEASE_TEST_PROGRAMS/examples/shop"
 }
 
 # The page that protection_ladder writes and a node's dashboard, in a browser: narrow and wide, light and dark.

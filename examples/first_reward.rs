@@ -1,0 +1,35 @@
+//! A worker stalls past its lease, and its late reward is refused. It needs no server.
+//!
+//! `cargo run --release --example first_reward`
+
+#![expect(clippy::print_stdout, reason = "the example prints its result")]
+
+use fence_client::{FenceClient, ShortDurations as _};
+use lease_store::{LeaseStore, StoreConfig};
+use reward_ledger::{Ledger, RewardError, Rewards, SledStore};
+
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let store = LeaseStore::start(StoreConfig::in_directory("target/demo/leases")).await?;
+    let client = FenceClient::embedded(store.clone())?;
+    let ledger = Ledger::open(SledStore::open("target/demo/ledger")?);
+    ledger.keep_balances().await?;
+    let rewards = Rewards::new(ledger, client.clone());
+
+    // Worker A takes the player's lease, reads rank 2, and stalls: its renewals stop.
+    let request = client.lease("lock:player-42").ttl(2.secs()).wait(30.secs());
+    let stalled = request.maximum_hold(1.secs()).acquire().await?;
+
+    // Worker B gets the lease once it expires, and pays for the final rank.
+    rewards.grant(42, "s34:rank-3", [("gold", 500)]).await?;
+
+    // A wakes up. Its event id is new, so a unique key would let it pay too.
+    let late = rewards.grant(42, "s34:rank-2", [("gold", 900)]);
+    if let Err(RewardError::StaleToken { .. }) = late.fence(stalled.fence()).await {
+        println!("refused: worker A's lease is stale");
+    }
+    println!("balance: {} gold", rewards.balance(42, "gold").await?);
+
+    client.settle(5.secs()).await;
+    Ok(store.shutdown().await?)
+}
