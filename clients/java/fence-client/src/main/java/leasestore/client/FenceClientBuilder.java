@@ -151,7 +151,7 @@ public final class FenceClientBuilder {
         SSLContext context = tls == null && Boolean.TRUE.equals(parsed.tls) ? defaultTls() : tls;
         return new FenceClient(new Settings(parsed.addresses, greeting, context, owner == null ? uniqueOwner() : owner,
             defaultTtl, requestTimeout, operationTimeout, closeTimeout, maxWaiters, clock, clusterId,
-            resolver, new Listeners(List.copyOf(listeners))));
+            new HostNames(resolver, clock), new Listeners(List.copyOf(listeners))));
     }
 
     /**

@@ -1,0 +1,107 @@
+package leasestore.client;
+
+import java.net.InetAddress;
+import java.net.UnknownHostException;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.TimeUnit;
+import java.util.stream.Stream;
+
+/**
+ * Resolves a client's host names, and falls back to the last good answer while DNS is slow or failing.
+ *
+ * <p>The JVM caches an answer for 30 s, in which every node can move, and has no call that skips its cache. But the cache
+ * compares names exactly, whereas DNS ignores case (RFC 4343). So a name is also looked up in a case that changes with time.
+ */
+final class HostNames implements Dialer.Resolver {
+    /** How long a connection waits for a look-up when an earlier answer is available. */
+    private static final long REFRESH_WITHIN_MS = 50;
+    /** Bounds a host's entries in the JVM's cache. */
+    private static final int MAX_VARIED_LETTERS = 8;
+    /** Each spelling is used for at least this long, which bounds the rate of DNS queries. */
+    private static final long MIN_TURN = 250 * Clock.MILLISECOND;
+    /** A spelling returns only after the JVM's default cache has dropped it. */
+    private static final long MIN_CYCLE = 32 * Clock.SECOND;
+
+    private final Dialer.Resolver jvm;
+    private final Clock clock;
+    private final Map<String, Host> hosts = new ConcurrentHashMap<>();
+
+    HostNames(Dialer.Resolver jvm, Clock clock) {
+        this.jvm = jvm;
+        this.clock = clock;
+    }
+
+    @Override
+    public InetAddress[] resolve(String name) throws UnknownHostException {
+        boolean isLiteral = name.contains(":") || name.chars().noneMatch(Character::isLetter);
+        return isLiteral ? jvm.resolve(name) : hosts.computeIfAbsent(name, Host::new).resolve();
+    }
+
+    /** The bits of the current turn's number select the letters that are upper case. */
+    static String spellingAt(String name, long now) {
+        long spellings = 1L << Math.min(name.chars().filter(Character::isLetter).count(), MAX_VARIED_LETTERS);
+        long bits = Math.floorMod(now / Math.max(MIN_TURN, MIN_CYCLE / spellings), spellings);
+        char[] spelling = name.toCharArray();
+        for (int i = 0; i < spelling.length; i++) {
+            if (Character.isLetter(spelling[i])) {
+                spelling[i] = bits % 2 == 1 ? Character.toUpperCase(spelling[i]) : Character.toLowerCase(spelling[i]);
+                bits /= 2;
+            }
+        }
+        return new String(spelling);
+    }
+
+    private final class Host {
+        private final String name;
+        /** Some resolvers do not ignore case, such as musl's for the hosts file. */
+        private final Lookup asWritten = new Lookup();
+        private final Lookup respelled = new Lookup();
+
+        Host(String name) {
+            this.name = name;
+        }
+
+        InetAddress[] resolve() throws UnknownHostException {
+            CompletableFuture<Void> first = asWritten.refresh(name);
+            CompletableFuture<Void> both = CompletableFuture.allOf(first, respelled.refresh(spellingAt(name, clock.now())));
+            both.copy().completeOnTimeout(null, REFRESH_WITHIN_MS, TimeUnit.MILLISECONDS).join();
+            if (known().length == 0) {
+                first.join();
+            }
+            InetAddress[] addresses = known();
+            if (addresses.length == 0) {
+                throw new UnknownHostException(asWritten.failure);
+            }
+            return addresses;
+        }
+
+        private InetAddress[] known() {
+            return Stream.concat(asWritten.lastGood.stream(), respelled.lastGood.stream()).distinct().toArray(InetAddress[]::new);
+        }
+    }
+
+    /** Runs one look-up at a time, in the background. */
+    private final class Lookup {
+        volatile List<InetAddress> lastGood = List.of();
+        volatile String failure;
+        private CompletableFuture<Void> running;
+
+        synchronized CompletableFuture<Void> refresh(String spelling) {
+            if (running == null || running.isDone()) {
+                running = CompletableFuture.runAsync(() -> run(spelling), Threads.POOL);
+            }
+            return running;
+        }
+
+        private void run(String spelling) {
+            try {
+                lastGood = List.of(jvm.resolve(spelling));
+            } catch (UnknownHostException | RuntimeException error) {
+                failure = error.getMessage();
+            }
+        }
+    }
+}
