@@ -35,7 +35,6 @@
         <module>../../examples/java/payments</module>
         <module>../../examples/java/toss</module>
         <module>../../examples/java/from-redis</module>
-        <module>../../examples/workers/java</module>
       </modules>
     </profile>
     <profile>

@@ -1,3 +1,5 @@
+package leasestore.compat;
+
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -13,20 +15,24 @@ import java.sql.SQLException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Objects;
+import java.util.UUID;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.TimeUnit;
-import leasestore.junit.LeaseStoreExtension;
+import leasestore.client.TestStore;
+import leasestore.ledger.Ledger;
+import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
-import org.junit.jupiter.api.extension.RegisterExtension;
 
 /** Runs workers as processes and plays the gateway, so it decides where each worker is when it loses its lease. */
 @EnabledIfEnvironmentVariable(named = "JDBC_URL", matches = ".+")
 class TakeoverTest {
-    @RegisterExtension
-    static final LeaseStoreExtension STORE = new LeaseStoreExtension();
+    private static final TestStore STORE = TestStore.start();
+    private static final String SCHEMA = "takeover_" + UUID.randomUUID().toString().replace("-", "");
+    private static final String URL = System.getenv("JDBC_URL") + "&currentSchema=" + SCHEMA;
 
     private final BlockingQueue<HttpExchange> requests = new LinkedBlockingQueue<>();
     private final HttpServer gateway = HttpServer.create(new InetSocketAddress("127.0.0.1", 0), 0);
@@ -35,6 +41,18 @@ class TakeoverTest {
     TakeoverTest() throws IOException {
         gateway.createContext("/charges", requests::add);
         gateway.start();
+    }
+
+    @BeforeAll
+    static void install() throws SQLException {
+        execute(Ledger.schemaSql(SCHEMA));
+        execute("CREATE TABLE paid_order (id text PRIMARY KEY, amount bigint NOT NULL)");
+    }
+
+    @AfterAll
+    static void remove() throws SQLException {
+        STORE.close();
+        execute("DROP SCHEMA " + SCHEMA + " CASCADE");
     }
 
     @AfterEach
@@ -65,7 +83,7 @@ class TakeoverTest {
 
     @Test
     void aWorkerThatLostItsLeaseDoesNotCharge() throws Exception {
-        query("SELECT ledger.ledger_payment_start('lock:order-order-2', 1, 'order-2', 'EUR-cent', 4900, 'attempt-3')");
+        query("SELECT ledger_payment_start('lock:order-order-2', 1, 'order-2', 'EUR-cent', 4900, 'attempt-3')");
         Process worker = worker("order-2");
         HttpExchange status = request("GET /charges/attempt-3");
         try (var store = new Socket("127.0.0.1", Integer.parseInt(STORE.address().split(":")[1]))) {
@@ -82,7 +100,7 @@ class TakeoverTest {
         Process worker = worker("order-3");
         HttpExchange charge = request("POST /charges");
         String attempt = charge.getRequestHeaders().getFirst("Idempotency-Key");
-        query("SELECT ledger.ledger_payment_report('lock:order-order-3', " + Long.MAX_VALUE + ", '" + attempt + "', 'failed')");
+        query("SELECT ledger_payment_report('lock:order-order-3', " + Long.MAX_VALUE + ", '" + attempt + "', 'failed')");
         reply(charge, 200);
         assertEquals("stale", outcome(worker), "a worker whose successor has reported");
         assertEquals(attempt + " failed t", payments("order-3"), "the order's payments");
@@ -90,11 +108,12 @@ class TakeoverTest {
 
     private Process worker(String order) throws IOException {
         var builder = new ProcessBuilder(Path.of(System.getProperty("java.home"), "bin", "java").toString(), "-XX:TieredStopAtLevel=1",
-            "-XX:+UseSerialGC", "-cp", System.getProperty("java.class.path"), "PaymentWorker", order, "4900");
-        builder.environment().put("DATABASE_URL", System.getenv("JDBC_URL"));
+            "-XX:+UseSerialGC", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
+            "-cp", System.getProperty("java.class.path"), PaymentWorker.class.getName(), order, "4900");
+        builder.environment().put("DATABASE_URL", URL);
+        builder.environment().put("LEDGER_SCHEMA", SCHEMA);
         builder.environment().put("LEASE_STORE_ADDRESSES", STORE.address());
         builder.environment().put("GATEWAY_URL", "http://127.0.0.1:" + gateway.getAddress().getPort() + "/charges");
-        builder.environment().put("LEASE_TTL_MS", "6000");
         Process worker = builder.start();
         workers.add(worker);
         return worker;
@@ -125,11 +144,17 @@ class TakeoverTest {
 
     private static String payments(String order) throws SQLException {
         return query("SELECT string_agg(concat_ws(' ', attempt_id, status, contradicted_at_ms IS NOT NULL), ', ') "
-            + "FROM ledger.payment_attempt WHERE order_id = '" + order + "'");
+            + "FROM payment_attempt WHERE order_id = '" + order + "'");
+    }
+
+    private static void execute(String sql) throws SQLException {
+        try (var connection = DriverManager.getConnection(URL)) {
+            connection.createStatement().execute(sql);
+        }
     }
 
     private static String query(String sql) throws SQLException {
-        try (var connection = DriverManager.getConnection(System.getenv("JDBC_URL"));
+        try (var connection = DriverManager.getConnection(URL);
              var rows = connection.createStatement().executeQuery(sql)) {
             rows.next();
             return rows.getString(1);

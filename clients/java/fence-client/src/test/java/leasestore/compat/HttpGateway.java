@@ -1,3 +1,5 @@
+package leasestore.compat;
+
 import java.io.IOException;
 import java.net.URI;
 import java.net.http.HttpClient;
@@ -9,7 +11,8 @@ import leasestore.ledger.GatewayResult;
 import leasestore.ledger.Payment;
 import leasestore.ledger.PaymentGateway;
 
-/** A client of the mock gateway in examples/payment_gateway.rs. */
+/** A client of the gateway that {@link TakeoverTest} plays. */
+@SuppressWarnings("deprecation")
 record HttpGateway(String url) implements PaymentGateway {
     private static final HttpClient HTTP = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).build();
 

@@ -1,6 +1,7 @@
+package leasestore.compat;
+
 import java.time.Duration;
 import java.util.Locale;
-import java.util.Objects;
 import leasestore.client.FenceClient;
 import leasestore.client.LeaseHeldException;
 import leasestore.client.LeaseLostException;
@@ -9,22 +10,18 @@ import leasestore.ledger.Payments;
 import leasestore.ledger.StaleTokenException;
 import org.postgresql.ds.PGSimpleDataSource;
 
-/** Pays an order once, even if a worker pauses for longer than its lease's TTL. */
-public final class PaymentWorker {
+/** Pays an order with the calls of 0.3.0, and prints the outcome. Arguments: the order and the amount. */
+@SuppressWarnings("deprecation")
+final class PaymentWorker {
     private PaymentWorker() {}
 
     public static void main(String[] args) {
-        if (args.length != 2 || !args[1].matches("\\d{1,18}")) {
-            System.err.println("usage: PaymentWorker ORDER AMOUNT");
-            System.exit(2);
-        }
         var database = new PGSimpleDataSource();
-        database.setUrl(required("DATABASE_URL"));
-        var gateway = new HttpGateway(required("GATEWAY_URL"));
-        Duration ttl = Duration.ofMillis(Long.parseLong(System.getenv().getOrDefault("LEASE_TTL_MS", "10000")));
+        database.setUrl(System.getenv("DATABASE_URL"));
+        var gateway = new HttpGateway(System.getenv("GATEWAY_URL"));
 
-        try (FenceClient client = FenceClient.connect(required("LEASE_STORE_ADDRESSES"))) {
-            Payments payments = Ledger.create(client, database).ttl(ttl)
+        try (FenceClient client = FenceClient.connect(System.getenv("LEASE_STORE_ADDRESSES"))) {
+            Payments payments = Ledger.create(client, database).schema(System.getenv("LEDGER_SCHEMA")).ttl(Duration.ofSeconds(6))
                 .payments(gateway, (tx, payment) -> tx.update("INSERT INTO paid_order VALUES (?, ?)", payment.order(), payment.amount()));
             System.out.println(pay(payments, args[0], Long.parseLong(args[1])));
         }
@@ -40,9 +37,5 @@ public final class PaymentWorker {
         } catch (StaleTokenException stale) {
             return "stale";
         }
-    }
-
-    private static String required(String variable) {
-        return Objects.requireNonNull(System.getenv(variable), variable + " is not set; see README.md");
     }
 }
