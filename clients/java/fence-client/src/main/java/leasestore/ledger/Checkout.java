@@ -33,8 +33,8 @@ public final class Checkout {
         void record(LedgerTransaction tx, PaymentAttempt attempt) throws SQLException;
     }
 
-    /** The last two may be null. {@link Payments} has a check instead of a pricer. */
-    record Callbacks(Gateway gateway, Pricer pricer, Recorder approval, Recorder decline, Payments.OrderCheck check) {}
+    /** The decline may be null. So may the pricer, if the runs do not use it. */
+    record Callbacks(Gateway gateway, Pricer pricer, Recorder approval, Recorder decline, PaymentRun.Factory runs) {}
 
     private final Ledger ledger;
     private final Callbacks callbacks;
@@ -52,7 +52,7 @@ public final class Checkout {
     /** Sets the write for a declined or cancelled attempt. */
     public Checkout recordDecline(Recorder decline) {
         Objects.requireNonNull(decline, "decline");
-        return new Checkout(ledger, new Callbacks(callbacks.gateway, callbacks.pricer, callbacks.approval, decline, callbacks.check), kind, leaseName);
+        return new Checkout(ledger, new Callbacks(callbacks.gateway, callbacks.pricer, callbacks.approval, decline, callbacks.runs), kind, leaseName);
     }
 
     /** Separates these orders from others with the same ids, by a name such as {@code topup}. */
@@ -81,7 +81,8 @@ public final class Checkout {
     /**
      * Charges the order unless it is paid, continuing an open attempt if there is one.
      *
-     * @param data stored with a new attempt, such as the token of a card; a pending attempt with other data is cancelled first
+     * @param data stored with a new attempt, such as the token of a card; an open attempt with other data must fail
+     *     or be cancelled first, and until then the result is {@linkplain CheckoutResult#blocked() blocked}
      * @throws ConflictException if the order's active attempt has another price or lease name
      * @throws LeaseLostException if the lease was lost before the charge
      * @throws StaleTokenException if a later holder has taken over
@@ -107,7 +108,7 @@ public final class Checkout {
 
     /** Reads an order's attempts, oldest first. */
     public List<PaymentAttempt> attempts(String order) {
-        return read("ledger_order_payments(?, ?)", order, kind);
+        return ledger.readAttempts("ledger_order_payments(?, ?)", order, kind);
     }
 
     /** Gives up recording a charge, as after its refund. Returns false unless the attempt was unrecorded. */
@@ -118,12 +119,13 @@ public final class Checkout {
     /**
      * Continues the open attempts of at least this age, and returns a result for each. It neither starts an attempt
      * nor waits for a lease. A failure is logged, and does not stop the other attempts; an interrupt does.
+     * After its first hour, an unresolved attempt is left out until its next look-up is due.
      */
     public List<CheckoutResult> finishAbandoned(Duration olderThan) {
         refuseInTransaction();
         long millis = Ledger.notNegative("the age", olderThan).toMillis();
         var results = new ArrayList<CheckoutResult>();
-        for (PaymentAttempt attempt : read("ledger_open_payments(? * interval '1 millisecond')", millis)) {
+        for (PaymentAttempt attempt : ledger.readAttempts("ledger_due_payments(? * interval '1 millisecond')", millis)) {
             if (Thread.currentThread().isInterrupted()) {
                 break;
             }
@@ -139,10 +141,10 @@ public final class Checkout {
         return ledger.metrics().measure("payment." + request.intent(), CheckoutResult::outcome, () -> {
             String own = orderLease(LedgerTransaction.complete(request.order()));
             try (ThreadLeases.Use use = leasing.take(List.of(own))) {
-                return new PaymentRun(leasing, use.lease(), callbacks, kind, price).run(request);
+                return callbacks.runs.create(leasing, use.lease(), callbacks, kind, price).run(request);
             } catch (PaymentRun.LeaseNeeded needed) {
                 try (ThreadLeases.Use use = leasing.take(List.of(needed.name, own))) {
-                    return new PaymentRun(leasing, use.lease(), callbacks, kind, price).run(request);
+                    return callbacks.runs.create(leasing, use.lease(), callbacks, kind, price).run(request);
                 }
             }
         });
@@ -159,10 +161,6 @@ public final class Checkout {
     private boolean hasOwnLease(PaymentAttempt attempt) {
         return orderLease(attempt.order()).equals(attempt.leaseName())
             || leaseName == null && defaultLease(Schema.DEFAULT.name(), keyOf(attempt.order())).equals(attempt.leaseName());
-    }
-
-    private List<PaymentAttempt> read(String function, Object... arguments) {
-        return ledger.withoutLease(tx -> tx.call(function + PaymentAttempt.COLUMNS, PaymentAttempt::read, arguments));
     }
 
     private CheckoutResult finish(PaymentAttempt attempt) {

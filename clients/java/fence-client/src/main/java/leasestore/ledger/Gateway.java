@@ -11,6 +11,24 @@ public interface Gateway {
     /** Returns how long the gateway remembers an idempotency key. With zero, a charge is never resent. */
     Duration keyLifetime();
 
+    /** Returns the age from which {@link Checkout#finishAbandoned} no longer resends a charge. By default, that is 15 minutes. */
+    default Optional<Duration> resendWindow() {
+        return Optional.empty();
+    }
+
+    /**
+     * Returns the longest time from the end of a {@link #charge} call, even one that timed out, until {@link #status} finds
+     * its effect. An attempt that is not found after that can fail. By default, it needs an operator instead.
+     */
+    default Optional<Duration> lookupLag() {
+        return Optional.empty();
+    }
+
+    /** Returns the age from which {@link Checkout#finishAbandoned} cancels a pending attempt. By default, it never does. */
+    default Optional<Duration> pendingLifetime() {
+        return Optional.empty();
+    }
+
     /** Charges with {@link PaymentAttempt#attemptId()} as the idempotency key. It can be called more than once for an attempt. */
     GatewayReply charge(PaymentAttempt attempt) throws Exception;
 

@@ -11,12 +11,18 @@ public final class GatewayReply {
     final String reference;
     final Long amount;
     final String note;
+    final String action;
 
     GatewayReply(String result, String reference, Long amount, String note) {
+        this(result, reference, amount, note, null);
+    }
+
+    private GatewayReply(String result, String reference, Long amount, String note, String action) {
         this.result = result;
         this.reference = storable(reference);
         this.amount = amount;
         this.note = storable(note);
+        this.action = action;
     }
 
     /** The attempt was charged this amount. */
@@ -29,6 +35,14 @@ public final class GatewayReply {
         return new GatewayReply("failed", reference, null, null);
     }
 
+    /**
+     * The gateway did not process this request, as after a rate limit or an invalid argument. The attempt fails unless it was
+     * sent before. Only {@link Gateway#charge} may return this, and only if it sent the request once.
+     */
+    public static GatewayReply refused() {
+        return new GatewayReply("refused", null, null, null);
+    }
+
     /** The gateway has the attempt, which can still succeed. */
     public static GatewayReply pending(String reference) {
         return new GatewayReply("pending", reference, null, null);
@@ -39,9 +53,14 @@ public final class GatewayReply {
         return new GatewayReply("unknown", reference, null, null);
     }
 
-    /** Adds a message, of which the ledger keeps 256 bytes. */
+    /** Adds a message, of which the ledger keeps 256 bytes. That of a failure is its {@link CheckoutResult#reason()}. */
     public GatewayReply note(String text) {
-        return new GatewayReply(result, reference, amount, text);
+        return new GatewayReply(result, reference, amount, text, action);
+    }
+
+    /** Adds what the buyer needs to complete a pending attempt, such as a challenge's URL. It is neither stored nor logged. */
+    public GatewayReply action(String text) {
+        return new GatewayReply(result, reference, amount, note, text);
     }
 
     @Override
@@ -56,7 +75,7 @@ public final class GatewayReply {
 
     @Override
     public String toString() {
-        return "GatewayReply[result=%s, reference=%s, amount=%s, note=%s]".formatted(fields().toArray());
+        return "GatewayReply[result=%s, reference=%s, amount=%s, note=%s]".formatted(result, reference, amount, note);
     }
 
     /** A gateway's text must not keep its result from being stored. */
@@ -65,6 +84,6 @@ public final class GatewayReply {
     }
 
     private List<Object> fields() {
-        return Arrays.asList(result, reference, amount, note);
+        return Arrays.asList(result, reference, amount, note, action);
     }
 }

@@ -1,6 +1,11 @@
 package leasestore.ledger;
 
-/** What a gateway says about an attempt. The ledger keeps the first 256 bytes of the note, such as a charge id. */
+/**
+ * What a gateway says about an attempt. The ledger keeps the first 256 bytes of the note, such as a charge id.
+ *
+ * @deprecated Use {@link GatewayReply}.
+ */
+@Deprecated(since = "0.5.0")
 public record GatewayResult(PaymentStatus status, String note) {
     /** Replaces the characters of the note that PostgreSQL cannot store, so that a note never prevents a report. */
     public GatewayResult {

@@ -1,6 +1,5 @@
 package leasestore.ledger;
 
-import java.lang.reflect.Method;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.ResultSet;
@@ -20,15 +19,13 @@ final class Jdbc {
     }
 
     private static final Logger LOG = LoggerFactory.getLogger(Jdbc.class);
-    /** Null with a driver other than pgJDBC. */
-    private static final Method SET_PREPARE_THRESHOLD = findSetPrepareThreshold();
 
     private Jdbc() {}
 
     /** Runs statements of which one returns rows. They are not prepared on the server, which a pooler may not support. */
     static <T> List<T> queryUnprepared(Connection connection, String sql, RowMapper<T> mapper, Object... parameters) throws SQLException {
         try (var statement = connection.prepareStatement(sql)) {
-            disablePreparation(statement);
+            ServerPreparation.disable(statement);
             bind(statement, parameters);
             boolean hasRows = statement.execute();
             while (!hasRows && statement.getUpdateCount() >= 0) {
@@ -92,24 +89,5 @@ final class Jdbc {
     static <C extends Enum<C>> C constant(Class<C> type, ResultSet row, String column) throws SQLException {
         String name = row.getString(column);
         return name == null ? null : Enum.valueOf(type, name.toUpperCase(Locale.ROOT));
-    }
-
-    private static void disablePreparation(PreparedStatement statement) throws SQLException {
-        if (SET_PREPARE_THRESHOLD == null || !statement.isWrapperFor(SET_PREPARE_THRESHOLD.getDeclaringClass())) {
-            return;
-        }
-        try {
-            SET_PREPARE_THRESHOLD.invoke(statement.unwrap(SET_PREPARE_THRESHOLD.getDeclaringClass()), 0);
-        } catch (ReflectiveOperationException error) {
-            throw new SQLException("cannot set the statement's prepare threshold", error);
-        }
-    }
-
-    private static Method findSetPrepareThreshold() {
-        try {
-            return Class.forName("org.postgresql.PGStatement").getMethod("setPrepareThreshold", int.class);
-        } catch (ReflectiveOperationException otherDriver) {
-            return null;
-        }
     }
 }

@@ -45,6 +45,7 @@ final class JdbcTransactions implements Transactions {
         private final Connection connection;
         private boolean restoreAutoCommit;
         private boolean committed;
+        private Runnable restore = () -> {};
 
         JdbcTransaction(Connection connection) {
             this.connection = connection;
@@ -60,6 +61,11 @@ final class JdbcTransactions implements Transactions {
         }
 
         @Override
+        public void restoreAtEnd(Runnable action) {
+            restore = action;
+        }
+
+        @Override
         public void commit(boolean despiteLoss) throws SQLException {
             connection.commit();
             committed = true;
@@ -72,6 +78,7 @@ final class JdbcTransactions implements Transactions {
                 if (!committed) {
                     connection.rollback();
                 }
+                restore.run();
                 connection.setAutoCommit(restoreAutoCommit);
             }
         }

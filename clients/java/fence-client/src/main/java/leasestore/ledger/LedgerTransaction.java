@@ -8,10 +8,8 @@ import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Savepoint;
 import java.time.Duration;
-import java.time.Instant;
 import java.util.Arrays;
 import java.util.List;
-import java.util.Locale;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.UUID;
@@ -153,25 +151,34 @@ public final class LedgerTransaction {
         return write("ledger_take_deliveries(?)", LedgerTransaction::entry, maxRows);
     }
 
-    /** Adopts the order's active attempt, or starts one. Commit before the charge. {@link Checkout} does all the steps. */
+    /**
+     * Adopts the order's active attempt, or starts one. Commit before the charge.
+     *
+     * @deprecated Use {@link Checkout#pay}.
+     */
+    @Deprecated(since = "0.5.0")
     public PaymentStart startPayment(String order, String currency, long amount) {
         return startPayment(new Payment(order, currency, amount, null));
     }
 
-    /** Like {@link #startPayment(String, String, long)}, for the attempt with the given id. */
+    /**
+     * Like {@link #startPayment(String, String, long)}, for the attempt with the given id.
+     *
+     * @deprecated Use {@link Checkout#pay}.
+     */
+    @Deprecated(since = "0.5.0")
     public PaymentStart startPayment(Payment payment) {
-        return call("ledger_payment_start(?, ?, ?::text, ?, ?, ?)",
-            row -> new PaymentStart(constant(PaymentStart.Outcome.class, row, "outcome"), row.getString("attempt_id"),
-                constant(PaymentStatus.class, row, "status"), row.getString("note"), row.getBoolean("contradicted"), row.getString("stale_approval")),
-            lease().name(), lease().token(), complete(payment.order()), payment.currency(), payment.amount(), payment.attemptId()).get(0);
+        return CompatPaymentCalls.start(this, payment);
     }
 
-    /** Records the gateway's result. Commit after every outcome. */
+    /**
+     * Records the gateway's result. Commit after every outcome.
+     *
+     * @deprecated Use {@link Checkout#notifyResult}.
+     */
+    @Deprecated(since = "0.5.0")
     public PaymentReport reportPayment(String attemptId, GatewayResult result) {
-        return call("ledger_payment_report_only(?, ?, ?::text, ?, ?)",
-            row -> new PaymentReport(constant(PaymentReport.Outcome.class, row, "outcome"), constant(PaymentStatus.class, row, "status"),
-                row.getBoolean("changed"), row.getBoolean("contradicted")),
-            lease().name(), lease().token(), attemptId, result.status().name().toLowerCase(Locale.ROOT), result.note()).get(0);
+        return CompatPaymentCalls.report(this, attemptId, result);
     }
 
     /** Runs a query with {@code ?} placeholders, and returns its rows. */
@@ -219,14 +226,6 @@ public final class LedgerTransaction {
             throw new IllegalStateException("this transaction has no lease; use Ledger.transaction or Ledger.fence");
         }
         return lease;
-    }
-
-    List<UnresolvedPayment> unresolvedPayments(Duration olderThan) {
-        return call("ledger_unresolved_payments(? * interval '1 millisecond')",
-            row -> new UnresolvedPayment(
-                new Payment(row.getString("order_id"), row.getString("currency"), row.getLong("amount"), row.getString("attempt_id")),
-                row.getString("resource"), constant(PaymentStatus.class, row, "status"), Instant.ofEpochMilli(row.getLong("started_at_ms"))),
-            olderThan.toMillis());
     }
 
     /** Checks that a transaction is open, and fences it. */

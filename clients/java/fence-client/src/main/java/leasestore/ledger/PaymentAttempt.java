@@ -18,7 +18,7 @@ public record PaymentAttempt(String attemptId, String order, String kind, String
 
     /** Follows a function that returns the column {@code payment}. */
     static final String COLUMNS = ", jsonb_to_record(payment) AS attempt (attempt_id text, order_id text, kind text, currency text, "
-        + "amount bigint, state text, gateway text, reference text, data text, note text, age_ms bigint, resource text)";
+        + "amount bigint, state text, gateway text, reference text, data text, note text, age_ms bigint, resource text, blocked boolean)";
 
     /** Returns null if the row has no attempt. */
     static PaymentAttempt read(ResultSet row) throws SQLException {
@@ -33,9 +33,5 @@ public record PaymentAttempt(String attemptId, String order, String kind, String
 
     PaymentAttempt withNote(String text) {
         return new PaymentAttempt(attemptId, order, kind, currency, amount, state, gateway, reference, data, text, age, leaseName);
-    }
-
-    Payment payment() {
-        return new Payment(order, currency, amount, attemptId, note);
     }
 }

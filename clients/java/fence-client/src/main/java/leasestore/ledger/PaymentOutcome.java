@@ -10,21 +10,21 @@ public enum PaymentOutcome {
     EXPIRED,
     /** The gateway charged another amount. An operator must resolve it. */
     MISMATCHED,
-    /** Declined or cancelled. The next payment starts a new attempt. */
+    /** Declined, refused, cancelled or never received. The next payment starts a new attempt. */
     FAILED,
     /** Charged, but the application's write has not committed. */
     UNRECORDED,
     /** Charged and recorded. */
     APPROVED,
-    /** Charged, and its recording was given up. */
+    /** Charged, and refunded or given up before it was recorded. */
     CLOSED,
     /** The gateway gave opposite results, or charged twice. An operator must settle it. */
     CONTRADICTED,
     /** The order does not await a payment, or has no attempt to continue. */
     SKIPPED,
-    /** A webhook names an attempt that this ledger has lost, or that another ledger started. */
+    /** A webhook or a reply concerns an attempt that this ledger has lost, or that another ledger started. */
     MISSING,
-    /** The open attempt belongs to another gateway, kind or lease name. */
+    /** The attempt belongs to another gateway, kind or lease name, or has paid another order with this id. */
     FOREIGN,
     /** The order has 100 failed attempts. */
     TOO_MANY,

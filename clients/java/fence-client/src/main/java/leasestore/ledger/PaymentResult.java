@@ -6,7 +6,9 @@ package leasestore.ledger;
  * @param attemptId null if no attempt is concerned
  * @param recorded whether this call ran and committed the application's write
  * @param cause the exception behind {@code UNKNOWN} or {@code ERROR}, or null
+ * @deprecated Use {@link CheckoutResult}.
  */
+@Deprecated(since = "0.5.0")
 public record PaymentResult(String order, Outcome outcome, String attemptId, boolean recorded, Exception cause) {
     /** Only {@link Payments#finishAbandoned} returns the last three. */
     public enum Outcome {

@@ -1,7 +1,6 @@
 package leasestore.ledger;
 
 import java.sql.SQLException;
-import java.time.Duration;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
@@ -10,7 +9,7 @@ import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 /** One call under an order's lease. {@code ledger_payment_step} decides each step, and this performs it. */
-final class PaymentRun {
+class PaymentRun {
     private static final Logger LOG = LoggerFactory.getLogger(PaymentRun.class);
     private static final Map<String, String> GATEWAY_METHODS = Map.of("charge", "charge", "look_up", "status", "cancel", "cancel");
 
@@ -35,16 +34,10 @@ final class PaymentRun {
         }
     }
 
-    private record Step(String name, String outcome, PaymentAttempt attempt) {}
+    record Step(String name, String outcome, PaymentAttempt attempt, boolean blocked) {}
 
-    /** Rolls a step back, because the order does not await a payment. */
-    private static final class NotAwaited extends Exception {
-        private static final long serialVersionUID = 1;
-        private final transient Step instead;
-
-        NotAwaited(String outcome, PaymentAttempt attempt) {
-            instead = new Step("done", outcome, attempt);
-        }
+    interface Factory {
+        PaymentRun create(Ledger ledger, Lease lease, Checkout.Callbacks callbacks, String kind, Price price);
     }
 
     private final Ledger ledger;
@@ -71,7 +64,7 @@ final class PaymentRun {
                 throw new StaleTokenException(lease + " is stale; repeat the call to learn its result", null);
             }
             if (step.outcome.equals("missing")) {
-                LOG.warn("a webhook names payment attempt {} of order {}, which this ledger does not have", first.attemptId, first.order);
+                LOG.warn("this ledger does not have payment attempt {} of order {}, which may have been charged", request.attemptId, first.order);
             }
             if (GATEWAY_METHODS.containsKey(step.name)) {
                 GatewayReply reply = ask(GATEWAY_METHODS.get(step.name), step.attempt);
@@ -84,9 +77,17 @@ final class PaymentRun {
                 throw new LedgerException("cannot look up the payment of order " + first.order + "; have the webhook sent again", gatewayError);
             } else {
                 var outcome = PaymentOutcome.valueOf(step.outcome.toUpperCase(Locale.ROOT));
-                return new CheckoutResult(outcome, step.attempt, recorderOf(step) != null, gatewayError);
+                return new CheckoutResult(outcome, step.attempt, recorderOf(step) != null, causeOf(step, request.reply));
             }
         }
+    }
+
+    private Exception causeOf(Step last, GatewayReply reply) {
+        if (last.blocked) {
+            return new CheckoutResult.Blocked(last.attempt, gatewayError);
+        }
+        boolean needsBuyer = last.outcome.equals("pending") && reply != null && reply.action != null;
+        return needsBuyer ? new CheckoutResult.ActionRequired(reply.action) : gatewayError;
     }
 
     private Step commit(Request request) {
@@ -128,25 +129,11 @@ final class PaymentRun {
 
     /** Commits a reply under a lost lease too, because an approval is evidence of a charge. */
     private Step transact(Request request, boolean recordFailed) {
-        try {
-            return ledger.under(lease).inNew(request.hasResult(), tx -> step(tx, request, recordFailed));
-        } catch (NotAwaited rolledBack) {
-            return rolledBack.instead;
-        }
+        return ledger.under(lease).inNew(request.hasResult(), tx -> step(tx, request, recordFailed));
     }
 
-    private Step step(LedgerTransaction tx, Request request, boolean recordFailed) throws SQLException, NotAwaited {
-        if (callbacks.pricer() != null && request.after == null) {
-            price = callbacks.pricer().price(tx, request.order).orElse(null);
-        }
-        Step step = decide(tx, json(request).put("record_failed", recordFailed));
-        if (step.name.equals("check_order")) {
-            var checked = new Request(request.intent, request.order, request.data, request.attemptId, step.name, request.reply);
-            step = decide(tx, json(checked).put("record_failed", recordFailed).put("awaits_payment", awaitsPayment(tx, step.attempt)));
-        }
-        if (step.name.equals("charge") && Boolean.FALSE.equals(awaitsPayment(tx, step.attempt))) {
-            throw new NotAwaited("skipped", request.after == null ? null : step.attempt);
-        }
+    private Step step(LedgerTransaction tx, Request request, boolean recordFailed) throws SQLException {
+        Step step = decide(tx, request, recordFailed);
         Checkout.Recorder recorder = recorderOf(step);
         if (recorder != null) {
             hasCalledRecord = step.outcome.equals("approved");
@@ -156,15 +143,17 @@ final class PaymentRun {
         return step;
     }
 
-    private Step decide(LedgerTransaction tx, JsonObject request) {
-        return tx.call("ledger_payment_step(?, ?, ?::jsonb)" + PaymentAttempt.COLUMNS,
-            row -> new Step(row.getString("step"), row.getString("outcome"), PaymentAttempt.read(row)),
-            lease.name(), lease.token(), request.toString()).get(0);
+    Step decide(LedgerTransaction tx, Request request, boolean recordFailed) throws SQLException {
+        if (request.after == null) {
+            price = callbacks.pricer().price(tx, request.order).orElse(null);
+        }
+        return query(tx, json(request, recordFailed));
     }
 
-    /** Returns null if the application has no check. */
-    private Boolean awaitsPayment(LedgerTransaction tx, PaymentAttempt attempt) throws SQLException {
-        return callbacks.check() == null ? null : callbacks.check().awaitsPayment(tx, attempt.payment().withNote(""));
+    final Step query(LedgerTransaction tx, JsonObject request) {
+        return tx.call("ledger_payment_step(?, ?, ?::jsonb)" + PaymentAttempt.COLUMNS,
+            row -> new Step(row.getString("step"), row.getString("outcome"), PaymentAttempt.read(row), row.getBoolean("blocked")),
+            lease.name(), lease.token(), request.toString()).get(0);
     }
 
     private Checkout.Recorder recorderOf(Step step) {
@@ -175,11 +164,9 @@ final class PaymentRun {
         };
     }
 
-    private JsonObject json(Request request) {
-        Duration lifetime = callbacks.gateway().keyLifetime();
-        var json = new JsonObject().put("intent", request.intent).put("order_id", request.order).put("kind", kind)
-            .put("gateway", callbacks.gateway().name()).put("key_lifetime_ms", lifetime == null ? null : lifetime.toMillis())
-            .put("data", request.data).put("attempt_id", request.attemptId).put("after", request.after);
+    final JsonObject json(Request request, boolean recordFailed) {
+        JsonObject json = GatewayTerms.toJson(callbacks.gateway()).put("intent", request.intent).put("order_id", request.order).put("kind", kind)
+            .put("data", request.data).put("attempt_id", request.attemptId).put("after", request.after).put("record_failed", recordFailed);
         if (price != null) {
             json.put("currency", price.currency()).put("amount", price.amount());
         }
@@ -197,7 +184,8 @@ final class PaymentRun {
         }
         gatewayError = null;
         try {
-            return ledger.metrics().measure("gateway." + method, reply -> reply.result, () -> call(method, attempt));
+            return ledger.metrics().measure("gateway." + method, reply -> reply.result,
+                () -> ledger.transactions().callGateway(() -> call(method, attempt)));
         } catch (Exception error) {
             LOG.warn("the gateway gave no result for order {}", attempt.order(), error);
             gatewayError = error;
@@ -212,6 +200,10 @@ final class PaymentRun {
             case "cancel" -> gateway.cancel(attempt);
             default -> Objects.requireNonNull(gateway.status(attempt), "status returned null").orElse(GatewayReply.ABSENT);
         };
-        return Objects.requireNonNull(reply, method + " returned null");
+        Objects.requireNonNull(reply, method + " returned null");
+        if (reply.result.equals("refused") && !method.equals("charge")) {
+            throw new IllegalStateException(method + " returned refused, which is a reply only to charge");
+        }
+        return reply;
     }
 }

@@ -1,6 +1,11 @@
 package leasestore.ledger;
 
-/** The status of a payment attempt. */
+/**
+ * The status of a payment attempt.
+ *
+ * @deprecated Use {@link PaymentOutcome}.
+ */
+@Deprecated(since = "0.5.0")
 public enum PaymentStatus {
     /** Started, with no report yet. It may have been charged. */
     READY,

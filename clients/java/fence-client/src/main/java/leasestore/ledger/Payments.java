@@ -9,11 +9,15 @@ import java.util.UUID;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.UnaryOperator;
 import leasestore.client.LeaseLostException;
-import leasestore.ledger.PaymentResult.Outcome;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
-/** The older form of {@link Checkout}, without webhooks or pending attempts. It is immutable and thread-safe: each option returns a new object. */
+/**
+ * The older form of {@link Checkout}, without webhooks or pending attempts. It is immutable and thread-safe: each option returns a new object.
+ *
+ * @deprecated Use {@link Checkout}.
+ */
+@Deprecated(since = "0.5.0")
 public final class Payments {
     private static final Logger LOG = LoggerFactory.getLogger(Payments.class);
     private static final AtomicBoolean WARNED = new AtomicBoolean();
@@ -33,14 +37,14 @@ public final class Payments {
     }
 
     /** The last two are null unless the application sets them. */
-    private record Callbacks(UnnamedGateway gateway, Recorder approval, Recorder decline, OrderCheck check) {}
+    private record Callbacks(CompatGateway gateway, Recorder approval, Recorder decline, OrderCheck check) {}
 
     private final Ledger ledger;
     private final Callbacks callbacks;
     private final UnaryOperator<String> leaseName;
 
     Payments(Ledger ledger, PaymentGateway gateway, Recorder record) {
-        this(ledger, new Callbacks(new UnnamedGateway(Objects.requireNonNull(gateway, "gateway"), null),
+        this(ledger, new Callbacks(new CompatGateway(Objects.requireNonNull(gateway, "gateway"), null),
             Objects.requireNonNull(record, "record"), null, null), order -> "lock:order-" + order);
     }
 
@@ -52,7 +56,7 @@ public final class Payments {
 
     /** States how long the gateway remembers an idempotency key. Without it, a charge can be resent at any age. */
     public Payments keyLifetime(Duration lifetime) {
-        var gateway = new UnnamedGateway(callbacks.gateway.calls(), Ledger.notNegative("the key lifetime", lifetime));
+        var gateway = new CompatGateway(callbacks.gateway.calls(), Ledger.notNegative("the key lifetime", lifetime));
         return new Payments(ledger, new Callbacks(gateway, callbacks.approval, callbacks.decline, callbacks.check), leaseName);
     }
 
@@ -83,7 +87,7 @@ public final class Payments {
      * @throws StaleTokenException if a later holder has taken over
      */
     public PaymentResult pay(String order, String currency, long amount) {
-        return resultOf(order, checkout().run(ledger, PaymentRun.Request.of("pay", order, null), new Price(currency, amount)), Outcome.UNKNOWN);
+        return resultOf(order, checkout().run(ledger, PaymentRun.Request.of("pay", order, null), new Price(currency, amount)), PaymentResult.Outcome.UNKNOWN);
     }
 
     /** Like {@link #pay(String, String, long)}. */
@@ -104,7 +108,7 @@ public final class Payments {
     /** Like {@link Checkout#finishAbandoned}. */
     public List<PaymentResult> finishAbandoned(Duration olderThan) {
         var results = new ArrayList<PaymentResult>();
-        checkout().finishAbandoned(olderThan).forEach(result -> results.add(resultOf(result.attempt().order(), result, Outcome.FOREIGN)));
+        checkout().finishAbandoned(olderThan).forEach(result -> results.add(resultOf(result.attempt().order(), result, PaymentResult.Outcome.FOREIGN)));
         return results;
     }
 
@@ -112,21 +116,22 @@ public final class Payments {
         if (callbacks.gateway.keyLifetime() == null && !WARNED.getAndSet(true)) {
             LOG.warn("Payments.keyLifetime is not set, so an order can be charged again after the gateway has forgotten an idempotency key");
         }
-        var adapted = new Checkout.Callbacks(callbacks.gateway, null, adapt(callbacks.approval), adapt(callbacks.decline), callbacks.check);
+        PaymentRun.Factory runs = CompatPaymentRun.checking(callbacks.check);
+        var adapted = new Checkout.Callbacks(callbacks.gateway, null, adapt(callbacks.approval), adapt(callbacks.decline), runs);
         return new Checkout(ledger, adapted, null, leaseName);
     }
 
     private static Checkout.Recorder adapt(Recorder recorder) {
-        return recorder == null ? null : (tx, attempt) -> recorder.record(tx, attempt.payment());
+        return recorder == null ? null : (tx, attempt) -> recorder.record(tx, Payment.of(attempt));
     }
 
-    private static PaymentResult resultOf(String order, CheckoutResult result, Outcome ifForeign) {
-        Outcome outcome = switch (result.outcome()) {
-            case PENDING, EXPIRED, MISMATCHED -> Outcome.UNKNOWN;
-            case UNRECORDED -> Outcome.APPROVED;
-            case CLOSED -> Outcome.SKIPPED;
+    private static PaymentResult resultOf(String order, CheckoutResult result, PaymentResult.Outcome ifForeign) {
+        PaymentResult.Outcome outcome = switch (result.outcome()) {
+            case PENDING, EXPIRED, MISMATCHED -> PaymentResult.Outcome.UNKNOWN;
+            case UNRECORDED -> PaymentResult.Outcome.APPROVED;
+            case CLOSED -> PaymentResult.Outcome.SKIPPED;
             case FOREIGN -> ifForeign;
-            default -> Outcome.valueOf(result.outcome().name());
+            default -> PaymentResult.Outcome.valueOf(result.outcome().name());
         };
         String attemptId = result.attempt() == null ? null : result.attempt().attemptId();
         return new PaymentResult(order, outcome, attemptId, result.recorded(), result.cause());

@@ -114,6 +114,7 @@ final class TransactionRun {
         Runnable forgetFences = database.openFences.add(lease, connection);
         T result;
         try {
+            ServerPreparation.disableUnlessDirect(transaction, connection);
             database.useReadCommitted(connection);
             result = runWork(tx.takeOver(allowStale), work);
         } catch (SQLException | RuntimeException error) {
@@ -137,7 +138,10 @@ final class TransactionRun {
     /** The driver reports success when PostgreSQL turns a COMMIT into a rollback. In such a transaction, this query fails. */
     private void prepareCommit(Connection connection) {
         var tx = new LedgerTransaction(connection, database, lease);
-        committingId = tx.withCallTimeout(() -> tx.query("SELECT txid_current()", row -> row.getLong(1))).get(0);
+        committingId = tx.withCallTimeout(() -> tx.query("SELECT txid_current(), pg_backend_pid()", row -> {
+            ServerPreparation.noteBackend(connection, row.getInt(2));
+            return row.getLong(1);
+        })).get(0);
     }
 
     private RuntimeException translate(RuntimeException error) {
@@ -163,6 +167,7 @@ final class TransactionRun {
     private boolean wasRolledBack() {
         try (Transactions.Owned transaction = database.transactions.begin()) {
             var tx = new LedgerTransaction(transaction.connection(), database, null);
+            ServerPreparation.disableUnlessDirect(transaction, tx.connection());
             return tx.withCallTimeout(() -> tx.query("SELECT txid_status(?) = 'aborted'", row -> row.getBoolean(1), committingId)).get(0);
         } catch (SQLException | RuntimeException error) {
             LOG.debug("cannot read the status of transaction {}", committingId, error);

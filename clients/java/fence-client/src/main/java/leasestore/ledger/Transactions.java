@@ -4,6 +4,7 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.util.Optional;
+import java.util.concurrent.Callable;
 import java.util.function.Predicate;
 import java.util.function.Supplier;
 import java.util.function.UnaryOperator;
@@ -23,6 +24,11 @@ public interface Transactions {
         /** Returns whether the framework would turn a commit into a rollback. */
         default boolean isRollbackOnly() {
             return false;
+        }
+
+        /** Runs an action that restores the connection, after the commit or rollback and before the pool gets it back. By default, it runs at once. */
+        default void restoreAtEnd(Runnable action) {
+            action.run();
         }
 
         /** Commits it. With {@code despiteLoss}, the framework must not refuse because a lease is lost. */
@@ -86,6 +92,11 @@ public interface Transactions {
     default <T> T callAlone(Predicate<Connection> guarded, Supplier<T> call) {
         beforeWait();
         return call.get();
+    }
+
+    /** Runs the application's call to its gateway, during which the framework should not keep a connection for the thread. */
+    default <T> T callGateway(Callable<T> call) throws Exception {
+        return call.call();
     }
 
     /** Returns the source of connections for calls outside a transaction. */

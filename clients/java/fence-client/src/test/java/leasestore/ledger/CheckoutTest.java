@@ -2,11 +2,14 @@ package leasestore.ledger;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import com.zaxxer.hikari.HikariDataSource;
 import java.lang.reflect.Proxy;
 import java.sql.Connection;
+import java.sql.SQLException;
 import java.sql.Statement;
 import java.time.Duration;
 import java.util.List;
@@ -18,14 +21,20 @@ import leasestore.client.LeaseHeldException;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
+import org.postgresql.PGConnection;
 
 @EnabledIfEnvironmentVariable(named = "JDBC_URL", matches = ".+")
-class CheckoutTest extends LedgerFixture {
+class CheckoutTest extends WalletFixture {
     private static final GatewayReply APPROVED = GatewayReply.approved("ch_1", 5);
     private static final Optional<Price> PRICE = Optional.of(new Price("EUR", 5));
 
     /** Its keys expire at once. */
-    private record FixedGateway(String name, GatewayReply charged, GatewayReply found) implements Gateway {
+    private record FixedGateway(String name, GatewayReply charged, GatewayReply found, Optional<Duration> lookupLag,
+                                Optional<Duration> pendingLifetime) implements Gateway {
+        FixedGateway(String name, GatewayReply charged, GatewayReply found) {
+            this(name, charged, found, Optional.empty(), Optional.empty());
+        }
+
         @Override
         public Duration keyLifetime() {
             return Duration.ZERO;
@@ -60,6 +69,7 @@ class CheckoutTest extends LedgerFixture {
     }
 
     @Test
+    @SuppressWarnings("deprecation")
     void anOlderAttemptIsContinuedUnderBothLeases() {
         for (String order : List.of("ord-1", "ord-2", "ord-3")) {
             ledger.transaction("lock:order-" + order, tx -> tx.startPayment(order, "EUR", 5));
@@ -104,6 +114,7 @@ class CheckoutTest extends LedgerFixture {
     }
 
     @Test
+    @SuppressWarnings("deprecation")
     void anImmediateApprovalTakesTheRoundTripsOfAStartAndAReport() {
         var trips = new AtomicInteger();
         Ledger counted = Ledger.create(client, counting(DataSource.class, pool, trips)).schema(schema.name());
@@ -112,6 +123,80 @@ class CheckoutTest extends LedgerFixture {
         assertEquals(10, trips.getAndSet(0));
         assertTrue(counted.checkout(new FixedGateway("a", APPROVED, null), (tx, order) -> PRICE, (tx, paid) -> {}).pay("2").recorded());
         assertEquals(10, trips.get());
+    }
+
+    @Test
+    void anotherOrderWithTheSameIdIsNotReportedAsPaid() {
+        assertEquals(PaymentGroup.PAID, approving.pay("7").group());
+        CheckoutResult other = checkout("a", APPROVED, null).pay("7");
+        assertEquals(PaymentOutcome.FOREIGN, other.outcome());
+        assertEquals(PaymentGroup.NEEDS_OPERATOR, other.group());
+        assertEquals(1, writes("7"));
+    }
+
+    @Test
+    void anActionReachesOnlyTheCallerWithThatCardAndIsNotKept() {
+        GatewayReply challenge = GatewayReply.pending("ch_1").action("secret").note("challenge");
+        Checkout checkout = checkout("a", challenge, challenge);
+        assertEquals("secret", checkout.pay("1", "card A").action());
+        CheckoutResult other = checkout.pay("1", "card B");
+        assertTrue(other.blocked());
+        assertNull(other.action());
+        CheckoutResult again = checkout.pay("1", "card A");
+        assertEquals("secret", again.action());
+        assertNull(again.reason());
+        assertFalse((value("SELECT p::text FROM payment_attempt p") + again + challenge).contains("secret"));
+    }
+
+    @Test
+    void aRefusedLookUpFailsNoAttempt() {
+        Checkout checkout = checkout("a", GatewayReply.pending("ch_1"), GatewayReply.refused());
+        checkout.pay("1");
+        CheckoutResult result = checkout.pay("1");
+        assertEquals(PaymentGroup.WAIT, result.group());
+        assertTrue(result.cause().getMessage().contains("status returned refused"));
+        assertEquals(List.of("1"), ledger.openPayments(Duration.ZERO).stream().map(PaymentAttempt::order).toList());
+    }
+
+    @Test
+    void impossibleTermsAreRefused() {
+        var negativeLag = new FixedGateway("a", APPROVED, null, Optional.of(Duration.ofSeconds(-1)), Optional.empty());
+        var cannotCancel = new FixedGateway("a", APPROVED, null, Optional.empty(), Optional.of(Duration.ofDays(1)));
+        for (Gateway gateway : List.of(negativeLag, cannotCancel)) {
+            assertThrows(IllegalArgumentException.class, () -> ledger.checkout(gateway, (tx, order) -> PRICE, (tx, paid) -> {}));
+        }
+    }
+
+    /** The pool's connections share one server connection, on which the driver's statement names would collide. */
+    @Test
+    @EnabledIfEnvironmentVariable(named = "PGBOUNCER_URL", matches = ".+")
+    void pgBouncerNeedsNoOptions() throws SQLException {
+        try (var pooled = new HikariDataSource()) {
+            pooled.setJdbcUrl(System.getenv("PGBOUNCER_URL"));
+            pooled.setMaximumPoolSize(3);
+            Checkout checkout = Ledger.create(client, pooled).schema(schema.name()).checkout(new FixedGateway("a", APPROVED, null),
+                (tx, order) -> tx.query("SELECT 5", row -> new Price("EUR", row.getLong(1))).stream().findFirst(),
+                (tx, attempt) -> tx.grant(gold(Long.parseLong(attempt.order()), "pack")));
+            startEach(40, id -> checkout.pay(Long.toString(id))).forEach(call -> assertTrue(call.join().recorded()));
+            assertEquals(40 * 500, totalGold());
+            try (Connection connection = pooled.getConnection()) {
+                assertEquals(5, prepareThreshold(connection));
+            }
+        }
+    }
+
+    @Test
+    void aDirectConnectionStillPreparesStatements() {
+        try (var single = newPool(1)) {
+            Ledger direct = Ledger.create(client, single).schema(schema.name());
+            direct.withoutLease(tx -> null);
+            int threshold = direct.withoutLease(tx -> prepareThreshold(tx.connection()));
+            assertEquals(5, threshold);
+        }
+    }
+
+    private static int prepareThreshold(Connection connection) throws SQLException {
+        return connection.unwrap(PGConnection.class).getPrepareThreshold();
     }
 
     private Checkout checkout(String gateway, GatewayReply charged, GatewayReply found) {

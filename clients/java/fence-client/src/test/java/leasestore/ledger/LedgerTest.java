@@ -91,6 +91,7 @@ class LedgerTest extends LedgerFixture {
 
     @ParameterizedTest
     @ValueSource(strings = {"undefined", "purchase:null", "order-null", "season:null:rank-3"})
+    @SuppressWarnings("deprecation")
     void anIdThatWasBuiltFromAMissingValueIsRefused(String id) {
         UUID player = UUID.randomUUID();
         Claim valid = Claim.of(player, "annull:null-sector").item("gold", 1).credited();

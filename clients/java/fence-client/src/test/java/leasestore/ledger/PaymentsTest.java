@@ -18,7 +18,6 @@ import java.util.stream.Collectors;
 import java.util.stream.Stream;
 import leasestore.client.Lease;
 import leasestore.client.LeaseLostException;
-import leasestore.ledger.PaymentResult.Outcome;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
@@ -26,6 +25,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
 @EnabledIfEnvironmentVariable(named = "JDBC_URL", matches = ".+")
+@SuppressWarnings("deprecation")
 class PaymentsTest extends LedgerFixture implements PaymentGateway {
     private static final GatewayResult APPROVED = GatewayResult.approved("ch_1 \0 \ud800");
 
@@ -58,7 +58,7 @@ class PaymentsTest extends LedgerFixture implements PaymentGateway {
     void concurrentCallsChargeOnceInAnySpelling() {
         var started = Stream.of("order-1", "ORDER-1", " Order-1 ", "order-1")
             .map(order -> CompletableFuture.supplyAsync(() -> payments.pay(order, "EUR", 5), task -> new Thread(task).start())).toList();
-        started.forEach(call -> assertEquals(Outcome.APPROVED, call.join().outcome()));
+        started.forEach(call -> assertEquals(PaymentResult.Outcome.APPROVED, call.join().outcome()));
         assertEquals(List.of("charge"), calls);
         assertEquals("1", value("SELECT count(*) FROM written"));
         assertThrows(ConflictException.class, () -> payments.pay("order-1", "EUR", 6));
@@ -77,14 +77,14 @@ class PaymentsTest extends LedgerFixture implements PaymentGateway {
         };
         PaymentResult first = pay(payments);
         assertTrue(Thread.interrupted());
-        assertEquals(Outcome.UNKNOWN, first.outcome());
+        assertEquals(PaymentResult.Outcome.UNKNOWN, first.outcome());
         assertInstanceOf(InterruptedException.class, first.cause());
         charge = () -> null;
-        assertEquals(Outcome.UNKNOWN, pay(payments).outcome());
+        assertEquals(PaymentResult.Outcome.UNKNOWN, pay(payments).outcome());
         status = () -> null;
-        assertEquals(Outcome.UNKNOWN, pay(payments).outcome());
+        assertEquals(PaymentResult.Outcome.UNKNOWN, pay(payments).outcome());
         status = () -> Optional.of(APPROVED);
-        assertEquals(new PaymentResult("1", Outcome.APPROVED, first.attemptId(), true, null), pay(payments));
+        assertEquals(new PaymentResult("1", PaymentResult.Outcome.APPROVED, first.attemptId(), true, null), pay(payments));
         assertEquals(List.of("charge", "status", "charge", "status", "status"), calls);
     }
 
@@ -92,8 +92,8 @@ class PaymentsTest extends LedgerFixture implements PaymentGateway {
     void aDeclineIsRetriedOnlyIfTheOrderAwaitsAPayment() {
         charge = () -> GatewayResult.failed("no funds");
         PaymentResult first = pay(checked);
-        assertEquals(Outcome.FAILED, first.outcome());
-        assertEquals(Outcome.SKIPPED, pay(checked).outcome());
+        assertEquals(PaymentResult.Outcome.FAILED, first.outcome());
+        assertEquals(PaymentResult.Outcome.SKIPPED, pay(checked).outcome());
         assertEquals(List.of(), ledger.unresolvedPayments(Duration.ZERO));
         assertNotEquals(first.attemptId(), pay(payments).attemptId());
         assertEquals(List.of("charge", "charge"), calls);
@@ -102,23 +102,27 @@ class PaymentsTest extends LedgerFixture implements PaymentGateway {
         for (int attempts = 2; attempts < 100; attempts++) {
             pay(payments);
         }
-        assertEquals(Outcome.TOO_MANY, pay(payments).outcome());
+        assertEquals(PaymentResult.Outcome.TOO_MANY, pay(payments).outcome());
     }
 
     @Test
     void aCancelledOrderIsNotChargedButItsChargeIsRecorded() {
         abandon("1");
         sql("INSERT INTO written VALUES ('cancelled')");
-        assertEquals(Outcome.SKIPPED, pay(checked).outcome());
+        assertEquals(PaymentResult.Outcome.SKIPPED, pay(checked).outcome());
         status = () -> Optional.of(APPROVED);
         assertTrue(pay(checked).recorded());
         assertEquals(List.of("status", "status"), calls);
     }
 
     @Test
-    void aFailedWriteIsRepeatedWithoutASecondCharge() {
+    void aFailedWriteIsListedAndRepeatedWithoutASecondCharge() {
         assertThrows(LedgerException.class, () -> pay(ledger.payments(this, (tx, payment) -> tx.update("DELETE FROM missing"))));
-        assertTrue(pay(payments).recorded());
+        for (UnresolvedPayment listed : ledger.unresolvedPayments(Duration.ZERO)) {
+            payments.pay(listed.payment().order(), listed.payment().currency(), listed.payment().amount());
+        }
+        assertEquals(1, writes("1"));
+        assertEquals(List.of(), ledger.unresolvedPayments(Duration.ZERO));
         assertFalse(pay(payments.awaitsPayment((tx, payment) -> true)).recorded());
         assertEquals(List.of("charge"), calls);
     }
@@ -127,7 +131,7 @@ class PaymentsTest extends LedgerFixture implements PaymentGateway {
     void anExpiredKeyIsNotResentAndAFailedLookUpIsCountedAndKeepsTheNote() {
         charge = () -> GatewayResult.unknown("ch_1");
         pay(payments);
-        assertEquals(Outcome.UNKNOWN, pay(payments.keyLifetime(Duration.ZERO)).outcome());
+        assertEquals(PaymentResult.Outcome.UNKNOWN, pay(payments.keyLifetime(Duration.ZERO)).outcome());
         status = () -> null;
         var listener = new LedgerListener() {
             @Override
@@ -164,8 +168,8 @@ class PaymentsTest extends LedgerFixture implements PaymentGateway {
         report(first, GatewayResult.failed(null));
         abandon("1");
         report(first, APPROVED);
-        assertEquals(Outcome.CONTRADICTED, pay(payments).outcome());
-        assertEquals(Outcome.CONTRADICTED, payments.finishAbandoned(Duration.ZERO).get(0).outcome());
+        assertEquals(PaymentResult.Outcome.CONTRADICTED, pay(payments).outcome());
+        assertEquals(PaymentResult.Outcome.CONTRADICTED, payments.finishAbandoned(Duration.ZERO).get(0).outcome());
         assertEquals(List.of(), calls);
     }
 
@@ -182,7 +186,7 @@ class PaymentsTest extends LedgerFixture implements PaymentGateway {
     void anUnpaidOrderThatAnOlderClientApprovedWaitsForAnOperator() {
         String attempt = abandon("1");
         value("SELECT ledger_payment_report('lock:order-1', fencing_token, attempt_id, 'approved') FROM payment_attempt");
-        var unrecorded = new PaymentResult("1", Outcome.APPROVED, attempt, false, null);
+        var unrecorded = new PaymentResult("1", PaymentResult.Outcome.APPROVED, attempt, false, null);
         assertEquals(unrecorded, pay(checked));
         assertEquals(List.of(unrecorded), checked.finishAbandoned(Duration.ZERO));
         value("SELECT ledger_payment_mark_due(?)", attempt);
@@ -197,7 +201,8 @@ class PaymentsTest extends LedgerFixture implements PaymentGateway {
         Payments numeric = ledger.payments(this, (tx, payment) -> write(tx, "paid-" + Long.parseLong(payment.order())));
         assertEquals(List.of(), numeric.finishAbandoned(Duration.ofHours(1)));
         Lease held = client.lease(numeric.orderLease(" held")).acquire();
-        assertEquals(Map.of("bad", Outcome.ERROR, "held", Outcome.HELD, "2", Outcome.APPROVED, "foreign", Outcome.FOREIGN),
+        assertEquals(Map.of("bad", PaymentResult.Outcome.ERROR, "held", PaymentResult.Outcome.HELD,
+                "2", PaymentResult.Outcome.APPROVED, "foreign", PaymentResult.Outcome.FOREIGN),
             numeric.finishAbandoned(Duration.ZERO).stream().collect(Collectors.toMap(PaymentResult::order, PaymentResult::outcome)));
         held.release();
         assertEquals(1, writes("paid-2"));

@@ -2,6 +2,7 @@ package leasestore.spring.ledger;
 
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
+import java.util.concurrent.Callable;
 import java.util.concurrent.atomic.AtomicBoolean;
 import org.hibernate.engine.spi.SessionImplementor;
 import org.slf4j.Logger;
@@ -14,6 +15,13 @@ import org.springframework.util.ClassUtils;
 final class OpenInView {
     private static final Logger LOG = LoggerFactory.getLogger(OpenInView.class);
     static final boolean HAS_HIBERNATE = ClassUtils.isPresent("org.hibernate.Session", OpenInView.class.getClassLoader());
+
+    /** Its session returns its connection by itself, and could not reconnect. */
+    private static final class GatewayHolder extends EntityManagerHolder {
+        GatewayHolder(EntityManager entities) {
+            super(entities);
+        }
+    }
 
     private final EntityManagerFactory factory;
     private final AtomicBoolean warned = new AtomicBoolean();
@@ -33,7 +41,7 @@ final class OpenInView {
     }
 
     void disconnect() {
-        if (HAS_HIBERNATE && idleDelegate() instanceof SessionImplementor session) {
+        if (HAS_HIBERNATE && idleDelegate() instanceof SessionImplementor session && !(idleHolder() instanceof GatewayHolder)) {
             session.getJdbcCoordinator().getLogicalConnection().manualDisconnect();
         }
     }
@@ -55,6 +63,22 @@ final class OpenInView {
         }
         TransactionSynchronizationManager.unbindResource(factory);
         return () -> TransactionSynchronizationManager.bindResource(factory, holder);
+    }
+
+    /** The request's session would keep its connection after a read. Without any session, the call could not load lazy associations. */
+    <T> T withoutKeepingConnection(Callable<T> call) throws Exception {
+        if (!HAS_HIBERNATE || !(idleDelegate() instanceof SessionImplementor) || idleHolder().isSynchronizedWithTransaction()) {
+            return call.call();
+        }
+        EntityManager ofRequest = idleHolder().getEntityManager();
+        Runnable resume = suspend();
+        try (var substitute = new GatewaySession(ofRequest)) {
+            TransactionSynchronizationManager.bindResource(factory, new GatewayHolder(substitute.entities));
+            return call.call();
+        } finally {
+            TransactionSynchronizationManager.unbindResourceIfPossible(factory);
+            resume.run();
+        }
     }
 
     /** In the caller's transaction, the entities cannot be detached: that would drop the caller's changes. */

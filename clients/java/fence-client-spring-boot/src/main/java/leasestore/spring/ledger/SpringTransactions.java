@@ -4,6 +4,7 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.util.Optional;
+import java.util.concurrent.Callable;
 import java.util.function.Predicate;
 import java.util.function.Supplier;
 import java.util.function.UnaryOperator;
@@ -126,6 +127,11 @@ public final class SpringTransactions implements Transactions {
     }
 
     @Override
+    public <T> T callGateway(Callable<T> call) throws Exception {
+        return view == null ? call.call() : view.withoutKeepingConnection(call);
+    }
+
+    @Override
     public DataSource dataSource() {
         return tenants == null ? database : tenants;
     }
@@ -241,6 +247,15 @@ public final class SpringTransactions implements Transactions {
         @Override
         public boolean isRollbackOnly() {
             return status.isRollbackOnly();
+        }
+
+        @Override
+        public void restoreAtEnd(Runnable action) {
+            if (TransactionSynchronizationManager.isSynchronizationActive()) {
+                join().afterCompletion(action);
+            } else {
+                action.run();
+            }
         }
 
         @Override

@@ -1,5 +1,6 @@
 package leasestore.spring.ledger;
 
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
@@ -7,11 +8,16 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CyclicBarrier;
+import java.util.concurrent.TimeUnit;
+import java.util.stream.IntStream;
 import java.util.stream.Stream;
 import leasestore.client.Lease;
+import leasestore.ledger.Checkout;
 import leasestore.ledger.Ledger;
 import leasestore.ledger.StaleTokenException;
 import leasestore.spring.Fixtures;
+import org.hibernate.Hibernate;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -47,9 +53,49 @@ class JpaLedgerTest extends SpringLedgerContract {
     void aRequestHoldsNoConnectionDuringTheChargeAndThenSeesTheResult() {
         inView(() -> {
             assertEquals(0, wallet().gold);
-            payments(this::noConnectionIsHeld).pay(4, "EUR", 5);
+            checkout(this::noConnectionIsHeld).pay("4");
             assertEquals(1, wallet().gold);
         });
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"find", "query", "lazy", "transaction", "ledger"})
+    void tenGatewayCallsThatReadThroughJpaHoldNoConnection(String kind) {
+        Runnable read = switch (kind) {
+            case "find" -> this::wallet;
+            case "query" -> () -> entities().createQuery("FROM Wallet", Wallet.class).getResultList();
+            case "lazy" -> () -> Hibernate.initialize(entities().getReference(Wallet.class, 1L));
+            case "transaction" -> this::readSerializably;
+            default -> () -> {
+                ledger.get(1, "quest-1");
+                wallet();
+            };
+        };
+        var allCharging = new CyclicBarrier(10, this::noConnectionIsHeld);
+        Checkout checkout = checkout(ledger, () -> {
+            read.run();
+            assertDoesNotThrow(() -> allCharging.await(60, TimeUnit.SECONDS));
+        }, (tx, attempt) -> tx.update("UPDATE wallet SET gold = gold + 1"));
+        IntStream.range(0, 10)
+            .mapToObj(order -> CompletableFuture.runAsync(() -> inView(() -> checkout.pay(kind + order)), task -> new Thread(task).start()))
+            .toList().forEach(CompletableFuture::join);
+        assertEquals(10, gold());
+    }
+
+    @Test
+    void aGatewayCallsTransactionsCommitAndRollBack() {
+        TransactionTemplate template = context.getBean(TransactionTemplate.class);
+        inView(() -> checkout(() -> {
+            template.execute(status -> addGold());
+            template.executeWithoutResult(status -> {
+                wallet().gold = 100;
+                status.flush();
+                assertEquals(100, gold());
+                status.setRollbackOnly();
+            });
+            noConnectionIsHeld();
+        }).pay("writes"));
+        assertEquals(2, gold());
     }
 
     @Test
@@ -57,9 +103,9 @@ class JpaLedgerTest extends SpringLedgerContract {
         ledger.withoutLease(tx -> tx.update("CREATE TABLE profile AS SELECT 1::bigint AS player, 'onward' AS motto"));
         inView(() -> {
             find(Profile.class);
-            assertTrue(payments(() -> find(Profile.class)).pay(5, "EUR", 5).recorded());
+            assertTrue(checkout(() -> find(Profile.class)).pay("5").recorded());
             find(Profile.class).motto.append("!");
-            assertThrows(IllegalStateException.class, () -> payments(() -> {}).pay(6, "EUR", 5));
+            assertThrows(IllegalStateException.class, () -> checkout(() -> {}).pay("6"));
         });
     }
 
@@ -100,12 +146,23 @@ class JpaLedgerTest extends SpringLedgerContract {
         }
     }
 
+    private void readSerializably() {
+        var template = new TransactionTemplate(context.getBean(TransactionTemplate.class).getTransactionManager());
+        template.setReadOnly(true);
+        template.setIsolationLevel(TransactionTemplate.ISOLATION_SERIALIZABLE);
+        assertEquals("serializable", template.execute(status -> entities().createNativeQuery("SHOW transaction_isolation").getSingleResult()));
+    }
+
     private Wallet wallet() {
         return find(Wallet.class);
     }
 
     private <T> T find(Class<T> type) {
-        return SharedEntityManagerCreator.createSharedEntityManager(context.getBean(EntityManagerFactory.class)).find(type, 1L);
+        return entities().find(type, 1L);
+    }
+
+    private EntityManager entities() {
+        return SharedEntityManagerCreator.createSharedEntityManager(context.getBean(EntityManagerFactory.class));
     }
 
     /** Binds an EntityManager as OpenEntityManagerInViewInterceptor does. */

@@ -17,14 +17,15 @@ import java.util.concurrent.FutureTask;
 import java.util.function.Consumer;
 import leasestore.client.Lease;
 import leasestore.junit.LeaseStoreExtension;
+import leasestore.ledger.Checkout;
 import leasestore.ledger.Claim;
-import leasestore.ledger.GatewayResult;
+import leasestore.ledger.Gateway;
+import leasestore.ledger.GatewayReply;
 import leasestore.ledger.Ledger;
 import leasestore.ledger.LedgerTransaction;
 import leasestore.ledger.NoTransactionException;
-import leasestore.ledger.Payment;
-import leasestore.ledger.PaymentGateway;
-import leasestore.ledger.Payments;
+import leasestore.ledger.PaymentAttempt;
+import leasestore.ledger.Price;
 import leasestore.ledger.RolledBackException;
 import leasestore.ledger.StaleTokenException;
 import leasestore.spring.Leases;
@@ -224,13 +225,13 @@ abstract class SpringLedgerContract {
 
     @Test
     void aPaymentIsRefusedInATransactionButNotAfterIt() {
-        Payments payments = payments(() -> {});
+        Checkout checkout = checkout(() -> {});
         annotated.inTransaction(() -> {
-            assertThrows(IllegalStateException.class, () -> payments.pay(2, "EUR", 5));
+            assertThrows(IllegalStateException.class, () -> checkout.pay("2"));
             TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
                 @Override
                 public void afterCompletion(int status) {
-                    payments.pay(2, "EUR", 5);
+                    checkout.pay("2");
                 }
             });
         });
@@ -246,7 +247,7 @@ abstract class SpringLedgerContract {
                 throw new IOException();
             }));
             ledger.transaction("wallet", tx -> grant(tx, phase));
-            return payments(() -> {}).pay(phase, "EUR", 5);
+            return checkout(() -> {}).pay(phase);
         });
         TransactionTemplate template = context.getBean(TransactionTemplate.class);
         template.executeWithoutResult(first -> TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
@@ -272,7 +273,7 @@ abstract class SpringLedgerContract {
 
     @Test
     void aChargeIsReportedUnderALostAnnotatedLease() {
-        annotated.underOrderLease("3", () -> payments(() -> Leases.current().close()).pay(3, "EUR", 5));
+        annotated.underOrderLease("3", () -> checkout(() -> Leases.current().close()).pay("3"));
         assertEquals(1, gold());
     }
 
@@ -280,20 +281,34 @@ abstract class SpringLedgerContract {
         return jdbc.sql("SELECT gold FROM wallet").query(Long.class).single();
     }
 
-    Payments payments(Runnable duringCharge) {
-        var gateway = new PaymentGateway() {
+    Checkout checkout(Runnable duringCharge) {
+        return checkout(ledger, duringCharge, (tx, attempt) -> addGold());
+    }
+
+    static Checkout checkout(Ledger ledger, Runnable duringCharge, Checkout.Recorder record) {
+        var gateway = new Gateway() {
             @Override
-            public GatewayResult charge(Payment payment) {
-                duringCharge.run();
-                return GatewayResult.approved("");
+            public String name() {
+                return "test";
             }
 
             @Override
-            public Optional<GatewayResult> status(Payment payment) {
+            public Duration keyLifetime() {
+                return Duration.ofDays(1);
+            }
+
+            @Override
+            public GatewayReply charge(PaymentAttempt attempt) {
+                duringCharge.run();
+                return GatewayReply.approved(null, attempt.amount());
+            }
+
+            @Override
+            public Optional<GatewayReply> status(PaymentAttempt attempt) {
                 return Optional.empty();
             }
         };
-        return ledger.payments(gateway, (tx, payment) -> addGold());
+        return ledger.checkout(gateway, (tx, order) -> Optional.of(new Price("EUR", 5)), record).leaseName(order -> "lock:order-" + order);
     }
 
     /** Lets a successor end this thread's transaction. */

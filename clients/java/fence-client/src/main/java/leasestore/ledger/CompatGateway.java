@@ -6,7 +6,8 @@ import java.util.Objects;
 import java.util.Optional;
 
 /** A {@link PaymentGateway} as a {@link Gateway}. Its name is null, and its key lifetime may be. */
-record UnnamedGateway(PaymentGateway calls, Duration keyLifetime) implements Gateway {
+@Deprecated
+record CompatGateway(PaymentGateway calls, Duration keyLifetime) implements Gateway {
     @Override
     public String name() {
         return null;
@@ -14,12 +15,12 @@ record UnnamedGateway(PaymentGateway calls, Duration keyLifetime) implements Gat
 
     @Override
     public GatewayReply charge(PaymentAttempt attempt) throws Exception {
-        return replyOf(Objects.requireNonNull(calls.charge(attempt.payment().withNote("")), "charge returned null"));
+        return replyOf(Objects.requireNonNull(calls.charge(Payment.of(attempt).withNote("")), "charge returned null"));
     }
 
     @Override
     public Optional<GatewayReply> status(PaymentAttempt attempt) throws Exception {
-        return Objects.requireNonNull(calls.status(attempt.payment()), "status returned null").map(UnnamedGateway::replyOf);
+        return Objects.requireNonNull(calls.status(Payment.of(attempt)), "status returned null").map(CompatGateway::replyOf);
     }
 
     private static GatewayReply replyOf(GatewayResult result) {
