@@ -1,8 +1,9 @@
 package com.example.toss;
 
 import leasestore.ledger.Checkout;
+import leasestore.ledger.CheckoutResult;
 import leasestore.ledger.Ledger;
-import leasestore.ledger.PaymentOutcome;
+import leasestore.ledger.PaymentGroup;
 import org.springframework.web.bind.annotation.GetMapping;
 import org.springframework.web.bind.annotation.PostMapping;
 import org.springframework.web.bind.annotation.RequestBody;
@@ -11,16 +12,27 @@ import org.springframework.web.bind.annotation.RestController;
 
 @RestController
 record Shop(Ledger ledger, Checkout checkout, TossGateway toss) {
+    /** What the buyer sees. The detail may be null. */
+    record Page(PaymentGroup group, String detail) {}
+
     /** The payment window's success URL. Its amount comes from the browser, so the order's own is confirmed instead. */
     @GetMapping("/success")
-    PaymentOutcome confirm(@RequestParam String orderId, @RequestParam String paymentKey) {
-        return checkout.pay(orderId, paymentKey).outcome();
+    Page confirm(@RequestParam String orderId, @RequestParam String paymentKey) {
+        CheckoutResult result = checkout.pay(orderId, paymentKey);
+        String detail = switch (result.group()) {
+            case PAID -> null;
+            case NOT_PAID -> result.reason();
+            case WAIT -> result.blocked() ? "This payment was not made, because your earlier one may still succeed" : result.action();
+            case NEEDS_OPERATOR -> "Please contact support";
+        };
+        return new Page(result.group(), detail);
     }
 
+    /** A deposit that the bank takes back is listed for an operator. It is not voided, because the buyer can deposit again. */
     @PostMapping("/webhook")
     void statusChanged(@RequestBody TossGateway.Event event) {
         TossGateway.Payment payment = toss.verify(event);
-        if (payment.status().equals("CANCELED")) {
+        if (payment.isCancelled()) {
             ledger.voidSource(payment.paymentKey(), "refunded");
         }
         checkout.notify(payment.orderId(), null, payment.paymentKey());

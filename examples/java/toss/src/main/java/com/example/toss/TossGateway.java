@@ -12,15 +12,32 @@ import org.springframework.http.MediaType;
 import org.springframework.http.client.JdkClientHttpRequestFactory;
 import org.springframework.stereotype.Component;
 import org.springframework.web.client.HttpClientErrorException;
+import org.springframework.web.client.HttpStatusCodeException;
 import org.springframework.web.client.RestClient;
 
 /** The calls to Toss Payments. An attempt's data is the payment key that the buyer's browser brought back. */
 @Component
 class TossGateway implements Gateway {
-    record Payment(String paymentKey, String orderId, String status, long totalAmount) {}
+    record Payment(String paymentKey, String orderId, String status, long totalAmount, long balanceAmount,
+                   VirtualAccount virtualAccount, Failure failure) {
+        /** A payment that was refunded in parts can keep the status PARTIAL_CANCELED. */
+        boolean isCancelled() {
+            return status.equals("CANCELED") || status.equals("PARTIAL_CANCELED") && balanceAmount == 0;
+        }
+    }
+
+    record VirtualAccount(String bankCode, String accountNumber, String dueDate, boolean expired) {}
+
+    record Failure(String code) {}
 
     /** The body of PAYMENT_STATUS_CHANGED. */
     record Event(Payment data) {}
+
+    /** After these errors, as after any 5xx, the payment may be confirmed. Every other 4xx refuses the request. */
+    private static final Set<String> UNCERTAIN = Set.of("ALREADY_PROCESSED_PAYMENT", "ALREADY_PROCESSING_REQUEST", "DUPLICATED_REQUEST",
+        "IDEMPOTENT_REQUEST_PROCESSING", "PROVIDER_ERROR", "CARD_PROCESSING_ERROR");
+    /** A payment can be confirmed for this long after the buyer has left the payment window. */
+    private static final Duration CONFIRM_WITHIN = Duration.ofMinutes(10);
 
     private final RestClient api;
 
@@ -42,17 +59,32 @@ class TossGateway implements Gateway {
     }
 
     @Override
+    public Optional<Duration> resendWindow() {
+        return Optional.of(CONFIRM_WITHIN);
+    }
+
+    @Override
+    public Optional<Duration> lookupLag() {
+        return Optional.of(CONFIRM_WITHIN.plusMinutes(5));
+    }
+
+    /** Give the payment window the same time as a virtual account's validHours. */
+    @Override
+    public Optional<Duration> pendingLifetime() {
+        return Optional.of(Duration.ofHours(72));
+    }
+
+    @Override
     public GatewayReply charge(PaymentAttempt attempt) {
         var body = Map.of("paymentKey", attempt.data(), "orderId", attempt.order(), "amount", attempt.amount());
         try {
-            return replyOf(post(api.post().uri("/confirm"), attempt.attemptId(), body)).orElseThrow();
-        } catch (HttpClientErrorException refusal) {
-            // A refusal can also mean that the payment is already confirmed, so its status decides.
-            Optional<Payment> payment = paymentOf(attempt);
-            if (payment.isEmpty() && Set.of(400, 403, 404).contains(refusal.getStatusCode().value())) {
-                return GatewayReply.failed(null).note(refusal.getMessage());
+            return replyOf(post(api.post().uri("/confirm").header("Idempotency-Key", attempt.attemptId()), body)).orElseThrow();
+        } catch (HttpStatusCodeException error) {
+            String code = codeOf(error);
+            if (error.getStatusCode().is5xxServerError() || UNCERTAIN.contains(code)) {
+                return status(attempt).orElseThrow(() -> error);
             }
-            return payment.flatMap(TossGateway::replyOf).orElseThrow(() -> refusal);
+            return GatewayReply.refused().note(code);
         }
     }
 
@@ -61,10 +93,22 @@ class TossGateway implements Gateway {
         return paymentOf(attempt).flatMap(TossGateway::replyOf);
     }
 
+    /** It sends no idempotency key: a payment is cancelled only once, and a key would repeat a temporary error. */
     @Override
     public GatewayReply cancel(PaymentAttempt attempt) {
-        var request = api.post().uri("/{key}/cancel", attempt.reference());
-        return replyOf(post(request, "cancel-" + attempt.attemptId(), Map.of("cancelReason", "not deposited"))).orElseThrow();
+        try {
+            return replyOf(post(api.post().uri("/{key}/cancel", attempt.reference()), Map.of("cancelReason", "not deposited"))).orElseThrow();
+        } catch (HttpStatusCodeException error) {
+            // The deposit may have just arrived, or the account may already be closed.
+            Payment payment = paymentOf(attempt).orElseThrow(() -> error);
+            if (!payment.status().equals("WAITING_FOR_DEPOSIT")) {
+                return replyOf(payment).orElseThrow(() -> error);
+            }
+            if (payment.virtualAccount().expired()) {
+                return GatewayReply.failed(payment.paymentKey()).note("EXPIRED");
+            }
+            throw error;
+        }
     }
 
     /** Anybody can post an event, so only its payment key is used. */
@@ -81,24 +125,39 @@ class TossGateway implements Gateway {
         try {
             return Optional.of(api.get().uri("/{key}", paymentKey).retrieve().body(Payment.class));
         } catch (HttpClientErrorException.NotFound error) {
-            if (error.getResponseBodyAsString().contains("NOT_FOUND_PAYMENT")) {
+            if (codeOf(error).startsWith("NOT_FOUND_PAYMENT")) {
                 return Optional.empty();
             }
             throw error;
         }
     }
 
-    private static Payment post(RestClient.RequestBodySpec request, String idempotencyKey, Object body) {
-        return request.header("Idempotency-Key", idempotencyKey).contentType(MediaType.APPLICATION_JSON).body(body).retrieve().body(Payment.class);
+    private static Payment post(RestClient.RequestBodySpec request, Object body) {
+        return request.contentType(MediaType.APPLICATION_JSON).body(body).retrieve().body(Payment.class);
+    }
+
+    /** A proxy's error, such as a rate limit, may have no code. */
+    private static String codeOf(HttpStatusCodeException error) {
+        boolean isJson = MediaType.APPLICATION_JSON.isCompatibleWith(error.getResponseHeaders().getContentType());
+        Failure failure = isJson ? error.getResponseBodyAs(Failure.class) : null;
+        return failure == null || failure.code() == null ? "HTTP_" + error.getStatusCode().value() : failure.code();
     }
 
     /** Returns nothing for a payment that has not been confirmed. */
     private static Optional<GatewayReply> replyOf(Payment payment) {
-        return switch (payment.status()) {
-            case "DONE", "PARTIAL_CANCELED" -> Optional.of(GatewayReply.approved(payment.paymentKey(), payment.totalAmount()));
-            case "ABORTED", "EXPIRED", "CANCELED" -> Optional.of(GatewayReply.failed(payment.paymentKey()));
+        String key = payment.paymentKey();
+        String status = payment.isCancelled() ? "CANCELED" : payment.status();
+        String reason = payment.failure() == null ? status : payment.failure().code();
+        return switch (status) {
+            case "DONE", "PARTIAL_CANCELED" -> Optional.of(GatewayReply.approved(key, payment.totalAmount()));
+            case "ABORTED", "EXPIRED", "CANCELED" -> Optional.of(GatewayReply.failed(key).note(reason));
+            case "WAITING_FOR_DEPOSIT" -> Optional.of(GatewayReply.pending(key).action(instructions(payment.virtualAccount())));
             case "READY", "IN_PROGRESS" -> Optional.empty();
-            default -> Optional.of(GatewayReply.pending(payment.paymentKey()));
+            default -> Optional.of(GatewayReply.unknown(key).note(status));
         };
+    }
+
+    private static String instructions(VirtualAccount account) {
+        return "Deposit to account %s at bank %s by %s".formatted(account.accountNumber(), account.bankCode(), account.dueDate());
     }
 }
