@@ -102,7 +102,7 @@ def main() -> None:
             list(pool.map(lambda player: play(player, []), players))
             for player in players:
                 assert state(player) == STATES[-1], (player, state(player))
-    print(f"{len(players)} balances are exact; {len(acknowledged)} steps were acknowledged before {KILLS} kills")
+    print(f"{len(players)} balances are exact; {len(acknowledged)} steps preceded {KILLS} kills")
 
 
 if __name__ == "__main__":
