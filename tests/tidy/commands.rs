@@ -90,6 +90,13 @@ fn the_readme_leads_a_newcomer_in() {
 }
 
 #[test]
+fn the_readme_shows_the_example_that_it_runs() {
+    let example = must_read("examples/first_reward.rs");
+    let (_, program) = example.split_once("\nuse ").unwrap();
+    assert!(must_read("README.md").contains(&format!("```rust\nuse {program}```")));
+}
+
+#[test]
 fn every_command_of_the_documents_exists() {
     let documents = TEXT_FILES.iter().filter(|file| file.path.ends_with(".md"));
     let findings = documents.flat_map(|file| {

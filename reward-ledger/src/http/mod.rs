@@ -83,7 +83,9 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 #[non_exhaustive]
 pub enum ServiceError {
     /// The address could not be bound.
-    #[error("cannot listen on {address}; check whether another process is using it")]
+    #[error(
+        "cannot listen on {address}; check whether another process is using it, such as a lease-store node"
+    )]
     Listen {
         /// The address.
         address: SocketAddr,
