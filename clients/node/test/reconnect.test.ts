@@ -91,3 +91,23 @@ test("every address of a host is tried, whether a dead one refuses or is silent"
     await lease.release();
     assert.ok(second.count("LEASE.RELEASE") > 0);
 });
+
+for (const fault of ["fail", "hang"]) {
+    test(`while lookups ${fault}, a client reconnects to the last good address`, async (t) => {
+        const { store } = await fixture(t);
+        const relay = new Relay(store.address);
+        t.after(() => relay.close());
+        const address = (await relay.listen()).replace("127.0.0.1", "localhost");
+        let works = true;
+        t.mock.method(dns, "lookup", (_host: string, _options: unknown, callback: () => void) => {
+            if (works) process.nextTick(callback, null, [{ address: "127.0.0.1", family: 4 }]);
+            else if (fault === "fail") process.nextTick(callback, new Error("getaddrinfo EAI_AGAIN"));
+        });
+
+        await using client = await FenceClient.connect(address, { operationTimeoutMs: 30_000 });
+        works = false;
+        relay.goDown();
+        relay.resume();
+        assert.ok((await client.acquire("a", { ttlMs: LONG })).isValid);
+    });
+}
