@@ -77,7 +77,7 @@ export function terminatingRelay(t: TestContext, when: "before" | "after"): Prom
         const [watched, other] = when === "before" ? [front, back] : [back, front];
         other.pipe(watched);
         watched.on("data", (data) => {
-            const terminates = !isDone && /commit\0/i.test(data.toString());
+            const terminates = !isDone && /commit( and chain)?\0/i.test(data.toString());
             isDone ||= terminates;
             if (terminates) front.end(fatal);
             else if (!front.writableEnded) other.write(data);

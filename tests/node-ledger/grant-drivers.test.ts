@@ -119,6 +119,20 @@ for (const [name, connect] of Object.entries(ALL_DRIVERS)) {
                 assert.equal((await ledger.get(key))?.status, "voided");
             }
         });
+        if (name in QUERY_DRIVERS) return;
+        await t.test("concurrent orders are charged and recorded once", async (t) => {
+            const charge = t.mock.fn(() => ({ result: "approved", amount: 4900 }) as const);
+            const checkout = (await open(t, url)).checkout({
+                gateway: { name: "pooled", keyLifetimeMs: 0, charge, status: () => null },
+                price: () => ({ currency: "usd", amount: 4900 }),
+                record: (tx, { order }) => tx.grant(quest(order)),
+            });
+            // Prisma waits only 2 s for a connection.
+            const count = name.startsWith("Prisma") ? 3 : 16;
+            const orders = newPlayers(count);
+            assert.deepEqual(await tally(orders.map((order) => checkout.pay({ order }))), { approved: count });
+            assert.deepEqual([charge.mock.callCount(), await goldOf(game, ...orders)], [count, count * 500]);
+        });
     });
 
     if (!(name in QUERY_DRIVERS)) {

@@ -103,8 +103,8 @@ test("missing privileges are reported with their remedy", async (t) => {
     await assert.rejects(new Ledger(client, db).installSchema(), { name: "SchemaError", message: /ledger's owner/ });
 });
 
-test("a claim takes three round trips on pg, and is prepared unless that is turned off", async (t) => {
-    for (const prepare of [undefined, false]) {
+test("a claim takes three round trips on pg, and is prepared only on request", async (t) => {
+    for (const prepare of [undefined, true]) {
         const player = newId();
         const db = await connection(t);
         const ledger = new Ledger(client, db, { prepare });
@@ -114,7 +114,7 @@ test("a claim takes three round trips on pg, and is prepared unless that is turn
         const claim = { player, event: "quest-1", items: { gold: 1 } };
         await ledger.transaction(player, (tx) => tx.claim(claim));
         assert.equal(query.mock.callCount(), 3);
-        assert.equal((await db.query("SELECT FROM pg_prepared_statements")).rowCount, prepare === false ? 0 : 1);
+        assert.equal((await db.query("SELECT FROM pg_prepared_statements")).rowCount, prepare ? 1 : 0);
     }
 });
 

@@ -19,7 +19,7 @@ async function freePort(): Promise<number> {
     return port;
 }
 
-/** Starts PgBouncer in transaction mode. With one server connection, two clients' named statements would collide. */
+/** Starts PgBouncer in transaction mode. Clients take turns on its server connections, so named statements would fail. */
 export async function behindPgBouncer(t: TestContext, url: string): Promise<string> {
     const cwd = mkdtempSync(join(tmpdir(), "pgbouncer-"));
     chmodSync(cwd, 0o777);
@@ -37,7 +37,7 @@ export async function behindPgBouncer(t: TestContext, url: string): Promise<stri
         "pool_mode = transaction",
         // Prisma 8 sends this parameter, and cannot connect to an older PgBouncer otherwise.
         "ignore_startup_parameters = options",
-        "default_pool_size = 1",
+        "default_pool_size = 3",
     ];
     writeFileSync(join(cwd, "pgbouncer.ini"), settings.join("\n"));
     const user = process.getuid?.() === 0 ? ["-u", "postgres"] : [];

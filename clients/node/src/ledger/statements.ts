@@ -6,8 +6,8 @@ const ENTRY = "id player_id event_id item amount";
 const GRANT = "outcome claim_id delivery balances";
 const VOID = "outcome reversals delivery balances problem";
 
-/** These are prepared only on request, so that they work behind any pooler. */
-const REWARD_FUNCTIONS = {
+/** For each function, the types of its arguments and the columns to read. */
+const FUNCTIONS = {
     grant: ["text text jsonb text bigint boolean text boolean jsonb boolean", GRANT],
     grant_many: ["jsonb", `${GRANT} error_code error_message error_constraint takeovers`],
     void_event: ["text text text interval", VOID],
@@ -16,11 +16,6 @@ const REWARD_FUNCTIONS = {
     owed: ["text text", "item amount"],
     owed_by_source: ["text", "item amount"],
     has_function: ["text", "proname"],
-} as const;
-
-/** For each function, the types of its arguments and the columns to read. */
-const FUNCTIONS = {
-    ...REWARD_FUNCTIONS,
     take_over: ["text bigint interval boolean", "txid_current() current_setting('reward.takeovers',true)"],
     lock_player: ["text", "txid_current()"],
     has_wallet: ["", "registered"],
@@ -34,6 +29,7 @@ const FUNCTIONS = {
     payment_close: ["text text", "closed"],
     order_payments: ["text text", "payment"],
     open_payments: ["interval", "payment"],
+    due_payments: ["interval", "payment"],
     unresolved_payments: ["interval", "attempt_id order_id resource currency amount status started_at_ms"],
 } as const;
 
@@ -92,7 +88,6 @@ export class Statements {
         const text = `SELECT ${list} FROM ${this.#from(name, parameters.join(", "))}`;
         // Ledgers in different schemas may share a connection.
         const hash = createHash("sha256").update(text).digest("hex").slice(0, 16);
-        const prepare = this.#prepare ?? !(name in REWARD_FUNCTIONS);
-        return { text, columns, name: prepare ? `ledger_${name}_${hash}` : undefined };
+        return { text, columns, name: this.#prepare ? `ledger_${name}_${hash}` : undefined };
     }
 }

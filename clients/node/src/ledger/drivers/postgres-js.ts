@@ -2,6 +2,7 @@ import { types } from "node:util";
 
 import { nextTurn } from "../../timers.js";
 import type { Expiry } from "../deadline.js";
+import { rolledBack } from "../failures.js";
 import type { Call, Connection, Driver, Row, Transact } from "./driver.js";
 import { endingReadOnly } from "./read-only.js";
 import { mentions } from "./recognition.js";
@@ -16,26 +17,28 @@ export interface PostgresJs extends Cancellable {
         text: string,
         values: unknown[],
         options?: { prepare: boolean },
-    ): Promise<Row[] & { count: number | null }> & Cancellable;
+    ): Promise<Row[] & { count: number | null; command: string }> & Cancellable;
     begin(mode: string, work: (sql: PostgresJs) => Promise<void>): Promise<unknown>;
     /** Only a pool has it. */
     readonly end?: unknown;
-    readonly options?: { readonly max: number; readonly cancel_timeout?: number };
+    readonly options?: { readonly max: number; readonly prepare: boolean; readonly cancel_timeout?: number };
 }
 
 interface State {
     /** Why the transaction ended before its work did. */
     failure?: Error;
+    isCommitted?: boolean;
 }
 
 const isOwnUnsafe = mentions(".simple");
+const isVersion3 = (sql: PostgresJs): boolean => sql.options?.cancel_timeout === undefined;
 
 /**
  * Version 4 closes a connection that does not answer a cancellation. Version 3 cannot, and a cancellation that fails
  * ends the process, but it avoids a busy connection while it has another.
  */
 function cancelAt(expiry: Expiry | undefined, sql: PostgresJs, pending: Cancellable): void {
-    if (!expiry || sql.options?.cancel_timeout === undefined) return;
+    if (!expiry || isVersion3(sql)) return;
     expiry.discard = () => void Promise.resolve(pending.cancel?.()).catch(() => undefined);
 }
 
@@ -61,6 +64,15 @@ function connectionOf(sql: PostgresJs): Connection {
 }
 
 /**
+ * Version 3 prepares its COMMIT. If a pooler's connection lacks that statement, the transaction aborts, and the driver
+ * retries and reports success. So this commits first, and leaves the driver an empty transaction.
+ */
+async function commitUnprepared(tx: PostgresJs, state: State): Promise<void> {
+    state.isCommitted = (await tx.unsafe("commit and chain", [])).command === "COMMIT";
+    if (!state.isCommitted) throw rolledBack();
+}
+
+/**
  * After its connection has closed, postgres.js 3 still sends a transaction's statements, and its COMMIT or ROLLBACK. They
  * throw outside any promise, or reach the connection's next user. So nothing is sent then, and the callback never settles.
  */
@@ -71,6 +83,7 @@ async function transact(sql: PostgresJs, ...[work, { expiry }]: Parameters<Trans
             cancelAt(expiry, sql, tx);
             try {
                 await work(connectionOf(guarded(tx, state)));
+                if (isVersion3(sql) && sql.options?.prepare) await commitUnprepared(guarded(tx, state), state);
             } catch (error) {
                 // A statement fails just before `begin` does.
                 await nextTurn();
@@ -81,7 +94,7 @@ async function transact(sql: PostgresJs, ...[work, { expiry }]: Parameters<Trans
         });
     } catch (error) {
         state.failure = error as Error;
-        throw error;
+        if (!state.isCommitted) throw error;
     }
 }
 
