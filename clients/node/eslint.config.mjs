@@ -18,7 +18,7 @@ const realTimers = {
     },
 };
 
-export default defineConfig({ ignores: ["dist"] }, js.configs.recommended, realTimers, {
+const typed = {
     files: ["**/*.{ts,cts}"],
     extends: [tseslint.configs.strictTypeChecked],
     languageOptions: { parserOptions: { projectService: true } },
@@ -30,4 +30,8 @@ export default defineConfig({ ignores: ["dist"] }, js.configs.recommended, realT
         ],
         "@typescript-eslint/restrict-template-expressions": ["error", { allowNumber: true }],
     },
-});
+};
+
+const compat = { files: ["src/ledger/compat/*.ts"], rules: { "@typescript-eslint/no-deprecated": "off" } };
+
+export default defineConfig({ ignores: ["dist"] }, js.configs.recommended, realTimers, typed, compat);

@@ -1,16 +1,16 @@
 // Sells gold through Stripe. It needs a registered wallet, and this table:
 // CREATE TABLE orders (id text PRIMARY KEY, player text NOT NULL, amount bigint NOT NULL, paid boolean NOT NULL DEFAULT false);
 
-import type { Checkout, Ledger, Price } from "fence-client";
+import type { CheckoutCalls, Ledger, Price } from "fence-client";
 import type Stripe from "stripe";
 
-import { stripeGateway } from "./stripe-gateway.js";
+import { reversedIntent, stripeGateway } from "./stripe-gateway.js";
 
 const PRICE = "SELECT 'usd' AS currency, amount FROM orders WHERE id = $1 AND NOT paid";
 const MARK_PAID = "UPDATE orders SET paid = true WHERE id = $1 RETURNING player";
 
 /** Pay with `checkout.pay({ order, data: paymentMethodId })`, and call `checkout.finishAbandoned()` every few minutes. */
-export function createCheckout(ledger: Ledger, stripe: Stripe): Checkout {
+export function createCheckout(ledger: Ledger, stripe: Stripe): CheckoutCalls {
     return ledger.checkout({
         gateway: stripeGateway(stripe),
         price: async (tx, order) => (await tx.query<Price>(PRICE, [order])).at(0),
@@ -23,13 +23,13 @@ export function createCheckout(ledger: Ledger, stripe: Stripe): Checkout {
 }
 
 /** Takes the result of `stripe.webhooks.constructEvent`. If it throws, respond with an error, so that Stripe retries. */
-export async function handleWebhook(ledger: Ledger, checkout: Checkout, event: Stripe.Event): Promise<void> {
+export async function handleWebhook(ledger: Ledger, checkout: CheckoutCalls, event: Stripe.Event): Promise<void> {
     if (event.type.startsWith("payment_intent.")) {
         const { id: reference, metadata } = event.data.object as Stripe.PaymentIntent;
         if (metadata.attemptId)
             await checkout.notify({ order: metadata.order, attemptId: metadata.attemptId, reference });
-    } else if (event.type === "charge.refunded") {
-        const { refunded, payment_intent: sourceKey } = event.data.object;
-        if (refunded && typeof sourceKey === "string") await ledger.voidSource({ sourceKey, reason: "refunded" });
+    } else {
+        const sourceKey = reversedIntent(event);
+        if (typeof sourceKey === "string") await ledger.voidSource({ sourceKey, reason: event.type });
     }
 }

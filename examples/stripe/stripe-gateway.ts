@@ -1,15 +1,38 @@
 // The calls to Stripe. One attempt is one PaymentIntent.
 
-import type { Gateway, Reply } from "fence-client";
+import type { CheckoutGateway, Reply } from "fence-client";
 import Stripe from "stripe";
 
+const HOUR_MS = 3_600_000;
+
 /** After a failed challenge, an intent can still succeed. Only a cancelled one has failed for good. */
-function replyOf({ id, status, amount_received }: Stripe.PaymentIntent): Reply {
-    if (status === "succeeded") return { result: "approved", reference: id, amount: amount_received };
-    return { result: status === "canceled" ? "failed" : "pending", reference: id, note: status };
+function replyOf(intent: Stripe.PaymentIntent): Reply {
+    const { id: reference, status, last_payment_error: error } = intent;
+    if (status === "succeeded") return { result: "approved", reference, amount: intent.amount_received };
+    const note = error?.decline_code || error?.code || status;
+    if (status === "canceled") return { result: "failed", reference, note };
+    // The browser passes the secret to `stripe.handleNextAction`.
+    return { result: "pending", reference, note, action: status === "requires_action" ? intent.client_secret : null };
 }
 
-export function stripeGateway({ paymentIntents }: Stripe): Gateway {
+/** Whether the request charged nothing. A conflict with another request, a 424, a 5xx or a timeout leaves that open. */
+function isRefusal({ statusCode = 0, rawType, code }: Stripe.errors.StripeError): boolean {
+    if (rawType === "idempotency_error" || code === "lock_timeout") return false;
+    return [400, 401, 402, 403, 404, 429].includes(statusCode);
+}
+
+/** Create one for each Stripe client. */
+export function stripeGateway(stripe: Stripe): CheckoutGateway {
+    const { paymentIntents } = stripe;
+
+    // The SDK can repeat a request, even with `maxNetworkRetries: 0`. A refusal then says nothing about the first one.
+    const requestCounts = new Map<string, number>();
+    const events: Pick<NodeJS.EventEmitter, "on"> = stripe;
+    events.on("request", ({ idempotency_key: key = "" }: Stripe.RequestEvent) => {
+        const count = requestCounts.get(key);
+        if (count !== undefined) requestCounts.set(key, count + 1);
+    });
+
     /** Stripe refuses to cancel an intent that has ended, and most that are processing. Its status then decides. */
     async function cancel(id: string): Promise<Reply> {
         try {
@@ -20,9 +43,18 @@ export function stripeGateway({ paymentIntents }: Stripe): Gateway {
         }
     }
 
+    /** Cancelling makes a decline final. */
+    async function decline(reference: string, note: string): Promise<Reply> {
+        const reply = await cancel(reference).catch((): Reply => ({ result: "unknown", reference }));
+        return { ...reply, note };
+    }
+
     return {
         name: "stripe",
-        keyLifetimeMs: 24 * 3_600_000,
+        keyLifetimeMs: 24 * HOUR_MS,
+        lookupLagMs: HOUR_MS,
+        // Long enough for a card's challenge. Vouchers and bank debits need several days.
+        pendingLifetimeMs: 24 * HOUR_MS,
         async charge({ attemptId, order, currency, amount, data }) {
             const intent: Stripe.PaymentIntentCreateParams = {
                 amount: Number(amount),
@@ -32,13 +64,17 @@ export function stripeGateway({ paymentIntents }: Stripe): Gateway {
                 confirm: true,
                 metadata: { order, attemptId },
             };
+            requestCounts.set(attemptId, 0);
             try {
                 return replyOf(await paymentIntents.create(intent, { idempotencyKey: attemptId }));
             } catch (error) {
                 if (!(error instanceof Stripe.errors.StripeError)) throw error;
-                if (error.payment_intent) return cancel(error.payment_intent.id);
-                if (error.param === "payment_method") return { result: "failed", note: error.code };
+                const note = error.decline_code || error.code || error.type;
+                if (error.payment_intent) return await decline(error.payment_intent.id, note);
+                if (isRefusal(error) && requestCounts.get(attemptId) === 1) return { result: "refused", note };
                 throw error;
+            } finally {
+                requestCounts.delete(attemptId);
             }
         },
         async status({ attemptId, reference }) {
@@ -49,4 +85,11 @@ export function stripeGateway({ paymentIntents }: Stripe): Gateway {
         },
         cancel: ({ reference }) => cancel(String(reference)),
     };
+}
+
+/** The intent whose money the event returns to the buyer: after a full refund, or a lost dispute. */
+export function reversedIntent({ type, data }: Stripe.Event): Stripe.Charge["payment_intent"] {
+    if (type === "charge.refunded" && data.object.refunded) return data.object.payment_intent;
+    if (type === "charge.dispute.closed" && data.object.status === "lost") return data.object.payment_intent;
+    return null;
 }

@@ -1,4 +1,5 @@
-// Mixes lost replies, pauses, key expiry, repeated clicks, reordered webhooks, a second gateway and an operator.
+// Mixes refusals, lost requests and replies, pauses, key expiry, repeated clicks, changed cards, reordered webhooks,
+// refunds, disputes, a second gateway and an operator. Each buyer then leaves, and only the sweep continues.
 // CHECKOUT_SEEDS sets the number of orders.
 
 import assert from "node:assert/strict";
@@ -14,21 +15,30 @@ import {
     WalletRejectedError,
 } from "fence-client";
 
+import { goldOf } from "./game.js";
 import { startService } from "./mixed-processes.js";
+import { INDETERMINATE, REFUSALS } from "./stripe-errors.js";
 import { client, game, ledger, Sale } from "./stripe-fixture.js";
+import { DAY_MS, HOUR_MS } from "./stripe-mock.js";
 
 type Pick = <T>(choices: readonly T[]) => T;
 type Action = () => Promise<unknown>;
 
 const SEEDS = Number(process.env.CHECKOUT_SEEDS ?? 40);
 const STEPS = 10;
-const CARDS = ["visa", "declined", "challenge", "debit"];
-const LISTED = "SELECT FROM ledger.ledger_open_payments('0') WHERE payment ->> 'order_id' = $1";
+const CARDS = ["visa", "mastercard", "declined", "challenge", "debit"];
+const FINAL = ["approved", "failed", "closed"];
+/** The pauses between the sweeps after the buyer has left. They cover the example's pending lifetime, and a back-off. */
+const SWEEPS_MS = [HOUR_MS / 4, 4 * HOUR_MS, DAY_MS, DAY_MS];
+/** A sweep looks up, tries to cancel, and reads why it could not. */
+const REQUESTS_MAX = 3 * SWEEPS_MS.length;
 const PRICE = "SELECT 'usd' AS currency, amount FROM orders WHERE id = $1 AND NOT paid";
 
 const service = await startService(game.url);
 after(() => service.process.kill("SIGKILL"));
 const judgements = new Set<string>();
+/** The orders whose money has gone back to the buyer. */
+const takenBack = new Set<string>();
 
 /** Releasing it stands for its expiry during a pause. */
 let latestLease: Lease | undefined;
@@ -88,6 +98,27 @@ async function judge({ order, checkout, mock, otherCharges }: Sale): Promise<voi
     judgements.add(`${String(open.gateway)} ${result}`);
 }
 
+async function takeBack(sale: Sale, pick: Pick): Promise<void> {
+    const { mock, order } = sale;
+    const intent = mock.intents.find(({ status }) => status === "succeeded");
+    if (!intent) return;
+    const end = pick(["refunded", "lost", "won"] as const);
+    if (end === "refunded") mock.refund(intent);
+    else mock.closeDispute(intent, end);
+    if (end !== "won") takenBack.add(order);
+    await sale.deliver(mock.events.slice(-1));
+}
+
+/** Once the buyer has chosen another card, neither `pay` nor the sweep sends an earlier one. */
+async function changeCard(sale: Sale, pick: Pick): Promise<void> {
+    await tolerate(() => sale.pay(pick(CARDS)));
+    const [card, before] = [pick(CARDS), sale.mock.intents.length];
+    await tolerate(() => sale.pay(card));
+    sale.mock.losesReplies = false;
+    await sale.sweep();
+    for (const { payment_method } of sale.mock.intents.slice(before)) assert.equal(payment_method, card);
+}
+
 function actionsOf(sale: Sale, second: Checkout, pick: Pick): Action[] {
     const { mock } = sale;
     const calls: Action[] = [
@@ -117,39 +148,91 @@ function actionsOf(sale: Sale, second: Checkout, pick: Pick): Action[] {
         doubleClick,
         () => judge(sale),
         () => judge(sale),
-        () => sale.passADay(),
+        () => changeCard(sale, pick),
+        () => changeCard(sale, pick),
+        () => takeBack(sale, pick),
+        () => takeBack(sale, pick),
+        () => sale.pass(pick([HOUR_MS / 6, HOUR_MS, 4 * HOUR_MS])),
         () => sale.passADay(),
         () => sale.query("UPDATE orders SET paid = false WHERE id = $1"),
         () => sale.query(pick(["INSERT INTO banned VALUES ($1)", "DELETE FROM banned WHERE player = $1"])),
     ];
 }
 
-test("no order is charged or recorded twice, and every charge is recorded or listed", async () => {
-    const states = new Set<string>();
+async function disturb(sale: Sale, second: Checkout, pick: Pick): Promise<void> {
+    const { mock } = sale;
+    mock.losesReplies = pick([true, false, false]);
+    mock.searchLags = pick([true, true, false]);
+    mock.faults = pick([[], [pick(REFUSALS)], [pick(INDETERMINATE)]]);
+    await tolerate(pick(actionsOf(sale, second, pick)));
+    const status = pick(["succeeded", "requires_payment_method", undefined, undefined, undefined] as const);
+    if (status && mock.intents.length > 0) mock.advance(pick(mock.intents), status);
+}
+
+async function assertAccountedFor(sale: Sale): Promise<void> {
+    const { charges, records } = await sale.counts();
+    assert(charges <= 1 && records <= charges, `${charges} charges, ${records} records`);
+    assert(records === charges || takenBack.has(sale.order) || (await sale.isListed()), "a charge is not listed");
+
+    const owed = (await ledger.get({ player: sale.order, event: `purchase:${sale.order}` }))?.owed?.gold ?? 0;
+    const keepsGold = records === 1 && sale.otherCharges.length === 0 && !takenBack.has(sale.order);
+    assert.equal(await goldOf(game, sale.order), keepsGold ? 500 : Number(owed));
+}
+
+/** No webhook arrives, and no operator acts. */
+async function leave(sale: Sale, second: Checkout): Promise<void> {
+    const { mock } = sale;
+    mock.losesReplies = false;
+    mock.faults = [];
+    mock.requests = 0;
+    await sale.query("DELETE FROM banned WHERE player = $1");
+    const intents = mock.intents.length;
+    for (const pauseMs of SWEEPS_MS) {
+        await sale.pass(pauseMs);
+        if ((await sale.sweep()) === "foreign") await second.finishAbandoned(0);
+        mock.searchLags = false;
+    }
+    assert.equal(mock.intents.length, intents, "a charge started after the buyer had left");
+    assert(mock.requests <= REQUESTS_MAX, `${mock.requests} requests`);
+}
+
+async function assertEnded(sale: Sale): Promise<"charged" | "listed" | "payable"> {
+    const { charges, records } = await sale.counts();
+    assert(records === charges || takenBack.has(sale.order), "a charge is not recorded");
+    const open = (await sale.checkout.attempts(sale.order)).filter(({ state }) => !FINAL.includes(state));
+    for (const { gateway, state, reference } of open) {
+        // Only a gateway that gives no answer may leave work for an operator.
+        const isProcessing = sale.mock.intents.some(({ id, status }) => id === reference && status === "processing");
+        assert(gateway === "second" ? state === "expired" : isProcessing, `an attempt is still ${state}`);
+        assert(await sale.isListed());
+    }
+    if (open.length > 0) return "listed";
+    if (charges > 0) return "charged";
+    assert.deepEqual([await sale.pay("visa"), await goldOf(game, sale.order)], ["approved", 500]);
+    return "payable";
+}
+
+test("no order is charged twice, every attempt ends or is listed, and an uncharged order can be paid", async () => {
+    const [states, ends] = [new Set<string>(), new Set<string>()];
     for (let seed = 1; seed <= SEEDS; seed++) {
         const [sale, pick] = [await Sale.open(), picker(seed)];
-        const { mock } = sale;
         const second = secondCheckout(sale, pick);
-        for (let step = 1; step <= STEPS; step++) {
-            mock.losesReplies = pick([true, false]);
-            mock.searchLags = pick([true, true, false]);
-            await tolerate(pick(actionsOf(sale, second, pick)));
-            const status = pick(["succeeded", "requires_payment_method", undefined, undefined, undefined] as const);
-            if (status && mock.intents.length > 0) mock.advance(pick(mock.intents), status);
-
-            const { charges, records } = await sale.counts();
-            const where = `seed ${seed}, step ${step}: ${charges} charges, ${records} records`;
-            assert(charges <= 1 && records <= charges, where);
-            assert(records === charges || (await sale.query(LISTED)).length > 0, where);
-            for (const { state } of await sale.checkout.attempts(sale.order)) states.add(state);
+        try {
+            for (let steps = pick([3, STEPS, STEPS]); steps > 0; steps--) {
+                await disturb(sale, second, pick);
+                await assertAccountedFor(sale);
+                for (const state of await sale.states()) states.add(state);
+            }
+            await leave(sale, second);
+            ends.add(await assertEnded(sale));
+            await assertAccountedFor(sale);
+        } catch (cause) {
+            throw new Error(`seed ${seed}, with the attempts ${(await sale.states()).join()}`, { cause });
         }
-        mock.losesReplies = mock.searchLags = false;
-        await sale.query("DELETE FROM banned WHERE player = $1");
-        if ((await sale.sweep()) === "foreign") await second.finishAbandoned(0);
-        const { charges, records } = await sale.counts();
-        assert(charges <= 1 && records === charges, `seed ${seed}, after the faults`);
+        for (const state of await sale.states()) states.add(state);
         await sale.end();
     }
-    assert.deepEqual([...states].sort(), ["approved", "expired", "failed", "pending", "unknown", "unrecorded"]);
+    assert.deepEqual(states, new Set([...FINAL, "expired", "pending", "unknown", "unrecorded"]));
+    assert.deepEqual(ends, new Set(["charged", "listed", "payable"]));
     assert.deepEqual([...judgements].sort(), ["second approved", "second failed", "stripe approved", "stripe failed"]);
 });

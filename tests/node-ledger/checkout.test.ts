@@ -7,21 +7,13 @@ import pg from "pg";
 
 import { newId, oddSchema, pool, servers } from "./fixture.js";
 import { goldOf } from "./game.js";
-import { client, game, ledger, Sale } from "./stripe-fixture.js";
+import { client, game, ledger, Sale, withSale } from "./stripe-fixture.js";
 import { stripeGateway } from "./stripe-gateway.js";
 
 const ONCE = { charges: 1, records: 1 };
 const APPROVED = { result: "approved", amount: 4900 } as const;
 const JUDGED = "status = 'approved', active_key = 'active', found_by_token = NULL, found_by_reason = 'paid'";
 const SETTLED = "settled_at_ms = contradicted_at_ms, settled_reason = 'checked'";
-
-function withSale(name: string, body: (sale: Sale) => Promise<void>): void {
-    test(name, async (t) => {
-        const sale = await Sale.open();
-        t.after(() => sale.end());
-        await body(sale);
-    });
-}
 
 function otherCheckout(calls: Partial<Gateway> = {}, kind?: string, on = ledger): Checkout {
     return on.checkout({
@@ -44,7 +36,7 @@ withSale("a purchase is granted once and refunded, even if its order is reopened
     sale.mock.refund(sale.mock.intents[1]);
     await sale.deliver();
     await sale.query("UPDATE orders SET paid = false WHERE id = $1");
-    assert.equal(await sale.pay("visa"), "approved");
+    assert.equal(await sale.pay("visa"), "foreign");
     assert.deepEqual([await sale.counts(), await goldOf(game, sale.order)], [ONCE, 0]);
 });
 
@@ -76,11 +68,12 @@ withSale("after a lost reply, neither an expired key nor another gateway charges
     assert.equal((await otherCheckout().pay({ order: sale.order })).outcome, "foreign");
     sale.mock.losesReplies = false;
     await sale.passADay();
-    assert.deepEqual([await sale.sweep(), await sale.pay("visa")], ["expired", "expired"]);
+    const withoutSearch = otherCheckout({ name: "stripe", keyLifetimeMs: 86_400_000 });
+    assert.equal((await withoutSearch.pay({ order: sale.order, data: "visa" })).outcome, "expired");
     assert((await sale.checkout.attempts(sale.order))[0].ageMs >= 86_400_000);
     sale.mock.refund(sale.mock.intents[0]);
     await sale.deliver();
-    assert.deepEqual([await sale.counts(), await goldOf(game, sale.order)], [ONCE, 0]);
+    assert.deepEqual([await sale.counts(), await goldOf(game, sale.order)], [{ charges: 1, records: 0 }, 0]);
 });
 
 withSale("the webhook of each further charge contradicts the approval, unless that charge failed", async (sale) => {
@@ -228,6 +221,34 @@ withSale("a kind has its own orders, and a webhook's result is checked against t
     await assert.rejects(topUps.notify({ order, ...APPROVED }), /needs the id of its attempt/);
     const result = await topUps.notify({ order, attemptId: attempt?.attemptId, result: "approved", amount: 199 });
     assert.deepEqual([result.outcome, result.recorded], ["mismatched", false]);
+});
+
+withSale("a second checkout without a kind does not report the first one's payment as its own", async (sale) => {
+    await sale.pay("visa");
+    for (const name of ["stripe", "b"]) {
+        const { outcome, recorded } = await otherCheckout({ name }).pay({ order: sale.order });
+        assert.deepEqual([outcome, recorded], ["foreign", false]);
+    }
+});
+
+withSale("a webhook finds that the gateway has withdrawn an approval", async ({ order }) => {
+    const checkout = otherCheckout({
+        charge: () => ({ ...APPROVED, reference: order }),
+        status: () => ({ result: "pending", reference: order }),
+    });
+    await checkout.pay({ order });
+    assert.equal((await checkout.notify({ order })).outcome, "contradicted");
+});
+
+withSale("a gateway's terms are checked, and only a charge can be refused", async ({ order }) => {
+    assert.throws(() => otherCheckout({ pendingLifetimeMs: 1 }), /gateway.cancel must be/);
+    assert.throws(() => otherCheckout({ lookupLagMs: -1 }), /gateway.lookupLagMs must be/);
+    // @ts-expect-error: the type refuses it too.
+    const checkout = otherCheckout({ charge: () => ({ result: "pending" }), status: () => ({ result: "refused" }) });
+    await checkout.pay({ order });
+    const { outcome, cause } = await checkout.pay({ order });
+    assert.equal(outcome, "pending");
+    assert.match(String(cause), /the result of status must be one of/);
 });
 
 test("an immediate approval takes six round trips: twice a fence, a step and a commit", async (t) => {

@@ -42,7 +42,7 @@ test("30 payments on a pool of ten use the ledger in price and record", async ()
     const orders = newPlayers(30);
     const checkout: Checkout = ledger.checkout({
         gateway,
-        price: (_, order) => Promise.all([checkout.attempts(order), ledger.unresolvedPayments()]).then(price),
+        price: (_, order) => Promise.all([checkout.attempts(order), ledger.openPayments()]).then(price),
         record: (_, { order }) => ledger.grant(quest(order)),
     });
     assert.deepEqual(await tally(orders.map((order) => checkout.pay({ order }))), { approved: 30 });

@@ -104,6 +104,7 @@ test("a record that failed runs again, without another charge", async () => {
     const order = newId();
     const failure = new Error("no such order");
     await assert.rejects(pay(order, { charge: () => "approved", record: () => Promise.reject(failure) }), failure);
+    assert((await ledger.unresolvedPayments()).some((payment) => payment.order === order));
     assert.deepEqual([await pay(order, { awaitsPayment: () => false }), await creditsOf(order)], ["approved", 0]);
     assert.equal(await pay(order), "approved");
     assert.equal(await pay(order, { awaitsPayment: () => true }), "approved");

@@ -1,13 +1,13 @@
 // The shop of examples/stripe, on Stripe's SDK and a mock.
 
-import { after } from "node:test";
+import { after, test } from "node:test";
 
-import { type Checkout, FenceClient, Ledger } from "fence-client";
+import { type AttemptState, type CheckoutCalls, type CheckoutReport, FenceClient, Ledger } from "fence-client";
 
 import { newId, servers } from "./fixture.js";
 import { createGame } from "./game.js";
 import { createCheckout, handleWebhook } from "./shop.js";
-import { StripeMock } from "./stripe-mock.js";
+import { DAY_MS, StripeMock } from "./stripe-mock.js";
 
 export const game = await createGame();
 /** Each lost reply would print a warning. */
@@ -29,7 +29,7 @@ export class Sale {
     private constructor(
         readonly order: string,
         readonly mock: StripeMock,
-        readonly checkout: Checkout,
+        readonly checkout: CheckoutCalls,
     ) {}
 
     static async open(order = newId()): Promise<Sale> {
@@ -39,8 +39,12 @@ export class Sale {
         return sale;
     }
 
+    submit(card: string): Promise<CheckoutReport> {
+        return this.checkout.pay({ order: this.order, data: card });
+    }
+
     async pay(card: string): Promise<string> {
-        return (await this.checkout.pay({ order: this.order, data: card })).outcome;
+        return (await this.submit(card)).outcome;
     }
 
     async deliver(events = this.mock.events.splice(0).reverse()): Promise<void> {
@@ -51,10 +55,22 @@ export class Sale {
         return (await this.checkout.finishAbandoned(0)).find(({ attempt }) => attempt.order === this.order)?.outcome;
     }
 
-    async passADay(): Promise<void> {
-        this.mock.keys.clear();
+    async pass(ms: number): Promise<void> {
+        this.mock.pass(ms);
         await this.query(`UPDATE ledger.payment_attempt
-            SET started_at_ms = started_at_ms - 86400000, resend_until_ms = resend_until_ms - 86400000 WHERE order_id = $1`);
+            SET started_at_ms = started_at_ms - ${ms}, resend_until_ms = resend_until_ms - ${ms} WHERE order_id = $1`);
+    }
+
+    passADay(): Promise<void> {
+        return this.pass(DAY_MS);
+    }
+
+    async states(): Promise<AttemptState[]> {
+        return (await this.checkout.attempts(this.order)).map(({ state }) => state);
+    }
+
+    async isListed(): Promise<boolean> {
+        return (await ledger.openPayments()).some(({ order }) => order === this.order);
     }
 
     async counts(): Promise<{ charges: number; records: number }> {
@@ -71,4 +87,12 @@ export class Sale {
     async end(): Promise<void> {
         await this.query("DELETE FROM ledger.payment_attempt WHERE order_id = $1");
     }
+}
+
+export function withSale(name: string, body: (sale: Sale) => Promise<void>): void {
+    test(name, async (t) => {
+        const sale = await Sale.open();
+        t.after(() => sale.end());
+        await body(sale);
+    });
 }

@@ -7,20 +7,31 @@ import { text } from "node:stream/consumers";
 
 import Stripe from "stripe";
 
+import type { Fault } from "./stripe-errors.js";
+
 type Status = Stripe.PaymentIntent.Status;
-type Response = [status: number, body: string];
+type Response = [status: Fault["status"], body: string];
 
 export interface Intent {
     id: string;
     status: Status;
     amount: number;
     amount_received: number;
+    payment_method: string;
+    client_secret: string;
+    /** In seconds, on the mock's clock. */
+    created: number;
     metadata: { order: string; attemptId: string };
 }
 
+export const HOUR_MS = 3_600_000;
+export const DAY_MS = 24 * HOUR_MS;
+
+const AMOUNT_MIN = 50;
 const SECRET = "whsec_test";
 const CARDS: Partial<Record<string, Status>> = {
     visa: "succeeded",
+    mastercard: "succeeded",
     declined: "requires_payment_method",
     challenge: "requires_action",
     debit: "processing",
@@ -28,25 +39,30 @@ const CARDS: Partial<Record<string, Status>> = {
 const EVENTS: Partial<Record<Status, string>> = { requires_payment_method: "payment_failed" };
 
 const ok = (body: unknown): Response => [200, JSON.stringify(body)];
-const refusal = (status: number, error: object): Response => [
+const refusal = (status: Fault["status"], error: object): Response => [
     status,
     JSON.stringify({ error: { type: "invalid_request_error", ...error } }),
 ];
 
 export class StripeMock {
     readonly intents: Intent[] = [];
-    /** The first request and response of each idempotency key. Deleting one expires it. */
-    readonly keys = new Map<string, { body: string; response: Response }>();
+    /** The first request and response of each idempotency key. */
+    readonly #keys = new Map<string, { body: string; response: Response; atMs: number }>();
+    #nowMs = 0;
+    requests = 0;
+    /** What happens to the next requests that create an intent. */
+    faults: Fault[] = [];
     /** Events that the test has yet to deliver. */
     readonly events: Stripe.Event[] = [];
     losesReplies = false;
+    /** Whether the search misses the intents of the last hour. */
     searchLags = false;
     /** Runs once, while the next request is in flight. */
     pause: { when: "before" | "after"; during: () => Promise<unknown> } | undefined;
 
     constructor(private readonly prefix: string) {}
 
-    async connect(): Promise<Stripe> {
+    async connect(config: Stripe.StripeConfig = { maxNetworkRetries: 0 }): Promise<Stripe> {
         const server = createServer((request, response) => {
             void text(request).then(async (body) => {
                 const { pause } = this;
@@ -60,13 +76,21 @@ export class StripeMock {
                 if (pause?.when === "after") await pause.during();
                 // The SDK would retry after a closed connection, so this is a proxy's timeout.
                 const [sentStatus, sent] = this.losesReplies ? [504, ""] : [status, json];
-                response.writeHead(sentStatus, { connection: "close" }).end(sent);
+                if (sentStatus === "reset") response.destroy();
+                else response.writeHead(sentStatus, { connection: "close" }).end(sent);
             });
         });
         await once(server.listen(0, "127.0.0.1").unref(), "listening");
         const { port } = server.address() as AddressInfo;
-        const options = { host: "127.0.0.1", port, protocol: "http", maxNetworkRetries: 0, telemetry: false } as const;
-        return new Stripe("sk_test_mock", options);
+        const options = { host: "127.0.0.1", port, protocol: "http", telemetry: false } as const;
+        return new Stripe("sk_test_mock", { ...config, ...options });
+    }
+
+    pass(ms: number): void {
+        this.#nowMs += ms;
+        for (const [key, { atMs }] of this.#keys) {
+            if (this.#nowMs - atMs >= DAY_MS) this.#keys.delete(key);
+        }
     }
 
     /** What the buyer or the bank does. A final status stays. */
@@ -81,6 +105,11 @@ export class StripeMock {
         this.#emit("charge.refunded", { payment_intent: intent.id, refunded: true });
     }
 
+    /** As after a refund, the intent stays `succeeded`. */
+    closeDispute(intent: Intent, status: Stripe.Dispute.Status): void {
+        this.#emit("charge.dispute.closed", { payment_intent: intent.id, status });
+    }
+
     #emit(type: string, object: object): void {
         const payload = JSON.stringify({ object: "event", type, data: { object } });
         const signature = Stripe.webhooks.generateTestHeaderString({ payload, secret: SECRET });
@@ -89,14 +118,18 @@ export class StripeMock {
 
     #serve(url: string, body: string, key: string): Response {
         const [id, action] = url.split(/[/?]/).slice(3);
+        this.requests++;
         if (!id) {
-            const first = this.keys.get(key) ?? { body, response: this.#create(new URLSearchParams(body)) };
-            this.keys.set(key, first);
-            return first.body === body ? first.response : refusal(400, { type: "idempotency_error" });
+            const fault = this.faults.shift();
+            if (!fault) return this.#createOnce(body, key);
+            const { status, executes, ...error } = fault;
+            if (executes) this.#createOnce(body, key);
+            return refusal(status, error);
         }
         if (id === "search") {
             const found = this.intents.filter(({ metadata }) => url.includes(metadata.attemptId));
-            return ok({ data: this.searchLags ? [] : found });
+            const indexedUntilMs = this.#nowMs - (this.searchLags ? HOUR_MS : 0);
+            return ok({ data: found.filter(({ created }) => created * 1000 <= indexedUntilMs) });
         }
         const intent = this.intents.find((it) => it.id === id);
         if (!intent) return refusal(404, { code: "resource_missing" });
@@ -108,13 +141,26 @@ export class StripeMock {
         return ok(intent);
     }
 
+    #createOnce(body: string, key: string): Response {
+        const form = new URLSearchParams(body);
+        const first = this.#keys.get(key) ?? { body, response: this.#create(form), atMs: this.#nowMs };
+        this.#keys.set(key, first);
+        return first.body === body ? first.response : refusal(400, { type: "idempotency_error" });
+    }
+
     #create(form: URLSearchParams): Response {
-        const status = CARDS[String(form.get("payment_method"))];
+        const [card, amount] = [String(form.get("payment_method")), Number(form.get("amount"))];
+        if (amount < AMOUNT_MIN) return refusal(400, { code: "amount_too_small", param: "amount" });
+        const status = CARDS[card];
         if (!status) return refusal(400, { code: "resource_missing", param: "payment_method" });
+        const id = `pi_${this.prefix}_${this.intents.length}`;
         const intent: Intent = {
-            id: `pi_${this.prefix}_${this.intents.length}`,
+            id,
             status: "requires_confirmation",
-            amount: Number(form.get("amount")),
+            payment_method: card,
+            client_secret: `${id}_secret`,
+            created: this.#nowMs / 1000,
+            amount,
             amount_received: 0,
             metadata: {
                 order: String(form.get("metadata[order]")),
@@ -124,6 +170,7 @@ export class StripeMock {
         this.intents.push(intent);
         this.advance(intent, status);
         if (status !== "requires_payment_method") return ok(intent);
-        return refusal(402, { type: "card_error", code: "card_declined", payment_intent: intent });
+        const decline = { type: "card_error", code: "card_declined", decline_code: "insufficient_funds" };
+        return refusal(402, { ...decline, payment_intent: intent });
     }
 }

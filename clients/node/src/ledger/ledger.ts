@@ -2,13 +2,14 @@ import type { FenceClient } from "../client.js";
 import type { Fence, Lease, MultiLease } from "../lease.js";
 import { LEASE_RULES, type LeaseOptions, range, type } from "../options.js";
 import { callback, fields, flag, oneOf, sqlText } from "./arguments.js";
-import { checkCheckout, CheckoutFlow } from "./checkout/flow.js";
-import type { Checkout, CheckoutConfig } from "./checkout/types.js";
+import { checkCheckout, CheckoutFlow, listAttempts } from "./checkout/flow.js";
+import type { Attempt, CheckoutCalls, CheckoutConfig } from "./checkout/types.js";
+import { PaymentFlow } from "./compat/payments.js";
+import type { PaymentOptions, Payments, UnresolvedPayment } from "./compat/types.js";
+import { unresolvedPayments } from "./compat/unresolved.js";
 import { Dispatcher } from "./dispatcher.js";
 import type { Transact } from "./drivers/driver.js";
 import { driverOf } from "./drivers/index.js";
-import type { PaymentOptions, Payments } from "./payment-types.js";
-import { PaymentFlow } from "./payments.js";
 import { Calls } from "./rewards/calls.js";
 import * as encoding from "./rewards/encoding.js";
 import { PoolTargets } from "./rewards/targets.js";
@@ -28,7 +29,6 @@ import { Runner } from "./runner.js";
 import { Schema } from "./schema.js";
 import type { Held } from "./scope.js";
 import { Telemetry } from "./telemetry.js";
-import { unresolvedPayments } from "./transaction.js";
 import type {
     Database,
     FencedTransaction,
@@ -38,7 +38,6 @@ import type {
     PlayerTransactionOptions,
     QueryFunction,
     TransactionOf,
-    UnresolvedPayment,
 } from "./types.js";
 
 type Names = string | readonly string[];
@@ -213,17 +212,24 @@ export class Ledger<D extends Database | QueryFunction = Database> {
     }
 
     /** Charges orders once through one gateway. */
-    checkout(options: CheckoutConfig<TransactionOf<D>>): Checkout {
+    checkout(options: CheckoutConfig<TransactionOf<D>>): CheckoutCalls {
         checkCheckout(options);
         return new CheckoutFlow(this.#runner, this.#dispatcher, this.#telemetry, options);
     }
 
-    /** @deprecated Use `checkout`, which also handles webhooks and pending attempts. */
+    /** Lists the unresolved and unrecorded payment attempts of at least this age. */
+    openPayments(olderThanMs = 0): Promise<Attempt[]> {
+        return this.#dispatcher.run("openPayments", ({ sql }) => listAttempts(sql, "open_payments", olderThanMs));
+    }
+
+    /** @deprecated Use `ledger.checkout`, which also handles webhooks and pending attempts. */
+    // eslint-disable-next-line @typescript-eslint/no-deprecated -- the types of a deprecated call
     payments(options: PaymentOptions<TransactionOf<D>>): Payments & { orderLease(order: Id): string } {
         return new PaymentFlow(this.#runner, this.#dispatcher, this.#telemetry, options);
     }
 
-    /** Lists the payment attempts of at least this age that have no final result, oldest first. */
+    /** @deprecated Use `ledger.openPayments`, which also lists the unrecorded charges of checkouts. */
+    // eslint-disable-next-line @typescript-eslint/no-deprecated -- the type of a deprecated call
     unresolvedPayments(olderThanMs = 0): Promise<UnresolvedPayment[]> {
         return this.#dispatcher.run("unresolvedPayments", ({ sql }) => unresolvedPayments(sql, olderThanMs));
     }

@@ -144,6 +144,13 @@ export class Scope {
         }
     }
 
+    /** Under several names, the ledger records the first. */
+    firstFence(): [name: string, token: number] {
+        const [fence] = this.fences;
+        if (!fence) throw new TypeError("claims and payments need a lease; use ledger.transaction or ledger.fence");
+        return [fence.name, fence.token];
+    }
+
     /** Calls a ledger function. */
     async call<Columns extends Parameter[]>(
         name: FunctionName,

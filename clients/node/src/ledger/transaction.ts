@@ -1,7 +1,8 @@
 // The typed calls of a transaction. The order of arguments and columns is that of statements.ts.
 
 import { range, type } from "../options.js";
-import { anyText, checkPayment, complete, fields, flag, id, items } from "./arguments.js";
+import { anyText, complete, fields, flag, id, items } from "./arguments.js";
+import { AttemptTransaction } from "./compat/attempt-transaction.js";
 import { Calls, type Target } from "./rewards/calls.js";
 import { checkReward, grantResult, type GrantRow, itemsAsText, player as checkPlayer } from "./rewards/encoding.js";
 import { transactionTarget } from "./rewards/targets.js";
@@ -18,28 +19,11 @@ import type {
 import type { Scope } from "./scope.js";
 import { hasFunction, type Sql } from "./statements.js";
 import { outcomeOf, type Telemetry } from "./telemetry.js";
-import type {
-    Claim,
-    ClaimResult,
-    EventVoid,
-    FencedTransaction,
-    Id,
-    LedgerEntry,
-    PaymentReport,
-    PaymentRequest,
-    PaymentStart,
-    PaymentStatus,
-    ReportResult,
-    SourceVoid,
-    UnresolvedPayment,
-} from "./types.js";
+import type { Claim, ClaimResult, EventVoid, FencedTransaction, Id, LedgerEntry, SourceVoid } from "./types.js";
 
 type EntryRow = [string, string, string, string, string];
 type ClaimRow = [ClaimResult["outcome"], string, string];
-type StartRow = [PaymentStart["outcome"], string, PaymentStatus, string | null, string, string | null];
-type ReportRow = [ReportResult["outcome"], PaymentStatus, string, string];
 type StepRow = [string, string, string | null];
-type UnresolvedRow = [string, string, string | null, string, string, UnresolvedPayment["status"], string];
 
 const key = complete(anyText);
 const checkClaim = fields(
@@ -49,7 +33,6 @@ const checkClaim = fields(
 );
 const checkEventVoid = fields("cannot void", { player: id, event: key, reason: anyText }, { credited: flag });
 const checkSourceVoid = fields("cannot void", { sourceKey: key, reason: anyText }, { credited: flag });
-const checkReport = fields("cannot report", { attemptId: anyText, result: anyText }, { note: type("string") });
 
 function entryOf([id, player, event, item, amount]: EntryRow): LedgerEntry {
     return { id, player, event, item, amount: BigInt(amount) };
@@ -66,21 +49,13 @@ async function hasWallet(sql: Sql): Promise<boolean> {
     return row?.[0] === "1";
 }
 
-export async function unresolvedPayments(sql: Sql, olderThanMs: number): Promise<UnresolvedPayment[]> {
-    range(0, Number.MAX_SAFE_INTEGER)(olderThanMs, "cannot list payments: olderThanMs");
-    const rows = await sql.call<UnresolvedRow>("unresolved_payments", [`${olderThanMs / 1000} seconds`]);
-    return rows.map(([attemptId, order, leaseName, currency, amount, status, startedAtMs]) => {
-        const startedAt = new Date(Number(startedAtMs));
-        return { attemptId, order, leaseName, currency, amount: BigInt(amount), status, startedAt };
-    });
-}
-
-export class Transaction<Db> implements FencedTransaction<Db>, RewardCalls {
+export class Transaction<Db> extends AttemptTransaction implements FencedTransaction<Db>, RewardCalls {
     readonly #scope: Scope;
     readonly #telemetry: Telemetry;
     readonly #calls: Calls;
 
     constructor(scope: Scope, telemetry: Telemetry) {
+        super(scope);
         this.#scope = scope;
         this.#telemetry = telemetry;
         this.#calls = this.#callsOn(transactionTarget(scope, scope.fences[0]));
@@ -137,7 +112,7 @@ export class Transaction<Db> implements FencedTransaction<Db>, RewardCalls {
         return this.#measured("tx.claim", async () => {
             checkClaim(claim);
             const [row] = await this.#scope.call("claim_items", [
-                ...this.#fence(),
+                ...this.#scope.firstFence(),
                 claim.player,
                 claim.event,
                 JSON.stringify(itemsAsText(claim.items)),
@@ -188,29 +163,6 @@ export class Transaction<Db> implements FencedTransaction<Db>, RewardCalls {
         return row as StepRow;
     }
 
-    async startPayment(request: PaymentRequest): Promise<PaymentStart> {
-        checkPayment(request);
-        const { order, currency, amount } = request;
-        const [row] = await this.#scope.call("payment_start", [...this.#fence(), order, currency, amount, undefined]);
-        const [outcome, attemptId, status, note, contradicted, staleApproval] = row as StartRow;
-        if (outcome === "too_many") return { outcome };
-        return { outcome, attemptId, status, note, contradicted: contradicted === "true", staleApproval };
-    }
-
-    async reportPayment(report: PaymentReport): Promise<ReportResult> {
-        checkReport(report);
-        // A gateway's message must not keep its result from being recorded.
-        const note = report.note?.replace(/\0|\p{Surrogate}/gu, " ") ?? "";
-        const [row] = await this.#scope.call("payment_report_only", [
-            ...this.#fence(),
-            report.attemptId,
-            report.result,
-            note,
-        ]);
-        const [outcome, status, changed, contradicted] = row as ReportRow;
-        return { outcome, status, changed: changed === "true", contradicted: contradicted === "true" };
-    }
-
     /** Without a wallet, callers need the entries, which only the older function `name` returns. */
     async #void(
         name: "void" | "void_source",
@@ -245,12 +197,5 @@ export class Transaction<Db> implements FencedTransaction<Db>, RewardCalls {
                 return call();
             }),
         );
-    }
-
-    /** Under several names, the ledger records the first. */
-    #fence(): [string, number] {
-        const [fence] = this.#scope.fences;
-        if (!fence) throw new TypeError("claims and payments need a lease; use ledger.transaction or ledger.fence");
-        return [fence.name, fence.token];
     }
 }

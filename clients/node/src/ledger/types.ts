@@ -1,5 +1,6 @@
 import type { Fence, MultiLease } from "../lease.js";
 import type { LeaseOptions } from "../options.js";
+import type { AttemptCalls } from "./compat/attempt-calls.js";
 
 type Method = (...args: never[]) => unknown;
 
@@ -36,7 +37,7 @@ export interface LedgerOptions extends Pick<LeaseOptions, "ttlMs"> {
     waitMs?: number | undefined;
     /** The ledger's schema, without quotes. The default is the database's existing ledger, or else `ledger`. */
     schema?: string | undefined;
-    /** Whether to use named prepared statements. By default, `grant`, `get` and the ledger's voids do not. */
+    /** Whether to use named prepared statements. The default is `false`, which works behind any pooler. */
     prepare?: boolean | undefined;
     /** What `ledger.grant` does during an outage of the store. The default is `fail`. */
     whenStoreUnavailable?: "fail" | "grant-unfenced" | undefined;
@@ -122,13 +123,6 @@ export interface LedgerEntry {
     readonly amount: bigint;
 }
 
-export interface PaymentRequest {
-    order: Id;
-    currency: string;
-    /** In the currency's smallest unit. */
-    amount: Amount;
-}
-
 /** An attempt to charge an order. */
 export interface Payment {
     /** The gateway's idempotency key. */
@@ -136,43 +130,6 @@ export interface Payment {
     readonly order: string;
     readonly currency: string;
     readonly amount: bigint;
-}
-
-/** `failed` means that the gateway declined, and will never charge this attempt. */
-export type GatewayResult = "approved" | "failed" | "unknown";
-export type PaymentStatus = "ready" | GatewayResult;
-
-export interface PaymentAttempt {
-    readonly outcome: "started" | "existing" | "blocked" | "contradicted";
-    readonly attemptId: string;
-    readonly status: PaymentStatus;
-    readonly note: string | null;
-    readonly contradicted: boolean;
-    /** The note of a stale worker's approval, which proves the charge. It can be empty. */
-    readonly staleApproval: string | null;
-}
-
-export type PaymentStart = PaymentAttempt | { readonly outcome: "too_many" };
-
-export interface PaymentReport {
-    attemptId: string;
-    result: GatewayResult;
-    note?: string | undefined;
-}
-
-export interface ReportResult {
-    readonly outcome: "recorded" | "stale" | "final";
-    readonly status: PaymentStatus;
-    /** Whether this call changed the status. */
-    readonly changed: boolean;
-    readonly contradicted: boolean;
-}
-
-export interface UnresolvedPayment extends Payment {
-    /** `null` if the name is not valid text. */
-    readonly leaseName: string | null;
-    readonly status: "ready" | "unknown";
-    readonly startedAt: Date;
 }
 
 /** The calls that need no lease. They fail once the transaction has ended. */
@@ -192,22 +149,10 @@ export interface LedgerTransaction<Db = unknown> {
 }
 
 /** A transaction whose fencing token the database has accepted. */
-export interface FencedTransaction<Db = unknown> extends LedgerTransaction<Db> {
+export interface FencedTransaction<Db = unknown> extends LedgerTransaction<Db>, AttemptCalls {
     /**
      * Records a grant for a wallet in application code, which this transaction credits. With a registered wallet or the
      * outbox, use `grant`. Rejects with a `ClaimVoidedError` if its refund arrived first.
      */
     claim(claim: Claim): Promise<ClaimResult>;
-    /**
-     * Adopts the order's active attempt, or starts one. Commit before you charge.
-     *
-     * @deprecated Use `pay` of `ledger.checkout`.
-     */
-    startPayment(request: PaymentRequest): Promise<PaymentStart>;
-    /**
-     * Records the gateway's result. Commit after every outcome.
-     *
-     * @deprecated Use `pay` or `notify` of `ledger.checkout`.
-     */
-    reportPayment(report: PaymentReport): Promise<ReportResult>;
 }

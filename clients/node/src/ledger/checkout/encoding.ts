@@ -5,7 +5,7 @@ import type { Attempt, Reply } from "./types.js";
 const RESULTS: unknown[] = ["approved", "failed", "pending", "unknown"];
 
 export interface Finding {
-    readonly result?: Reply["result"] | "absent";
+    readonly result?: Reply["result"] | "absent" | "refused";
     readonly reference?: string | undefined;
     readonly note?: string | undefined;
     readonly charged_amount?: string | undefined;
@@ -27,11 +27,12 @@ interface StoredAttempt extends Omit<Attempt, "attemptId" | "order" | "amount" |
     amount: string;
     age_ms: number;
     resource: string | null;
+    blocked?: true;
 }
 
-export function attemptOf(json: string): Attempt {
-    const { attempt_id, order_id, amount, age_ms, resource, ...rest } = JSON.parse(json) as StoredAttempt;
-    return {
+export function paymentOf(json: string): { attempt: Attempt; blocked: boolean } {
+    const { attempt_id, order_id, amount, age_ms, resource, blocked, ...rest } = JSON.parse(json) as StoredAttempt;
+    const attempt = {
         ...rest,
         attemptId: attempt_id,
         order: order_id,
@@ -39,6 +40,7 @@ export function attemptOf(json: string): Attempt {
         ageMs: age_ms,
         leaseName: resource,
     };
+    return { attempt, blocked: blocked ?? false };
 }
 
 /** A gateway's text must not keep its result from being stored. The caller's own text has been checked. */
@@ -48,16 +50,17 @@ export function requestJson(request: object): string {
     );
 }
 
-export function findingOf(reply: unknown, source: string, hasAmounts = true): Finding {
+export function findingOf(reply: unknown, source: string, isCheckout = true): Finding {
     if (reply === null && source === "status") return { result: "absent" };
     const { result, reference, amount, note } = (
         typeof reply === "string" ? { result: reply } : (reply ?? {})
     ) as Reply;
-    if (!RESULTS.includes(result)) {
+    const results = source === "charge" && isCheckout ? [...RESULTS, "refused"] : RESULTS;
+    if (!results.includes(result)) {
         const hint = source === "status" ? "; return null if the attempt cannot be found" : "";
-        throw new TypeError(`the result of ${source} must be one of ${RESULTS.join(", ")}, not ${result}${hint}`);
+        throw new TypeError(`the result of ${source} must be one of ${results.join(", ")}, not ${result}${hint}`);
     }
-    const charged = result === "approved" && hasAmounts ? String(amount) : undefined;
+    const charged = result === "approved" && isCheckout ? String(amount) : undefined;
     if (charged !== undefined && !/^\d{1,18}$/.test(charged)) {
         throw new TypeError(`the amount of ${source} must be an integer, not ${charged}`);
     }

@@ -5,23 +5,28 @@ import type { Dispatcher } from "../dispatcher.js";
 import { LedgerError } from "../errors.js";
 import type { Runner } from "../runner.js";
 import { DEFAULT_SCHEMA } from "../schema.js";
-import type { FunctionName } from "../statements.js";
+import { type FunctionName, hasFunction, type Sql } from "../statements.js";
 import { outcomeOf, type Telemetry } from "../telemetry.js";
 import type { Id } from "../types.js";
-import { attemptOf, canonical, findingOf, type Request } from "./encoding.js";
+import { canonical, findingOf, paymentOf, type Request } from "./encoding.js";
+import { reportOf } from "./report.js";
 import { type Hooks, PaymentRun, type RunResult } from "./run.js";
-import type { Attempt, Checkout, CheckoutResult, Gateway, Notice, Price } from "./types.js";
+import type { Attempt, CheckoutCalls, CheckoutGateway, CheckoutReport, Notice, Price } from "./types.js";
 
 export const duration = range(0, Number.MAX_SAFE_INTEGER);
 
 const gateway: Rule = (value, what) => {
     type("object")(value, what);
-    const { name, keyLifetimeMs, charge, status, cancel } = value as Record<keyof Gateway, unknown>;
+    const members = value as Record<keyof CheckoutGateway, unknown>;
+    const { name, keyLifetimeMs, pendingLifetimeMs, charge, status, cancel } = members;
     anyText(name, `${what}.name`);
     duration(keyLifetimeMs, `${what}.keyLifetimeMs`);
+    for (const term of ["resendWindowMs", "lookupLagMs", "pendingLifetimeMs"] as const) {
+        if (members[term] !== undefined) duration(members[term], `${what}.${term}`);
+    }
     callback(charge, `${what}.charge`);
     callback(status, `${what}.status`);
-    if (cancel !== undefined) callback(cancel, `${what}.cancel`);
+    if (cancel !== undefined || pendingLifetimeMs !== undefined) callback(cancel, `${what}.cancel`);
 };
 
 export const checkCheckout = fields(
@@ -43,7 +48,13 @@ function textOf(order: Id): string {
     return String(order);
 }
 
-export class CheckoutFlow<Db> implements Checkout {
+export async function listAttempts(sql: Sql, list: FunctionName, olderThanMs: number): Promise<Attempt[]> {
+    duration(olderThanMs, "cannot list payments: olderThanMs");
+    const rows = await sql.call<[string]>(list, [`${olderThanMs / 1000} seconds`]);
+    return rows.map(([json]) => paymentOf(json).attempt);
+}
+
+export class CheckoutFlow<Db> implements CheckoutCalls {
     constructor(
         private readonly runner: Runner<Db>,
         private readonly dispatcher: Dispatcher,
@@ -51,28 +62,30 @@ export class CheckoutFlow<Db> implements Checkout {
         private readonly hooks: Hooks<Db>,
     ) {}
 
-    async pay(request: { order: Id; data?: string | undefined }, options?: LeaseOptions): Promise<CheckoutResult> {
+    async pay(request: { order: Id; data?: string | undefined }, options?: LeaseOptions): Promise<CheckoutReport> {
         checkPay(request);
         return this.run({ intent: "pay", order_id: String(request.order), data: request.data }, options);
     }
 
-    async notify(notice: Notice, options?: LeaseOptions): Promise<CheckoutResult> {
+    async notify(notice: Notice, options?: LeaseOptions): Promise<CheckoutReport> {
         checkNotice(notice);
         const { order, attemptId, result, reference } = notice;
         const finding = result === undefined ? { reference } : findingOf(notice, "a notice");
         return this.run({ intent: "notify", order_id: String(order), attempt_id: attemptId, ...finding }, options);
     }
 
-    async cancel(order: Id, options?: LeaseOptions): Promise<CheckoutResult> {
+    async cancel(order: Id, options?: LeaseOptions): Promise<CheckoutReport> {
         callback(this.hooks.gateway.cancel, "cannot cancel: gateway.cancel");
         return this.run({ intent: "cancel", order_id: textOf(order) }, options);
     }
 
-    async finishAbandoned(olderThanMs = 300_000): Promise<(CheckoutResult & { attempt: Attempt })[]> {
-        duration(olderThanMs, "cannot list payments: olderThanMs");
+    async finishAbandoned(olderThanMs = 300_000): Promise<(CheckoutReport & { attempt: Attempt })[]> {
+        const due = await this.dispatcher.run("finishAbandoned", async ({ sql }) => {
+            const list = (await hasFunction(sql, "due_payments")) ? "due_payments" : "open_payments";
+            return listAttempts(sql, list, olderThanMs);
+        });
         const results = [];
-        for (const [json] of await this.#call("finishAbandoned", "open_payments", [`${olderThanMs / 1000} seconds`])) {
-            const attempt = attemptOf(json);
+        for (const attempt of due) {
             const result = await this.#finish(attempt);
             results.push({ ...result, attempt: result.attempt ?? attempt });
         }
@@ -81,7 +94,7 @@ export class CheckoutFlow<Db> implements Checkout {
 
     async attempts(order: Id): Promise<Attempt[]> {
         const rows = await this.#call("attempts", "order_payments", [textOf(order), this.hooks.kind ?? null]);
-        return rows.map(([json]) => attemptOf(json));
+        return rows.map(([json]) => paymentOf(json).attempt);
     }
 
     async closeUnrecorded(request: { attemptId: string; reason: string }): Promise<boolean> {
@@ -103,7 +116,7 @@ export class CheckoutFlow<Db> implements Checkout {
     }
 
     /** `price` applies if the hooks read none. */
-    run(request: Request, options: LeaseOptions = {}, price?: Price): Promise<CheckoutResult> {
+    run(request: Request, options: LeaseOptions = {}, price?: Price): Promise<CheckoutReport> {
         type("object")(options, "cannot pay: the options");
         if (options.shared || options.limit) throw new TypeError("cannot pay: the lease must be exclusive");
         return this.telemetry.measure(`payment.${request.intent}`, outcomeOf, async (trace) => {
@@ -114,7 +127,7 @@ export class CheckoutFlow<Db> implements Checkout {
                 });
             const own = await this.orderLease(request.order_id);
             const result = await under(own);
-            return result.addLease ? under(result.addLease, [result.addLease, own]) : result;
+            return reportOf(result.addLease ? await under(result.addLease, [result.addLease, own]) : result);
         });
     }
 
@@ -122,17 +135,17 @@ export class CheckoutFlow<Db> implements Checkout {
         return this.dispatcher.run(method, ({ sql }) => sql.call<[string]>(name, values));
     }
 
-    async #finish(attempt: Attempt): Promise<CheckoutResult> {
+    async #finish(attempt: Attempt): Promise<CheckoutReport> {
         const { order, attemptId, kind, leaseName } = attempt;
         try {
             const names: unknown[] = [await this.orderLease(order), this.leaseName(order)];
             const isOwn = kind === (this.hooks.kind ?? null) && names.includes(leaseName);
-            if (!isOwn) return { outcome: "foreign", recorded: false };
+            if (!isOwn) return reportOf({ outcome: "foreign", recorded: false });
             return await this.run({ intent: "finish", order_id: order, attempt_id: attemptId }, { waitMs: 0 }, attempt);
         } catch (cause) {
-            if (cause instanceof LeaseHeldError) return { outcome: "held", recorded: false, cause };
+            if (cause instanceof LeaseHeldError) return reportOf({ outcome: "held", recorded: false, cause });
             this.telemetry.warn(new LedgerError(`cannot finish paying order ${order}: ${String(cause)}`, { cause }));
-            return { outcome: "error", recorded: false, cause };
+            return reportOf({ outcome: "error", recorded: false, cause });
         }
     }
 }

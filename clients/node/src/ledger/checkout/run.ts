@@ -8,22 +8,22 @@ import { isSessionEnd } from "../failures.js";
 import type { Runner } from "../runner.js";
 import type { Telemetry } from "../telemetry.js";
 import type { Transaction } from "../transaction.js";
-import { attemptOf, type Finding, findingOf, type Request, requestJson } from "./encoding.js";
-import type { Attempt, CheckoutConfig, CheckoutResult, Price } from "./types.js";
+import { type Finding, findingOf, paymentOf, type Request, requestJson } from "./encoding.js";
+import type { Attempt, CheckoutConfig, CheckoutGateway, CheckoutResult, Price, Reply } from "./types.js";
 
 type Method = "charge" | "status" | "cancel";
 
 /** The application's code, from either `ledger.checkout` or `ledger.payments`. */
 export interface Hooks<Db> extends Omit<CheckoutConfig<Db>, "gateway" | "price"> {
-    gateway: Partial<Record<Method, (attempt: Attempt) => unknown>> & {
-        name?: string;
-        keyLifetimeMs?: number | undefined;
-    };
+    gateway: Partial<Record<Method, (attempt: Attempt) => unknown>> & Partial<Omit<CheckoutGateway, Method>>;
     price?: CheckoutConfig<Db>["price"];
-    awaitsPayment?: (tx: Transaction<Db>, attempt: Attempt) => Promise<boolean | undefined>;
+    /** Wraps each decision of the ledger, in its transaction. */
+    reviewStep?: (tx: Transaction<Db>, request: Request, decide: (request: Request) => Promise<Step>) => Promise<Step>;
 }
 
 export interface RunResult extends CheckoutResult {
+    readonly blocked?: boolean | undefined;
+    readonly action?: string | undefined;
     /** The attempt's own lease, if the call must be repeated under it. */
     readonly addLease?: string | null | undefined;
 }
@@ -34,15 +34,15 @@ interface OrderLease {
     readonly lease: Lease | MultiLease;
 }
 
-interface Step extends Omit<CheckoutResult, "outcome"> {
+interface Step extends Pick<RunResult, "attempt" | "recorded" | "blocked"> {
     readonly step: string;
     readonly outcome: CheckoutResult["outcome"] | "stale";
 }
 
 const METHODS: Partial<Record<string, Method>> = { charge: "charge", look_up: "status", cancel: "cancel" };
 
-/** Rolls a step back, because the order does not await payment. */
-class NotAwaited extends Error {
+/** Thrown by `reviewStep` to roll a step back. */
+export class StepRejected extends Error {
     constructor(readonly instead: Step) {
         super();
     }
@@ -50,6 +50,7 @@ class NotAwaited extends Error {
 
 export class PaymentRun<Db> {
     #cause: unknown;
+    #action: string | undefined;
     #hasCalledRecord = false;
 
     constructor(
@@ -62,14 +63,14 @@ export class PaymentRun<Db> {
 
     async run(first: Request): Promise<RunResult> {
         for (let request = first; ;) {
-            const { step, outcome, attempt, recorded } = await this.#commit(request);
+            const { step, outcome, attempt, recorded, blocked } = await this.#commit(request);
             if (outcome === "stale") {
                 const name = describe([this.held.name]);
                 throw new StaleTokenError(`${name} has had a newer holder; repeat the call to learn the result`);
             }
             if (outcome === "missing") {
-                const named = `payment attempt ${String(first.attempt_id)} of order ${first.order_id}`;
-                this.telemetry.warn(new LedgerError(`a webhook names ${named}, which this ledger does not have`));
+                const named = `payment attempt ${String(request.attempt_id)} of order ${first.order_id}`;
+                this.telemetry.warn(new LedgerError(`a webhook or reply names ${named}, which this ledger does not have`));
             }
             if (step === "add_lease") return { outcome, recorded, addLease: attempt?.leaseName };
             const method = METHODS[step];
@@ -83,7 +84,7 @@ export class PaymentRun<Db> {
                 const problem = `cannot look up the payment of order ${first.order_id}; have the webhook sent again`;
                 throw Object.assign(new LedgerError(problem, { cause: this.#cause }), { retryable: true });
             } else {
-                return { outcome, attempt, recorded, cause: this.#cause };
+                return { outcome, attempt, recorded, blocked, action: this.#action, cause: this.#cause };
             }
         }
     }
@@ -100,7 +101,7 @@ export class PaymentRun<Db> {
                 throw error;
             });
         } catch (error) {
-            if (error instanceof NotAwaited) return error.instead;
+            if (error instanceof StepRejected) return error.instead;
             // If this fails too, the attempt stays listed as unresolved.
             if (this.#hasCalledRecord) await transact({ ...request, record_failed: true }).catch(() => undefined);
             throw error;
@@ -109,38 +110,42 @@ export class PaymentRun<Db> {
 
     async #step(tx: Transaction<Db>, request: Request): Promise<Step> {
         if (this.hooks.price && !request.after) this.price = await this.hooks.price(tx, request.order_id);
-        const { name, lease } = this.held;
-        const token = "fences" in lease ? lease.tokenOf(name) : lease.token;
-        const [step, outcome, json] = await tx.paymentStep(name, token, this.#json(request));
-        const decided = { step, outcome: outcome as Step["outcome"], recorded: false };
-        if (json === null) return decided;
-        const attempt = attemptOf(json);
+        const decide = (sent: Request): Promise<Step> => this.#decide(tx, sent);
+        const decided = await (this.hooks.reviewStep?.(tx, request, decide) ?? decide(request));
+        const { step, attempt } = decided;
+        if (!attempt) return decided;
 
-        if (step === "charge" && (await this.hooks.awaitsPayment?.(tx, attempt)) === false) {
-            const kept = request.after ? attempt : undefined;
-            throw new NotAwaited({ ...decided, step: "done", outcome: "skipped", attempt: kept });
-        }
-        if (step === "check_order") {
-            const awaits = await this.hooks.awaitsPayment?.(tx, attempt);
-            return this.#step(tx, { ...request, after: step, awaits_payment: awaits });
-        }
         const withWholeNote = { ...attempt, note: request.note ?? attempt.note };
         if (step === "record") {
             this.#hasCalledRecord = true;
             await this.hooks.record(tx, withWholeNote);
-            decided.recorded = true;
         } else if ((step === "decline" || step === "replace") && this.hooks.recordDecline) {
             await this.hooks.recordDecline(tx, withWholeNote);
-            decided.recorded = true;
+        } else {
+            return decided;
         }
-        return { ...decided, attempt };
+        return { ...decided, recorded: true };
+    }
+
+    async #decide(tx: Transaction<Db>, request: Request): Promise<Step> {
+        const { name, lease } = this.held;
+        const token = "fences" in lease ? lease.tokenOf(name) : lease.token;
+        const [step, outcome, json] = await tx.paymentStep(name, token, this.#json(request));
+        return { step, outcome: outcome as Step["outcome"], recorded: false, ...(json !== null && paymentOf(json)) };
     }
 
     #json(request: Request): string {
-        const { name, keyLifetimeMs } = this.hooks.gateway;
+        const { gateway, kind } = this.hooks;
         const { currency, amount } = this.price ?? {};
         if (this.price) checkPayment({ order: request.order_id, currency, amount });
-        const terms = { kind: this.hooks.kind, gateway: name, key_lifetime_ms: keyLifetimeMs };
+        const terms = {
+            kind,
+            gateway: gateway.name,
+            key_lifetime_ms: gateway.keyLifetimeMs,
+            resend_window_ms: gateway.resendWindowMs,
+            lookup_lag_ms: gateway.lookupLagMs,
+            pending_lifetime_ms: gateway.pendingLifetimeMs,
+        };
         return requestJson({ ...request, ...terms, currency, amount: amount?.toString() });
     }
 
@@ -148,9 +153,18 @@ export class PaymentRun<Db> {
         // A worker can still pause after this check. Its late charge then has the same idempotency key as its successor's.
         if (method !== "status") this.held.lease.check();
         const { gateway } = this.hooks;
-        const hasAmounts = gateway.name !== undefined;
-        const call = async (): Promise<Finding> => findingOf(await gateway[method]?.(attempt), method, hasAmounts);
-        this.#cause = undefined;
+        const call = async (): Promise<Finding> => {
+            const reply = (await gateway[method]?.(attempt)) as Reply | null | undefined;
+            if (typeof reply?.action === "string") this.#action = reply.action;
+            const finding = findingOf(reply, method, gateway.name !== undefined);
+            if (finding.result === "refused") {
+                // A wrong API key would otherwise look like a run of declines.
+                const reason = finding.note ?? "no reason was given";
+                this.telemetry.warn(new LedgerError(`the gateway refused to charge order ${attempt.order}: ${reason}`));
+            }
+            return finding;
+        };
+        this.#cause = this.#action = undefined;
         try {
             return await this.telemetry.measure(`gateway.${method}`, ({ result }) => String(result), call);
         } catch (cause) {

@@ -1,6 +1,6 @@
 import type { LeaseOptions } from "../../options.js";
 import type { Granting, RewardCalls } from "../rewards/types.js";
-import type { Amount, FencedTransaction, GatewayResult, Id, Payment } from "../types.js";
+import type { Amount, FencedTransaction, Id, Payment } from "../types.js";
 
 type Awaitable<T> = T | PromiseLike<T>;
 type ExclusiveLease = Omit<LeaseOptions, "shared" | "limit" | "permits">;
@@ -24,28 +24,52 @@ export interface Attempt extends Payment {
 
 interface ReplyFields {
     /** `failed` is final. An attempt that can still succeed is `pending`. */
-    readonly result: GatewayResult | "pending";
+    readonly result: "approved" | "failed" | "pending" | "unknown";
     readonly reference?: string | undefined;
     /** The amount that the gateway has charged. An approval requires it. */
     readonly amount?: Amount | undefined;
+    /** It is stored with the attempt. For a decline, give the reason. */
     readonly note?: string | undefined;
 }
 
+interface ReplyWithAction extends ReplyFields {
+    /** What the buyer needs to continue a pending attempt, such as a client secret or a URL. It is not stored. */
+    readonly action?: string | null | undefined;
+}
+
 /** Any other reply, and any exception, is logged and counts as `unknown`. */
-export type Reply = ReplyFields & ({ readonly amount: Amount } | { readonly result: "failed" | "pending" | "unknown" });
+export type Reply = ReplyWithAction &
+    ({ readonly amount: Amount } | { readonly result: "failed" | "pending" | "unknown" });
+
+/** The gateway processed no request of this `charge` call. The attempt fails, unless an earlier call may have charged. */
+export interface Refusal {
+    readonly result: "refused";
+    readonly note?: string | undefined;
+}
 
 /** Your calls to a gateway. They run outside any transaction, and need a timeout. */
-export interface Gateway {
+export interface CheckoutGateway {
     /** It is stored with each attempt, so it must not change. */
     readonly name: string;
     /** How long the gateway remembers an idempotency key. With 0, a charge is never resent. */
     readonly keyLifetimeMs: number;
+    /** The age until which `finishAbandoned` can resend a charge. The default is 15 minutes. */
+    readonly resendWindowMs?: number | undefined;
+    /** The longest time until `status` finds a charge. Without it, an attempt that is never found needs an operator. */
+    readonly lookupLagMs?: number | undefined;
+    /** The age from which `finishAbandoned` cancels a pending attempt. It requires `cancel`. */
+    readonly pendingLifetimeMs?: number | undefined;
     /** Charges with `attemptId` as the idempotency key. It can be called more than once for an attempt. */
-    charge(attempt: Attempt): Awaitable<Reply>;
+    charge(attempt: Attempt): Awaitable<Reply | Refusal>;
     /** Looks an attempt up. Returns `null` if it cannot be found. */
     status(attempt: Attempt): Awaitable<Reply | null>;
     /** Cancels a pending attempt. Returns `failed` once it can no longer succeed. */
     cancel?(attempt: Attempt): Awaitable<Reply>;
+}
+
+/** A `CheckoutGateway` that returns no `Refusal`. */
+export interface Gateway extends CheckoutGateway {
+    charge(attempt: Attempt): Awaitable<Reply>;
 }
 
 export interface Price {
@@ -55,7 +79,7 @@ export interface Price {
 }
 
 export interface CheckoutConfig<Db = unknown> {
-    gateway: Gateway;
+    gateway: CheckoutGateway;
     /** Reads your order under its lease. Returns nothing unless the order awaits payment. */
     price: (tx: RewardCalls & FencedTransaction<Db>, order: string) => Awaitable<Price | null | undefined>;
     /** Fulfils your order, if `price` returns the charged amount. Its writes commit once for each approved attempt. */
@@ -73,6 +97,7 @@ export interface CheckoutConfig<Db = unknown> {
 
 /** A `CheckoutConfig` whose functions use no reward call other than `grant`. */
 export interface CheckoutOptions<Db = unknown> extends CheckoutConfig<Db> {
+    gateway: Gateway;
     price: (tx: FencedTransaction<Db>, order: string) => Awaitable<Price | null | undefined>;
     record: (tx: FencedTransaction<Db> & Granting, attempt: Attempt) => unknown;
     recordDecline?: ((tx: FencedTransaction<Db> & Granting, attempt: Attempt) => unknown) | undefined;
@@ -94,6 +119,19 @@ export interface CheckoutResult {
     readonly cause?: unknown;
 }
 
+export type PaymentGroup = "paid" | "not_paid" | "wait" | "needs_operator";
+
+export interface CheckoutReport extends CheckoutResult {
+    /** What the outcome means for the order. */
+    readonly group: PaymentGroup;
+    /** Why the attempt has `failed`, such as the gateway's decline code. */
+    readonly reason?: string | undefined;
+    /** The gateway's `action` for a `pending` attempt. Repeat `pay` to get it again. */
+    readonly action?: string | undefined;
+    /** Whether `pay` left this card or price unused, because an earlier attempt may still be charged. */
+    readonly blocked: boolean;
+}
+
 /** Every call is safe to repeat, also after an error. */
 export interface Checkout {
     /** Charges an order once. Other `data`, such as another card's token, cancels a pending attempt first. */
@@ -102,7 +140,7 @@ export interface Checkout {
     notify(notice: Notice, options?: ExclusiveLease): Promise<CheckoutResult>;
     /** Cancels the order's pending attempt at the gateway. It never charges. */
     cancel(order: Id, options?: ExclusiveLease): Promise<CheckoutResult>;
-    /** Continues the open attempts of at least this age, five minutes by default. It never starts an attempt. */
+    /** Continues the due attempts of at least this age, five minutes by default. It never starts an attempt. */
     finishAbandoned(olderThanMs?: number): Promise<(CheckoutResult & { readonly attempt: Attempt })[]>;
     /** Reads an order's attempts, oldest first. */
     attempts(order: Id): Promise<Attempt[]>;
@@ -110,4 +148,12 @@ export interface Checkout {
     closeUnrecorded(request: { attemptId: string; reason: string }): Promise<boolean>;
     /** The name of the lease that `pay` takes. Use it for the order's other writes. */
     orderLease(order: Id): Promise<string>;
+}
+
+/** The `Checkout` that the ledger returns, whose results have a `group`. */
+export interface CheckoutCalls extends Checkout {
+    pay(request: { order: Id; data?: string | undefined }, options?: ExclusiveLease): Promise<CheckoutReport>;
+    notify(notice: Notice, options?: ExclusiveLease): Promise<CheckoutReport>;
+    cancel(order: Id, options?: ExclusiveLease): Promise<CheckoutReport>;
+    finishAbandoned(olderThanMs?: number): Promise<(CheckoutReport & { readonly attempt: Attempt })[]>;
 }

@@ -1,16 +1,16 @@
 // `ledger.payments`: a checkout with the arguments and outcomes of version 0.3.
 
-import type { LeaseOptions } from "../options.js";
-import { callback, checkPayment, fields, flag } from "./arguments.js";
-import { CheckoutFlow, duration } from "./checkout/flow.js";
-import type { Hooks } from "./checkout/run.js";
-import type { CheckoutResult } from "./checkout/types.js";
-import type { Dispatcher } from "./dispatcher.js";
-import { LedgerError } from "./errors.js";
-import type { AbandonedResult, GatewayReply, PaymentOptions, PaymentResult, Payments } from "./payment-types.js";
-import type { Runner } from "./runner.js";
-import type { Telemetry } from "./telemetry.js";
-import type { Id, PaymentRequest } from "./types.js";
+import type { LeaseOptions } from "../../options.js";
+import { callback, checkPayment, fields, flag } from "../arguments.js";
+import { CheckoutFlow, duration } from "../checkout/flow.js";
+import { type Hooks, StepRejected } from "../checkout/run.js";
+import type { CheckoutResult } from "../checkout/types.js";
+import type { Dispatcher } from "../dispatcher.js";
+import { LedgerError } from "../errors.js";
+import type { Runner } from "../runner.js";
+import type { Telemetry } from "../telemetry.js";
+import type { Id } from "../types.js";
+import type { AbandonedResult, GatewayReply, PaymentOptions, PaymentRequest, PaymentResult, Payments } from "./types.js";
 
 const NO_LIFETIME =
     "ledger.payments has no keyLifetimeMs, so it can charge again after the gateway has forgotten an idempotency key";
@@ -58,10 +58,16 @@ function hooksOf<Db>(options: PaymentOptions<Db>): Hooks<Db> {
         record: (tx, attempt) => options.record(tx, attempt),
         recordDecline: options.recordDecline?.bind(options),
         leaseName: options.leaseName?.bind(options) ?? ((order) => `lock:order-${order}`),
-        async awaitsPayment(tx, attempt) {
+        async reviewStep(tx, request, decide) {
+            const decided = await decide(request);
+            const { step, attempt } = decided;
+            if (!attempt || (step !== "charge" && step !== "check_order")) return decided;
             const awaits = await options.awaitsPayment?.(tx, attempt);
             if (options.awaitsPayment) flag(awaits, "the result of awaitsPayment");
-            return awaits;
+            if (step === "check_order") return decide({ ...request, after: step, awaits_payment: awaits });
+            if (awaits !== false) return decided;
+            const kept = request.after ? attempt : undefined;
+            throw new StepRejected({ step: "done", outcome: "skipped", attempt: kept, recorded: false });
         },
     };
 }

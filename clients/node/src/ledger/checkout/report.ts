@@ -1,0 +1,39 @@
+import { LedgerError } from "../errors.js";
+import type { CheckoutReport, CheckoutResult, PaymentGroup } from "./types.js";
+
+const GROUPS: Record<CheckoutResult["outcome"], PaymentGroup> = {
+    approved: "paid",
+    failed: "not_paid",
+    closed: "not_paid",
+    skipped: "not_paid",
+    too_many: "not_paid",
+    pending: "wait",
+    unknown: "wait",
+    held: "wait",
+    error: "wait",
+    expired: "needs_operator",
+    mismatched: "needs_operator",
+    unrecorded: "needs_operator",
+    contradicted: "needs_operator",
+    missing: "needs_operator",
+    foreign: "needs_operator",
+};
+
+function blockedError(): LedgerError {
+    const message = "this payment was not started, because the order's earlier attempt may still be charged";
+    return Object.assign(new LedgerError(message), { retryable: true });
+}
+
+export function reportOf(result: CheckoutResult & Partial<Pick<CheckoutReport, "action" | "blocked">>): CheckoutReport {
+    const { outcome, attempt, recorded, cause, action, blocked = false } = result;
+    return {
+        group: GROUPS[outcome],
+        outcome,
+        attempt,
+        recorded,
+        blocked,
+        reason: outcome === "failed" ? attempt?.note : undefined,
+        action: outcome === "pending" && !blocked ? action : undefined,
+        cause: cause ?? (blocked ? blockedError() : undefined),
+    };
+}
