@@ -27,7 +27,7 @@ export interface Game {
 }
 
 export async function emptyDatabase(options = ""): Promise<Game> {
-    const name = newId();
+    const name = `test-${newId()}`;
     await pool.query(`CREATE DATABASE "${name}" ${options}`);
     const { href } = new URL(name, url);
     return { url: href, pool: new pg.Pool({ connectionString: href, allowExitOnIdle: true }) };
