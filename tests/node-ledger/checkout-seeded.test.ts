@@ -223,6 +223,7 @@ test("no order is charged twice, every attempt ends or is listed, and an uncharg
                 await assertAccountedFor(sale);
                 for (const state of await sale.states()) states.add(state);
             }
+            if (pick([true, false])) await takeBack(sale, pick);
             await leave(sale, second);
             ends.add(await assertEnded(sale));
             await assertAccountedFor(sale);

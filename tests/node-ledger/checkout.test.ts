@@ -103,6 +103,12 @@ test("a webhook of an attempt that the ledger lacks is logged and counted", asyn
     assert.match(events.join(), /attempt erased of order .*,payment.notify missing$/);
 });
 
+withSale("a charge whose attempt is erased meanwhile needs an operator", async (sale) => {
+    sale.mock.pause = { when: "after", during: () => sale.end() };
+    const { outcome, group } = await sale.submit("visa");
+    assert.deepEqual([outcome, group], ["missing", "needs_operator"]);
+});
+
 test("a named schema has its own leases, and continues an older attempt under both", async (t) => {
     const named = new Ledger(client, pool, { schema: oddSchema(t) });
     await named.installSchema();
