@@ -12,10 +12,10 @@ use tokio_postgres::{Client, NoTls, Statement};
 
 use crate::Error;
 use crate::embedded::Flavour;
-use crate::rewards::Reward;
+use crate::rewards::{GOLD, Reward};
 use crate::stopwatch::Stopwatch;
 
-const TABLES: &str = "
+pub(crate) const TABLES: &str = "
     CREATE TABLE resource_fence (resource text PRIMARY KEY, token bigint NOT NULL);
     CREATE TABLE reward_claim (
         claim_id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, player_id bigint NOT NULL, reward_event_id text NOT NULL,
@@ -28,12 +28,12 @@ const TABLES: &str = "
         id bigint PRIMARY KEY, player_id bigint NOT NULL, reward_event_id text NOT NULL,
         state text NOT NULL DEFAULT 'pending');
     CREATE INDEX ON reward_outbox (id) WHERE state = 'pending'";
-const RAISE_FENCE: &str = "INSERT INTO resource_fence AS f (resource, token) VALUES ($1, $2)
+pub(crate) const RAISE_FENCE: &str = "INSERT INTO resource_fence AS f (resource, token) VALUES ($1, $2)
     ON CONFLICT (resource) DO UPDATE SET token = excluded.token WHERE f.token <= excluded.token RETURNING token";
-const INSERT_CLAIM: &str =
+pub(crate) const INSERT_CLAIM: &str =
     "INSERT INTO reward_claim (player_id, reward_event_id, fence_token) VALUES ($1, $2, $3)
     ON CONFLICT DO NOTHING RETURNING claim_id";
-const INSERT_LEDGER: &str =
+pub(crate) const INSERT_LEDGER: &str =
     "INSERT INTO reward_ledger (player_id, reward_event_id, amount) VALUES ($1, $2, $3)";
 const INSERT_OUTBOX: &str = "INSERT INTO reward_outbox (id, player_id, reward_event_id) VALUES ($1, $2, $3)";
 const IN_ONE_CALL: &str = "SELECT outcome FROM reward_grant_once($1, $2, $3, $4, $5)";
@@ -44,7 +44,6 @@ const KIT: [&str; 2] = [
 ];
 
 const TOKEN: i64 = 1;
-const AMOUNT: i64 = 500;
 
 /// How the transaction is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -177,7 +176,7 @@ impl Caller {
             Prepared::OneCall(call) => {
                 let row = self
                     .client
-                    .query_one(call, &[resource, &TOKEN, &player, &event, &AMOUNT])
+                    .query_one(call, &[resource, &TOKEN, &player, &event, &GOLD])
                     .await?;
                 match row.get(0) {
                     "granted" => Ok(()),
@@ -195,7 +194,7 @@ impl Caller {
                 raised.ok_or("the token is stale")?;
                 let claimed = transaction.query_opt(claim, &[&player, &event, &TOKEN]).await?;
                 let id: i64 = claimed.ok_or("granted before")?.get(0);
-                transaction.execute(ledger, &[&player, &event, &AMOUNT]).await?;
+                transaction.execute(ledger, &[&player, &event, &GOLD]).await?;
                 transaction.execute(outbox, &[&id, &player, &event]).await?;
                 Ok(transaction.commit().await?)
             }

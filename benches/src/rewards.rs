@@ -2,6 +2,8 @@
 
 /// The lowest Steam id of a person, which has 17 digits.
 const FIRST_PLAYER: i64 = 76_561_197_960_265_728;
+/// The amount of each reward.
+pub(crate) const GOLD: i64 = 500;
 
 /// A reward for a player who has no other, under a resource of its own and with a random attempt id.
 #[derive(Debug)]
