@@ -1,6 +1,7 @@
 //! The states of a payment attempt: `READY -> approved | failed | unknown`, one active attempt an order.
 
 use lease_core::FenceToken;
+use serde::{Deserialize, Serialize};
 
 use super::payment_reply::Reply;
 use crate::limits::PAYMENT_ATTEMPTS_MAX;
@@ -12,6 +13,8 @@ use crate::types::{
 /// What the start of an attempt rests on, as one transaction read it.
 #[derive(Debug, Clone)]
 pub(crate) struct PaymentView {
+    /// The attempt id: the caller's, an [`adopted`] one, or a new one.
+    pub(crate) id: AttemptId,
     /// The attempt of this id, of whatever order.
     pub(crate) same: Option<PaymentAttempt>,
     /// The order's active attempt.
@@ -25,7 +28,8 @@ pub(crate) struct PaymentView {
 }
 
 /// The result of starting a payment attempt.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 #[must_use = "the request may have been refused"]
 #[non_exhaustive]
 pub enum PaymentOutcome {
@@ -58,7 +62,8 @@ pub enum PaymentOutcome {
 }
 
 /// A field in which two payments disagree.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum PaymentField {
     /// The order id.
@@ -110,6 +115,17 @@ impl<O> PaymentDecision<O> {
     }
 }
 
+/// The one of an order's attempts that a start without an id continues. A contradicted attempt may have been charged, so
+/// no other is adopted in its place.
+pub(crate) fn adopted(attempts: &[PaymentAttempt], start: &PaymentStart) -> Option<AttemptId> {
+    if attempts.iter().any(PaymentAttempt::is_contradicted) {
+        return None;
+    }
+    let fits =
+        |it: &&PaymentAttempt| it.is_active() && (start.data.is_none() || start.data == it.details.data);
+    attempts.iter().find(fits).map(|it| it.attempt.clone())
+}
+
 /// Decides the start of a payment: the attempt's id, then the fence, then the order.
 pub(crate) fn start(
     view: &PaymentView,
@@ -146,7 +162,7 @@ pub(crate) fn start(
     } else {
         let started = PaymentAttempt {
             order: start.order.clone(),
-            attempt: start.attempt.clone(),
+            attempt: view.id.clone(),
             fence: start.fence.clone(),
             currency: start.currency.clone(),
             amount: start.amount,
@@ -219,7 +235,7 @@ pub struct PaymentReport {
     pub(crate) result: PaymentResult,
     pub(crate) witness: PaymentWitness,
     pub(crate) note: Note,
-    pub(super) reply: Reply,
+    pub(crate) reply: Reply,
 }
 
 impl PaymentReport {
@@ -261,7 +277,8 @@ pub enum Judgement {
 }
 
 /// The result of a payment report.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 #[must_use = "the request may have been refused"]
 #[non_exhaustive]
 pub enum ReportOutcome {
@@ -284,6 +301,8 @@ pub enum ReportOutcome {
     Blocked(PaymentAttempt),
     /// There is no such attempt.
     NotFound,
+    /// The gateway has charged another amount. Do not fulfil the order: only an operator's judgement resolves the attempt.
+    Mismatched(PaymentAttempt),
 }
 
 /// Decides a report. A worker presents its token; an operator needs none. `active` is the order's active attempt.
@@ -325,7 +344,7 @@ fn apply(
                 let mut attempt = same.clone();
                 if report.result == PaymentResult::Approved {
                     let finding = Finding::new(at, FoundBy::Worker(presented), report.note.clone());
-                    review(&mut attempt, report.result, finding);
+                    review(&mut attempt, report, finding);
                 }
                 report.add_evidence(&mut attempt);
                 return PaymentDecision {
@@ -355,7 +374,7 @@ fn apply(
             next.contradiction.take_if(|_| result == PaymentResult::Approved);
         }
         (PaymentStatus::Approved(_) | PaymentStatus::Failed(_), PaymentResult::Unknown) => {}
-        (PaymentStatus::Approved(_) | PaymentStatus::Failed(_), result) => review(&mut next, result, finding),
+        (PaymentStatus::Approved(_) | PaymentStatus::Failed(_), _) => review(&mut next, report, finding),
     }
     report.add_details(same, &mut next);
     if let Some(active) = active.filter(|_| next.is_active() && !same.is_active()) {
@@ -363,7 +382,10 @@ fn apply(
     }
     PaymentDecision {
         write: (next != *same).then(|| next.clone()),
-        outcome: match agrees(&next.status, report.result) {
+        outcome: match agrees(&next.status, report) {
+            _ if next.is_unresolved() && next.details.charged_amount.is_some() => {
+                ReportOutcome::Mismatched(next)
+            }
             true => ReportOutcome::Recorded(next),
             false => ReportOutcome::Final(next),
         },
@@ -372,8 +394,8 @@ fn apply(
 }
 
 /// Applies a definite report that cannot simply set the status, because that is final or the token is stale.
-fn review(attempt: &mut PaymentAttempt, result: PaymentResult, finding: Finding) {
-    let agrees = agrees(&attempt.status, result);
+fn review(attempt: &mut PaymentAttempt, report: &PaymentReport, finding: Finding) {
+    let agrees = agrees(&attempt.status, report);
     // A retry neither reopens a settled contradiction nor settles one, whichever side of it the retry is on.
     let repeats = |known: &Finding| known.by == finding.by && known.note == finding.note;
     if agrees && attempt.status.finding().is_some_and(repeats) {
@@ -384,7 +406,7 @@ fn review(attempt: &mut PaymentAttempt, result: PaymentResult, finding: Finding)
         (Some(open), FoundBy::Person(reason)) if open.settled.is_none() => {
             open.settled = Some((finding.at, reason.clone()));
             if let Some(overruled) = attempt.status.finding().filter(|_| !agrees).cloned() {
-                attempt.status = status(result, std::mem::replace(&mut open.report, overruled));
+                attempt.status = status(report.result, std::mem::replace(&mut open.report, overruled));
             }
         }
         _ if agrees => {}
@@ -405,11 +427,14 @@ fn status(result: PaymentResult, finding: Finding) -> PaymentStatus {
     }
 }
 
-const fn agrees(status: &PaymentStatus, result: PaymentResult) -> bool {
-    matches!(
-        (status, result),
-        (PaymentStatus::Approved(_), PaymentResult::Approved)
-            | (PaymentStatus::Failed(_), PaymentResult::Failed)
-            | (PaymentStatus::Unknown(_), PaymentResult::Unknown)
-    )
+/// A worker's approval of another amount contradicts an approval as well as a failure.
+const fn agrees(status: &PaymentStatus, report: &PaymentReport) -> bool {
+    match (status, report.result) {
+        (PaymentStatus::Approved(_), PaymentResult::Approved) => {
+            report.reply.charged_amount.is_none() || matches!(report.witness, PaymentWitness::Person(_))
+        }
+        (PaymentStatus::Failed(_), PaymentResult::Failed)
+        | (PaymentStatus::Unknown(_), PaymentResult::Unknown) => true,
+        _ => false,
+    }
 }

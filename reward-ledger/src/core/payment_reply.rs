@@ -1,4 +1,4 @@
-//! The parts of a payment report beside its result. `reward_payment_reply` has the same rules in SQL.
+//! The parts of a payment report beside its result. `reward_payment_learn` has the same rules in SQL.
 
 use super::payment::{Judgement, PaymentDecision, PaymentReport, PaymentWitness, ReportOutcome};
 use crate::types::payment_details::EXTRA_CHARGES_MAX;
@@ -8,12 +8,12 @@ use crate::types::{
 };
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Reply {
-    reference: Option<Note>,
-    charged_amount: Option<i64>,
+pub(crate) struct Reply {
+    pub(crate) reference: Option<Note>,
+    pub(crate) charged_amount: Option<i64>,
     /// `None` if the report does not say.
-    is_pending: Option<bool>,
-    pub(super) recording: Option<Recording>,
+    pub(crate) is_pending: Option<bool>,
+    pub(crate) recording: Option<Recording>,
 }
 
 impl Reply {
@@ -42,7 +42,7 @@ impl PaymentReport {
         self
     }
 
-    /// Adds the amount that an approval has charged. If it differs, only an operator can resolve the attempt.
+    /// Adds the amount that an approval has charged. If it differs, the outcome is [`ReportOutcome::Mismatched`].
     #[must_use]
     pub const fn with_amount(mut self, amount: Amount) -> Self {
         self.reply.charged_amount = Some(amount.get());
@@ -119,10 +119,6 @@ impl PaymentReport {
                 "the gateway charged {charged} instead of {}",
                 attempt.amount
             ));
-            // It contradicts an approval as well as a failure.
-            if matches!(attempt.status, PaymentStatus::Approved(_)) {
-                report.result = PaymentResult::Failed;
-            }
         }
         let is_mismatched = report
             .reply

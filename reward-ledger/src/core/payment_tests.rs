@@ -58,8 +58,10 @@ impl Books {
     }
 
     fn start(&mut self, wanted: &PaymentStart) -> PaymentOutcome {
+        let id = wanted.attempt.clone().unwrap();
         let view = PaymentView {
-            same: self.find(&wanted.attempt),
+            same: self.find(&id),
+            id,
             active: self.attempts.iter().find(|attempt| attempt.is_active()).cloned(),
             contradicted: self
                 .attempts
@@ -164,14 +166,19 @@ fn an_order_whose_attempts_all_fail_comes_to_an_end() {
     let mut books = Books::default();
     for number in 0..=PAYMENT_ATTEMPTS_MAX {
         let mut wanted = start_of(0, 1);
-        wanted.attempt = AttemptId::new(format!("loop-{number}")).unwrap();
+        wanted.attempt = AttemptId::new(format!("loop-{number}")).ok();
         let outcome = books.start(&wanted);
         if number == PAYMENT_ATTEMPTS_MAX {
             assert_eq!(outcome, PaymentOutcome::TooMany { attempts: number });
             return;
         }
         assert!(matches!(outcome, PaymentOutcome::Started(_)));
-        let told = PaymentReport::of_worker(wanted.attempt, PaymentResult::Failed, token(1), Note::default());
+        let told = PaymentReport::of_worker(
+            wanted.attempt.unwrap(),
+            PaymentResult::Failed,
+            token(1),
+            Note::default(),
+        );
         assert!(matches!(books.report(&told), ReportOutcome::Recorded(_)));
     }
 }

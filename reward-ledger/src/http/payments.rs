@@ -21,7 +21,8 @@ use crate::types::{InvalidField, Note, OrderId, PaymentAttempt, PaymentResult, P
 #[serde(deny_unknown_fields)]
 struct PaymentRequest {
     order_id: json::Order,
-    attempt_id: json::Attempt,
+    /// Omit it, and the ledger continues the order's active attempt or makes an id
+    attempt_id: Option<json::Attempt>,
     currency: Option<json::Item>,
     amount: json::Amount,
     /// Separates the order from others with the same id; the other routes then name it KIND:ID, as the response does
@@ -47,7 +48,8 @@ impl PaymentRequest {
         let bad =
             |field: &'static str| move |error: InvalidField| json::BadField::new(field, error.to_string());
         let currency = self.currency.unwrap_or_default().0;
-        let mut start = PaymentStart::new(self.order_id.0, self.attempt_id.0, fence, currency, self.amount.0);
+        let mut start = PaymentStart::for_order(self.order_id.0, fence, currency, self.amount.0);
+        start.attempt = self.attempt_id.map(|id| id.0);
         if let Some(kind) = self.kind {
             start = start.with_kind(&kind).map_err(bad("kind"))?;
         }
@@ -290,9 +292,7 @@ async fn note_result(state: &State, order: &OrderId, report: PaymentReport) -> R
         return Err(Problem::not_found("payment attempt of this order"));
     }
     match state.ledger.report_payment(report).await? {
-        ReportOutcome::Recorded(attempt)
-            if attempt.is_unresolved() && attempt.details.charged_amount.is_some() =>
-        {
+        ReportOutcome::Mismatched(attempt) => {
             let detail = "the gateway charged another amount; resolve the attempt with a judgement";
             Err(refused("payment-mismatched", detail, &attempt))
         }

@@ -8,7 +8,6 @@ use super::{
     AmendRequest, Amended, Amendment, Cursor, ImportStart, LeaseRequest, LeasedRows, PaymentQuery, Payments,
     Query, ResetRequest, SettleRequest,
 };
-use crate::core::payment::PaymentView;
 use crate::core::reversal::{self, Gate};
 use crate::core::{BatchOutcome, ClaimOutcome, RefusedClaim, delivery};
 use crate::error::StorageFailure;
@@ -124,23 +123,6 @@ impl AmendRequest {
             Amended::Done(row.clone()),
             [row].into_iter().chain(requeued).collect(),
         )
-    }
-}
-
-impl PaymentView {
-    /// `attempts` are those of the order, oldest first.
-    pub(super) fn of(
-        same: Option<PaymentAttempt>,
-        attempts: Vec<PaymentAttempt>,
-        seen: Option<FenceToken>,
-    ) -> Self {
-        Self {
-            same,
-            seen,
-            attempts: attempts.len(),
-            contradicted: attempts.iter().find(|attempt| attempt.is_contradicted()).cloned(),
-            active: attempts.into_iter().find(PaymentAttempt::is_active),
-        }
     }
 }
 

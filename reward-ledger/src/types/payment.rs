@@ -1,11 +1,12 @@
 use std::time::Duration;
 
 use lease_core::{Fence, FenceToken};
+use serde::{Deserialize, Serialize};
 
 use super::{Amount, AttemptId, Item, Note, OrderId, PaymentDetails, Reason, UnixMillis};
 
 /// An attempt to charge for an order. An order has at most one active attempt.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct PaymentAttempt {
     /// The order.
@@ -30,7 +31,7 @@ pub struct PaymentAttempt {
 }
 
 /// A report that disagrees with an attempt's final status: `failed` for an approved attempt, or the reverse.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Contradiction {
     /// The disagreeing report. After settlement, this is the report that was overruled.
@@ -60,7 +61,8 @@ impl PaymentAttempt {
 }
 
 /// The status of a payment attempt.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum PaymentStatus {
     /// Started; the gateway may or may not have received it.
@@ -96,7 +98,7 @@ impl PaymentStatus {
 }
 
 /// A recorded report about a payment.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Finding {
     /// When, by the ledger's wall clock.
@@ -114,7 +116,8 @@ impl Finding {
 }
 
 /// Who reported the result of a payment.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum FoundBy {
     /// A worker, with its fencing token.
     Worker(FenceToken),
@@ -137,7 +140,8 @@ pub enum PaymentResult {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PaymentStart {
     pub(crate) order: OrderId,
-    pub(crate) attempt: AttemptId,
+    /// `None` if the ledger chooses it.
+    pub(crate) attempt: Option<AttemptId>,
     pub(crate) fence: Fence,
     pub(crate) currency: Item,
     pub(crate) amount: Amount,
@@ -148,11 +152,28 @@ pub struct PaymentStart {
 }
 
 impl PaymentStart {
-    /// Creates a request to charge `amount` of `currency` for `order`, fenced by `fence`.
+    /// Creates a request to charge `amount` of `currency` for `order`, fenced by `fence`. It continues the order's active
+    /// attempt, unless that has other [data](Self::with_data). The ledger makes the id of a new attempt.
+    #[must_use]
+    pub const fn for_order(order: OrderId, fence: Fence, currency: Item, amount: Amount) -> Self {
+        Self::of(order, None, fence, currency, amount)
+    }
+
+    /// Like [`PaymentStart::for_order`], with your own attempt id. It must be unique in the whole gateway account.
     #[must_use]
     pub const fn new(
         order: OrderId,
         attempt: AttemptId,
+        fence: Fence,
+        currency: Item,
+        amount: Amount,
+    ) -> Self {
+        Self::of(order, Some(attempt), fence, currency, amount)
+    }
+
+    const fn of(
+        order: OrderId,
+        attempt: Option<AttemptId>,
         fence: Fence,
         currency: Item,
         amount: Amount,

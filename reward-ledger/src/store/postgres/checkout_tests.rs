@@ -1,17 +1,15 @@
-//! `ledger_payment_step`, and its agreement with the Rust rules.
+//! `ledger_payment_step`. The differential test compares it with the Rust rules.
 
-use std::time::Duration;
-
-use lease_core::{Fence, FenceToken, LeaseName};
+use lease_core::FenceToken;
 use serde_json::{Value, json};
 use tokio_postgres::Client;
 
 use super::application_tests::{opened, refund, run};
 use super::job_tests::expect;
-use crate::core::{Judgement, PaymentOutcome, PaymentReport, ReportOutcome};
+use crate::core::{Judgement, PaymentReport, ReportOutcome};
 use crate::ledger::Ledger;
 use crate::testing::server::{connect, installed_or_skip};
-use crate::types::{Amount, AttemptId, Item, Note, OrderId, PaymentAttempt, PaymentResult, PaymentStart};
+use crate::types::{Amount, AttemptId, Note, OrderId, PaymentAttempt, PaymentResult};
 
 const OPEN: &str = "SELECT payment ->> 'state' FROM ledger_open_payments('0')";
 const OLD_START: &str = "SELECT outcome FROM ledger_payment_start('o', 5, '1', 'usd', 499)";
@@ -19,7 +17,7 @@ const OLD_APPROVAL: &str =
     "SELECT changed FROM payment_attempt, ledger_payment_report('o', 5, attempt_id, 'approved')";
 
 /// A call to pay order 1, with some fields replaced. A result concerns the order's only attempt.
-fn call(token: u64, fields: &Value) -> String {
+pub(super) fn call(token: u64, fields: &Value) -> String {
     let pay = json!({
         "intent": "pay", "order_id": "1", "gateway": "a", "key_lifetime_ms": 86_400_000,
         "currency": "usd", "amount": 499, "data": "visa", "after": "look_up", "charged_amount": 499,
@@ -138,7 +136,8 @@ async fn an_approval_is_listed_until_it_is_recorded_once_or_closed() {
         (OPEN, ""),
         ("ROLLBACK", ""),
         (pay, "record approved"),
-        (pay, "done approved"),
+        (pay, "done foreign"),
+        (&call(5, &json!({ "amount": null })), "done approved"),
         (mismatch, "done approved"),
         (close, "0"),
         (OPEN, ""),
@@ -223,7 +222,7 @@ async fn the_services_approval_of_an_older_attempt_is_listed() {
         (finish, "done unrecorded"),
         ("ROLLBACK", ""),
         (finish, "record approved"),
-        (finish, "done approved"),
+        (finish, "done foreign"),
     ];
     expect(&session, &steps).await;
 }
@@ -278,7 +277,7 @@ async fn the_same_order_in_another_schema_does_not_wait() {
 /// Token, result, reference and amount. Token 4 is stale.
 type Reply = (u64, &'static str, &'static str, i64);
 
-fn report_of(attempt: AttemptId, (token, name, reference, amount): Reply) -> PaymentReport {
+pub(super) fn report_of(attempt: AttemptId, (token, name, reference, amount): Reply) -> PaymentReport {
     let result = match name {
         "approved" => PaymentResult::Approved,
         "failed" => PaymentResult::Failed,
@@ -334,72 +333,5 @@ async fn a_second_charge_is_contradicted_until_it_is_settled() {
             approve(5, "pi_4").await.details.extra_charges,
             ["pi_2", "pi_3", "pi_4"]
         );
-    }
-}
-
-#[tokio::test]
-async fn sql_and_rust_agree_on_every_pair_of_replies() {
-    const REPLIES: [Reply; 9] = [
-        (5, "approved", "pi_4", 199),
-        (5, "approved", "pi_1", 499),
-        (5, "approved", "", 199),
-        (5, "failed", "", 499),
-        (5, "pending", "pi_2", 499),
-        (5, "unknown", "", 499),
-        (4, "approved", "pi_3", 499),
-        (4, "approved", "pi_1", 499),
-        (4, "approved", "", 199),
-    ];
-    if !installed_or_skip() {
-        return;
-    }
-    let (_, ledger, session) = opened().await;
-    let summary = |mut it: PaymentAttempt| {
-        let state = it.state(it.started_at);
-        let lifetime = it.details.resend_until_ms.take().unwrap().unsigned_abs() - it.started_at.get();
-        let note = it.status.finding().map(|found| found.note.clone());
-        (
-            state,
-            lifetime,
-            note,
-            it.contradiction.map(|it| it.report.note),
-            it.details,
-        )
-    };
-    let pairs = REPLIES
-        .iter()
-        .flat_map(|first| REPLIES.map(|second| [*first, second]));
-    for (number, pair) in pairs.enumerate() {
-        let (in_sql, in_rust) = (format!("sql-{number}"), format!("rust-{number}"));
-        let (order, attempt) = (OrderId::new(&in_rust).unwrap(), AttemptId::new(&in_rust).unwrap());
-        let fence = Fence::new(LeaseName::new("o").unwrap(), FenceToken::new(5).unwrap());
-        let start = PaymentStart::new(
-            order,
-            attempt.clone(),
-            fence,
-            Item::none(),
-            Amount::new(499).unwrap(),
-        );
-        let start = start.with_gateway("a", Duration::from_secs(86_400)).unwrap();
-        let started = ledger.start_payment(start.with_data("visa").unwrap()).await;
-        assert!(matches!(started, Ok(PaymentOutcome::Started(_))));
-        run(&session, &call(5, &json!({ "order_id": in_sql }))).await;
-        for reply @ (token, result, reference, amount) in pair {
-            let fields = json!({
-                "order_id": in_sql, "result": result, "reference": reference, "note": reference,
-                "charged_amount": amount, "record_failed": true,
-            });
-            run(&session, &call(token, &fields)).await;
-            drop(
-                ledger
-                    .report_payment(report_of(attempt.clone(), reply))
-                    .await
-                    .unwrap(),
-            );
-        }
-        let expected = summary(attempt_of(&ledger, &in_rust).await);
-        assert_eq!(summary(attempt_of(&ledger, &in_sql).await), expected, "{pair:?}");
-        let state = format!("SELECT payment ->> 'state' FROM ledger_order_payments('{in_sql}')");
-        assert_eq!(run(&session, &state).await, expected.0);
     }
 }

@@ -16,6 +16,8 @@ mod audit;
 mod audit_tests;
 mod batcher;
 #[cfg(test)]
+mod checkout_ending_tests;
+#[cfg(test)]
 mod checkout_tests;
 mod claims;
 mod config;
@@ -61,6 +63,7 @@ mod other_ledgers;
 mod outbox;
 #[cfg(test)]
 mod pause_tests;
+mod payment_events;
 mod payments;
 mod pool;
 mod pooler;

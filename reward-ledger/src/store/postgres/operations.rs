@@ -12,8 +12,8 @@ use super::pool::Mode::{Exclusive, Import, Inspect, Read, Write};
 use super::scan::Scan;
 use super::trouble::{Trouble, failed};
 use super::{
-    Access, LOCK_LEDGER, PostgresStore, audit, claims, fences, import, lookup, origin, outbox, payments,
-    reversals, settings,
+    Access, LOCK_LEDGER, PostgresStore, audit, claims, fences, import, lookup, origin, outbox,
+    payment_events, payments, reversals, settings,
 };
 use crate::core::{
     BatchOutcome, ClaimOutcome, PaymentOutcome, PaymentReport, ReportOutcome, ReversalOutcome,
@@ -68,8 +68,8 @@ impl Store for PostgresStore {
         prune_outbox(request: PruneRequest) -> Pruned = Exclusive, outbox::prune;
         deliveries(query: OutboxQuery, after: Option<ClaimId>, rows_max: usize) -> Deliveries =
             Read, outbox::list;
-        start_payment(start: PaymentStart, at: UnixMillis) -> PaymentOutcome = Write, payments::start;
-        report_payment(report: PaymentReport, at: UnixMillis) -> ReportOutcome = Write, payments::report;
+        start_payment(start: PaymentStart, at: UnixMillis) -> PaymentOutcome = Write, payment_events::start;
+        report_payment(report: PaymentReport, at: UnixMillis) -> ReportOutcome = Write, payment_events::report;
         payments(order: OrderId) -> Vec<PaymentAttempt> = Read, payments::of_order;
         find_payments(query: PaymentQuery, after: Option<AttemptId>, rows_max: usize) -> Payments =
             Read, payments::find;

@@ -1,18 +1,12 @@
-//! Payment attempts. A transaction locks its fence and then its order, and [`payment`] decides.
+//! Reads and imports payment attempts. `payment_events` changes them.
 
-use lease_core::{Fence, FenceToken, LeaseName};
-
+use super::WRITERS_LOCK;
 use super::decode::{Decoded, Fields, INCONSISTENT, columns, millis, signed, token_column};
 use super::link::{BEGIN, Link, Params};
 use super::trouble::{Trouble, failed};
-use super::{WRITERS_LOCK, fences};
-use crate::core::payment::{self, PaymentDecision, PaymentView};
-use crate::core::{PaymentOutcome, PaymentReport, PaymentWitness, ReportOutcome};
 use crate::store::payment_records::{ContradictionRow, FindingRow, FoundByRow, PaymentRow, PaymentStatusRow};
 use crate::store::{PaymentQuery, Payments, corrupt};
-use crate::types::{
-    AttemptId, Finding, FoundBy, OrderId, PaymentAttempt, PaymentDetails, PaymentStart, Recording, UnixMillis,
-};
+use crate::types::{AttemptId, Finding, FoundBy, OrderId, PaymentAttempt, PaymentDetails, Recording};
 
 pub(super) const COLUMNS: &str = "attempt_id, status, found_at_ms, found_by_token, found_by_reason, note, \
      contradicted_at_ms, contradicted_by_token, contradicted_by_reason, contradiction_note, settled_at_ms, settled_reason, \
@@ -21,57 +15,9 @@ pub(super) const COLUMNS: &str = "attempt_id, status, found_at_ms, found_by_toke
      extra_charges";
 /// The migration that adds the details.
 const DETAILS_MIGRATION: i32 = 11;
-const LOCK_ORDER: &str = "SELECT FROM reward_lock_order($1)";
-const UNKEYED: &str = "SELECT attempt_id, order_id FROM payment_attempt WHERE order_key IS NULL LIMIT 2000";
+const UNKEYED: &str = "SELECT attempt_id, order_id FROM payment_attempt WHERE order_key IS NULL LIMIT $1";
 const SET_KEYS: &str = "UPDATE payment_attempt p SET order_key = n.order_key \
      FROM unnest($1::text[], $2::text[]) AS n (attempt_id, order_key) WHERE p.attempt_id = n.attempt_id RETURNING true";
-
-pub(super) async fn start(
-    link: &Link,
-    (start, at): &(PaymentStart, UnixMillis),
-) -> Result<PaymentOutcome, Trouble> {
-    let seen = lock(link, &start.order, &start.fence).await?;
-    let attempts = of_order(link, &start.order).await?;
-    let view = PaymentView::of(by_id(link, &start.attempt).await?, attempts, seen);
-    write(link, &start.fence.resource, payment::start(&view, start, *at)).await
-}
-
-pub(super) async fn report(
-    link: &Link,
-    (report, at): &(PaymentReport, UnixMillis),
-) -> Result<ReportOutcome, Trouble> {
-    let Some(PaymentAttempt { order, fence, .. }) = by_id(link, &report.attempt).await? else {
-        return Ok(payment::report(None, None, None, report, *at).outcome);
-    };
-    let seen = lock(link, &order, &fence).await?;
-    let seen = seen.filter(|_| matches!(report.witness, PaymentWitness::Worker(_)));
-    let attempts = of_order(link, &order).await?;
-    let same = attempts.iter().find(|it| it.attempt == report.attempt);
-    let active = attempts.iter().find(|it| it.is_active());
-    let active = active.filter(|_| same.is_some_and(PaymentAttempt::is_contradicted));
-    write(
-        link,
-        &fence.resource,
-        payment::report(same, active, seen, report, *at),
-    )
-    .await
-}
-
-/// Returns the highest token of the fence's resource.
-async fn lock(link: &Link, order: &OrderId, fence: &Fence) -> Result<Option<FenceToken>, Trouble> {
-    let seen = fences::raise(link, &fence.resource, None).await?;
-    link.rows("lock an order", LOCK_ORDER, &[&order.canonical()])
-        .await?;
-    Ok(seen)
-}
-
-async fn write<O>(link: &Link, resource: &LeaseName, decision: PaymentDecision<O>) -> Result<O, Trouble> {
-    if decision.raise.is_some() {
-        fences::raise(link, resource, decision.raise).await?;
-    }
-    put(link, decision.write.as_slice()).await?;
-    Ok(decision.outcome)
-}
 
 /// Lets a query of the attempts run on a ledger without their details.
 pub(super) fn on_any_schema(link: &Link, query: &str) -> String {
@@ -91,7 +37,7 @@ pub(super) async fn select(
     link.select(&on_any_schema(link, &text), params, read).await
 }
 
-async fn by_id(link: &Link, attempt: &AttemptId) -> Result<Option<PaymentAttempt>, Trouble> {
+pub(super) async fn by_id(link: &Link, attempt: &AttemptId) -> Result<Option<PaymentAttempt>, Trouble> {
     Ok(select(link, "attempt_id = $1", &[&attempt.as_str()]).await?.pop())
 }
 
@@ -130,8 +76,7 @@ pub(super) async fn fill_order_keys(link: &Link) -> Result<(), Trouble> {
     let action = "index order ids";
     loop {
         link.begin(BEGIN).await?;
-        let read = |row: &mut Fields<'_>| Ok((row.get::<String>()?, OrderId::canonical_of(row.get()?)));
-        let keys = link.select(UNKEYED, &[], read).await?;
+        let keys = missing_keys(link, 2_000).await?;
         if keys.is_empty() {
             return link.roll_back().await;
         }
@@ -145,6 +90,23 @@ pub(super) async fn fill_order_keys(link: &Link) -> Result<(), Trouble> {
             return Ok(());
         }
     }
+}
+
+/// The same for one order, because the SQL functions find its attempts only by their key.
+pub(super) async fn fill_order_key(link: &Link, key: &str) -> Result<(), Trouble> {
+    let mut keys = missing_keys(link, i64::MAX).await?;
+    keys.retain(|it| it.1 == key);
+    if !keys.is_empty() {
+        let params = columns!(keys, |it| [&it.0, &it.1]);
+        link.rows("index an order id", SET_KEYS, &params).await?;
+    }
+    Ok(())
+}
+
+/// Attempt ids with their orders' keys.
+async fn missing_keys(link: &Link, rows_max: i64) -> Result<Vec<(String, String)>, Trouble> {
+    let read = |row: &mut Fields<'_>| Ok((row.get()?, OrderId::canonical_of(row.get()?)));
+    link.select(UNKEYED, &[&rows_max], read).await
 }
 
 /// Reads [`COLUMNS`].

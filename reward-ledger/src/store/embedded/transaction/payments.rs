@@ -21,8 +21,24 @@ impl Transaction<'_> {
         at: UnixMillis,
     ) -> Result<PaymentOutcome, StorageFailure> {
         let attempts = read_payments(&self.rows, &start.order)?;
-        let same = read_payment(&self.rows, &start.attempt)?;
-        let view = PaymentView::of(same, attempts, self.highest(&start.fence.resource)?);
+        let known = start
+            .attempt
+            .clone()
+            .or_else(|| payment::adopted(&attempts, start));
+        let id = known
+            .or_else(AttemptId::fresh)
+            .ok_or_else(|| StorageFailure::Files {
+                action: "make an attempt id",
+                source: "the system has no random bytes".into(),
+            })?;
+        let view = PaymentView {
+            same: read_payment(&self.rows, &id)?,
+            id,
+            seen: self.highest(&start.fence.resource)?,
+            attempts: attempts.len(),
+            contradicted: attempts.iter().find(|it| it.is_contradicted()).cloned(),
+            active: attempts.into_iter().find(PaymentAttempt::is_active),
+        };
         self.write_payment(&start.fence.resource, payment::start(&view, start, at))
     }
 

@@ -174,7 +174,7 @@ impl Pair {
             let token = FenceToken::new(1 + step / 8 + self.dice.below(2)).unwrap();
             let start = PaymentStart {
                 order: OrderId::new(self.dice.pick(&spellings)).unwrap(),
-                attempt: AttemptId::new(format!("{name}-{}", self.dice.pick(&[0, 0, 1]))).unwrap(),
+                attempt: AttemptId::new(format!("{name}-{}", self.dice.pick(&[0, 0, 1]))).ok(),
                 fence: Fence::new(LeaseName::new(name.clone()).unwrap(), token),
                 currency: Item::new("EUR").unwrap(),
                 amount: Amount::new(self.dice.pick(&[9, 9, 9, 9, 9, 9, 9, 8])).unwrap(),
@@ -185,7 +185,7 @@ impl Pair {
             match self.dice.below(8) {
                 0..=2 => self.start_in_sql(&start).await,
                 3..=6 => self.report_in_sql(&start).await,
-                _ => self.judge(&start.attempt).await,
+                _ => self.judge(start.attempt.as_ref().unwrap()).await,
             }
             let actual = self.postgres.store().payments(start.order.clone()).await.unwrap();
             assert_eq!(
@@ -219,12 +219,13 @@ impl Pair {
             &token,
             &start.order.as_str(),
             &start.amount.get(),
-            &start.attempt.as_str(),
+            &start.attempt.as_ref().map(AttemptId::as_str),
         ];
         self.expect(select, params, &expected).await;
     }
 
     async fn report_in_sql(&mut self, PaymentStart { attempt, fence, .. }: &PaymentStart) {
+        let attempt = attempt.as_ref().unwrap();
         let (result, text) = self.dice.pick(&[
             (PaymentResult::Approved, "approved"),
             (PaymentResult::Failed, "failed"),
@@ -236,7 +237,7 @@ impl Pair {
         let report = PaymentReport::of_worker(attempt.clone(), result, fence.token, Note::new(&note));
         let outcome = self.sled.store().report_payment(report, self.clock.now());
         let (name, stored) = match outcome.await.unwrap() {
-            ReportOutcome::Recorded(it) => ("recorded", Some(it)),
+            ReportOutcome::Recorded(it) | ReportOutcome::Mismatched(it) => ("recorded", Some(it)),
             ReportOutcome::Stale { attempt, .. } => ("stale", Some(attempt)),
             ReportOutcome::Final(it) => ("final", Some(it)),
             ReportOutcome::NotFound | ReportOutcome::Blocked(_) => (CONFLICT, None),

@@ -2,6 +2,7 @@
 
 mod functions;
 mod grants;
+mod payments;
 mod spends;
 
 use std::collections::BTreeSet;
@@ -46,6 +47,7 @@ pub(super) fn seeds() -> Vec<u64> {
         super::migrations::MIGRATIONS.last().unwrap().text,
         include_str!("../../../core/decide.rs"),
         include_str!("../../../core/payment.rs"),
+        include_str!("../../../core/payment_reply.rs"),
         include_str!("../../../core/reversal.rs"),
         include_str!("../../../core/spend.rs"),
     ];
@@ -292,7 +294,7 @@ impl Pair {
         let prefix = self.dice.pick(&["order-", "Order-"]);
         let start = PaymentStart {
             order: OrderId::new(self.id(prefix, 2)).unwrap(),
-            attempt: AttemptId::new(self.id("pay-", 3)).unwrap(),
+            attempt: AttemptId::new(self.id("pay-", 3)).ok(),
             fence: self.fence(),
             currency: Item::none(),
             amount: Amount::new(9).unwrap(),
@@ -414,11 +416,16 @@ async fn sled_and_postgres_give_the_same_outcomes_and_receipt_bytes() {
                 _ => Box::pin(pair.pay()).await,
             }
         }
+        for order in 0..30 {
+            Box::pin(pair.check_out(order)).await;
+        }
         Box::pin(pair.compare_contents()).await;
         outcomes = pair.outcomes;
     }
     let all = "Applied Replayed SpellingConflict Stale Voided attempt_id \
          blocked contradicted existing final grant:FN001 grant:FN003 grant:applied grant:replayed grant:voided \
-         recorded reward_event_id source_key stale started void:reversed void:voided";
+         recorded reward_event_id source_key stale started \
+         state:approved state:closed state:contradicted state:expired state:failed state:mismatched state:pending \
+         state:unknown state:unrecorded void:reversed void:voided";
     assert_eq!(Vec::from_iter(outcomes).join(" "), all);
 }

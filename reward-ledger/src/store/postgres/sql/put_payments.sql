@@ -1,4 +1,4 @@
--- Inserts or updates payment attempts. An attempt id that another order has taken meanwhile is not written.
+-- Inserts imported payment attempts. An attempt id that another order has taken meanwhile is not written.
 INSERT INTO payment_attempt AS p (attempt_id, order_id, order_key, resource, fencing_token, currency, amount, started_at_ms,
     status, active_key, found_at_ms, found_by_token, found_by_reason, note,
     contradicted_at_ms, contradicted_by_token, contradicted_by_reason, contradiction_note, settled_at_ms, settled_reason,
@@ -8,14 +8,5 @@ SELECT * FROM unnest($1::text[], $2::text[], $3::text[], $4::bytea[], $5::bigint
     $15::bigint[], $16::bigint[], $17::text[], $18::text[], $19::bigint[], $20::text[],
     $21::text[], $22::text[], $23::text[], $24::text[], $25::boolean[], $26::bigint[], $27::bigint[], $28::text[], $29::text[],
     $30::text[])
-ON CONFLICT (attempt_id) DO UPDATE SET order_key = excluded.order_key, fencing_token = excluded.fencing_token,
-    status = excluded.status, active_key = excluded.active_key,
-    found_at_ms = excluded.found_at_ms, found_by_token = excluded.found_by_token,
-    found_by_reason = excluded.found_by_reason, note = excluded.note,
-    contradicted_at_ms = excluded.contradicted_at_ms, contradicted_by_token = excluded.contradicted_by_token,
-    contradicted_by_reason = excluded.contradicted_by_reason, contradiction_note = excluded.contradiction_note,
-    settled_at_ms = excluded.settled_at_ms, settled_reason = excluded.settled_reason,
-    reference = excluded.reference, pending = excluded.pending, charged_amount = excluded.charged_amount,
-    recording = excluded.recording, closed_reason = excluded.closed_reason, extra_charges = excluded.extra_charges
-WHERE p.order_id = excluded.order_id
+ON CONFLICT (attempt_id) DO UPDATE SET order_key = excluded.order_key WHERE p.order_id = excluded.order_id
 RETURNING true
