@@ -25,7 +25,7 @@ CREATE TYPE reward_wallet_result AS (
 
 -- The input of reward_payment_transition.
 CREATE TYPE reward_payment_event AS (
-    -- The request of ledger_payment_step. Other callers have the intents start, report, close and mark_due.
+    -- The request of ledger_payment_step. The internal intents are start, report, supersede, close and mark_due.
     intent              text,
     order_id            text,
     kind                text,

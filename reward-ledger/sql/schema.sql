@@ -207,7 +207,7 @@ CREATE TYPE reward_wallet_result AS (
 
 -- The input of reward_payment_transition.
 CREATE TYPE reward_payment_event AS (
-    -- The request of ledger_payment_step. Other callers have the intents start, report, close and mark_due.
+    -- The request of ledger_payment_step. The internal intents are start, report, supersede, close and mark_due.
     intent              text,
     order_id            text,
     kind                text,
@@ -6038,7 +6038,7 @@ CREATE TYPE reward_wallet_result AS (
 
 -- The input of reward_payment_transition.
 CREATE TYPE reward_payment_event AS (
-    -- The request of ledger_payment_step. Other callers have the intents start, report, close and mark_due.
+    -- The request of ledger_payment_step. The internal intents are start, report, supersede, close and mark_due.
     intent              text,
     order_id            text,
     kind                text,
@@ -9417,6 +9417,12 @@ LANGUAGE sql IMMUTABLE AS $$
         ELSE 'unknown' END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_payment_is_withdrawn(p payment_attempt) RETURNS boolean
+LANGUAGE sql IMMUTABLE AS $$
+    SELECT p.status = 'approved' AND p.contradicted_by_token IS NOT NULL AND p.settled_at_ms IS NULL
+        AND p.extra_charges IS NULL AND p.charged_amount IS NULL
+$$;
+
 CREATE OR REPLACE FUNCTION reward_payment_is_replaced(p payment_attempt, e reward_payment_event) RETURNS boolean
 LANGUAGE sql IMMUTABLE AS $$
     SELECT e.intent = 'pay' AND e.gateway = p.gateway AND e.amount IS NOT NULL
@@ -9526,6 +9532,7 @@ LANGUAGE plpgsql IMMUTABLE AS $$
 DECLARE
     is_unseen  boolean := reward_payment_is_open(p) AND p.reference IS NULL;
     is_recheck boolean := e.intent = 'notify' AND e.after = 'look_up';
+    is_voided  boolean := p.reference = ANY (e.voided_references);
     quiet_age  numeric := coalesce(p.quiet_age_ms, p.resend_until_ms::numeric - p.started_at_ms + reward_payment_pause_ms(e));
 BEGIN
     IF reward_payment_is_open(p) AND p.contradicted_at_ms IS NOT NULL AND coalesce(e.result, 'absent') IN ('absent', 'refused') THEN
@@ -9547,13 +9554,15 @@ BEGIN
     IF e.result = 'failed' AND p.gateway IS DISTINCT FROM e.gateway THEN
         -- Another gateway may have charged it.
         e.result := 'absent';
-    ELSIF e.result = 'failed' AND p.status = 'approved' AND p.reference = ANY (e.voided_references) THEN
+    ELSIF e.result = 'failed' AND p.status = 'approved' AND is_voided THEN
         -- The refund is already known.
         e.result := 'unknown';
+    ELSIF is_recheck AND e.reference = p.reference AND NOT is_voided THEN
+        NULL; -- It is the gateway's present state, which may have changed since an operator's judgement.
     ELSIF p.settled_at_ms IS NOT NULL AND (e.intent = 'notify' OR (e.after = 'look_up' AND p.status = 'approved'))
         AND (e.result = 'failed' OR (e.result = 'approved' AND (e.reference <> coalesce(p.reference, '')
             OR e.charged_amount NOT IN (p.amount, coalesce(p.charged_amount, p.amount))) IS NOT true)) THEN
-        -- A webhook or a look-up is repeated under a new token, and must not reopen what an operator has settled.
+        -- Any other notice may be an old one under a new token, and must not reopen what an operator has settled.
         e.result := 'unknown';
     END IF;
 END
@@ -9621,6 +9630,10 @@ BEGIN
         p.recording := coalesce(p.recording,
             CASE WHEN p.status <> status THEN 'due' WHEN status = 'failed' AND e.result = 'approved' THEN 'unchecked' END);
     END IF;
+    IF reward_payment_is_withdrawn(p) AND p.reference = ANY (e.voided_references) THEN
+        p.settled_at_ms := e.at_ms;
+        p.settled_reason := 'its reference was voided';
+    END IF;
     IF reward_payment_state_at(p, e.at_ms) = 'unrecorded' AND p.reference = ANY (e.voided_references) THEN
         p.recording := 'closed';
         p.closed_reason := 'its reference was voided';
@@ -9632,9 +9645,11 @@ BEGIN
         p.quiet_age_ms := age + reward_payment_pause_ms(e);
     ELSIF step = 'look_up' AND reward_payment_is_open(p) THEN
         p.lookup_age_ms := age;
-    ELSIF step = 'decline' AND (reward_payment_is_replaced(p, e) OR (e.intent = 'pay' AND e.awaits_payment AND reply = 'absent')) THEN
+    ELSIF step = 'decline' AND (e.data IS NOT NULL OR p.data IS NULL)
+        AND (reward_payment_is_replaced(p, e) OR (e.intent = 'pay' AND e.awaits_payment AND reply = 'absent')) THEN
         step := 'replace';
     ELSIF step = 'record' THEN
+        p.fencing_token := greatest(p.fencing_token, e.token);
         p.recording := CASE WHEN e.record_failed THEN 'due' ELSE 'done' END;
         step := CASE WHEN e.record_failed THEN 'done' ELSE step END;
     ELSIF step = 'store_check' THEN
@@ -9649,8 +9664,9 @@ BEGIN
         WHEN step = 'charge' THEN 'unknown'
         WHEN step <> 'done' THEN outcome
         WHEN outcome IN ('unknown', 'pending', 'expired') AND e.other_contradicted THEN 'contradicted'
-        -- The caller's order is unpaid, so the charge was for another order with its id, or for an earlier sale.
-        WHEN outcome = 'approved' AND reply IS NULL AND e.gateway IS NOT NULL AND e.awaits_payment THEN 'foreign'
+        -- The caller's order is unpaid, so the charge was for another order with its id, or for an earlier sale. A reply
+        -- that is repeated under the token that recorded it still carries the old price.
+        WHEN outcome = 'approved' AND e.gateway IS NOT NULL AND e.awaits_payment AND (reply IS NULL OR p.fencing_token < e.token) THEN 'foreign'
         ELSE outcome END;
 END
 $$;
@@ -9691,6 +9707,8 @@ BEGIN
             SELECT 'closed', e.reason, 'changed' INTO p.recording, p.closed_reason, step;
         END IF;
         outcome := CASE p.recording WHEN 'closed' THEN 'recorded' ELSE 'final' END;
+    WHEN 'supersede' THEN
+        p.superseded := true;
     WHEN 'mark_due' THEN
         IF p.status = 'approved' AND p.recording IN ('unchecked', 'uncertain') THEN
             SELECT 'due', 'changed' INTO p.recording, step;
@@ -9794,6 +9812,13 @@ $$;
 CREATE OR REPLACE FUNCTION reward_payment_event_of(fields jsonb) RETURNS reward_payment_event
 LANGUAGE sql AS $$ SELECT jsonb_populate_record(NULL::reward_payment_event, fields) $$;
 
+CREATE OR REPLACE FUNCTION reward_reference_is_voided(reference text) RETURNS boolean
+LANGUAGE plpgsql STABLE STRICT AS $$
+BEGIN
+    RETURN EXISTS (SELECT FROM reward_void WHERE player_id = 0 AND event_key = 'source_key ' || reference);
+END
+$$;
+
 CREATE OR REPLACE FUNCTION reward_payment_apply(was payment_attempt, e reward_payment_event,
     OUT p payment_attempt, OUT step text, OUT outcome text)
 LANGUAGE plpgsql AS $$
@@ -9803,8 +9828,7 @@ BEGIN
     e.at_ms := coalesce(e.at_ms, reward_now_ms());
     SELECT bool_or(status <> 'failed'), bool_or(reward_payment_is_contradicted(a)) INTO e.other_active, e.other_contradicted
     FROM payment_attempt a WHERE order_key = was.order_key AND attempt_id <> was.attempt_id;
-    e.voided_references := ARRAY(SELECT key FROM unnest(ARRAY[was.reference, e.reference]) key
-        WHERE (SELECT true FROM reward_void WHERE player_id = 0 AND event_key = 'source_key ' || key));
+    e.voided_references := ARRAY(SELECT key FROM unnest(ARRAY[was.reference, e.reference]) key WHERE reward_reference_is_voided(key));
     decided := reward_payment_transition(was, e);
     p := decided.p;
     step := decided.step;
@@ -9998,6 +10022,9 @@ BEGIN
         PERFORM reward_payment_conflict(p.attempt_id, '{kind}');
     ELSIF reward_payment_state_at(p, e.at_ms) NOT IN ('approved', 'closed') AND (p.gateway <> coalesce(e.gateway, '') OR p.resource <> e.resource) THEN
         outcome := 'foreign';
+        -- The buyer has turned to another gateway.
+        is_blocked := e.intent = 'pay' AND e.awaits_payment AND e.gateway <> p.gateway AND reward_payment_is_open(p);
+        PERFORM reward_payment_apply(p, reward_payment_event_of('{"intent": "supersede"}')) WHERE is_blocked;
         RETURN;
     ELSIF e.result IS NOT NULL AND p.resource <> e.resource THEN
         PERFORM reward_payment_conflict(p.attempt_id, '{resource}');
@@ -10079,6 +10106,10 @@ BEGIN
     WHERE p.status = 'approved' OR p.contradicted_at_ms IS NOT NULL OR coalesce(p.lookup_age_ms, 0) < hour
         OR now_ms - p.started_at_ms >= p.lookup_age_ms + least(p.lookup_age_ms / 4, 24 * hour)
     ORDER BY array_position(ARRAY['unrecorded', 'unknown'], reward_payment_state_at(p, now_ms)), p.started_at_ms, p.attempt_id;
+    -- A refund's void can follow its webhook.
+    RETURN QUERY SELECT reward_payment_json(p), p.started_at_ms::ledger_number FROM payment_attempt p
+    WHERE p.contradicted_at_ms IS NOT NULL AND p.settled_at_ms IS NULL AND reward_payment_is_withdrawn(p)
+        AND p.attempt_id NOT IN (TABLE payment_attempt_unrecorded) AND reward_reference_is_voided(p.reference);
 END
 $$;
 

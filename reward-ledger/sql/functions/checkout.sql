@@ -111,6 +111,9 @@ BEGIN
         PERFORM reward_payment_conflict(p.attempt_id, '{kind}');
     ELSIF reward_payment_state_at(p, e.at_ms) NOT IN ('approved', 'closed') AND (p.gateway <> coalesce(e.gateway, '') OR p.resource <> e.resource) THEN
         outcome := 'foreign';
+        -- The buyer has turned to another gateway.
+        is_blocked := e.intent = 'pay' AND e.awaits_payment AND e.gateway <> p.gateway AND reward_payment_is_open(p);
+        PERFORM reward_payment_apply(p, reward_payment_event_of('{"intent": "supersede"}')) WHERE is_blocked;
         RETURN;
     ELSIF e.result IS NOT NULL AND p.resource <> e.resource THEN
         PERFORM reward_payment_conflict(p.attempt_id, '{resource}');
@@ -194,6 +197,10 @@ BEGIN
     WHERE p.status = 'approved' OR p.contradicted_at_ms IS NOT NULL OR coalesce(p.lookup_age_ms, 0) < hour
         OR now_ms - p.started_at_ms >= p.lookup_age_ms + least(p.lookup_age_ms / 4, 24 * hour)
     ORDER BY array_position(ARRAY['unrecorded', 'unknown'], reward_payment_state_at(p, now_ms)), p.started_at_ms, p.attempt_id;
+    -- A refund's void can follow its webhook.
+    RETURN QUERY SELECT reward_payment_json(p), p.started_at_ms::ledger_number FROM payment_attempt p
+    WHERE p.contradicted_at_ms IS NOT NULL AND p.settled_at_ms IS NULL AND reward_payment_is_withdrawn(p)
+        AND p.attempt_id NOT IN (TABLE payment_attempt_unrecorded) AND reward_reference_is_voided(p.reference);
 END
 $$;
 

@@ -22,6 +22,13 @@ LANGUAGE sql IMMUTABLE AS $$
         ELSE 'unknown' END
 $$;
 
+-- Whether the only contradiction is that the gateway has taken its approval back.
+CREATE OR REPLACE FUNCTION reward_payment_is_withdrawn(p payment_attempt) RETURNS boolean
+LANGUAGE sql IMMUTABLE AS $$
+    SELECT p.status = 'approved' AND p.contradicted_by_token IS NOT NULL AND p.settled_at_ms IS NULL
+        AND p.extra_charges IS NULL AND p.charged_amount IS NULL
+$$;
+
 -- Whether the buyer now pays with other data, or another price.
 CREATE OR REPLACE FUNCTION reward_payment_is_replaced(p payment_attempt, e reward_payment_event) RETURNS boolean
 LANGUAGE sql IMMUTABLE AS $$
@@ -137,6 +144,7 @@ LANGUAGE plpgsql IMMUTABLE AS $$
 DECLARE
     is_unseen  boolean := reward_payment_is_open(p) AND p.reference IS NULL;
     is_recheck boolean := e.intent = 'notify' AND e.after = 'look_up';
+    is_voided  boolean := p.reference = ANY (e.voided_references);
     quiet_age  numeric := coalesce(p.quiet_age_ms, p.resend_until_ms::numeric - p.started_at_ms + reward_payment_pause_ms(e));
 BEGIN
     IF reward_payment_is_open(p) AND p.contradicted_at_ms IS NOT NULL AND coalesce(e.result, 'absent') IN ('absent', 'refused') THEN
@@ -158,13 +166,15 @@ BEGIN
     IF e.result = 'failed' AND p.gateway IS DISTINCT FROM e.gateway THEN
         -- Another gateway may have charged it.
         e.result := 'absent';
-    ELSIF e.result = 'failed' AND p.status = 'approved' AND p.reference = ANY (e.voided_references) THEN
+    ELSIF e.result = 'failed' AND p.status = 'approved' AND is_voided THEN
         -- The refund is already known.
         e.result := 'unknown';
+    ELSIF is_recheck AND e.reference = p.reference AND NOT is_voided THEN
+        NULL; -- It is the gateway's present state, which may have changed since an operator's judgement.
     ELSIF p.settled_at_ms IS NOT NULL AND (e.intent = 'notify' OR (e.after = 'look_up' AND p.status = 'approved'))
         AND (e.result = 'failed' OR (e.result = 'approved' AND (e.reference <> coalesce(p.reference, '')
             OR e.charged_amount NOT IN (p.amount, coalesce(p.charged_amount, p.amount))) IS NOT true)) THEN
-        -- A webhook or a look-up is repeated under a new token, and must not reopen what an operator has settled.
+        -- Any other notice may be an old one under a new token, and must not reopen what an operator has settled.
         e.result := 'unknown';
     END IF;
 END
@@ -234,6 +244,10 @@ BEGIN
         p.recording := coalesce(p.recording,
             CASE WHEN p.status <> status THEN 'due' WHEN status = 'failed' AND e.result = 'approved' THEN 'unchecked' END);
     END IF;
+    IF reward_payment_is_withdrawn(p) AND p.reference = ANY (e.voided_references) THEN
+        p.settled_at_ms := e.at_ms;
+        p.settled_reason := 'its reference was voided';
+    END IF;
     IF reward_payment_state_at(p, e.at_ms) = 'unrecorded' AND p.reference = ANY (e.voided_references) THEN
         p.recording := 'closed';
         p.closed_reason := 'its reference was voided';
@@ -245,9 +259,11 @@ BEGIN
         p.quiet_age_ms := age + reward_payment_pause_ms(e);
     ELSIF step = 'look_up' AND reward_payment_is_open(p) THEN
         p.lookup_age_ms := age;
-    ELSIF step = 'decline' AND (reward_payment_is_replaced(p, e) OR (e.intent = 'pay' AND e.awaits_payment AND reply = 'absent')) THEN
+    ELSIF step = 'decline' AND (e.data IS NOT NULL OR p.data IS NULL)
+        AND (reward_payment_is_replaced(p, e) OR (e.intent = 'pay' AND e.awaits_payment AND reply = 'absent')) THEN
         step := 'replace';
     ELSIF step = 'record' THEN
+        p.fencing_token := greatest(p.fencing_token, e.token);
         p.recording := CASE WHEN e.record_failed THEN 'due' ELSE 'done' END;
         step := CASE WHEN e.record_failed THEN 'done' ELSE step END;
     ELSIF step = 'store_check' THEN
@@ -262,8 +278,9 @@ BEGIN
         WHEN step = 'charge' THEN 'unknown'
         WHEN step <> 'done' THEN outcome
         WHEN outcome IN ('unknown', 'pending', 'expired') AND e.other_contradicted THEN 'contradicted'
-        -- The caller's order is unpaid, so the charge was for another order with its id, or for an earlier sale.
-        WHEN outcome = 'approved' AND reply IS NULL AND e.gateway IS NOT NULL AND e.awaits_payment THEN 'foreign'
+        -- The caller's order is unpaid, so the charge was for another order with its id, or for an earlier sale. A reply
+        -- that is repeated under the token that recorded it still carries the old price.
+        WHEN outcome = 'approved' AND e.gateway IS NOT NULL AND e.awaits_payment AND (reply IS NULL OR p.fencing_token < e.token) THEN 'foreign'
         ELSE outcome END;
 END
 $$;
@@ -305,6 +322,8 @@ BEGIN
             SELECT 'closed', e.reason, 'changed' INTO p.recording, p.closed_reason, step;
         END IF;
         outcome := CASE p.recording WHEN 'closed' THEN 'recorded' ELSE 'final' END;
+    WHEN 'supersede' THEN
+        p.superseded := true;
     WHEN 'mark_due' THEN
         IF p.status = 'approved' AND p.recording IN ('unchecked', 'uncertain') THEN
             SELECT 'due', 'changed' INTO p.recording, step;

@@ -91,6 +91,13 @@ $$;
 CREATE OR REPLACE FUNCTION reward_payment_event_of(fields jsonb) RETURNS reward_payment_event
 LANGUAGE sql AS $$ SELECT jsonb_populate_record(NULL::reward_payment_event, fields) $$;
 
+CREATE OR REPLACE FUNCTION reward_reference_is_voided(reference text) RETURNS boolean
+LANGUAGE plpgsql STABLE STRICT AS $$
+BEGIN
+    RETURN EXISTS (SELECT FROM reward_void WHERE player_id = 0 AND event_key = 'source_key ' || reference);
+END
+$$;
+
 -- The only function that changes an attempt. The caller has locked its order.
 CREATE OR REPLACE FUNCTION reward_payment_apply(was payment_attempt, e reward_payment_event,
     OUT p payment_attempt, OUT step text, OUT outcome text)
@@ -101,8 +108,7 @@ BEGIN
     e.at_ms := coalesce(e.at_ms, reward_now_ms());
     SELECT bool_or(status <> 'failed'), bool_or(reward_payment_is_contradicted(a)) INTO e.other_active, e.other_contradicted
     FROM payment_attempt a WHERE order_key = was.order_key AND attempt_id <> was.attempt_id;
-    e.voided_references := ARRAY(SELECT key FROM unnest(ARRAY[was.reference, e.reference]) key
-        WHERE (SELECT true FROM reward_void WHERE player_id = 0 AND event_key = 'source_key ' || key));
+    e.voided_references := ARRAY(SELECT key FROM unnest(ARRAY[was.reference, e.reference]) key WHERE reward_reference_is_voided(key));
     decided := reward_payment_transition(was, e);
     p := decided.p;
     step := decided.step;

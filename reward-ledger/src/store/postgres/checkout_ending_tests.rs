@@ -104,7 +104,20 @@ async fn a_lost_request_is_resent_only_while_the_buyer_wants_it() {
         step!(amount: 999, result: "absent" => "replace failed"),
         step!(amount: 999 => "charge unknown"),
     ];
-    check(&lost, &[&soon, &late, &other_card, &other_price]).await;
+    let other_gateway = [
+        step!(gateway: "b" => "done foreign"),
+        step!(intent: "finish", result: "absent" => "done unknown"),
+    ];
+    let no_card = [
+        wait_minutes(1_440),
+        step!(data: null => "look_up expired"),
+        step!(data: null, result: "absent" => "decline failed"),
+    ];
+    check(
+        &lost,
+        &[&soon, &late, &other_card, &other_price, &other_gateway, &no_card],
+    )
+    .await;
 }
 
 #[tokio::test]
@@ -142,8 +155,48 @@ async fn a_charge_that_is_taken_back_is_closed_or_listed() {
         step!(intent: "notify", after: null, result: "pending", reference: "pi_1" => "done approved"),
         step!(intent: "notify" => "look_up approved"),
         step!(intent: "notify", result: "pending", reference: "pi_1" => "done contradicted"),
+        (VOID.into(), "voided"),
+        (DUE.into(), "contradicted"),
+        step!(intent: "finish", amount: null => "done approved"),
+        (DUE.into(), "null"),
     ];
-    check(&charged, &[&refunded_first, &refunded_later, &withdrawn]).await;
+    let voided_last = [
+        step!(intent: "notify", result: "failed", reference: "pi_1" => "done contradicted"),
+        (VOID.into(), "voided"),
+        (DUE.into(), "contradicted"),
+        step!(intent: "finish" => "done closed"),
+    ];
+    let judge = r#"SELECT reward_payment_amend(attempt_id, '{"intent": "report", "result": "failed", "reason": "gone"}')
+        FROM payment_attempt"#;
+    let deposited_again = [
+        step!(intent: "notify", result: "pending", reference: "pi_1" => "done contradicted"),
+        (judge.into(), "1"),
+        step!(intent: "notify", after: null, result: "approved", reference: "pi_1", note: "old" => "done failed"),
+        step!(intent: "notify", result: "approved", reference: "pi_1", note: "new" => "done contradicted"),
+    ];
+    check(
+        &charged,
+        &[
+            &refunded_first,
+            &refunded_later,
+            &withdrawn,
+            &voided_last,
+            &deposited_again,
+        ],
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn an_unpaid_order_is_not_reported_as_paid_by_an_earlier_charge() {
+    let approval = json!({ "intent": "notify", "result": "approved" });
+    let steps = [
+        (call(6, &approval), "record approved"),
+        (call(6, &approval), "done approved"),
+        (call(7, &approval), "done foreign"),
+        (call(7, &json!({})), "done foreign"),
+    ];
+    check(&[step!(=> "charge unknown")], &[&steps]).await;
 }
 
 #[tokio::test]
