@@ -5,7 +5,7 @@ import Stripe from "stripe";
 
 const HOUR_MS = 3_600_000;
 
-/** After a failed challenge, an intent can still succeed. Only a cancelled one has failed for good. */
+/** Only a cancelled intent has failed for good. */
 function replyOf(intent: Stripe.PaymentIntent): Reply {
     const { id: reference, status, last_payment_error: error } = intent;
     if (status === "succeeded") return { result: "approved", reference, amount: intent.amount_received };
@@ -44,15 +44,22 @@ export function stripeGateway(stripe: Stripe): CheckoutGateway {
     }
 
     /** Cancelling makes a decline final. */
-    async function decline(reference: string, note: string): Promise<Reply> {
+    async function decline(reference: string, note: string | undefined): Promise<Reply> {
         const reply = await cancel(reference).catch((): Reply => ({ result: "unknown", reference }));
         return { ...reply, note };
+    }
+
+    /** After a failed challenge, an intent waits for another card. The next attempt brings that card instead. */
+    async function settle(intent: Stripe.PaymentIntent): Promise<Reply> {
+        const reply = replyOf(intent);
+        return intent.status === "requires_payment_method" ? decline(intent.id, reply.note) : reply;
     }
 
     return {
         name: "stripe",
         keyLifetimeMs: 24 * HOUR_MS,
-        lookupLagMs: HOUR_MS,
+        // The search can lag by an hour, and Stripe can finish a request after it has timed out here.
+        lookupLagMs: 2 * HOUR_MS,
         // Long enough for a card's challenge. Vouchers and bank debits need several days.
         pendingLifetimeMs: 24 * HOUR_MS,
         async charge({ attemptId, order, currency, amount, data }) {
@@ -78,10 +85,10 @@ export function stripeGateway(stripe: Stripe): CheckoutGateway {
             }
         },
         async status({ attemptId, reference }) {
-            if (reference) return replyOf(await paymentIntents.retrieve(reference));
+            if (reference) return settle(await paymentIntents.retrieve(reference));
             // The search can lag. The ledger then resends the charge, but only while Stripe knows its key.
             const { data } = await paymentIntents.search({ query: `metadata["attemptId"]:"${attemptId}"` });
-            return data.length > 0 ? replyOf(data[0]) : null;
+            return data.length > 0 ? settle(data[0]) : null;
         },
         cancel: ({ reference }) => cancel(String(reference)),
     };

@@ -47,7 +47,7 @@ for (const fault of INDETERMINATE) {
         assert.match(String(waiting.cause), /earlier attempt may still be charged/);
         assert.equal(await sale.sweep(), "unknown");
 
-        await sale.pass(HOUR_MS);
+        await sale.pass(2 * HOUR_MS);
         const { group, blocked, attempt } = await sale.submit("mastercard");
         const card = fault.executes ? "visa" : "mastercard";
         assert.deepEqual([group, blocked, attempt?.data], ["paid", false, card]);
@@ -80,23 +80,33 @@ withSale("the sweep resends a lost request after ten minutes", async (sale) => {
     await assertPaidWith(sale, "visa");
 });
 
-withSale("the sweep starts no charge after 15 minutes, and frees the order after an hour", async (sale) => {
+withSale("the sweep starts no charge after 15 minutes, and frees the order after two hours", async (sale) => {
     sale.mock.faults = [LOST_REQUEST];
     await sale.pay("visa");
     await sale.pass(HOUR_MS / 4);
     assert.equal(await sale.sweep(), "unknown");
-    await sale.pass(0.75 * HOUR_MS);
+    await sale.pass(1.75 * HOUR_MS);
     assert.deepEqual([await sale.sweep(), await sale.pay("mastercard")], ["failed", "approved"]);
     await assertPaidWith(sale, "mastercard");
 });
 
-withSale("an abandoned challenge is looked up less and less often, and then cancelled", async (sale) => {
+withSale("a failed challenge ends with its reason, and the same card can try again", async (sale) => {
     await sale.pay("challenge");
     sale.mock.advance(sale.mock.intents[0], "requires_payment_method");
+    const { group, reason } = await sale.submit("challenge");
+    assert.deepEqual([group, reason], ["not_paid", "payment_intent_authentication_failure"]);
+    assert.equal(await sale.pay("challenge"), "pending");
+    for (const intent of sale.mock.intents) sale.mock.advance(intent, "succeeded");
+    await sale.deliver();
+    await assertPaidWith(sale, "challenge");
+});
+
+withSale("an abandoned challenge is looked up less and less often, and then cancelled", async (sale) => {
+    await sale.pay("challenge");
     for (let hours = 0.5; hours <= 30; hours += 0.5) {
         await sale.pass(HOUR_MS / 2);
         await sale.sweep();
-        if (hours < 24) assert.equal(sale.mock.intents[0].status, "requires_payment_method");
+        if (hours < 24) assert.equal(sale.mock.intents[0].status, "requires_action");
     }
     assert.deepEqual([await sale.states(), sale.mock.intents[0].status], [["failed"], "canceled"]);
     assert(sale.mock.requests <= 20, `${sale.mock.requests} requests in 60 sweeps`);

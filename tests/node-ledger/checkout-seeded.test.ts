@@ -151,12 +151,20 @@ function actionsOf(sale: Sale, second: Checkout, pick: Pick): Action[] {
         () => changeCard(sale, pick),
         () => changeCard(sale, pick),
         () => takeBack(sale, pick),
-        () => takeBack(sale, pick),
         () => sale.pass(pick([HOUR_MS / 6, HOUR_MS, 4 * HOUR_MS])),
         () => sale.passADay(),
         () => sale.query("UPDATE orders SET paid = false WHERE id = $1"),
         () => sale.query(pick(["INSERT INTO banned VALUES ($1)", "DELETE FROM banned WHERE player = $1"])),
     ];
+}
+
+/** Most orders begin with a lost reply, because few random walks reach what can follow one. */
+async function begin(sale: Sale, second: Checkout, pick: Pick): Promise<void> {
+    sale.mock.losesReplies = true;
+    const card = pick(["visa", "visa", "debit", "at the second gateway", "at the second gateway", undefined]);
+    if (!card) return;
+    await (CARDS.includes(card) ? sale.pay(card) : second.pay({ order: sale.order }));
+    await pick([() => judge(sale), () => takeBack(sale, pick), undefined])?.();
 }
 
 async function disturb(sale: Sale, second: Checkout, pick: Pick): Promise<void> {
@@ -218,12 +226,12 @@ test("no order is charged twice, every attempt ends or is listed, and an uncharg
         const [sale, pick] = [await Sale.open(), picker(seed)];
         const second = secondCheckout(sale, pick);
         try {
-            for (let steps = pick([3, STEPS, STEPS]); steps > 0; steps--) {
+            await begin(sale, second, pick);
+            for (let steps = pick([1, STEPS, STEPS]); steps > 0; steps--) {
                 await disturb(sale, second, pick);
                 await assertAccountedFor(sale);
                 for (const state of await sale.states()) states.add(state);
             }
-            if (pick([true, false])) await takeBack(sale, pick);
             await leave(sale, second);
             ends.add(await assertEnded(sale));
             await assertAccountedFor(sale);

@@ -40,9 +40,8 @@ withSale("a purchase is granted once and refunded, even if its order is reopened
     assert.deepEqual([await sale.counts(), await goldOf(game, sale.order)], [ONCE, 0]);
 });
 
-withSale("a challenge that fails and then succeeds is pending, and then approved", async (sale) => {
+withSale("a challenge stays pending while look-ups fail, and is then approved", async (sale) => {
     assert.equal(await sale.pay("challenge"), "pending");
-    sale.mock.advance(sale.mock.intents[0], "requires_payment_method");
     await sale.deliver(sale.mock.events);
     sale.mock.losesReplies = true;
     const { outcome, attempt } = await sale.checkout.pay({ order: sale.order, data: "challenge" });
@@ -237,8 +236,20 @@ withSale("a second checkout without a kind does not report the first one's payme
     }
 });
 
+test("a second checkout with the same gateway and kind causes one warning", async (t) => {
+    const warnings: string[] = [];
+    const logging = await FenceClient.connect(servers, { onWarning: ({ message }) => warnings.push(message) });
+    t.after(() => logging.close());
+    const on = new Ledger(logging, pool);
+    for (const kind of [undefined, "topup", undefined, undefined]) otherCheckout({}, kind, on);
+    await on.schema();
+    assert.equal(warnings.length, 1);
+    assert.match(warnings[0], /share their order ids/);
+});
+
 withSale("a webhook finds that the gateway has withdrawn an approval", async ({ order }) => {
     const checkout = otherCheckout({
+        lookupLagMs: 0,
         charge: () => ({ ...APPROVED, reference: order }),
         status: () => ({ result: "pending", reference: order }),
     });

@@ -19,6 +19,7 @@ export interface Intent {
     amount_received: number;
     payment_method: string;
     client_secret: string;
+    last_payment_error?: { code: string } | undefined;
     /** In seconds, on the mock's clock. */
     created: number;
     metadata: { order: string; attemptId: string };
@@ -96,6 +97,8 @@ export class StripeMock {
     /** What the buyer or the bank does. A final status stays. */
     advance(intent: Intent, status: Status): void {
         if (intent.status === "succeeded" || intent.status === "canceled") return;
+        const code = intent.status === "requires_action" ? "payment_intent_authentication_failure" : "card_declined";
+        intent.last_payment_error = status === "requires_payment_method" ? { code } : undefined;
         intent.status = status;
         if (status === "succeeded") intent.amount_received = intent.amount;
         this.#emit(`payment_intent.${EVENTS[status] ?? status}`, intent);

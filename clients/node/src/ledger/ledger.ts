@@ -10,6 +10,7 @@ import { unresolvedPayments } from "./compat/unresolved.js";
 import { Dispatcher } from "./dispatcher.js";
 import type { Transact } from "./drivers/driver.js";
 import { driverOf } from "./drivers/index.js";
+import { LedgerError } from "./errors.js";
 import { Calls } from "./rewards/calls.js";
 import * as encoding from "./rewards/encoding.js";
 import { PoolTargets } from "./rewards/targets.js";
@@ -61,6 +62,10 @@ const checkLedgerOptions = fields(
 );
 const checkPlayerOptions = fields("cannot run a transaction", {}, { ...LEASE_RULES, lease: type("string", "object") });
 
+const SHARED_ORDERS =
+    "two checkouts with the same gateway and kind share their order ids, so one can record the other's payment; " +
+    "give each type of order its own kind, or create the checkout once";
+
 const committed = (): string => "committed";
 
 /** The reward ledger in your PostgreSQL database. It opens no connection of its own, and needs no closing. */
@@ -72,6 +77,8 @@ export class Ledger<D extends Database | QueryFunction = Database> {
     readonly #dispatcher: Dispatcher;
     readonly #calls: Calls;
     readonly #hasClient: boolean;
+    /** The number of checkouts for each gateway and kind. */
+    readonly #checkouts = new Map<string, number>();
 
     /**
      * @param client With `null`, grants take no lease, and only the unique key makes them pay once.
@@ -214,6 +221,10 @@ export class Ledger<D extends Database | QueryFunction = Database> {
     /** Charges orders once through one gateway. */
     checkout(options: CheckoutConfig<TransactionOf<D>>): CheckoutCalls {
         checkCheckout(options);
+        const key = `${options.gateway.name}:${options.kind ?? ""}`;
+        const count = (this.#checkouts.get(key) ?? 0) + 1;
+        this.#checkouts.set(key, count);
+        if (count === 2) this.#telemetry.warn(new LedgerError(SHARED_ORDERS));
         return new CheckoutFlow(this.#runner, this.#dispatcher, this.#telemetry, options);
     }
 
