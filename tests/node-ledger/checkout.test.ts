@@ -233,6 +233,7 @@ withSale("a second checkout without a kind does not report the first one's payme
     for (const name of ["stripe", "b"]) {
         const { outcome, recorded } = await otherCheckout({ name }).pay({ order: sale.order });
         assert.deepEqual([outcome, recorded], ["foreign", false]);
+        assert.equal((await otherCheckout({ name }).notify({ order: sale.order })).outcome, "foreign");
     }
 });
 
@@ -249,7 +250,6 @@ test("a second checkout with the same gateway and kind causes one warning", asyn
 
 withSale("a webhook finds that the gateway has withdrawn an approval", async ({ order }) => {
     const checkout = otherCheckout({
-        lookupLagMs: 0,
         charge: () => ({ ...APPROVED, reference: order }),
         status: () => ({ result: "pending", reference: order }),
     });
