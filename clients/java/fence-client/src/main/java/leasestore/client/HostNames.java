@@ -2,6 +2,7 @@ package leasestore.client;
 
 import java.net.InetAddress;
 import java.net.UnknownHostException;
+import java.util.Collections;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
@@ -40,14 +41,15 @@ final class HostNames implements Dialer.Resolver {
         return isLiteral ? jvm.resolve(name) : hosts.computeIfAbsent(name, Host::new).resolve();
     }
 
-    /** The bits of the current turn's number select the letters that are upper case. */
+    /** The bits of the current turn's number select the letters whose case is changed. At least one is. */
     static String spellingAt(String name, long now) {
-        long spellings = 1L << Math.min(name.chars().filter(Character::isLetter).count(), MAX_VARIED_LETTERS);
-        long bits = Math.floorMod(now / Math.max(MIN_TURN, MIN_CYCLE / spellings), spellings);
+        long spellings = (1L << Math.min(name.chars().filter(Character::isLetter).count(), MAX_VARIED_LETTERS)) - 1;
+        long bits = 1 + Math.floorMod(now / Math.max(MIN_TURN, MIN_CYCLE / spellings), spellings);
         char[] spelling = name.toCharArray();
         for (int i = 0; i < spelling.length; i++) {
             if (Character.isLetter(spelling[i])) {
-                spelling[i] = bits % 2 == 1 ? Character.toUpperCase(spelling[i]) : Character.toLowerCase(spelling[i]);
+                boolean upper = Character.isUpperCase(spelling[i]) ^ (bits % 2 == 1);
+                spelling[i] = upper ? Character.toUpperCase(spelling[i]) : Character.toLowerCase(spelling[i]);
                 bits /= 2;
             }
         }
@@ -56,9 +58,10 @@ final class HostNames implements Dialer.Resolver {
 
     private final class Host {
         private final String name;
-        /** Some resolvers do not ignore case, such as musl's for the hosts file. */
-        private final Lookup asWritten = new Lookup();
-        private final Lookup respelled = new Lookup();
+        private final Lookup asWritten = new Lookup(this::compare);
+        private final Lookup respelled = new Lookup(this::compare);
+        /** Where a hosts file does not ignore case, as with musl, another spelling would bypass it. */
+        private volatile boolean haveAgreed;
 
         Host(String name) {
             this.name = name;
@@ -67,7 +70,7 @@ final class HostNames implements Dialer.Resolver {
         InetAddress[] resolve() throws UnknownHostException {
             CompletableFuture<Void> first = asWritten.refresh(name);
             CompletableFuture<Void> both = CompletableFuture.allOf(first, respelled.refresh(spellingAt(name, clock.now())));
-            both.copy().completeOnTimeout(null, REFRESH_WITHIN_MS, TimeUnit.MILLISECONDS).join();
+            both.completeOnTimeout(null, REFRESH_WITHIN_MS, TimeUnit.MILLISECONDS).join();
             if (known().length == 0) {
                 first.join();
             }
@@ -78,8 +81,15 @@ final class HostNames implements Dialer.Resolver {
             return addresses;
         }
 
+        private void compare() {
+            if (!Collections.disjoint(asWritten.lastGood, respelled.lastGood)) {
+                haveAgreed = true;
+            }
+        }
+
         private InetAddress[] known() {
-            return Stream.concat(asWritten.lastGood.stream(), respelled.lastGood.stream()).distinct().toArray(InetAddress[]::new);
+            List<InetAddress> fresher = haveAgreed ? respelled.lastGood : List.of();
+            return Stream.concat(asWritten.lastGood.stream(), fresher.stream()).distinct().toArray(InetAddress[]::new);
         }
     }
 
@@ -87,7 +97,12 @@ final class HostNames implements Dialer.Resolver {
     private final class Lookup {
         volatile List<InetAddress> lastGood = List.of();
         volatile String failure;
+        private final Runnable onAnswer;
         private CompletableFuture<Void> running;
+
+        Lookup(Runnable onAnswer) {
+            this.onAnswer = onAnswer;
+        }
 
         synchronized CompletableFuture<Void> refresh(String spelling) {
             if (running == null || running.isDone()) {
@@ -99,6 +114,7 @@ final class HostNames implements Dialer.Resolver {
         private void run(String spelling) {
             try {
                 lastGood = List.of(jvm.resolve(spelling));
+                onAnswer.run();
             } catch (UnknownHostException | RuntimeException error) {
                 failure = error.getMessage();
             }

@@ -47,9 +47,11 @@ class HostNamesTest {
     }
 
     @Test
-    void aResolverNeedNotIgnoreCase() throws UnknownHostException {
-        dns = host -> host.equals(NAME) ? ADDRESSES : unknown(host);
-        assertEquals(List.of(ADDRESSES), List.of(names.resolve(NAME)));
+    void aHostsFileThatDoesNotIgnoreCaseIsNotBypassed() throws UnknownHostException {
+        dns = host -> host.equals(NAME) ? ADDRESSES : InetAddress.getAllByName("127.0.0.2");
+        for (int call = 0; call < 5; call++) {
+            assertEquals(List.of(ADDRESSES), List.of(names.resolve(NAME)));
+        }
     }
 
     @Test
@@ -60,10 +62,10 @@ class HostNamesTest {
     }
 
     @ParameterizedTest
-    @CsvSource({"lease-store-0.lease-store-nodes, 128, 256", "node1, 16, 16", "n1, 2, 2"})
+    @CsvSource({"lease-store-0.lease-store-nodes, 128, 255", "Node1, 15, 15", "n1, 1, 1"})
     void spellingsOutlastTheCacheAndAreBounded(String name, long in32Seconds, long inAll) {
         List<String> spellings = LongStream.range(0, 1_000).mapToObj(turn -> HostNames.spellingAt(name, turn * Clock.SECOND / 4)).toList();
-        assertTrue(spellings.stream().allMatch(name::equalsIgnoreCase));
+        assertTrue(spellings.stream().allMatch(spelling -> spelling.equalsIgnoreCase(name) && !spelling.equals(name)));
         assertEquals(in32Seconds, spellings.stream().limit(32 * 4).distinct().count());
         assertEquals(inAll, spellings.stream().distinct().count());
     }
