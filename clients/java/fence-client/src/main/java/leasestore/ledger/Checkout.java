@@ -3,9 +3,12 @@ package leasestore.ledger;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.UnaryOperator;
 import leasestore.client.LeaseHeldException;
 import leasestore.client.LeaseLostException;
@@ -138,6 +141,7 @@ public final class Checkout {
     /** The price applies if there is no pricer. */
     CheckoutResult run(Ledger leasing, PaymentRun.Request request, Price price) {
         refuseInTransaction();
+        warnOfSharedIds();
         return ledger.metrics().measure("payment." + request.intent(), CheckoutResult::outcome, () -> {
             String own = orderLease(LedgerTransaction.complete(request.order()));
             try (ThreadLeases.Use use = leasing.take(List.of(own))) {
@@ -175,6 +179,18 @@ public final class Checkout {
         } catch (RuntimeException error) {
             LOG.warn("cannot finish the payment of order {}", attempt.order(), error);
             return new CheckoutResult(PaymentOutcome.ERROR, attempt, false, error);
+        }
+    }
+
+    /** A lambda's class stands for its place in the source, so a checkout that is created for each request counts once. */
+    private void warnOfSharedIds() {
+        if (callbacks.pricer == null) {
+            return;
+        }
+        String gateway = callbacks.gateway.name();
+        Set<Class<?>> pricers = ledger.database().pricers.computeIfAbsent(Arrays.asList(gateway, kind), key -> ConcurrentHashMap.newKeySet());
+        if (pricers.add(callbacks.pricer.getClass()) && pricers.size() > 1) {
+            LOG.warn("two checkouts of gateway {} have the same kind, so they take equal ids for one order; give each type of order its own kind", gateway);
         }
     }
 

@@ -7,6 +7,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.regex.Pattern;
@@ -25,6 +26,8 @@ final class Database {
     final Metrics metrics;
     final Duration callTimeout;
     final OpenFences openFences = new OpenFences();
+    /** The classes of the pricers that have been used with each gateway name and kind. */
+    final Map<List<String>, Set<Class<?>>> pricers = new ConcurrentHashMap<>();
     /** Null unless the user has opted in or out. */
     private final Boolean sharing;
     /** The ledger of each database and search path, because a data source can select either by tenant. */

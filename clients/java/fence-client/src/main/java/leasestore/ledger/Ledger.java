@@ -326,8 +326,8 @@ public final class Ledger {
         return withoutLease(tx -> tx.call(function + PaymentAttempt.COLUMNS, PaymentAttempt::read, arguments));
     }
 
-    Transactions transactions() {
-        return database.transactions;
+    Database database() {
+        return database;
     }
 
     Metrics metrics() {

@@ -185,7 +185,7 @@ class PaymentRun {
         gatewayError = null;
         try {
             return ledger.metrics().measure("gateway." + method, reply -> reply.result,
-                () -> ledger.transactions().callGateway(() -> call(method, attempt)));
+                () -> ledger.database().transactions.callGateway(() -> call(method, attempt)));
         } catch (Exception error) {
             LOG.warn("the gateway gave no result for order {}", attempt.order(), error);
             gatewayError = error;
@@ -201,8 +201,11 @@ class PaymentRun {
             default -> Objects.requireNonNull(gateway.status(attempt), "status returned null").orElse(GatewayReply.ABSENT);
         };
         Objects.requireNonNull(reply, method + " returned null");
-        if (reply.result.equals("refused") && !method.equals("charge")) {
-            throw new IllegalStateException(method + " returned refused, which is a reply only to charge");
+        if (reply.result.equals("refused")) {
+            if (!method.equals("charge")) {
+                throw new IllegalStateException(method + " returned refused, which is a reply only to charge");
+            }
+            LOG.warn("the gateway refused the charge of order {}: {}", attempt.order(), reply.note);
         }
         return reply;
     }

@@ -135,6 +135,15 @@ class CheckoutTest extends WalletFixture {
     }
 
     @Test
+    void aSecondTypeOfOrderWithoutAKindGetsOneWarning() {
+        assertEquals("", logOf(() -> List.of("1", "2").forEach(order -> checkout("shared", APPROVED, null).pay(order))));
+        Checkout second = ledger.checkout(new FixedGateway("shared", APPROVED, null), (tx, order) -> PRICE, (tx, paid) -> {});
+        assertEquals("", logOf(() -> second.kind("topup").pay("3")));
+        assertTrue(logOf(() -> second.pay("4")).contains("its own kind"));
+        assertEquals("", logOf(() -> second.pay("5")));
+    }
+
+    @Test
     void anActionReachesOnlyTheCallerWithThatCardAndIsNotKept() {
         GatewayReply challenge = GatewayReply.pending("ch_1").action("secret").note("challenge");
         Checkout checkout = checkout("a", challenge, challenge);
@@ -146,6 +155,12 @@ class CheckoutTest extends WalletFixture {
         assertEquals("secret", again.action());
         assertNull(again.reason());
         assertFalse((value("SELECT p::text FROM payment_attempt p") + again + challenge).contains("secret"));
+    }
+
+    @Test
+    void aRefusedChargeFailsAndIsLogged() {
+        Checkout checkout = checkout("a", GatewayReply.refused().note("wrong key"), null);
+        assertTrue(logOf(() -> assertEquals("wrong key", checkout.pay("1").reason())).contains("order 1: wrong key"));
     }
 
     @Test

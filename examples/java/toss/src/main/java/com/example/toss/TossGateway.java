@@ -4,6 +4,7 @@ import java.time.Duration;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
+import java.util.regex.Pattern;
 import leasestore.ledger.Gateway;
 import leasestore.ledger.GatewayReply;
 import leasestore.ledger.PaymentAttempt;
@@ -33,9 +34,11 @@ class TossGateway implements Gateway {
     /** The body of PAYMENT_STATUS_CHANGED. */
     record Event(Payment data) {}
 
-    /** After these errors, as after any 5xx, the payment may be confirmed. Every other 4xx refuses the request. */
+    /** After these errors, as after any 5xx, the payment may be confirmed. */
     private static final Set<String> UNCERTAIN = Set.of("ALREADY_PROCESSED_PAYMENT", "ALREADY_PROCESSING_REQUEST", "DUPLICATED_REQUEST",
         "IDEMPOTENT_REQUEST_PROCESSING", "PROVIDER_ERROR", "CARD_PROCESSING_ERROR");
+    /** The buyer's card or account was declined. Every other 4xx refuses the request. */
+    private static final Pattern DECLINE = Pattern.compile("(REJECT|EXCEED_MAX|INVALID_CARD)_.*|INVALID_(REJECT|STOPPED)_CARD|INVALID_PASSWORD|FDS_ERROR");
     /** A payment can be confirmed for this long after the buyer has left the payment window. */
     private static final Duration CONFIRM_WITHIN = Duration.ofMinutes(10);
 
@@ -84,7 +87,7 @@ class TossGateway implements Gateway {
             if (error.getStatusCode().is5xxServerError() || UNCERTAIN.contains(code)) {
                 return status(attempt).orElseThrow(() -> error);
             }
-            return GatewayReply.refused().note(code);
+            return (DECLINE.matcher(code).matches() ? GatewayReply.failed(null) : GatewayReply.refused()).note(code);
         }
     }
 
