@@ -66,6 +66,7 @@ def stopped_in_turn(nodes: list[Node]) -> Iterator[Node]:
     """Restarts the followers and then the leader, and yields each while it is down."""
     leader = wait_for_leader(nodes)
     for node in sorted(nodes, key=lambda node: node is leader):
+        assert node.process
         node.process.terminate()
         node.process.wait(WAIT_S)
         yield node
