@@ -27,12 +27,14 @@ const ARROWS: [(&str, &str, Option<&str>); 12] = [
 const EXTENSIONS: [(&str, &str); 2] = [("lease-guard", "leases"), ("test-store", "leases")];
 
 /// Everything below lease-core, build-time crates included: each was looked at and does no I/O.
-const BELOW_THE_CORE: [&str; 24] = [
+const BELOW_THE_CORE: [&str; 26] = [
+    "allocator-api2",
     "bincode",
     "bytes",
     "convert_case",
     "derive_more",
     "derive_more-impl",
+    "equivalent",
     "foldhash",
     "hashbrown",
     "hex",
