@@ -1,7 +1,7 @@
 //! A packed grant: one stored row from which all rows of a claim are derived.
 //!
-//! Its value is a version (1 byte), flags (1 byte), the length of the receipt (2 bytes, big-endian), the receipt, and the
-//! outbox row without its player and event.
+//! Its value is a version (1 byte), flags (1 byte), the length of the receipt (2 bytes, big-endian), the receipt, a balance
+//! if it is flagged (8 bytes, big-endian), and the outbox row without its player and event.
 
 use crate::error::{Cause, StorageFailure};
 use crate::store::embedded::rows::{Write, Writes};
@@ -17,12 +17,16 @@ const VERSION: u8 = 1;
 const HAS_ANSWER: u8 = 1;
 /// The grant raised its resource's fence.
 const HAS_FENCE: u8 = 2;
+/// A balance follows the receipt. Only ledgers in format 7 keep balances.
+const HAS_BALANCE: u8 = 4;
 
 #[derive(Debug, Clone)]
 pub(super) struct Grant {
     pub(super) receipt: Receipt,
     pub(super) outbox: OutboxRow,
     flags: u8,
+    /// The balance of its player and item at the end of its commit.
+    balance: Option<i64>,
 }
 
 pub(super) fn key(id: ClaimId) -> Vec<u8> {
@@ -63,6 +67,7 @@ impl Grant {
             outbox: outbox.clone(),
             receipt,
             flags: 0,
+            balance: None,
         };
         let mut taken = vec![outbox_key];
         let rows = [
@@ -91,8 +96,30 @@ impl Grant {
         Ok(Some(grant))
     }
 
-    /// What the in-memory index holds for the grant: the receipt's `offset` for a row, the token for a fence, and the due time
-    /// for an open outbox row, which only loading reads.
+    /// Takes the balance that the grant changed out of `writes`, unless a stored row would hide it.
+    pub(super) fn pack_balance(
+        &mut self,
+        writes: &mut Writes,
+        is_stored: impl Fn(&[u8]) -> Result<bool, StorageFailure>,
+    ) -> Result<(), StorageFailure> {
+        let key = self.balance_key().encode();
+        if let Some(Write::Put(Row::Balance(.., row))) = writes.get(&key)
+            && !is_stored(&key)?
+        {
+            self.flags |= HAS_BALANCE;
+            self.balance = Some(row.amount);
+            writes.remove(&key);
+        }
+        Ok(())
+    }
+
+    fn balance_key(&self) -> Key {
+        let (player, item) = (self.receipt.player(), self.receipt.item());
+        Key::Balance(player.key(), player.canonical().to_string(), item.to_string())
+    }
+
+    /// What the in-memory index holds for the grant: the receipt's `offset` for a row, the token for a fence, the amount for a
+    /// balance, and the due time for an open outbox row, which only loading reads.
     pub(super) fn entries(&self, offset: u64) -> impl Iterator<Item = (Key, u64)> {
         let (receipt, player) = (&self.receipt, self.outbox.player);
         let id = receipt.claim_id();
@@ -113,6 +140,10 @@ impl Grant {
         .chain(fence.map(|fence| (Key::Fence(fence.resource.clone()), fence.token.get())))
         .chain(Index::of_claim(receipt).map(|entry| (Key::Index(entry), 0)))
         .chain(open)
+        .chain(
+            self.balance
+                .map(|amount| (self.balance_key(), amount.cast_unsigned())),
+        )
     }
 
     pub(super) const fn has_answer(&self) -> bool {
@@ -140,7 +171,9 @@ impl Grant {
             ..self.outbox.clone()
         };
         let outbox = Row::Outbox(self.receipt.claim_id(), outbox).encode()?;
-        Ok([&[VERSION, self.flags], &len, receipt, &outbox].concat())
+        let balance = self.balance.map(i64::to_be_bytes);
+        let balance = balance.as_slice().as_flattened();
+        Ok([&[VERSION, self.flags], &len, receipt, balance, &outbox].concat())
     }
 
     pub(super) fn decode(stored_key: &[u8], value: &[u8]) -> Result<Self, StorageFailure> {
@@ -149,7 +182,13 @@ impl Grant {
                 return Err("its version is unknown".into());
             };
             let parts = rest.split_at_checked(u16::from_be_bytes([high, low]).into());
-            let (receipt, outbox) = parts.ok_or("it is truncated")?;
+            let (receipt, rest) = parts.ok_or("it is truncated")?;
+            let (balance, outbox) = if flags & HAS_BALANCE == 0 {
+                (None, rest)
+            } else {
+                let (amount, rest) = rest.split_first_chunk().ok_or("it is truncated")?;
+                (Some(i64::from_be_bytes(*amount)), rest)
+            };
             let receipt = Receipt::from_bytes(receipt)?;
             if key(receipt.claim_id()) != stored_key {
                 return Err("it has another claim's receipt".into());
@@ -163,6 +202,7 @@ impl Grant {
                 receipt,
                 outbox,
                 flags,
+                balance,
             })
         };
         decode().map_err(|source| corrupt("grant", stored_key.escape_ascii(), source))

@@ -13,6 +13,8 @@ use crate::store::embedded::rows::scan_start;
 
 /// A larger block is split. Searches within a block are linear.
 const BLOCK_BYTES_MAX: usize = 768;
+/// A loaded block ends at this size, which leaves room for inserts.
+const LOADED_BLOCK_BYTES: usize = 576;
 
 /// Blocks by the lowest key that each may hold. Only the first can be empty.
 #[derive(Debug)]
@@ -20,6 +22,23 @@ pub(super) struct CompactMap(BTreeMap<LowerBound, Vec<u8>>);
 
 /// Most are inline, which saves a search one cache miss for each comparison.
 type LowerBound = SmallVec<[u8; 30]>;
+
+/// Makes blocks of entries that arrive in key order.
+#[derive(Debug, Default)]
+pub(super) struct BlockWriter {
+    bounds: Vec<LowerBound>,
+    blocks: Vec<Vec<u8>>,
+    current: Vec<u8>,
+    last_key: Vec<u8>,
+}
+
+/// Reads what a [`BlockWriter`] wrote, and frees each block after it.
+#[derive(Debug)]
+pub(super) struct BlockReader {
+    blocks: std::vec::IntoIter<Vec<u8>>,
+    current: Vec<u8>,
+    offset: usize,
+}
 
 struct Entry<'a> {
     shared: usize,
@@ -78,12 +97,11 @@ impl CompactMap {
         }
     }
 
-    /// Inserts the entries in key order, which is several times faster. Of equal keys, the last one wins.
-    pub(super) fn append(&mut self, entries: &mut Vec<(Vec<u8>, u64)>) {
-        entries.sort_by(|(one, _), (other, _)| one.cmp(other));
-        for (key, value) in entries.drain(..) {
-            self.insert(&key, value);
-        }
+    /// Adds blocks whose keys all lie between two of the present blocks.
+    pub(super) fn append(&mut self, mut written: BlockWriter) {
+        written.end_block();
+        self.0
+            .append(&mut written.bounds.into_iter().zip(written.blocks).collect());
     }
 
     pub(super) fn remove(&mut self, key: &[u8]) {
@@ -142,6 +160,57 @@ impl CompactMap {
     }
 }
 
+impl BlockWriter {
+    /// Of equal keys, the first one wins.
+    pub(super) fn push(&mut self, key: &[u8], value: u64) {
+        let mut shared = common(&self.last_key, key);
+        if shared == key.len() && !self.bounds.is_empty() {
+            return;
+        }
+        if self.current.is_empty() {
+            self.bounds
+                .push(LowerBound::from_slice(key.get(..=shared).unwrap_or(key)));
+            shared = 0;
+        }
+        put(&mut self.current, shared, &[tail(key, shared)], value);
+        key.clone_into(&mut self.last_key);
+        if self.current.len() >= LOADED_BLOCK_BYTES {
+            self.end_block();
+        }
+    }
+
+    pub(super) fn into_reader(mut self) -> BlockReader {
+        self.end_block();
+        BlockReader {
+            blocks: self.blocks.into_iter(),
+            current: Vec::new(),
+            offset: 0,
+        }
+    }
+
+    fn end_block(&mut self) {
+        if !self.current.is_empty() {
+            // A copy has no spare capacity.
+            self.blocks.push(self.current.clone());
+            self.current.clear();
+        }
+    }
+}
+
+impl BlockReader {
+    /// Turns the previous key into the next one, and returns its value.
+    pub(super) fn advance(&mut self, key: &mut Vec<u8>) -> Option<u64> {
+        if self.offset == self.current.len() {
+            (self.current, self.offset) = (self.blocks.next()?, 0);
+        }
+        let (entry, end) = entry_at(&self.current, self.offset)?;
+        key.truncate(entry.shared);
+        key.extend_from_slice(entry.suffix);
+        self.offset = end;
+        Some(entry.value)
+    }
+}
+
 /// Finds the first entry that is not below `key`, without reassembling any key.
 fn find<'a>(block: &'a [u8], key: &[u8]) -> Place<'a> {
     let (mut offset, mut shared) = (0, 0);
@@ -151,13 +220,13 @@ fn find<'a>(block: &'a [u8], key: &[u8]) -> Place<'a> {
         if let Some((entry, end)) = &next {
             // An entry that shares more with its predecessor than the key does is below the key too, and one that shares
             // less is above it.
-            order = shared
-                .cmp(&entry.shared)
-                .then_with(|| entry.suffix.cmp(tail(key, shared)));
+            let mut more = 0;
+            order = shared.cmp(&entry.shared).then_with(|| {
+                more = common(entry.suffix, tail(key, shared));
+                entry.suffix.get(more).cmp(&key.get(shared + more))
+            });
             if order == Ordering::Less {
-                if entry.shared == shared {
-                    shared += common(entry.suffix, tail(key, shared));
-                }
+                shared += more;
                 offset = *end;
                 continue;
             }
@@ -237,7 +306,8 @@ fn take_number(bytes: &mut &[u8]) -> Option<u64> {
     }
 }
 
-fn common(one: &[u8], other: &[u8]) -> usize {
+/// The length of the common prefix.
+pub(super) fn common(one: &[u8], other: &[u8]) -> usize {
     one.iter().zip(other).take_while(|(a, b)| a == b).count()
 }
 
@@ -254,6 +324,7 @@ mod tests {
     use proptest::collection::vec;
     use proptest::prelude::*;
 
+    use super::super::loader::Loader;
     use super::*;
     use crate::testing::mutation::cases;
 
@@ -272,8 +343,21 @@ mod tests {
         #![proptest_config(cases(60))]
 
         #[test]
-        fn it_behaves_like_an_ordered_map(steps in vec((key(), any::<Option<u64>>(), key(), key(), 0..9_usize), 400)) {
+        fn it_behaves_like_an_ordered_map(
+            loaded in vec((key(), any::<u64>()), 0..200),
+            steps in vec((key(), any::<Option<u64>>(), key(), key(), 0..9_usize), 400),
+        ) {
             let (mut map, mut model) = (CompactMap::new(), BTreeMap::new());
+            // One kind is loaded later, between the others.
+            let mut loaders = [Loader::default(), Loader::default()];
+            for (key, value) in loaded {
+                loaders[usize::from(key.starts_with(&[127]))].push(&key, value);
+                model.insert(key, value);
+            }
+            loaders.into_iter().for_each(|loader| loader.finish(&mut map));
+            for (key, value) in &model {
+                prop_assert_eq!(map.get(key), Some(*value));
+            }
             for (key, value, prefix, after, rows_max) in steps {
                 if let Some(value) = value {
                     map.insert(&key, value);

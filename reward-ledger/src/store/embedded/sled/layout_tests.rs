@@ -11,6 +11,7 @@ use super::grant::{self, GRANTS};
 use super::tests::{claim, event, grant, numbers, open};
 use super::{SledConfig, SledStore, directory};
 use crate::error::OpenError;
+use crate::store::embedded::row_store::RowStore;
 use crate::store::embedded::rows::Rows;
 use crate::store::schema::{Range, Row};
 use crate::store::{
@@ -18,7 +19,8 @@ use crate::store::{
     Share, Store,
 };
 use crate::types::{
-    Claim, ClaimId, Doubt, Note, Partition, PlayerId, PublisherId, Reason, Settlement, UnixMillis, Verdict,
+    Claim, ClaimId, Doubt, Note, Partition, PlayerId, PublisherId, Reason, Receipt, Settlement, UnixMillis,
+    Verdict,
 };
 
 /// All rows of a closed ledger, as a store that packs nothing has them.
@@ -40,6 +42,7 @@ pub(super) fn unpacked(dir: &Path) -> BTreeMap<Vec<u8>, Vec<u8>> {
         Range::Outbox,
         Range::Attempts,
         Range::Fences,
+        Range::Balances(None),
     ];
     ranges.extend([Range::ByTime, Range::ByEventPrefix(String::new())]);
     ranges.extend(Partition::all().map(Range::Due));
@@ -163,12 +166,20 @@ async fn operate(store: &dyn Store, seed: u64, now: u64) -> String {
     }
 }
 
+async fn keep_balances(store: &impl RowStore) {
+    store.run(1, |it| it.keep_balances()).await.unwrap();
+}
+
 #[tokio::test]
 async fn sled_answers_and_holds_what_a_store_without_packing_does() {
-    for seed in 1..=4 {
+    for seed in 1..=6 {
         let (dir, memory) = (tempfile::tempdir().unwrap(), MemoryStore::new());
         for round in 0..5 {
             let sled = SledStore::open(dir.path()).unwrap();
+            if seed > 4 {
+                keep_balances(&sled).await;
+                keep_balances(&memory).await;
+            }
             for now in 20 * round..20 * (round + 1) {
                 assert_eq!(
                     operate(&sled, seed, now).await,
@@ -181,7 +192,7 @@ async fn sled_answers_and_holds_what_a_store_without_packing_does() {
             rows.remove(directory::FORMAT_KEY);
             memory.tamper(|expected| assert_eq!(rows, *expected, "{seed}, {round}"));
             // From here on, its claims are a mix of both layouts.
-            if round == seed - 1 {
+            if round == (seed - 1) % 5 {
                 tamper(dir.path(), |_| ());
             }
         }
@@ -209,5 +220,28 @@ async fn a_claim_is_one_stored_row_and_the_ledger_does_not_open_without_it() {
         drop(db);
         let refused = SledStore::open(dir.path()).unwrap_err();
         assert!(matches!(refused, OpenError::Corrupt { .. }), "{refused:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_balance_needs_a_row_of_its_own_only_if_claims_arrive_out_of_order() {
+    for (ids, stored_rows) in [([1, 2, 3], 0), ([1, 3, 2], 1), ([2, 1, 3], 1)] {
+        let (dir, at) = (tempfile::tempdir().unwrap(), UnixMillis::new(1));
+        for id in ids {
+            let store = SledStore::open(dir.path()).unwrap();
+            keep_balances(&store).await;
+            let claim = Claim::unfenced_builder(42, event(&format!("week-{id}")), 500).item("gold");
+            let receipt = Receipt::issue(&claim.build().unwrap(), ClaimId::new(id), at);
+            let progress = crate::core::delivery::credited(at);
+            store
+                .run(1, move |it| it.put_claim(&receipt, &progress))
+                .await
+                .unwrap();
+            Store::close(&store).await.unwrap();
+        }
+        let rewards = crate::Rewards::unfenced(open(dir.path()));
+        assert_eq!(rewards.balance(42, "gold").await.unwrap(), 1_500, "{ids:?}");
+        rewards.ledger().close().await.unwrap();
+        assert_eq!(raw(dir.path()).scan_prefix(b"b").count(), stored_rows, "{ids:?}");
     }
 }

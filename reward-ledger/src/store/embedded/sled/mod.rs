@@ -26,6 +26,7 @@ mod id_set;
 mod index;
 #[cfg(test)]
 mod layout_tests;
+mod loader;
 mod mailbox;
 mod past;
 #[cfg(test)]

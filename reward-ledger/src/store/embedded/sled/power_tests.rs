@@ -222,6 +222,14 @@ async fn judge(
         let found = ledger.get(receipt.player(), receipt.event()).await;
         missing += usize::from(found.map_err(|error| format!("{error:?}"))?.is_none());
     }
+    if mode == Mode::Balances {
+        let claims = i64::try_from(acknowledged.len() + cut_off.len() - missing).unwrap();
+        let rewards = crate::Rewards::unfenced(ledger.clone());
+        let balance = rewards.balance(0, "i".repeat(128)).await.unwrap();
+        if balance != 500 * claims / CLAIMS_A_GROUP {
+            return Err(format!("a balance of {balance} after {claims} claims"));
+        }
+    }
     let report = ledger.audit().await.map_err(|error| format!("{error:?}"))?;
     // The audit also compares each balance with the claims that survived.
     if !report.is_clean() || report.wallet_checked != (mode == Mode::Balances) {

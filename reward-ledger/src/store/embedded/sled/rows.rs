@@ -11,12 +11,13 @@ use super::directory::{FORMAT_KEY, format_for};
 use super::grant::{self, GRANTS, Grant};
 use super::id_set::IdSet;
 use super::index::CompactMap;
+use super::loader::Loader;
 use super::receipts::Receipts;
 use super::tree::Tree;
 use crate::error::StorageFailure;
 use crate::store::embedded::rows::{Batch, Rows, Write, Writes, merge};
 use crate::store::embedded::transaction::listed_outbox_row;
-use crate::store::records::FenceRow;
+use crate::store::records::{BalanceRow, FenceRow};
 use crate::store::schema::{Index, Key, Range, Row};
 use crate::store::split_failure;
 use crate::types::{ClaimId, Receipt, UnixMillis};
@@ -27,8 +28,6 @@ pub(super) const GRANT_COUNT: &[u8] = b"mgrants";
 const INTENDED_GRANTS: u64 = 1_000_000;
 /// Decoded grants that are kept, since the rows of one are usually read together.
 const RECENT_GRANTS: usize = 4_096;
-/// Index entries that are sorted together while loading. They take about 40 MiB.
-const STAGED_MAX: usize = if cfg!(test) { 64 } else { 1 << 19 };
 
 #[derive(Debug)]
 pub(super) struct SledRows {
@@ -38,11 +37,11 @@ pub(super) struct SledRows {
     /// The ids of the [`Index::Open`] entries, which the index orders by player.
     open: IdSet,
     receipts: Receipts,
-    /// Entries that are about to be added to the index.
-    staged: Vec<(Vec<u8>, u64)>,
     /// By first byte, whether the tree may have such keys. Most lookups of a new claim then skip it.
     stored_kinds: [bool; 256],
     grants: u64,
+    /// The highest id of a packed grant.
+    newest: ClaimId,
     derived_attempts: u64,
     recent: RefCell<Vec<Option<Arc<Grant>>>>,
 }
@@ -55,9 +54,9 @@ impl SledRows {
             receipts,
             index: CompactMap::new(),
             open: IdSet::default(),
-            staged: Vec::new(),
             stored_kinds: [true; 256],
             grants: 0,
+            newest: ClaimId::new(0),
             derived_attempts: 0,
             recent: RefCell::new(vec![None; RECENT_GRANTS]),
         }
@@ -79,37 +78,42 @@ impl SledRows {
     pub(super) fn load_grants(
         &mut self,
         found: &[(::sled::IVec, ::sled::IVec)],
+        loader: &mut Loader,
     ) -> Result<(), StorageFailure> {
         for (key, value) in found {
-            self.add(&Grant::decode(key, value)?);
+            let grant = Grant::decode(key, value)?;
+            let entries = grant.entries(self.add(&grant));
+            entries.for_each(|(key, value)| loader.push(&key.encode(), value));
         }
         self.receipts.flush()
     }
 
     /// Loads a stored [`Index::Open`] entry. If its row is corrupt, missing or closed, it is due at once, so that publishers
     /// report it.
-    pub(super) fn load_open(&mut self, key: &[u8]) -> Result<(), StorageFailure> {
+    pub(super) fn load_open(&mut self, key: &[u8], loader: &mut Loader) -> Result<(), StorageFailure> {
         let row = split_failure(listed_outbox_row(self, &Key::decode(key)))?;
         let due = row.ok().and_then(|(_, row)| row.due());
-        self.stage(key.to_vec(), due.map_or(0, UnixMillis::get));
+        open_id(key).into_iter().for_each(|id| self.open.insert(id));
+        loader.push(key, due.map_or(0, UnixMillis::get));
         Ok(())
     }
 
     /// Completes the index, and checks that no grant is missing.
-    pub(super) fn finish_loading(&mut self) -> Result<(), StorageFailure> {
-        self.index.append(&mut self.staged);
+    pub(super) fn finish_loading(&mut self, loader: Loader) -> Result<(), StorageFailure> {
+        loader.finish(&mut self.index);
+        let mut heads = Loader::default();
         let (mut after, mut previous) = (None, None);
         while let open @ [.., (last, _)] = self.index.scan(b"q", after.as_deref(), RECENT_GRANTS).as_slice() {
             for (key, due) in open {
                 if let Key::Index(Index::Open(player, _)) = Key::decode(key)
                     && previous.replace(player) != Some(player)
                 {
-                    self.stage(Key::Index(Index::Due(UnixMillis::new(*due), player)).encode(), 0);
+                    heads.push(&Key::Index(Index::Due(UnixMillis::new(*due), player)).encode(), 0);
                 }
             }
             after = Some(last.clone());
         }
-        self.index.append(&mut std::mem::take(&mut self.staged));
+        heads.finish(&mut self.index);
         let count = self.tree.get(GRANT_COUNT)?;
         if count.as_deref().unwrap_or(&[0; 8]) != self.grants.to_be_bytes() {
             let cause = format!("it does not match the {} grants that were found", self.grants);
@@ -121,17 +125,12 @@ impl SledRows {
         Ok(())
     }
 
-    fn stage(&mut self, key: Vec<u8>, value: u64) {
-        open_id(&key).into_iter().for_each(|id| self.open.insert(id));
-        self.staged.push((key, value));
-        if self.staged.len() == STAGED_MAX {
-            self.index.append(&mut self.staged);
-        }
-    }
-
-    fn add(&mut self, grant: &Grant) {
-        for (key, value) in grant.entries(self.receipts.push(&grant.receipt)) {
-            self.stage(key.encode(), value);
+    /// Accounts for a grant, and returns the offset of its receipt. The caller indexes it.
+    fn add(&mut self, grant: &Grant) -> u64 {
+        let id = grant.receipt.claim_id();
+        self.newest = self.newest.max(id);
+        if grant.outbox.due().is_some() {
+            self.open.insert(id);
         }
         if self.grants == INTENDED_GRANTS {
             tracing::warn!(
@@ -141,16 +140,12 @@ impl SledRows {
         }
         self.grants += 1;
         self.derived_attempts += u64::from(grant.has_answer());
+        self.receipts.push(&grant.receipt)
     }
 
-    /// Applies all writes or none. They are visible at once, and not yet durable. After an error, nothing may be read.
-    pub(super) fn apply(&mut self, mut writes: Writes) -> Result<(), StorageFailure> {
-        let mut batch = Batch::new();
-        let format = writes
-            .values()
-            .filter_map(Write::row)
-            .filter_map(format_for)
-            .max();
+    /// Takes the rows of new claims out of `writes`, indexes them, and returns what to store instead.
+    fn pack(&mut self, writes: &mut Writes) -> Result<Batch, StorageFailure> {
+        let (mut batch, newest) = (Batch::new(), self.newest);
         let receipts = writes.values().filter_map(|write| {
             let Write::Put(Row::Claim(.., receipt)) = write else {
                 return None;
@@ -158,16 +153,33 @@ impl SledRows {
             Some(receipt.clone())
         });
         for receipt in Vec::from_iter(receipts) {
-            if let Some(grant) = Grant::pack(receipt, &mut writes, |key| Ok(self.stored(key)?.is_some()))? {
-                self.add(&grant);
-                batch.push(self.rewritten(grant)?);
+            let is_stored = |key: &[u8]| self.stored(key).map(|row| row.is_some());
+            let Some(mut grant) = Grant::pack(receipt, writes, is_stored)? else {
+                continue;
+            };
+            // Loading takes a balance from the grant with the highest id, and an import may add lower ids later.
+            if grant.receipt.claim_id() > newest {
+                grant.pack_balance(writes, is_stored)?;
             }
+            let entries = grant.entries(self.add(&grant));
+            entries.for_each(|(key, value)| self.index.insert(&key.encode(), value));
+            batch.push(self.rewritten(grant)?);
         }
         self.receipts.flush()?;
-        self.index.append(&mut self.staged);
         if !batch.is_empty() {
             batch.push((GRANT_COUNT.to_vec(), Some(self.grants.to_be_bytes().to_vec())));
         }
+        Ok(batch)
+    }
+
+    /// Applies all writes or none. They are visible at once, and not yet durable. After an error, nothing may be read.
+    pub(super) fn apply(&mut self, mut writes: Writes) -> Result<(), StorageFailure> {
+        let format = writes
+            .values()
+            .filter_map(Write::row)
+            .filter_map(format_for)
+            .max();
+        let mut batch = self.pack(&mut writes)?;
         // The format never decreases.
         if let Some(format) = format.map(u32::to_be_bytes)
             && self.tree.get(FORMAT_KEY)?.as_deref() < Some(format.as_slice())
@@ -254,6 +266,12 @@ impl SledRows {
             Key::Fence(name) => {
                 return Ok(indexed().map(|token| Row::Fence(name.clone(), FenceRow::at(token))));
             }
+            Key::Balance(key, player, item) => {
+                let row = indexed()
+                    .map(u64::cast_signed)
+                    .map(|amount| BalanceRow { amount });
+                return Ok(row.map(|row| Row::Balance(*key, player.clone(), item.clone(), row)));
+            }
             Key::Outbox(id) => return Ok(self.grant(*id)?.map(|grant| grant.outbox())),
             Key::Ledger(..) => grant::ledger,
             Key::Claim(..) => Row::claim,
@@ -264,7 +282,6 @@ impl SledRows {
             | Key::Spelling(..)
             | Key::Void(..)
             | Key::Source(_)
-            | Key::Balance(..)
             | Key::Reversal(_)
             | Key::Payment(_)
             | Key::Malformed(_) => return Ok(None),
@@ -356,7 +373,7 @@ mod tests {
         let _logging = tracing::subscriber::set_default(subscriber.finish());
         opened.rows.grants = 999_999;
         for warnings in [0, 1, 1] {
-            opened.rows.load_grants(&stored).unwrap();
+            opened.rows.load_grants(&stored, &mut Loader::default()).unwrap();
             let logged = std::fs::read_to_string(&log).unwrap();
             assert_eq!(logged.matches("move it to PostgreSQL").count(), warnings);
         }

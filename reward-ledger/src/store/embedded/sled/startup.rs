@@ -4,10 +4,17 @@
 //! number is written first, with a marker, so that an older build cannot add rows in between. Every step can be repeated,
 //! and the marker is removed last.
 
+use std::panic::resume_unwind;
+use std::sync::mpsc;
+use std::thread;
+
 use super::barrier::Barrier;
+use super::failed;
 use super::grant::GRANTS;
 use super::hold::LogHold;
+use super::loader::Loader;
 use super::rows::SledRows;
+use super::tree::Tree;
 use crate::core::Protections;
 use crate::error::StorageFailure;
 use crate::event_id::RewardEventId;
@@ -20,6 +27,8 @@ use crate::types::PlayerId;
 pub(super) const CONVERTING: &[u8] = b"mconverting";
 /// Rows read between two barriers.
 const STEP_ROWS: usize = if cfg!(test) { 64 } else { 4_096 };
+/// Steps that may wait to be indexed. They keep the reader busy while a run is sorted.
+const STEPS_AHEAD: usize = 4;
 
 type Convert = fn(&mut Overlay<'_>, Row) -> Result<(), StorageFailure>;
 
@@ -39,10 +48,11 @@ pub(super) fn convert(rows: &mut SledRows, barrier: &mut Barrier) -> Result<(), 
         (b"h", remove),
         (CONVERTING, remove),
     ];
+    let tree = Tree(rows.db().clone());
     for (prefix, convert) in steps {
-        walk(rows, barrier, prefix, |rows, found| {
+        walk(&tree, barrier, prefix, |found| {
             let mut changed = Overlay::new(rows);
-            for (key, value) in found {
+            for (key, value) in &found {
                 // A corrupt row stays as it is, and the audit reports it.
                 let _corrupt = split_failure(convert(&mut changed, Row::decode(key, value)))?;
             }
@@ -54,29 +64,58 @@ pub(super) fn convert(rows: &mut SledRows, barrier: &mut Barrier) -> Result<(), 
 
 /// Loads the index. The database must be durable.
 pub(super) fn load(rows: &mut SledRows, barrier: &mut Barrier) -> Result<(), StorageFailure> {
-    walk(rows, barrier, GRANTS, SledRows::load_grants)?;
-    walk(rows, barrier, b"q", |rows, found| {
-        found.iter().try_for_each(|(key, _)| rows.load_open(key))
+    let (tree, mut loader) = (Tree(rows.db().clone()), Loader::default());
+    load_grants(rows, barrier, &mut loader)?;
+    walk(&tree, barrier, b"q", |found| {
+        found
+            .iter()
+            .try_for_each(|(key, _)| rows.load_open(key, &mut loader))
     })?;
-    held(rows, barrier, SledRows::finish_loading)
+    held(&tree.0, barrier, || rows.finish_loading(loader))
+}
+
+/// Indexes the grants while another thread reads them. Only that thread uses the database.
+fn load_grants(
+    rows: &mut SledRows,
+    barrier: &mut Barrier,
+    loader: &mut Loader,
+) -> Result<(), StorageFailure> {
+    let tree = Tree(rows.db().clone());
+    let (sender, steps) = mpsc::sync_channel(STEPS_AHEAD);
+    let read = move || {
+        walk(&tree, barrier, GRANTS, |found| {
+            // If indexing has failed, it reports why.
+            let _unwanted = sender.send(found);
+            Ok(())
+        })
+    };
+    thread::scope(|scope| {
+        let reader = thread::Builder::new().name("ledger-reader".to_owned());
+        let reader = reader
+            .spawn_scoped(scope, read)
+            .map_err(failed("start a thread"))?;
+        let indexed = steps
+            .into_iter()
+            .try_for_each(|found| rows.load_grants(&found, loader));
+        reader.join().unwrap_or_else(|panic| resume_unwind(panic))?;
+        indexed
+    })
 }
 
 /// Passes all stored rows with a prefix to `step`, some at a time.
 fn walk(
-    rows: &mut SledRows,
+    tree: &Tree,
     barrier: &mut Barrier,
     prefix: &[u8],
-    step: impl Fn(&mut SledRows, &[(::sled::IVec, ::sled::IVec)]) -> Result<(), StorageFailure>,
+    mut step: impl FnMut(Vec<(::sled::IVec, ::sled::IVec)>) -> Result<(), StorageFailure>,
 ) -> Result<(), StorageFailure> {
-    let mut after = None;
+    let mut after: Option<::sled::IVec> = None;
     loop {
-        after = held(rows, barrier, |rows| {
-            let mut found = rows.tree().scan(prefix, after.as_deref(), STEP_ROWS)?;
-            step(rows, &found)?;
-            Ok((found.len() == STEP_ROWS)
-                .then(|| found.pop())
-                .flatten()
-                .map(|(key, _)| key))
+        after = held(&tree.0, barrier, || {
+            let found = tree.scan(prefix, after.as_deref(), STEP_ROWS)?;
+            let last = found.get(STEP_ROWS - 1).map(|(key, _)| key.clone());
+            step(found)?;
+            Ok(last)
         })?;
         if after.is_none() {
             return Ok(());
@@ -86,16 +125,15 @@ fn walk(
 
 /// Runs `work` under a hold on the log, which even reads need, and makes it durable.
 fn held<T>(
-    rows: &mut SledRows,
+    db: &::sled::Db,
     barrier: &mut Barrier,
-    work: impl FnOnce(&mut SledRows) -> Result<T, StorageFailure>,
+    work: impl FnOnce() -> Result<T, StorageFailure>,
 ) -> Result<T, StorageFailure> {
-    let db = rows.db().clone();
-    let mut hold = LogHold::new(&db, Protections::ALL);
+    let mut hold = LogHold::new(db, Protections::ALL);
     hold.begin()?;
-    let done = split_failure(work(rows))?;
+    let done = split_failure(work())?;
     hold.drain()?;
-    barrier.wait(&db, |_| Ok(()))?;
+    barrier.wait(db, |_| Ok(()))?;
     hold.leave();
     done
 }

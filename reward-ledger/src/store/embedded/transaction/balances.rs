@@ -1,7 +1,6 @@
 //! The balances of a ledger that keeps them.
 //!
-//! A balance is the sum of all entries of its player and item, and is written with each of them. It is a stored row, so it adds
-//! nothing to the index that sled builds in memory at startup.
+//! A balance is the sum of all entries of its player and item, and is written with each of them.
 
 use super::Transaction;
 use super::read::read_reversal;
