@@ -56,7 +56,7 @@ fn main() -> Result<ExitCode, Error> {
         effort: options.effort,
         scratch: Scratch::below(&below)?,
     };
-    let mut findings = Findings::default();
+    let mut findings = Findings::new(&options)?;
     println!("{}; files on {}\n", host::describe(), run.scratch.file_system());
     // First of all, while this process is small.
     if options.wants("memory") {

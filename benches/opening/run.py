@@ -56,7 +56,9 @@ def build(home: Path, tree: Path) -> None:
     shutil.copy(tree / "Cargo.lock", home)
     target = ROOT / "target"
     features = ["--features", "balances"] if (tree / "reward-ledger/src/rewards").is_dir() else []
-    subprocess.run(["cargo", "build", "--release", "--target-dir", str(target), *features], cwd=home, check=True)
+    subprocess.run(
+        ["cargo", "build", "--release", "--target-dir", str(target), *features], cwd=home, check=True
+    )
     shutil.copy(target / "release/probe", home)
 
 

@@ -1,8 +1,11 @@
 //! The figures of the `ratios` benchmark, and their regression limits.
 
 use std::fmt::Write as _;
+use std::process::{Command, Stdio};
 
+use crate::Error;
 use crate::limit::{ABSOLUTE, Limit, RATIO, SIZE, ceiling, floor};
+use crate::options::Options;
 
 /// A figure that has a limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -74,189 +77,200 @@ pub enum Figure {
 struct Row {
     figure: Figure,
     what: &'static str,
-    limit: Limit,
+    rule: Rule,
     unit: &'static str,
+}
+
+/// Where a figure's limit comes from.
+#[derive(Debug, Clone, Copy)]
+enum Rule {
+    /// A size, which is the same on every processor.
+    Fixed(Limit),
+    /// The baseline's figure, divided by this tolerance.
+    Floor(f64),
+    /// The baseline's figure, multiplied by this tolerance.
+    Ceiling(f64),
 }
 
 const ROWS: [Row; 30] = [
     Row {
         figure: Figure::ApplyAcquire,
         what: "state machine: apply one acquire, 1,000,000 live leases, mixed TTLs, median",
-        limit: ceiling(0.47, ABSOLUTE),
+        rule: Rule::Ceiling(ABSOLUTE),
         unit: "us",
     },
     Row {
         figure: Figure::SharedRenewal,
         what: "state machine: renew a shared lease, 10,000 co-holders / 10",
-        limit: ceiling(0.97, RATIO),
+        rule: Rule::Ceiling(RATIO),
         unit: "times",
     },
     Row {
         figure: Figure::DecodeRequest,
         what: "RESP: decode one SET NX PX in a pipeline of 64, median",
-        limit: ceiling(0.07, ABSOLUTE),
+        rule: Rule::Ceiling(ABSOLUTE),
         unit: "us",
     },
     Row {
         figure: Figure::LeaseBytes,
         what: "state machine: memory per live lease, 24-byte name and owner",
-        limit: ceiling(148.0, SIZE),
+        rule: Rule::Fixed(ceiling(148.0, SIZE)),
         unit: "bytes",
     },
     Row {
         figure: Figure::MemoryAcquire,
         what: "embedded in memory: acquire by one caller, median",
-        limit: ceiling(11.8, ABSOLUTE),
+        rule: Rule::Ceiling(ABSOLUTE),
         unit: "us",
     },
     Row {
         figure: Figure::MemoryRelease,
         what: "embedded in memory: release by one caller, median",
-        limit: ceiling(11.9, ABSOLUTE),
+        rule: Rule::Ceiling(ABSOLUTE),
         unit: "us",
     },
     Row {
         figure: Figure::DiskRate,
         what: "embedded on disk: 256 callers / bare fdatasync loop",
-        limit: floor(30.3, RATIO),
+        rule: Rule::Floor(RATIO),
         unit: "times",
     },
     Row {
         figure: Figure::ExpiryInMemory,
         what: "in memory: max acquire latency while 1,000,000 leases expire",
-        limit: ceiling(4.1, ABSOLUTE),
+        rule: Rule::Ceiling(ABSOLUTE),
         unit: "ms",
     },
     Row {
         figure: Figure::ExpiryOnDisk,
         what: "on disk: max acquire latency while 1,000,000 leases expire",
-        limit: ceiling(14.0, ABSOLUTE),
+        rule: Rule::Ceiling(ABSOLUTE),
         unit: "ms",
     },
     Row {
         figure: Figure::SnapshotInMemory,
         what: "in memory: max acquire latency during a snapshot of 1,000,000 leases",
-        limit: ceiling(4.6, ABSOLUTE),
+        rule: Rule::Ceiling(ABSOLUTE),
         unit: "ms",
     },
     Row {
         figure: Figure::SnapshotOnDisk,
         what: "on disk: max acquire latency during a snapshot of 1,000,000 leases",
-        limit: ceiling(6.2, ABSOLUTE),
+        rule: Rule::Ceiling(ABSOLUTE),
         unit: "ms",
     },
     Row {
         figure: Figure::ClaimRate,
         what: "ledger on sled: 256 callers / bare fdatasync loop",
-        limit: floor(1.77, RATIO),
+        rule: Rule::Floor(RATIO),
         unit: "times",
     },
     Row {
         figure: Figure::ClaimGroup,
         what: "ledger on sled: 256 callers / one caller",
-        limit: floor(7.83, RATIO),
+        rule: Rule::Floor(RATIO),
         unit: "times",
     },
     Row {
         figure: Figure::ClaimsInPostgres,
         what: "ledger in PostgreSQL: 64 callers / hand-written transaction, 64 connections",
-        limit: floor(2.06, RATIO),
+        rule: Rule::Floor(RATIO),
         unit: "times",
     },
     Row {
         figure: Figure::DeliveriesOfSled,
         what: "publisher, ledger on sled: deliveries to a local server",
-        limit: floor(9_564.0, ABSOLUTE),
+        rule: Rule::Floor(ABSOLUTE),
         unit: "per second",
     },
     Row {
         figure: Figure::DeliveriesOfPostgres,
         what: "publisher, ledger in PostgreSQL: deliveries to a local server",
-        limit: floor(6_862.0, ABSOLUTE),
+        rule: Rule::Floor(ABSOLUTE),
         unit: "per second",
     },
     Row {
         figure: Figure::OneClaimInPostgres,
         what: "ledger in PostgreSQL: one caller / hand-written transaction, one connection",
-        limit: floor(0.48, RATIO),
+        rule: Rule::Floor(RATIO),
         unit: "times",
     },
     Row {
         figure: Figure::DistantClaimInPostgres,
         what: "ledger in PostgreSQL: one caller / hand-written transaction, 0.5 ms each way",
-        limit: floor(2.58, RATIO),
+        rule: Rule::Floor(RATIO),
         unit: "times",
     },
     Row {
         figure: Figure::BatchRate,
         what: "ledger on sled: 1,000,000 claims through batch HTTP",
-        limit: floor(22_159.0, ABSOLUTE),
+        rule: Rule::Floor(ABSOLUTE),
         unit: "per second",
     },
     Row {
         figure: Figure::CpuGrowth,
         what: "ledger on sled: CPU per claim at 1,000,000 / at 100,000",
-        limit: ceiling(1.38, RATIO),
+        rule: Rule::Ceiling(RATIO),
         unit: "times",
     },
     Row {
         figure: Figure::ClaimBytes,
         what: "ledger on sled: disk per claim at 1,000,000",
-        limit: ceiling(388.0, SIZE),
+        rule: Rule::Fixed(ceiling(388.0, SIZE)),
         unit: "bytes",
     },
     Row {
         figure: Figure::ClaimBytesInPostgres,
         what: "ledger in PostgreSQL: disk per claim at 1,000,000",
-        limit: ceiling(2_387.0, SIZE),
+        rule: Rule::Fixed(ceiling(2_387.0, SIZE)),
         unit: "bytes",
     },
     Row {
         figure: Figure::MemoryOfSled,
         what: "ledger on sled: peak memory at 1,000,000 claims",
-        limit: ceiling(498.0, SIZE),
+        rule: Rule::Fixed(ceiling(498.0, SIZE)),
         unit: "MiB",
     },
     Row {
         figure: Figure::MemoryOfPostgres,
         what: "ledger in PostgreSQL: peak memory of audit and export",
-        limit: ceiling(61.0, SIZE),
+        rule: Rule::Fixed(ceiling(61.0, SIZE)),
         unit: "MiB",
     },
     Row {
         figure: Figure::AuditOfSled,
         what: "audit of 1,000,000 claims on sled",
-        limit: ceiling(17.3, ABSOLUTE),
+        rule: Rule::Ceiling(ABSOLUTE),
         unit: "s",
     },
     Row {
         figure: Figure::ExportOfSled,
         what: "export of 1,000,000 claims on sled",
-        limit: ceiling(17.6, ABSOLUTE),
+        rule: Rule::Ceiling(ABSOLUTE),
         unit: "s",
     },
     Row {
         figure: Figure::AuditOfPostgres,
         what: "audit of 1,000,000 claims in PostgreSQL",
-        limit: ceiling(33.7, ABSOLUTE),
+        rule: Rule::Ceiling(ABSOLUTE),
         unit: "s",
     },
     Row {
         figure: Figure::ExportOfPostgres,
         what: "export of 1,000,000 claims in PostgreSQL",
-        limit: ceiling(22.4, ABSOLUTE),
+        rule: Rule::Ceiling(ABSOLUTE),
         unit: "s",
     },
     Row {
         figure: Figure::AuditRateOfPostgres,
         what: "PostgreSQL: claims audited per second / claims written per second in batches",
-        limit: floor(6.39, RATIO),
+        rule: Rule::Floor(RATIO),
         unit: "times",
     },
     Row {
         figure: Figure::ExportRateOfPostgres,
         what: "PostgreSQL: claims exported per second / claims written per second in batches",
-        limit: floor(11.02, RATIO),
+        rule: Rule::Floor(RATIO),
         unit: "times",
     },
 ];
@@ -265,9 +279,32 @@ const ROWS: [Row; 30] = [
 #[derive(Debug, Default)]
 pub struct Findings {
     found: Vec<(Figure, f64)>,
+    /// What the baseline printed, which includes its [`Findings::table`].
+    baseline: String,
 }
 
 impl Findings {
+    /// Runs the baseline, if the options name one.
+    ///
+    /// # Errors
+    /// It does not start, or reports no figure.
+    pub fn new(options: &Options) -> Result<Self, Error> {
+        let mut findings = Self::default();
+        if let Some(program) = &options.baseline {
+            // Its exit status tells only whether it met its own limits.
+            let output = Command::new(program)
+                .args(options.for_baseline())
+                .stderr(Stdio::inherit())
+                .output();
+            let output = output.map_err(|error| format!("cannot start {}: {error}", program.display()))?;
+            findings.baseline = String::from_utf8(output.stdout)?;
+            if ROWS.iter().all(|row| findings.reference(row).is_none()) {
+                return Err(format!("the baseline {} reported no figure", program.display()).into());
+            }
+        }
+        Ok(findings)
+    }
+
     /// Takes note of a figure.
     pub fn note(&mut self, figure: Figure, value: f64) {
         self.found.push((figure, value));
@@ -276,7 +313,7 @@ impl Findings {
     /// Whether every figure that was measured is within its limit.
     #[must_use]
     pub fn all_hold(&self) -> bool {
-        self.rows().all(|(row, value)| row.limit.allows(value))
+        self.rows().all(|(row, value)| self.limit(&row).allows(value))
     }
 
     /// The figures beside their limits, as a table in Markdown.
@@ -285,12 +322,13 @@ impl Findings {
         let mut table = String::from("| figure | limit | measured | |\n|---|---|---|---|\n");
         for (row, value) in self.rows() {
             let unit = row.unit;
-            let limit = row.limit.show(|limit| format!("{limit:.2} {unit}"));
-            let verdict = if row.limit.allows(value) {
-                "passed"
-            } else {
-                "**failed**"
+            let limit = self.limit(&row);
+            let verdict = match limit {
+                Limit::Unchecked => "reported",
+                _ if limit.allows(value) => "passed",
+                Limit::AtLeast(_) | Limit::AtMost(_) => "**failed**",
             };
+            let limit = limit.show(|limit| format!("{limit:.2} {unit}"));
             // Writing to a string cannot fail.
             let _ = writeln!(
                 table,
@@ -299,6 +337,20 @@ impl Findings {
             );
         }
         table
+    }
+
+    fn limit(&self, row: &Row) -> Limit {
+        match (row.rule, self.reference(row)) {
+            (Rule::Fixed(limit), _) => limit,
+            (Rule::Floor(tolerance), Some(reference)) => floor(reference, tolerance),
+            (Rule::Ceiling(tolerance), Some(reference)) => ceiling(reference, tolerance),
+            (_, None) => Limit::Unchecked,
+        }
+    }
+
+    fn reference(&self, row: &Row) -> Option<f64> {
+        let (_, cells) = self.baseline.rsplit_once(&format!("| {} |", row.what))?;
+        cells.split('|').nth(1)?.split_whitespace().next()?.parse().ok()
     }
 
     fn rows(&self) -> impl Iterator<Item = (Row, f64)> {
@@ -314,11 +366,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_figure_beyond_its_limit_fails_the_run() {
-        let mut findings = Findings::default();
-        findings.note(Figure::DiskRate, 28.0);
-        findings.note(Figure::ApplyAcquire, 1.4);
+    fn a_speed_fails_only_if_the_baseline_is_clearly_better() {
+        let mut baseline = Findings::default();
+        baseline.note(Figure::DiskRate, 3.0);
+        baseline.note(Figure::ApplyAcquire, 90.0);
+        baseline.note(Figure::ClaimGroup, 7.83);
+        assert!(baseline.all_hold());
+
+        let mut findings = Findings {
+            baseline: baseline.table(),
+            ..Findings::default()
+        };
+        findings.note(Figure::DiskRate, 2.8);
+        findings.note(Figure::ApplyAcquire, 100.0);
         assert!(findings.all_hold());
+        assert!(findings.table().contains("| ≤ 360.00 us | 100.00 us | passed |"));
         findings.note(Figure::ClaimGroup, 2.9);
         assert!(!findings.all_hold());
         assert!(

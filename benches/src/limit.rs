@@ -6,7 +6,7 @@
 pub(crate) const SIZE: f64 = 1.1;
 /// The tolerance for a ratio of two speeds from the same run.
 pub(crate) const RATIO: f64 = 1.25;
-/// The tolerance for a time or rate that has nothing to be compared with, and so depends on the host.
+/// The tolerance for a time or rate whose reference was not measured in alternating rounds.
 pub(crate) const ABSOLUTE: f64 = 4.0;
 
 /// The worst result that passes.
@@ -14,6 +14,8 @@ pub(crate) const ABSOLUTE: f64 = 4.0;
 pub(crate) enum Limit {
     AtLeast(f64),
     AtMost(f64),
+    /// The figure depends on the processor, and the run has no baseline. It is only reported.
+    Unchecked,
 }
 
 /// The limit of a figure for which more is better.
@@ -31,6 +33,7 @@ impl Limit {
         match self {
             Self::AtLeast(least) => measured >= least,
             Self::AtMost(most) => measured <= most,
+            Self::Unchecked => true,
         }
     }
 
@@ -39,6 +42,7 @@ impl Limit {
         match self {
             Self::AtLeast(least) => format!("≥ {}", format(least)),
             Self::AtMost(most) => format!("≤ {}", format(most)),
+            Self::Unchecked => "none".to_owned(),
         }
     }
 }

@@ -1,5 +1,6 @@
 //! The arguments of the benches that are programs of their own.
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::builder::{BoolValueParser, TypedValueParser as _};
@@ -34,6 +35,9 @@ pub struct Options {
     /// Use this reward-ledger binary instead of building one
     #[arg(long, value_name = "FILE")]
     pub ledger: Option<PathBuf>,
+    /// First run this `ratios` program of another release, and fail on a regression from it
+    #[arg(long, value_name = "FILE")]
+    pub(crate) baseline: Option<PathBuf>,
     /// Set by `cargo bench`. `cargo test --benches` omits it, and nothing is measured
     #[arg(long, hide = true)]
     pub bench: bool,
@@ -53,6 +57,21 @@ impl Options {
     #[must_use]
     pub fn wants(&self, section: &str) -> bool {
         self.only.is_empty() || self.only.iter().any(|only| only == section)
+    }
+
+    /// The arguments with which the baseline measures the same things.
+    pub(crate) fn for_baseline(&self) -> Vec<OsString> {
+        let mut arguments = vec![OsString::from("--bench")];
+        if self.effort == Effort::Quick {
+            arguments.push("--quick".into());
+        }
+        for section in &self.only {
+            arguments.extend(["--only".into(), section.into()]);
+        }
+        if let Some(dir) = &self.dir {
+            arguments.extend(["--dir".into(), dir.into()]);
+        }
+        arguments
     }
 }
 
@@ -85,6 +104,10 @@ mod tests {
         let options = parse("--quick --only ledger --only scale --bench").unwrap();
         assert!(options.wants("ledger") && options.wants("scale") && !options.wants("store"));
         assert_eq!(options.effort, Effort::Quick);
+        assert_eq!(
+            options.for_baseline(),
+            ["--bench", "--quick", "--only", "ledger", "--only", "scale"]
+        );
         let options = parse("--bench").unwrap();
         assert!(options.bench && options.wants("store"));
         assert_eq!(options.effort, Effort::Full);

@@ -6,20 +6,16 @@ use crate::findings::{Figure, Findings};
 use crate::limit::{Limit, RATIO, SIZE};
 
 const MANUAL: &str = include_str!("../../docs/operate/performance.md");
-const README: &str = include_str!("../README.md");
 
 // Clear regressions, as factors of a published figure.
-const LOWER_RATIO: f64 = 0.75;
-const HIGHER_RATIO: f64 = 1.3;
 const LARGER_SIZE: f64 = 1.15;
-const LOWER_RATE: f64 = 0.2;
 const LONGER_TIME: f64 = 5.0;
 /// A failover that waits for the election timeout takes longer than this.
 const SLOW_FAILOVER_MS: f64 = 200.0;
 
 fn table_rows() -> impl Iterator<Item = Vec<&'static str>> {
-    let lines = MANUAL.lines().chain(README.lines());
-    lines
+    MANUAL
+        .lines()
         .filter_map(|line| line.strip_prefix('|')?.strip_suffix('|'))
         .map(|line| line.split('|').map(str::trim).collect())
 }
@@ -66,38 +62,9 @@ fn check_figure(figure: Figure, value: f64, regression: f64) {
 
 #[test]
 fn comparison_limits_fit_the_published_figures() {
-    let names = [
-        "set:1",
-        "set:64",
-        "set:256",
-        "set-release",
-        "poll",
-        "pipelined-set",
-        "cluster-set:1",
-        "cluster-set:64",
-        "cluster-set:256",
-        "cluster-client",
-        "slow-set:1",
-        "slow-set:64",
-        "slow-cluster-set:1",
-        "slow-cluster-set:64",
-        "slow-etcd:1",
-        "slow-etcd:64",
-    ];
-    let ratios: Vec<f64> = table_rows()
-        .filter_map(|cells| match cells.as_slice() {
-            [_workload, _clients, ratio, _rates, _p99] => ratio.parse().ok(),
-            _ => None,
-        })
-        .collect();
-    assert_eq!(ratios.len(), names.len());
-    for (name, ratio) in names.into_iter().zip(ratios) {
-        check_row(name, ratio, LOWER_RATIO);
-    }
     let failover = published("`kill -9`")[0];
     check_row("failover", failover, SLOW_FAILOVER_MS / failover);
 
-    check_row("etcd", number_after("three nodes acquire "), LOWER_RATIO);
     check_row("lease-memory", number_after("set grows by "), LARGER_SIZE);
     let returned = number_after("it has returned ");
     check_row("returned-memory", returned, 1.0 / LARGER_SIZE);
@@ -118,83 +85,21 @@ fn sustained_limits_fit_the_published_figures() {
 
 #[test]
 fn ledger_limits_fit_the_published_figures() {
-    for (figure, label) in [
-        (Figure::ClaimRate, "Claims on sled, 256 callers / fdatasync"),
-        (Figure::ClaimGroup, "Claims on sled, 256 callers / one"),
-        (Figure::ClaimsInPostgres, "Claims in PostgreSQL"),
-        (Figure::OneClaimInPostgres, "One caller"),
-        (Figure::DistantClaimInPostgres, "One caller, 0.5 ms"),
-    ] {
-        check_figure(figure, published(label)[0], LOWER_RATIO);
-    }
-    for (figure, label) in [
-        (Figure::DeliveriesOfSled, "Deliveries per second"),
-        (Figure::DeliveriesOfPostgres, "In PostgreSQL"),
-        (Figure::BatchRate, "Claims per second"),
-    ] {
-        check_figure(figure, published(label)[0], LOWER_RATE);
-    }
-
     let memory = published("Peak service memory");
     check_figure(Figure::MemoryOfSled, memory[0].max(memory[1]), LARGER_SIZE);
     check_figure(Figure::MemoryOfPostgres, memory[3], LARGER_SIZE);
     let disk = published("Disk per claim");
     check_figure(Figure::ClaimBytes, disk[0], LARGER_SIZE);
     check_figure(Figure::ClaimBytesInPostgres, disk[1], LARGER_SIZE);
-
-    let (audit, export) = (published("Audit"), published("Export"));
-    check_figure(Figure::AuditOfSled, audit[0], LONGER_TIME);
-    check_figure(Figure::ExportOfSled, export[0], LONGER_TIME);
-    check_figure(Figure::AuditOfPostgres, audit[1], LONGER_TIME);
-    check_figure(Figure::ExportOfPostgres, export[1], LONGER_TIME);
-
-    let filling = 1_000_000.0 / published("Claims per second")[1];
-    check_figure(Figure::AuditRateOfPostgres, filling / audit[1], LOWER_RATIO);
-    check_figure(Figure::ExportRateOfPostgres, filling / export[1], LOWER_RATIO);
-}
-
-#[test]
-fn embedded_store_limits_fit_the_published_figures() {
-    for (figure, label, index) in [
-        (Figure::ApplyAcquire, "Apply one acquire", 0),
-        (Figure::DecodeRequest, "Decode one", 0),
-        (Figure::MemoryAcquire, "Acquire / release", 0),
-        (Figure::MemoryRelease, "Acquire / release", 1),
-        (Figure::ExpiryInMemory, "Longest acquire while", 0),
-        (Figure::ExpiryOnDisk, "Longest acquire while", 1),
-        (Figure::SnapshotInMemory, "Longest acquire during", 0),
-        (Figure::SnapshotOnDisk, "Longest acquire during", 1),
-    ] {
-        check_figure(figure, published(label)[index], LONGER_TIME);
-    }
-    let renewal = published("Renew a shared lease");
-    check_figure(Figure::SharedRenewal, renewal[0] / renewal[1], HIGHER_RATIO);
-    check_figure(Figure::DiskRate, published("Embedded on disk")[0], LOWER_RATIO);
-}
-
-#[test]
-fn java_limits_follow_the_same_rule() {
-    let source = include_str!("../redisson/LockBenchmark.java");
-    for (constant, label) in [
-        ("CLIENT_LIMIT", "[The Java client]"),
-        ("REDISSON_LIMIT", "Redisson"),
-    ] {
-        let declaration = format!("{constant} = {:.2};", published(label)[0] / RATIO);
-        assert!(source.contains(&declaration), "expected {declaration}");
-    }
 }
 
 #[test]
 fn whole_job_limits_follow_the_same_rule() {
     let source = include_str!("../whole-job/src/rows.ts");
-    let (new, returning) = (published("New"), published("100,000 with"));
     let (grant, replay) = (published("A grant to"), published("Its first replay"));
     for declaration in [
         format!("RATIO = {RATIO};"),
         format!("SIZE = {SIZE};"),
-        format!(r#""grant:1", min: {} / RATIO"#, new[0]),
-        format!(r#""grant:64", min: {} / RATIO"#, new[1]),
-        format!(r#""returning", min: {} / RATIO"#, returning[1]),
         format!(r#""bytes:grant", max: {} * SIZE"#, grant[0]),
         format!(r#""bytes:replay", max: {} * SIZE"#, replay[0]),
     ] {

@@ -15,6 +15,8 @@ mod etcd;
 mod etcd_messages;
 mod failover;
 mod generator;
+mod grants;
+mod grants_by_hand;
 mod grpc;
 mod lease;
 mod memory;

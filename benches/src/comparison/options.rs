@@ -36,6 +36,10 @@ pub struct Options {
     #[arg(long, value_name = "SYSTEM", num_args = 0..=1, default_missing_value = "three-nodes")]
     #[arg(value_parser = ["one-node", "three-nodes"], conflicts_with_all = ["only", "connections", "baseline"])]
     sustained: Option<String>,
+    /// Instead of rows, compare `Rewards::grant` with a Redis lock and PostgreSQL, with this many callers; repeatable
+    #[arg(long, value_name = "N", value_delimiter = ',', value_parser = positive())]
+    #[arg(conflicts_with_all = ["rows", "only", "connections", "sustained", "baseline"])]
+    pub(super) grants: Vec<usize>,
     /// Requests per second in the sustained run (default: half of the measured maximum)
     #[arg(long, value_name = "N", requires = "sustained", value_parser = positive())]
     pub rate: Option<usize>,
@@ -57,7 +61,7 @@ pub struct Options {
     /// Use this lease-store binary instead of building one
     #[arg(long, value_name = "FILE", env = "LEASE_BENCH_SERVER")]
     pub server: Option<PathBuf>,
-    /// Also measure this lease-store binary, in the same rounds
+    /// Also measure this lease-store binary, in the same rounds, and fail on a regression from it
     #[arg(long, value_name = "FILE")]
     pub baseline: Option<PathBuf>,
     /// Set by `cargo bench`. `cargo test --benches` omits it, and nothing is measured
@@ -178,6 +182,8 @@ mod tests {
             "--rate 100",
             "--sustained --rate 0",
             "--rounds 0",
+            "--grants 0",
+            "--grants 1 --row set",
             "--connections 0",
             "--seconds=-1",
             "--seconds 30",

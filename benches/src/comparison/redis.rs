@@ -14,9 +14,9 @@ use crate::Error;
 /// Redis wakes nobody who wants a lock, so whoever wants one asks again: the lock libraries after 50 to 200 ms.
 const ASK_AGAIN_AFTER_MS: u64 = 50;
 /// How long `WAIT` waits for a replica.
-const WAIT_MS: &str = "5000";
+pub(super) const WAIT_MS: &str = "5000";
 
-const RELEASE: &str =
+pub(super) const RELEASE: &str =
     "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) else return 0 end";
 const RENEW: &str = "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('pexpire', KEYS[1], ARGV[2]) \
                      else return 0 end";
@@ -104,7 +104,7 @@ fn pause() -> Duration {
     Duration::from_millis(ASK_AGAIN_AFTER_MS / 2 + jitter)
 }
 
-async fn load(connection: &mut Connection, script: &str) -> Result<String, Error> {
+pub(super) async fn load(connection: &mut Connection, script: &str) -> Result<String, Error> {
     match connection.call(&["SCRIPT", "LOAD", script]).await? {
         Reply::Bulk(sha) => Ok(String::from_utf8_lossy(&sha).into_owned()),
         other => Err(unexpected("SCRIPT LOAD", &other)),

@@ -231,7 +231,7 @@ pub(super) fn json(report: &Report, options: &Options) -> Value {
 
 #[cfg(test)]
 mod tests {
-    use super::super::rows::{ROWS, Row};
+    use super::super::rows::ROWS;
     use super::super::trial::Trial;
     use super::*;
 
@@ -246,11 +246,8 @@ mod tests {
     }
 
     #[test]
-    fn a_ratio_below_its_limit_is_reported_as_failed() {
-        let row = Row {
-            limit: Limit::AtLeast(0.71),
-            ..*ROWS.iter().find(|row| row.key == "poll").unwrap()
-        };
+    fn a_ratio_fails_only_if_the_baseline_is_clearly_faster() {
+        let row = ROWS.iter().find(|row| row.key == "poll").unwrap();
         let mut trial = Trial::default();
         assert!(row.judge(&trial).is_none());
         for (cell, rate) in row.cells().into_iter().zip([1_200.0, 2_000.0]) {
@@ -263,6 +260,18 @@ mod tests {
                 client_cpu_us: 25.0,
             };
             trial.results.add(cell, turn);
+        }
+        assert!(row.judge(&trial).unwrap().holds());
+        for (rate, holds) in [(1_450.0, true), (1_775.0, false)] {
+            trial.baseline = Results::default();
+            trial.baseline.add(
+                row.cells()[0],
+                Turn {
+                    rate,
+                    ..Turn::default()
+                },
+            );
+            assert_eq!(row.judge(&trial).unwrap().holds(), holds);
         }
         let report = Report {
             verdicts: Vec::from_iter(row.judge(&trial)),

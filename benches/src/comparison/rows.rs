@@ -94,17 +94,18 @@ pub(crate) struct Row {
     pub(super) what: &'static str,
     pub(super) figure: Figure,
     pub(super) unit: Unit,
+    /// The limit in a run without a baseline.
     pub(crate) limit: Limit,
 }
 
-/// `reference` is the measurement from which the row's limit is derived.
-const fn row(group: Group, key: &'static str, what: &'static str, figure: Figure, reference: f64) -> Row {
+const fn row(group: Group, key: &'static str, what: &'static str, figure: Figure) -> Row {
     let (unit, limit) = match figure {
-        Figure::Ratio(..) => (Unit::Ratio, floor(reference, RATIO)),
-        Figure::Latency(_) => (Unit::Suffix(" us"), ceiling(reference, ABSOLUTE)),
-        Figure::LeaseMemory => (Unit::Suffix(" bytes"), ceiling(reference, SIZE)),
-        Figure::ReturnedMemory => (Unit::Suffix("%"), floor(reference, SIZE)),
-        Figure::Failover => (Unit::Suffix(" ms"), ceiling(reference, ABSOLUTE)),
+        Figure::Ratio(..) => (Unit::Ratio, Limit::Unchecked),
+        Figure::Latency(_) => (Unit::Suffix(" us"), Limit::Unchecked),
+        Figure::LeaseMemory => (Unit::Suffix(" bytes"), ceiling(170.0, SIZE)),
+        Figure::ReturnedMemory => (Unit::Suffix("%"), floor(57.0, SIZE)),
+        // The slowest median on record. The limit detects a wait for the election timeout, which no processor causes.
+        Figure::Failover => (Unit::Suffix(" ms"), ceiling(47.4, ABSOLUTE)),
     };
     Row {
         group,
@@ -144,47 +145,46 @@ const fn cluster(work: Work, clients: usize) -> Figure {
 pub(crate) static ROWS: &[Row] = {
     use Group::{Native, Pipelines, Redis, Resources, Slow};
     &[
-        row(Redis, "set", "One node, `SET NX PX`", single(Set, 1), 0.91),
-        row(Redis, "set", "One node, `SET NX PX`", single(Set, 64), 1.11),
-        row(Redis, "set", "One node, `SET NX PX`", single(Set, 256), 0.89),
-        row(Redis, "set-release", "One node, `SET` and release script", single(SetRelease, 64), 0.87),
-        row(Redis, "poll", "One node, polling one name", single(Poll, 64), 0.95),
-        row(Redis, "pipelined-set", "One node, pipelined `SET`", single(PipelinedSet, 4), 1.53),
-        row(Redis, "pipelined-get", "One node, pipelined `GET`", single(PipelinedGet, 4), 1.05),
-        row(Redis, "cluster-set", "Three nodes, `SET NX PX`", cluster(Set, 1), 1.08),
-        row(Redis, "cluster-set", "Three nodes, `SET NX PX`", cluster(Set, 64), 1.93),
-        row(Redis, "cluster-set", "Three nodes, `SET NX PX`", cluster(Set, 256), 1.63),
+        row(Redis, "set", "One node, `SET NX PX`", single(Set, 1)),
+        row(Redis, "set", "One node, `SET NX PX`", single(Set, 64)),
+        row(Redis, "set", "One node, `SET NX PX`", single(Set, 256)),
+        row(Redis, "set-release", "One node, `SET` and release script", single(SetRelease, 64)),
+        row(Redis, "poll", "One node, polling one name", single(Poll, 64)),
+        row(Redis, "pipelined-set", "One node, pipelined `SET`", single(PipelinedSet, 4)),
+        row(Redis, "pipelined-get", "One node, pipelined `GET`", single(PipelinedGet, 4)),
+        row(Redis, "cluster-set", "Three nodes, `SET NX PX`", cluster(Set, 1)),
+        row(Redis, "cluster-set", "Three nodes, `SET NX PX`", cluster(Set, 64)),
+        row(Redis, "cluster-set", "Three nodes, `SET NX PX`", cluster(Set, 256)),
 
-        row(Resources, "lease-memory", "Resident memory per lease, at 1 million", Figure::LeaseMemory, 170.0),
-        row(Resources, "returned-memory", "Growth returned 30 s after deleting 2 million leases", Figure::ReturnedMemory, 57.0),
-        // The slowest median on record, because scheduling delays can multiply a time of a few milliseconds.
-        row(Resources, "failover", "First grant after `kill -9` of the leader", Figure::Failover, 47.4),
+        row(Resources, "lease-memory", "Resident memory per lease, at 1 million", Figure::LeaseMemory),
+        row(Resources, "returned-memory", "Growth returned 30 s after deleting 2 million leases", Figure::ReturnedMemory),
+        row(Resources, "failover", "First grant after `kill -9` of the leader", Figure::Failover),
 
-        row(Pipelines, "token", "`SET NX` and token, one node / Redis", single(PipelinedToken, 1), 1.09),
+        row(Pipelines, "token", "`SET NX` and token, one node / Redis", single(PipelinedToken, 1)),
         row(Pipelines, "leader-reads", "`GET` / `SET`, three nodes, at the leader",
-            works(ThreeNodes, 4, PipelinedGet, PipelinedSet), 5.08),
+            works(ThreeNodes, 4, PipelinedGet, PipelinedSet)),
         row(Pipelines, "follower-reads", "`GET` / `SET`, three nodes, at a follower",
-            works(Follower, 4, PipelinedGet, PipelinedSet), 5.69),
+            works(Follower, 4, PipelinedGet, PipelinedSet)),
 
         row(Native, "client", "Acquire and release, `fence-client` on one node / Redis",
-            systems(AcquireRelease, 64, OneNodeClient, RedisSynced), 1.45),
+            systems(AcquireRelease, 64, OneNodeClient, RedisSynced)),
         row(Native, "cluster-client", "Acquire and release, `fence-client` on three nodes / Redis",
-            systems(AcquireRelease, 64, ThreeNodesClient, RedisReplicated), 2.37),
-        row(Native, "etcd", "Acquire, three nodes / etcd", systems(Acquire, 64, ThreeNodes, Etcd), 14.81),
-        row(Native, "acquire", "`LEASE.ACQUIRE` / `SET`, one node", works(OneNode, 64, Acquire, Set), 0.93),
-        row(Native, "acquire", "`LEASE.ACQUIRE` / `SET`, one node", works(OneNode, 256, Acquire, Set), 1.04),
-        row(Native, "cluster-acquire", "`LEASE.ACQUIRE` / `SET`, three nodes", works(ThreeNodes, 64, Acquire, Set), 1.02),
-        row(Native, "cluster-acquire", "`LEASE.ACQUIRE` / `SET`, three nodes", works(ThreeNodes, 256, Acquire, Set), 1.04),
-        row(Native, "tls", "`SET`, one node, with TLS / without", systems(Set, 64, OneNodeTls, OneNode), 0.90),
-        row(Native, "handover", "Handover, one node", Figure::Latency(Cell::new(HandOver, 64, OneNode)), 101.0),
-        row(Native, "embedded", "Acquire, embedded in memory", Figure::Latency(Cell::new(Acquire, 1, EmbeddedMemory)), 11.8),
+            systems(AcquireRelease, 64, ThreeNodesClient, RedisReplicated)),
+        row(Native, "etcd", "Acquire, three nodes / etcd", systems(Acquire, 64, ThreeNodes, Etcd)),
+        row(Native, "acquire", "`LEASE.ACQUIRE` / `SET`, one node", works(OneNode, 64, Acquire, Set)),
+        row(Native, "acquire", "`LEASE.ACQUIRE` / `SET`, one node", works(OneNode, 256, Acquire, Set)),
+        row(Native, "cluster-acquire", "`LEASE.ACQUIRE` / `SET`, three nodes", works(ThreeNodes, 64, Acquire, Set)),
+        row(Native, "cluster-acquire", "`LEASE.ACQUIRE` / `SET`, three nodes", works(ThreeNodes, 256, Acquire, Set)),
+        row(Native, "tls", "`SET`, one node, with TLS / without", systems(Set, 64, OneNodeTls, OneNode)),
+        row(Native, "handover", "Handover, one node", Figure::Latency(Cell::new(HandOver, 64, OneNode))),
+        row(Native, "embedded", "Acquire, embedded in memory", Figure::Latency(Cell::new(Acquire, 1, EmbeddedMemory))),
 
-        row(Slow, "slow-set", "`SET`, one node / Redis", single(Set, 1), 0.91),
-        row(Slow, "slow-set", "`SET`, one node / Redis", single(Set, 64), 1.21),
-        row(Slow, "slow-cluster-set", "`SET`, three nodes / Redis", cluster(Set, 1), 1.20),
-        row(Slow, "slow-cluster-set", "`SET`, three nodes / Redis", cluster(Set, 64), 1.67),
-        row(Slow, "slow-etcd", "Acquire, three nodes / etcd", systems(Acquire, 1, ThreeNodes, Etcd), 1.98),
-        row(Slow, "slow-etcd", "Acquire, three nodes / etcd", systems(Acquire, 64, ThreeNodes, Etcd), 6.05),
+        row(Slow, "slow-set", "`SET`, one node / Redis", single(Set, 1)),
+        row(Slow, "slow-set", "`SET`, one node / Redis", single(Set, 64)),
+        row(Slow, "slow-cluster-set", "`SET`, three nodes / Redis", cluster(Set, 1)),
+        row(Slow, "slow-cluster-set", "`SET`, three nodes / Redis", cluster(Set, 64)),
+        row(Slow, "slow-etcd", "Acquire, three nodes / etcd", systems(Acquire, 1, ThreeNodes, Etcd)),
+        row(Slow, "slow-etcd", "Acquire, three nodes / etcd", systems(Acquire, 64, ThreeNodes, Etcd)),
     ]
 };
 
@@ -224,15 +224,30 @@ impl Row {
     /// The row's verdict, if `trial` measured its cells.
     pub(super) fn judge(&self, trial: &Trial) -> Option<Verdict> {
         let Trial { results, baseline } = trial;
-        let (cell, measured) = match self.figure {
-            Figure::Ratio(above, below) => (above, ratio(results.turns(above), results.turns(below))?),
-            Figure::Latency(cell) => (cell, results.median_of(cell, |turn| turn.median_us)?),
+        let speed = |cell| ratio(results.turns(cell), baseline.turns(cell));
+        let (cell, measured, limit) = match self.figure {
+            Figure::Ratio(above, below) => {
+                let measured = ratio(results.turns(above), results.turns(below))?;
+                // The other system cancels out, so only the speed relative to the baseline decides.
+                (
+                    above,
+                    measured,
+                    speed(above).map(|speed| floor(measured / speed, RATIO)),
+                )
+            }
+            Figure::Latency(cell) => {
+                let [new, old] = [results, baseline].map(|it| it.median_of(cell, |turn| turn.median_us));
+                (cell, new?, old.map(|old| ceiling(old, RATIO)))
+            }
             Figure::LeaseMemory | Figure::ReturnedMemory | Figure::Failover => return None,
         };
-        let against_baseline = ratio(results.turns(cell), baseline.turns(cell)).map(|speed| {
+        let against_baseline = speed(cell).map(|speed| {
             let [new, old] = [results, baseline].map(|it| it.per_operation(cell, |turn| turn.server_cpu_us));
             format!("{speed:.2}x throughput, {:.2}x CPU", new / old)
         });
-        Some(self.verdict(measured, figures(results, &self.cells()), against_baseline))
+        Some(Verdict {
+            limit: limit.unwrap_or(self.limit),
+            ..self.verdict(measured, figures(results, &self.cells()), against_baseline)
+        })
     }
 }

@@ -11,7 +11,7 @@ use super::results::Cell;
 use super::rows::{Figure, Group, ROWS, Row};
 use super::servers::{Build, Starter};
 use super::slow::Speed;
-use super::{chart, failover, memory, sustained, trial};
+use super::{chart, failover, grants, memory, sustained, trial};
 use crate::progress::say;
 use crate::{Error, host};
 
@@ -38,6 +38,8 @@ pub fn main(options: &Options, files: &Path) -> Result<ExitCode, Error> {
         .build()?;
     let measured = if let Some(system) = options.sustained() {
         runtime.block_on(sustained::run(&starter, options, system, &mut report))
+    } else if !options.grants.is_empty() {
+        grants::run(&runtime, &starter, options).map(|table| report.appendix = table)
     } else if let Some(cells) = options.combinations() {
         runtime.block_on(combinations(&starter, options, cells, &mut report))
     } else {
