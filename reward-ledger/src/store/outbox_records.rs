@@ -176,6 +176,10 @@ impl OutboxRow {
 
     /// When a publisher may take the row; `None` for one that is not open.
     pub(crate) fn due(&self) -> Option<UnixMillis> {
+        // sled asks this of every claim when it opens, and most are delivered.
+        if matches!(self.state, StateRow::Delivered { .. }) {
+            return None;
+        }
         delivery::due(&self.progress())
     }
 }

@@ -308,7 +308,10 @@ fn take_number(bytes: &mut &[u8]) -> Option<u64> {
 
 /// The length of the common prefix.
 pub(super) fn common(one: &[u8], other: &[u8]) -> usize {
-    one.iter().zip(other).take_while(|(a, b)| a == b).count()
+    let words = one.as_chunks::<8>().0.iter().zip(other.as_chunks::<8>().0);
+    let whole = 8 * words.take_while(|(a, b)| a == b).count();
+    let rest = tail(one, whole).iter().zip(tail(other, whole));
+    whole + rest.take_while(|(a, b)| a == b).count()
 }
 
 fn tail(bytes: &[u8], from: usize) -> &[u8] {
