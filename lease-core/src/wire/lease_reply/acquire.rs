@@ -5,6 +5,7 @@ use crate::wire::{LeaseVerb, LossReason, Reply};
 
 /// The reply to `LEASE.ACQUIRE`.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[must_use = "the request may have been refused"]
 pub enum AcquireReply {
     /// The lease was granted to the caller.
     Granted {

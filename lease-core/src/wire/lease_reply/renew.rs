@@ -4,6 +4,7 @@ use crate::wire::{LeaseVerb, LossReason, Reply};
 
 /// The reply to `LEASE.RENEW`.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[must_use = "the request may have been refused"]
 pub enum RenewReply {
     /// The lease was renewed.
     Renewed {
