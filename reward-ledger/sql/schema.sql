@@ -7676,7 +7676,7 @@ BEGIN
             to_json(cost.item), cost.player_id, -cost.amount, message);
     ELSE
         result.error_code := 'FN008';
-        result.error_constraint := violated;
+        result.error_constraint := CASE WHEN result.is_broken THEN 'wallet_function' ELSE violated END;
         result.error_message := format('the wallet function %s rejected an entry: %s (SQLSTATE %s)', wallet, message, code);
     END IF;
 END

@@ -312,6 +312,8 @@ pub(crate) fn refusal(code: &str, constraint: Option<&str>, message: &str) -> Op
             problem,
         },
         ("FN007", _) => RewardError::Blocked { problem },
+        // The function could not run, which says nothing about the entry.
+        ("FN008", Some("wallet_function")) => return None,
         ("FN008", _) => RewardError::Rejected { problem },
         ("FN010", item) => RewardError::InsufficientBalance {
             item: item.unwrap_or_default().to_owned(),

@@ -22,7 +22,7 @@ impl Rewards<SqlxLedger> {
     /// Returns the same calls on your transaction, which must be at `READ COMMITTED`. They commit or roll back with it,
     /// and take neither a lease nor a second connection.
     ///
-    /// The transaction can continue after [`RewardError::InsufficientBalance`]. After other errors, roll it back.
+    /// The transaction can continue after a refused call. Only a fence that is stale or blocked aborts it.
     ///
     /// ```no_run
     /// # use reward_ledger::{Rewards, SqlxLedger};

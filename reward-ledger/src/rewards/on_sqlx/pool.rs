@@ -113,6 +113,7 @@ impl SqlxLedger {
             ledger: self,
             connection,
             certainty: Certainty::NotApplied,
+            is_reusable: true,
         })
     }
 
@@ -156,12 +157,24 @@ struct Pooled<'a> {
     connection: PoolConnection<Postgres>,
     /// Whether an earlier statement of the try may have committed.
     certainty: Certainty,
+    /// False while a statement is in flight, and after a failure. After a failover, the connection may be silent or
+    /// read-only, and the pool would wait for it without a limit.
+    is_reusable: bool,
+}
+
+impl Drop for Pooled<'_> {
+    fn drop(&mut self) {
+        if !self.is_reusable {
+            self.connection.close_on_drop();
+        }
+    }
 }
 
 impl Driver<RewardError> for Pooled<'_> {
     fn call<'a>(&'a mut self, function: &'a str, arguments: Arguments<'a>) -> RowsFuture<'a, RewardError> {
         Box::pin(async move {
             let earlier = std::mem::replace(&mut self.certainty, Certainty::Unknown);
+            self.is_reusable = false;
             let rows = async {
                 let schema = self.ledger.schema(&mut self.connection).await?;
                 let rows = fetch(&mut self.connection, schema, function, arguments).await;
@@ -169,10 +182,7 @@ impl Driver<RewardError> for Pooled<'_> {
             };
             let rows = tokio::time::timeout(STATEMENT_TIMEOUT, rows).await;
             let rows = rows.unwrap_or_else(|elapsed| Err(failure(Certainty::Unknown, elapsed)));
-            // After a failover, the connection may be silent or read-only.
-            if matches!(rows, Err(RewardError::Store(_))) {
-                self.connection.close_on_drop();
-            }
+            self.is_reusable = !matches!(rows, Err(RewardError::Store(_)));
             rows
         })
     }

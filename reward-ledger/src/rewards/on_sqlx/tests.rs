@@ -82,6 +82,41 @@ async fn a_transaction_survives_a_refused_spend_but_not_a_newer_holder() {
 }
 
 #[tokio::test]
+async fn a_refused_read_or_void_keeps_the_earlier_grants_of_its_transaction() {
+    if !installed_or_skip() {
+        return;
+    }
+    let (url, pool, rewards) = shop().await;
+    let mut tx = pool.begin().await.unwrap();
+    let joined = rewards.join(&mut tx);
+    joined.grant(42, "first", GOLD).await.unwrap();
+    assert!(matches!(
+        joined.get(42, "order:None").await,
+        Err(RewardError::Invalid { .. })
+    ));
+    assert!(matches!(
+        joined.void_source("null", "refunded").await,
+        Err(RewardError::Invalid { .. })
+    ));
+    tx.commit().await.unwrap();
+    assert_eq!(balance(&url, "gold").await, 500);
+}
+
+#[tokio::test]
+async fn a_grant_to_a_broken_wallet_can_be_retried() {
+    if !installed_or_skip() {
+        return;
+    }
+    let (url, _, rewards) = shop().await;
+    execute(&url, "ALTER TABLE wallet RENAME TO moved").await.unwrap();
+    let error = rewards.grant(42, "first", GOLD).await.unwrap_err();
+    assert_eq!((error.is_retryable(), error.http_status()), (true, 503));
+    execute(&url, "ALTER TABLE moved RENAME TO wallet").await.unwrap();
+    rewards.grant(42, "first", GOLD).await.unwrap();
+    assert_eq!(balance(&url, "gold").await, 500);
+}
+
+#[tokio::test]
 async fn a_hundred_callers_that_hang_up_share_two_connections() {
     if !installed_or_skip() {
         return;

@@ -1,17 +1,19 @@
-//! Calls in the application's transaction. They use no savepoints, which a dropped call would leave open.
+//! Calls in the application's transaction.
 
 use std::sync::Arc;
 
 use lease_core::Fence;
-use sqlx::PgConnection;
+use sqlx::{Executor as _, PgConnection};
 use tokio::sync::{Mutex, Semaphore};
 
-use super::statements::{classify, fetch, find_schema};
+use super::statements::{classify, fetch, find_schema, not_applied};
 use crate::error::Certainty;
 use crate::event_id::RewardEventId;
 use crate::reward_error::RewardError;
 use crate::rewards::backend::{Backend, Call};
-use crate::store::sql_calls::{self, Arguments, BLOCKED_MAX, Driver, RowsFuture, Subject, retry_blocked};
+use crate::store::sql_calls::{
+    self, Arguments, BLOCKED_MAX, Driver, RowsFuture, Subject, failure, retry_blocked,
+};
 use crate::types::{Authority, Bundle, PlayerId, Reason, RewardRecord, RewardResult, VoidResult};
 
 const TAKE_OVER: &str = "ledger_take_over($1, $2::bigint)";
@@ -32,14 +34,29 @@ impl<'a> SqlxTransaction<'a> {
         }
     }
 
-    /// Also marks the transaction, so that the lease's next holder can end it.
+    /// Also marks the transaction, so that the lease's next holder can end it. A refusal aborts the transaction.
     pub(super) async fn take_over(&self, fence: &Fence) -> Result<(), RewardError> {
         let token = fence.token.get().to_string();
         let arguments = [
             Some(sql_calls::resource_text(&fence.resource)?),
             Some(token.as_str()),
         ];
-        self.clone().call(TAKE_OVER, &arguments).await.map(drop)
+        let mut connection = self.connection.lock().await;
+        self.run(&mut connection, TAKE_OVER, &arguments).await.map(drop)
+    }
+
+    async fn run(
+        &self,
+        connection: &mut PgConnection,
+        function: &str,
+        arguments: Arguments<'_>,
+    ) -> Result<Vec<String>, RewardError> {
+        let schema = match &self.named_schema {
+            Some(named) => named.to_string(),
+            None => find_schema(connection).await?.0,
+        };
+        let rows = fetch(connection, &schema, function, arguments).await;
+        rows.map_err(|error| classify(error, Certainty::NotApplied))
     }
 
     async fn void(&self, subject: Subject<'_>, reason: &Reason) -> Result<VoidResult, RewardError> {
@@ -76,16 +93,24 @@ impl Backend for SqlxTransaction<'_> {
     }
 }
 
+/// Each statement has a savepoint, because sqlx reports the commit of an aborted transaction as a success.
 impl Driver<RewardError> for SqlxTransaction<'_> {
     fn call<'a>(&'a mut self, function: &'a str, arguments: Arguments<'a>) -> RowsFuture<'a, RewardError> {
         Box::pin(async move {
-            let mut connection = self.connection.lock().await;
-            let schema = match &self.named_schema {
-                Some(named) => named.to_string(),
-                None => find_schema(&mut connection).await?.0,
+            let mut guard = self.connection.lock().await;
+            let connection = &mut **guard;
+            connection
+                .execute("SAVEPOINT reward_call")
+                .await
+                .map_err(not_applied)?;
+            let rows = self.run(connection, function, arguments).await;
+            let end = match rows {
+                Ok(_) => "RELEASE reward_call",
+                Err(_) => "ROLLBACK TO reward_call; RELEASE reward_call",
             };
-            let rows = fetch(&mut connection, &schema, function, arguments).await;
-            rows.map_err(|error| classify(error, Certainty::NotApplied))
+            let ended = connection.execute(end).await;
+            ended.map_err(|error| failure(Certainty::Unknown, error))?;
+            rows
         })
     }
 }

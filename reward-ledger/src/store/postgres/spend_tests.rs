@@ -207,6 +207,6 @@ async fn a_wallet_that_stops_at_zero_does_not_sell_for_less() {
          'UPDATE wallet SET balance = greatest(balance + entry.amount, 0) RETURNING balance'";
     run(&session, stopping).await;
     let result = run(&session, &spend("a", r#"{"gold": 900}"#)).await;
-    assert_eq!(result.trim_end(), "FN008");
+    assert_eq!(result, "FN008 wallet_function");
     assert_eq!(run(&session, BALANCES).await, "gold 500");
 }
