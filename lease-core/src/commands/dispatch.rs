@@ -11,8 +11,8 @@ use crate::format::{Call, Command, KeyCommand, Operation, Outcome, Step, StepRef
 use crate::limits::KEYS_PER_CHANGE_MAX;
 use crate::lua::ScriptReply;
 use crate::state::keyspace::Keyspace;
-use crate::types::{MachineVersion, SharedBytes};
-use crate::wire::redis::{Context, KeyVerb, Shape, Spec, wrong_arity};
+use crate::types::SharedBytes;
+use crate::wire::redis::{Context, Function, KeyVerb, Shape, Spec, wrong_arity};
 use crate::wire::{ErrorReply, Protocol, Reply};
 
 /// How a command's outcome becomes its reply.
@@ -197,51 +197,51 @@ impl<K: Keyspace> Engine<'_, K> {
 }
 
 /// Runs the function of a [`Call`].
-pub(super) fn call(spec: &Spec, frame: &mut Frame<'_>) -> Replied {
-    match spec.name() {
-        "sadd" => sets::sadd(frame),
-        "type" => keys::type_name(frame),
-        "lease.token" => keys::token(frame),
-        "zrank" => sorted_sets::zrank(frame),
-        "incr" => counters::incr(frame),
-        "decr" => counters::decr(frame),
-        "incrby" => counters::incrby(frame),
-        "decrby" => counters::decrby(frame),
-        "hset" => hashes::hset(frame),
-        "hmset" => hashes::hmset(frame),
-        "hsetnx" => hashes::hsetnx(frame),
-        "hincrby" => hashes::hincrby(frame),
-        "hdel" => hashes::hdel(frame),
-        "hget" => hashes::hget(frame),
-        "hexists" => hashes::hexists(frame),
-        "hlen" => hashes::hlen(frame),
-        "hkeys" => hashes::hkeys(frame),
-        "srem" => sets::srem(frame),
-        "sismember" => sets::sismember(frame),
-        "scard" => sets::scard(frame),
-        "smembers" => sets::smembers(frame),
-        "lpush" => lists::lpush(frame),
-        "rpush" => lists::rpush(frame),
-        "lpop" => lists::lpop(frame),
-        "blpop" => lists::blpop(frame),
-        "lrem" if spec.since() >= MachineVersion::SCALED_BUDGETS => lists::lrem_checked(frame),
-        "lrem" => lists::lrem(frame),
-        "llen" => lists::llen(frame),
-        "lindex" => lists::lindex(frame),
-        "lrange" => lists::lrange(frame),
-        "zadd" => sorted_sets::zadd(frame),
-        "zincrby" => sorted_sets::zincrby(frame),
-        "zrem" => sorted_sets::zrem(frame),
-        "zremrangebyscore" => sorted_sets::zremrangebyscore(frame),
-        "zinterstore" => sorted_sets::zinterstore(frame),
-        "zscore" => sorted_sets::zscore(frame),
-        "zcard" => sorted_sets::zcard(frame),
-        "zcount" => sorted_sets::zcount(frame),
-        "zrange" => sorted_sets::zrange(frame),
-        "zrevrange" => sorted_sets::zrevrange(frame),
-        "zrangebyscore" => sorted_sets::zrangebyscore(frame),
-        "hgetall" => hashes::hgetall(frame),
-        "ltrim" => lists::ltrim(frame),
-        _ => Err(ScriptReply::unknown_command()),
+pub(super) fn call(function: Function, frame: &mut Frame<'_>) -> Replied {
+    use Function as F;
+    match function {
+        F::Sadd => sets::sadd(frame),
+        F::Type => keys::type_name(frame),
+        F::LeaseToken => keys::token(frame),
+        F::Zrank => sorted_sets::zrank(frame),
+        F::Incr => counters::incr(frame),
+        F::Decr => counters::decr(frame),
+        F::Incrby => counters::incrby(frame),
+        F::Decrby => counters::decrby(frame),
+        F::Hset => hashes::hset(frame),
+        F::Hmset => hashes::hmset(frame),
+        F::Hsetnx => hashes::hsetnx(frame),
+        F::Hincrby => hashes::hincrby(frame),
+        F::Hdel => hashes::hdel(frame),
+        F::Hget => hashes::hget(frame),
+        F::Hexists => hashes::hexists(frame),
+        F::Hlen => hashes::hlen(frame),
+        F::Hkeys => hashes::hkeys(frame),
+        F::Srem => sets::srem(frame),
+        F::Sismember => sets::sismember(frame),
+        F::Scard => sets::scard(frame),
+        F::Smembers => sets::smembers(frame),
+        F::Lpush => lists::lpush(frame),
+        F::Rpush => lists::rpush(frame),
+        F::Lpop => lists::lpop(frame),
+        F::Blpop => lists::blpop(frame),
+        F::LremChecked => lists::lrem_checked(frame),
+        F::Lrem => lists::lrem(frame),
+        F::Llen => lists::llen(frame),
+        F::Lindex => lists::lindex(frame),
+        F::Lrange => lists::lrange(frame),
+        F::Zadd => sorted_sets::zadd(frame),
+        F::Zincrby => sorted_sets::zincrby(frame),
+        F::Zrem => sorted_sets::zrem(frame),
+        F::Zremrangebyscore => sorted_sets::zremrangebyscore(frame),
+        F::Zinterstore => sorted_sets::zinterstore(frame),
+        F::Zscore => sorted_sets::zscore(frame),
+        F::Zcard => sorted_sets::zcard(frame),
+        F::Zcount => sorted_sets::zcount(frame),
+        F::Zrange => sorted_sets::zrange(frame),
+        F::Zrevrange => sorted_sets::zrevrange(frame),
+        F::Zrangebyscore => sorted_sets::zrangebyscore(frame),
+        F::Hgetall => hashes::hgetall(frame),
+        F::Ltrim => lists::ltrim(frame),
     }
 }

@@ -117,7 +117,7 @@ impl<K: Keyspace> Engine<'_, K> {
                     .saturating_add(current.value.bytes().saturating_mul(16));
             }
         }
-        let replied = dispatch::call(call.spec(), &mut frame);
+        let replied = dispatch::call(call.function(), &mut frame);
         self.walked_bytes = self.walked_bytes.saturating_add(frame.walked_bytes);
         if replied.is_ok()
             && let Err(refusal) = self.write(&keys, frame)?

@@ -1,8 +1,8 @@
 //! Redis commands on keys. A key is a lease, and its value is the owner.
 //!
 //! Each family of commands has one file, with its parsing, its execution and its replies. To add a command, write a
-//! function on a [`frame::Frame`], name it in `dispatch.rs`, and give it a row with a new tag and state machine version
-//! in `wire/redis/table.rs`.
+//! function on a [`frame::Frame`], add a variant for it in `wire/redis/function.rs`, and give it a row with a new tag
+//! and state machine version in `wire/redis/table.rs`. The compiler then asks for its line in `dispatch.rs`.
 
 mod command;
 mod conditions;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize, Serializer};
 
 use crate::types::{Database, LeaseKey, LeaseName, SharedBytes};
-use crate::wire::redis::{Context, Keys, Spec, read_integer, read_timeout, wrong_arity};
+use crate::wire::redis::{Context, Function, Handler, Keys, Spec, read_integer, read_timeout, wrong_arity};
 use crate::wire::{ErrorReply, ErrorWord};
 
 /// Maximum number of sources of `ZINTERSTORE`, whose cost is their number times the size of the smallest.
@@ -16,6 +16,7 @@ const SOURCES_MAX: usize = 16;
 #[serde(try_from = "Stored")]
 pub struct Call {
     spec: &'static Spec,
+    function: Function,
     database: Database,
     arguments: Vec<SharedBytes>,
 }
@@ -33,9 +34,10 @@ impl Call {
         arguments: Vec<SharedBytes>,
         context: &Context,
     ) -> Result<Self, ErrorReply> {
-        if spec.verb().is_some() || !spec.arity().takes(arguments.len()) {
-            return Err(wrong_arity(spec.name()));
-        }
+        let function = match spec.handler {
+            Handler::Function(function) if spec.arity().takes(arguments.len()) => function,
+            Handler::Function(_) | Handler::Verb(_) => return Err(wrong_arity(spec.name())),
+        };
         let context = if spec.writes() {
             *context
         } else {
@@ -47,6 +49,7 @@ impl Call {
         let database = context.database;
         let call = Self {
             spec,
+            function,
             database,
             arguments,
         };
@@ -61,6 +64,10 @@ impl Call {
     #[must_use]
     pub const fn spec(&self) -> &'static Spec {
         self.spec
+    }
+
+    pub(crate) const fn function(&self) -> Function {
+        self.function
     }
 
     pub(crate) fn arguments(&self) -> &[SharedBytes] {

@@ -6,6 +6,7 @@ use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 
 use self::Class::{Read, Scan, ScanWrite, SmallRead, Write};
+use super::function::Function as F;
 use super::verb::{Arity, KeyVerb as V};
 use crate::types::MachineVersion;
 
@@ -71,11 +72,20 @@ pub(crate) enum Shape {
     Rank,
 }
 
+/// What runs a command.
+#[derive(Clone, Copy)]
+pub(crate) enum Handler {
+    /// A command of the first version, which is parsed on arrival.
+    Verb(V),
+    /// A later one, which is logged with its arguments.
+    Function(F),
+}
+
 /// One command on keys.
 #[derive(derive_more::Debug)]
 #[debug("{name}")]
 pub struct Spec {
-    verb: Option<V>,
+    pub(crate) handler: Handler,
     pub(super) name: &'static str,
     pub(super) arity: Arity,
     pub(super) keys: Keys,
@@ -89,11 +99,14 @@ pub struct Spec {
 impl Spec {
     const fn v1(verb: V, name: &'static str, arity: Arity, keys: Keys, class: Class) -> Self {
         Self {
-            verb: Some(verb),
+            handler: Handler::Verb(verb),
+            name,
+            arity,
             keys,
+            class,
+            shape: Shape::Plain,
             tag: None,
             since: MachineVersion::FIRST,
-            ..Self::v3(0, name, arity, class)
         }
     }
 
@@ -103,9 +116,9 @@ impl Spec {
     }
 
     /// A command of version 3 whose first argument is its key.
-    const fn v3(tag: u8, name: &'static str, arity: Arity, class: Class) -> Self {
+    const fn v3(tag: u8, function: F, name: &'static str, arity: Arity, class: Class) -> Self {
         Self {
-            verb: None,
+            handler: Handler::Function(function),
             name,
             arity,
             keys: Keys::First,
@@ -166,7 +179,10 @@ impl Spec {
     /// Returns the verb for [`ask`](crate::redis::ask()), or `None` if the command is a [`Call`](crate::redis::Call).
     #[must_use]
     pub const fn verb(&self) -> Option<V> {
-        self.verb
+        match self.handler {
+            Handler::Verb(verb) => Some(verb),
+            Handler::Function(_) => None,
+        }
     }
 
     /// Returns the lowercase name.
@@ -258,50 +274,50 @@ pub(super) static TABLE: &[Spec] = &[
     Spec::v1(V::Type, "type", Arity::exactly(1), Keys::First, Read).in_scripts(23),
     Spec::v1(V::Unlink, "unlink", Arity::at_least(1), Keys::All, Write).in_scripts(4),
     Spec::v1(V::LeaseToken, "lease.token", Arity::exactly(2), Keys::First, Read).in_scripts(24),
-    Spec::v3(28, "sadd", Arity::at_least(2), Write),
-    Spec::v3(29, "type", Arity::exactly(1), SmallRead),
-    Spec::v3(30, "lease.token", Arity::exactly(2), SmallRead),
-    Spec::v3(68, "lrem", Arity::exactly(3), ScanWrite).since_v5(),
-    Spec::v3(69, "zrank", Arity::at_least(2), SmallRead).shaped(Shape::Rank).since_v5(),
-    Spec::v3(31, "incr", Arity::exactly(1), Write),
-    Spec::v3(32, "decr", Arity::exactly(1), Write),
-    Spec::v3(33, "incrby", Arity::exactly(2), Write),
-    Spec::v3(34, "decrby", Arity::exactly(2), Write),
-    Spec::v3(35, "hset", Arity::at_least(3), Write),
-    Spec::v3(36, "hmset", Arity::at_least(3), Write),
-    Spec::v3(37, "hsetnx", Arity::exactly(3), Write),
-    Spec::v3(38, "hincrby", Arity::exactly(3), Write),
-    Spec::v3(39, "hdel", Arity::at_least(2), Write),
-    Spec::v3(40, "hget", Arity::exactly(2), Scan),
-    Spec::v3(41, "hexists", Arity::exactly(2), SmallRead),
-    Spec::v3(42, "hlen", Arity::exactly(1), SmallRead),
-    Spec::v3(43, "hkeys", Arity::exactly(1), Scan),
-    Spec::v3(44, "srem", Arity::at_least(2), Write),
-    Spec::v3(45, "sismember", Arity::exactly(2), SmallRead),
-    Spec::v3(46, "scard", Arity::exactly(1), SmallRead),
-    Spec::v3(47, "smembers", Arity::exactly(1), Scan).shaped(Shape::Set),
-    Spec::v3(48, "lpush", Arity::at_least(2), Write),
-    Spec::v3(49, "rpush", Arity::at_least(2), Write),
-    Spec::v3(50, "lpop", Arity { min: 1, max: 2 }, ScanWrite).shaped(Shape::Popped),
-    Spec::v3(51, "blpop", Arity::at_least(2), ScanWrite).with_keys(Keys::AllButLast).shaped(Shape::Popped),
-    Spec::v3(52, "lrem", Arity::exactly(3), ScanWrite),
-    Spec::v3(53, "llen", Arity::exactly(1), SmallRead),
-    Spec::v3(54, "lindex", Arity::exactly(2), Scan),
-    Spec::v3(55, "lrange", Arity::exactly(3), Scan),
-    Spec::v3(56, "zadd", Arity::at_least(3), Write),
-    Spec::v3(57, "zincrby", Arity::exactly(3), Write).shaped(Shape::Score),
-    Spec::v3(58, "zrem", Arity::at_least(2), Write),
-    Spec::v3(59, "zremrangebyscore", Arity::exactly(3), ScanWrite),
-    Spec::v3(60, "zinterstore", Arity::at_least(3), ScanWrite).with_keys(Keys::Counted),
-    Spec::v3(61, "zscore", Arity::exactly(2), SmallRead).shaped(Shape::Score),
-    Spec::v3(62, "zrank", Arity::exactly(2), SmallRead),
-    Spec::v3(63, "zcard", Arity::exactly(1), SmallRead),
-    Spec::v3(64, "zcount", Arity::exactly(3), SmallRead),
-    Spec::v3(65, "zrange", Arity::at_least(3), Scan).shaped(Shape::Range),
-    Spec::v3(66, "zrevrange", Arity::at_least(3), Scan).shaped(Shape::Range),
-    Spec::v3(67, "zrangebyscore", Arity::at_least(3), Scan).shaped(Shape::Range),
-    Spec::v3(70, "hgetall", Arity::exactly(1), Scan).shaped(Shape::Map).since_v5(),
-    Spec::v3(71, "ltrim", Arity::exactly(3), ScanWrite).since_v5(),
+    Spec::v3(28, F::Sadd, "sadd", Arity::at_least(2), Write),
+    Spec::v3(29, F::Type, "type", Arity::exactly(1), SmallRead),
+    Spec::v3(30, F::LeaseToken, "lease.token", Arity::exactly(2), SmallRead),
+    Spec::v3(68, F::LremChecked, "lrem", Arity::exactly(3), ScanWrite).since_v5(),
+    Spec::v3(69, F::Zrank, "zrank", Arity::at_least(2), SmallRead).shaped(Shape::Rank).since_v5(),
+    Spec::v3(31, F::Incr, "incr", Arity::exactly(1), Write),
+    Spec::v3(32, F::Decr, "decr", Arity::exactly(1), Write),
+    Spec::v3(33, F::Incrby, "incrby", Arity::exactly(2), Write),
+    Spec::v3(34, F::Decrby, "decrby", Arity::exactly(2), Write),
+    Spec::v3(35, F::Hset, "hset", Arity::at_least(3), Write),
+    Spec::v3(36, F::Hmset, "hmset", Arity::at_least(3), Write),
+    Spec::v3(37, F::Hsetnx, "hsetnx", Arity::exactly(3), Write),
+    Spec::v3(38, F::Hincrby, "hincrby", Arity::exactly(3), Write),
+    Spec::v3(39, F::Hdel, "hdel", Arity::at_least(2), Write),
+    Spec::v3(40, F::Hget, "hget", Arity::exactly(2), Scan),
+    Spec::v3(41, F::Hexists, "hexists", Arity::exactly(2), SmallRead),
+    Spec::v3(42, F::Hlen, "hlen", Arity::exactly(1), SmallRead),
+    Spec::v3(43, F::Hkeys, "hkeys", Arity::exactly(1), Scan),
+    Spec::v3(44, F::Srem, "srem", Arity::at_least(2), Write),
+    Spec::v3(45, F::Sismember, "sismember", Arity::exactly(2), SmallRead),
+    Spec::v3(46, F::Scard, "scard", Arity::exactly(1), SmallRead),
+    Spec::v3(47, F::Smembers, "smembers", Arity::exactly(1), Scan).shaped(Shape::Set),
+    Spec::v3(48, F::Lpush, "lpush", Arity::at_least(2), Write),
+    Spec::v3(49, F::Rpush, "rpush", Arity::at_least(2), Write),
+    Spec::v3(50, F::Lpop, "lpop", Arity { min: 1, max: 2 }, ScanWrite).shaped(Shape::Popped),
+    Spec::v3(51, F::Blpop, "blpop", Arity::at_least(2), ScanWrite).with_keys(Keys::AllButLast).shaped(Shape::Popped),
+    Spec::v3(52, F::Lrem, "lrem", Arity::exactly(3), ScanWrite),
+    Spec::v3(53, F::Llen, "llen", Arity::exactly(1), SmallRead),
+    Spec::v3(54, F::Lindex, "lindex", Arity::exactly(2), Scan),
+    Spec::v3(55, F::Lrange, "lrange", Arity::exactly(3), Scan),
+    Spec::v3(56, F::Zadd, "zadd", Arity::at_least(3), Write),
+    Spec::v3(57, F::Zincrby, "zincrby", Arity::exactly(3), Write).shaped(Shape::Score),
+    Spec::v3(58, F::Zrem, "zrem", Arity::at_least(2), Write),
+    Spec::v3(59, F::Zremrangebyscore, "zremrangebyscore", Arity::exactly(3), ScanWrite),
+    Spec::v3(60, F::Zinterstore, "zinterstore", Arity::at_least(3), ScanWrite).with_keys(Keys::Counted),
+    Spec::v3(61, F::Zscore, "zscore", Arity::exactly(2), SmallRead).shaped(Shape::Score),
+    Spec::v3(62, F::Zrank, "zrank", Arity::exactly(2), SmallRead),
+    Spec::v3(63, F::Zcard, "zcard", Arity::exactly(1), SmallRead),
+    Spec::v3(64, F::Zcount, "zcount", Arity::exactly(3), SmallRead),
+    Spec::v3(65, F::Zrange, "zrange", Arity::at_least(3), Scan).shaped(Shape::Range),
+    Spec::v3(66, F::Zrevrange, "zrevrange", Arity::at_least(3), Scan).shaped(Shape::Range),
+    Spec::v3(67, F::Zrangebyscore, "zrangebyscore", Arity::at_least(3), Scan).shaped(Shape::Range),
+    Spec::v3(70, F::Hgetall, "hgetall", Arity::exactly(1), Scan).shaped(Shape::Map).since_v5(),
+    Spec::v3(71, F::Ltrim, "ltrim", Arity::exactly(3), ScanWrite).since_v5(),
 ];
 
 #[cfg(test)]
@@ -311,7 +327,7 @@ mod tests {
     #[test]
     fn every_command_finds_its_own_row() {
         for spec in TABLE {
-            assert_eq!(spec.verb.map_or(spec, V::spec), spec);
+            assert_eq!(spec.verb().map_or(spec, V::spec), spec);
             assert_eq!(Spec::named(spec.name.as_bytes()).unwrap().as_of(spec.since), spec);
             let with_tag = TABLE
                 .iter()

@@ -6,6 +6,7 @@
 use std::sync::{Mutex, PoisonError};
 
 use lease_core::machine::LeaseMachine;
+use lease_core::redis::KeyVerb;
 use lease_core::wire::{ErrorWord, LeaseVerb, Reply, Request};
 
 use super::connection::Connection;
@@ -99,12 +100,15 @@ impl Connection {
             .take(SEARCHED_KEYS_MAX);
         let arguments = || request.args().skip(first).skip(count);
         if let Verb::Key(spec) = verb {
-            if let "del" | "unlink" | "getdel" | "expire" | "pexpire" | "expireat" | "pexpireat" = spec.name()
+            use KeyVerb as V;
+            if let Some(
+                V::Del | V::Unlink | V::Getdel | V::Expire | V::Pexpire | V::Expireat | V::Pexpireat,
+            ) = spec.verb()
             {
                 return held.next().is_some();
             }
             // Contenders may all use one value.
-            if spec.name() == "setnx" || arguments().any(|word| word.eq_ignore_ascii_case(b"NX")) {
+            if spec.verb() == Some(V::Setnx) || arguments().any(|word| word.eq_ignore_ascii_case(b"NX")) {
                 return false;
             }
         }
