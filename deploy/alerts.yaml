@@ -31,7 +31,7 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "A member of {{ $labels.job }} is slow, unreachable or not ready, or there are only two voters. Run: lease-store cluster health"
+          summary: "A member of {{ $labels.job }} is slow, not ready or unreachable for another, or there are only two voters. Run: lease-store cluster health"
       - alert: LeaseStoreNodeGone
         expr: count by (job) (up == 0) and on (job) (lease_raft_term or lease_ready)
         for: 2m

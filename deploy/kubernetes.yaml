@@ -93,8 +93,8 @@ spec:
     metadata:
       labels: {app: lease-store}
     spec:
-      # Time to transfer leadership and finish the requests in flight.
-      terminationGracePeriodSeconds: 30
+      # Time for the preStop hook, and then to transfer leadership and finish the requests in flight.
+      terminationGracePeriodSeconds: 75
       securityContext: {runAsNonRoot: true, runAsUser: 7420, fsGroup: 7420}
       affinity:
         podAntiAffinity:
@@ -121,6 +121,11 @@ spec:
             httpGet: {path: /healthz, port: admin, scheme: HTTPS}
             periodSeconds: 5
             failureThreshold: 6
+          # Two ready pods may not reach each other yet. If the wait fails, the pod still stops gracefully.
+          lifecycle:
+            preStop:
+              exec:
+                command: [lease-store, cluster, health, --wait=45s, "--admin=https://localhost:7421", --tls-ca=/certificates/ca.pem]
           resources:
             requests: {cpu: "1", memory: 512Mi}
           volumeMounts:

@@ -54,6 +54,41 @@ fn a_changed_dns_record_replaces_the_cached_address() {
 }
 
 #[test]
+fn a_follower_with_a_stale_dns_cache_learns_a_new_address_from_the_leader() {
+    let caches = tempfile::tempdir().unwrap();
+    let cache = |id: u64| caches.path().join(id.to_string());
+    for id in NODES {
+        fs::write(cache(id), "dns 127.0.0.1").unwrap();
+    }
+    let spawn = |trio: &mut Trio, id: u64| {
+        let members = NODES.map(|id| format!("{id}=node-{id}.test:{}", trio.peer_listener(id).port()));
+        let launch = trio.launch_with_list(id, &members.join(","));
+        trio.spawn_as(id, launch.faults(&cache(id), &cache(id)));
+    };
+    let mut trio = Trio::form_by(NODES, spawn);
+    let leader = trio.leader();
+    let [moved, stale] = others(leader);
+    trio.take(moved).stop();
+    trio.relocate(moved, |old| ([127, 0, 0, 2], old.port()).into());
+    for id in [leader, moved] {
+        fs::write(
+            cache(id),
+            format!("dns node-{moved}.test 127.0.0.2\ndns 127.0.0.1"),
+        )
+        .unwrap();
+    }
+    spawn(&mut trio, moved);
+    trio.wait_until_ready(moved);
+    wait_until("the leader reports a healthy cluster", || {
+        let report = trio.cluster_command(leader, &["health"]).stdout;
+        report.contains("is healthy").then_some(())
+    });
+    trio.kill(leader);
+    trio.wait_for_write(moved);
+    trio.wait_for_write(stale);
+}
+
+#[test]
 fn an_updated_address_is_dialled_at_once_and_after_a_restart_with_the_old_list() {
     let mut trio = Trio::form(NODES);
     let (leader, old_list) = (trio.leader(), trio.members());

@@ -158,6 +158,27 @@ fn every_node_counts_expiries_but_not_releases_or_its_replayed_log() {
 }
 
 #[test]
+fn a_one_way_link_between_followers_is_degraded_and_survives_the_leaders_shutdown() {
+    let mut trio = Trio::form_on_wires();
+    trio.cluster_command(1, &["health", "--wait", "20s"])
+        .expect_clean();
+    let leader = trio.leader();
+    let [open, blocked] = others(leader);
+    trio.wires().hold_calls(blocked, open);
+    trio.kill(open);
+    trio.start(open);
+    let fault = format!("cannot reach node {open}");
+    wait_until("the blocked link is the only fault", || {
+        let exit = trio.cluster_command(leader, &["health", "--wait", "300ms"]);
+        let are_up = exit.stderr.matches("): up").count() == NODES.len();
+        (are_up && exit.stderr.matches("cannot reach").count() == 1).then_some(exit)
+    })
+    .expect_failure(&["is degraded", &fault]);
+    trio.take(leader).stop();
+    trio.wait_for_write(open);
+}
+
+#[test]
 fn two_voters_are_degraded() {
     let trio = Trio::form(NODES);
     let leader = trio.leader();

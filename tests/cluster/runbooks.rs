@@ -243,6 +243,11 @@ fn the_kubernetes_lost_volume_recipe_works_as_written() {
     book.nodes.values_mut().for_each(Node::wait_until_ready);
     book.wait_for_reply(0, "SET lock me PX 600000", "+OK");
 
+    let manifest = document("deploy/kubernetes.yaml");
+    let (_, pre_stop) = manifest.split_once("command: [").unwrap();
+    let pre_stop = pre_stop.split_once(']').unwrap().0.replace(',', "");
+    book.shell(&pre_stop).wait().expect_clean();
+
     book.take(1).kill();
     fs::remove_dir_all(book.path("volume-1")).unwrap();
     book.pod(1).wait().expect_failure(&["cluster remove"]);

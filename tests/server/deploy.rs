@@ -157,17 +157,21 @@ fn the_alert_rules_pass_their_promtool_tests() {
 }
 
 #[test]
-fn the_kubernetes_upgrade_restarts_a_pod_only_while_the_others_are_ready() {
-    // `$down` is the unready pod. It recovers after three waits for it, and a deleted pod is unready.
+fn the_kubernetes_upgrade_restarts_a_pod_only_after_30_healthy_seconds() {
+    // Only `$down` reports a fault, and only three times. A deleted pod takes its place.
     const KUBECTL: &str = r#"
-        sleep() { :; }
+        exec 3>&1 >/dev/null
+        sleep() {
+            if [[ -z $down ]]; then ((healthy_for += $1)); elif ((++waits == 3)); then down=; fi
+        }
         kubectl() {
             if [[ $1 == delete ]]; then
-                [[ -z $down || $down == "$3" ]] || echo "quorum lost"
-                echo "$3"; down=$3 waits=0
-            elif [[ -n $down && $* == *$down* ]]; then
-                ((++waits < 3)) && return 1
-                down=
+                ((healthy_for >= 30)) || echo "too early" >&3
+                echo "$3" >&3; down=$3 waits=0 healthy_for=0
+            elif [[ $2 == "$down" ]]; then
+                echo "cluster 1 is degraded"
+            else
+                echo "cluster 1 is healthy"
             fi
         }
     "#;

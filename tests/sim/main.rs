@@ -153,6 +153,16 @@ fn a_copy_cannot_stand_in_for_a_stopped_member() {
 }
 
 #[test]
+fn followers_take_over_although_one_has_a_stale_address_for_the_other() {
+    expect_played(Scene::StaleAddress);
+}
+
+#[test]
+fn followers_take_over_although_one_cannot_call_the_other() {
+    expect_played(Scene::OneWayLink);
+}
+
+#[test]
 fn tokens_rise_after_all_disks_are_rolled_back() {
     expect_played(Scene::AllRolledBack);
 }

@@ -3,6 +3,7 @@
 //! What travels is the request, never a stamped entry: the leader stamps it with its own clock, in its own leadership.
 //! It leaves to `cluster::forward` how bytes reach another node.
 
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::pin::Pin;
 use std::time::Duration;
@@ -14,6 +15,7 @@ use lease_core::machine::codec::EncodedCommand;
 
 use crate::node::error::StoreError;
 use crate::node::role::Leading;
+use crate::peers::Sighting;
 use crate::runtime::Instant;
 
 /// How long a leader may take. Shorter than its callers wait here, so that they are told what is known.
@@ -46,13 +48,18 @@ impl LeaderTime {
 }
 
 /// The answer to a ping.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Pong {
     pub(crate) role: PeerRole,
     pub(crate) readiness: Readiness,
     /// The peer's wall clock, as the time since 1970. Releases before 0.4.0 do not report it.
     pub(crate) wall_clock: Option<Duration>,
+    /// Releases before 0.5.0 do not report it.
+    pub(crate) reached: Option<Reached>,
 }
+
+/// The members that answer a node's pings.
+pub(crate) type Reached = BTreeMap<u64, Sighting>;
 
 /// Whether a node's readiness probes succeed. A node with a stalled disk still answers pings promptly.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -125,6 +132,14 @@ pub(crate) trait Forward: Send + Sync + 'static {
     fn ping(&self, _peer: u64) -> Answer<'_, Option<Pong>> {
         Box::pin(std::future::ready(None))
     }
+
+    /// See [`crate::peers::PeerTransport::sighting`].
+    fn sighting(&self, _peer: u64) -> Sighting {
+        Sighting::default()
+    }
+
+    /// See [`crate::peers::PeerTransport::adopt`].
+    fn adopt(&self, _peer: u64, _sighting: Sighting) {}
 
     /// Whether a message of more than one packet reaches a peer. One that is stuck delays no other request.
     fn probe_large(&self, _peer: u64) -> Answer<'_, bool> {

@@ -2,6 +2,10 @@
 //!
 //! A copy of a data directory has the node's id, cluster id and often its certificate. So before a node serves a new
 //! process, it calls the member's address and asks which process is there. This is the rule; the transport calls.
+//!
+//! One member's check is enough for all. Otherwise a stale DNS answer or a one-way firewall between two followers would
+//! leave them without a quorum when the leader stops. A copy cannot vouch for itself or for another copy, because
+//! sightings come only in answers to calls that this node has made.
 
 use super::identity::{Process, address_sum};
 use super::transport::Lane;
@@ -19,8 +23,10 @@ impl ProcessId {
 /// The processes that have called as one member.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Callers {
-    /// Last found at the member's address.
+    /// Last found at the member's address, by this node or by a member that has vouched for it.
     confirmed: Option<ProcessId>,
+    /// Admitted by another member. That report may be outdated, so it counts only once the process calls.
+    vouched: Option<ProcessId>,
     /// It has found itself at the member's address. That counts only while this node has never reached anyone there, as
     /// behind a firewall that blocks its outgoing connections.
     self_confirmed: Option<ProcessId>,
@@ -33,7 +39,10 @@ pub(super) struct Callers {
 
 impl Callers {
     /// A leader knows every address, so only a confirmed process may send it requests, such as to register its start.
-    pub(super) fn admits(self, process: ProcessId, lane: Lane) -> bool {
+    pub(super) fn admits(&mut self, process: ProcessId, lane: Lane) -> bool {
+        if self.vouched == Some(process) {
+            self.confirm(process);
+        }
         lane == Lane::Formation
             || self.confirmed == Some(process)
             || (self.moved == Some(process) && lane != Lane::Request)
@@ -45,13 +54,29 @@ impl Callers {
     /// Records which process was `found` at the member's `address`, when this node checked a `caller`.
     pub(super) fn record(&mut self, caller: Option<Process>, address: &str, found: Option<ProcessId>) {
         let has_moved = caller.is_none_or(|process| process.address_sum != address_sum(address));
-        if found.is_some() {
-            (self.confirmed, self.moved) = (found, None);
+        if let Some(found) = found {
+            self.confirm(found);
         } else if has_moved {
             self.moved = Some(ProcessId::of(caller));
         } else if caller.is_some_and(|process| process.has_found_itself) {
             self.self_confirmed = Some(ProcessId::of(caller));
         }
+    }
+
+    /// The process that this node vouches for.
+    pub(super) fn confirmed(&self) -> Option<u64> {
+        self.confirmed?.0
+    }
+
+    /// Records that another member has admitted a process. Returns whether that process is new to this node.
+    pub(super) fn vouch(&mut self, process: u64) -> bool {
+        let process = ProcessId(Some(process));
+        self.can_call_out = true;
+        self.confirmed != Some(process) && self.vouched.replace(process) != Some(process)
+    }
+
+    const fn confirm(&mut self, process: ProcessId) {
+        (self.confirmed, self.vouched, self.moved) = (Some(process), None, None);
     }
 }
 

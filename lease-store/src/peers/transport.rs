@@ -4,6 +4,7 @@
 
 use std::fmt;
 use std::future::Future;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -42,6 +43,23 @@ pub trait PeerTransport: Clone + Send + Sync + 'static {
 
     /// Sets a peer's address from the membership. It takes precedence over any earlier address.
     fn introduce(&self, _peer: u64, _address: &str) {}
+
+    /// Returns where this node last reached a peer, and which process it serves as that peer.
+    fn sighting(&self, _peer: u64) -> Sighting {
+        Sighting::default()
+    }
+
+    /// Uses another member's sighting of a peer that this node does not reach.
+    fn adopt(&self, _peer: u64, _sighting: Sighting) {}
+}
+
+/// What a node knows about a member that it reaches.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Sighting {
+    /// The admitted process. Releases before 0.4.0 have no process id.
+    pub(crate) process: Option<u64>,
+    /// The resolved address.
+    pub(crate) address: Option<SocketAddr>,
 }
 
 /// Serves the calls of peers.

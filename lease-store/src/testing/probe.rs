@@ -69,6 +69,13 @@ impl<R: Rt> Store<R> {
         self.parts().node.transfer_leader(to).await.is_ok()
     }
 
+    /// The voters that `member` does not reach, as far as this node knows.
+    #[must_use]
+    pub fn unreached_by(&self, member: u64) -> Vec<u64> {
+        let status = self.status();
+        self.parts().health.borrow().unreached_by(member, &status)
+    }
+
     /// What is wrong within the machine of this node, which checks itself.
     #[must_use]
     pub fn broken(&self) -> Option<String> {

@@ -22,6 +22,7 @@ mod deposed_leader;
 mod failover;
 mod faults;
 mod final_phase;
+mod follower_links;
 mod hash_locks;
 mod judge;
 mod keys;

@@ -15,7 +15,7 @@ use super::client::{lease_name, millis, owner_id, ttl_of};
 use super::note::{now, wait_until};
 use super::sick_node::{self, Sickness};
 use super::stage::{NODES, SimStore, Stage, address};
-use super::{copies, deposed_leader, failover, late_writes, recovery, rollback, wall_clock};
+use super::{copies, deposed_leader, failover, follower_links, late_writes, recovery, rollback, wall_clock};
 use crate::random::Random;
 
 /// Long enough for an election that is split a few times.
@@ -76,6 +76,10 @@ pub enum Scene {
     FollowerRolledBack,
     /// Two nodes hold elections while one of their wall clocks is wrong.
     WrongClock,
+    /// One follower has an outdated address for the other, and the leader stops.
+    StaleAddress,
+    /// One follower cannot call the other, and the leader stops.
+    OneWayLink,
 }
 
 pub(super) async fn act(scene: Scene, stage: &Stage) {
@@ -101,6 +105,8 @@ pub(super) async fn act(scene: Scene, stage: &Stage) {
         Scene::AllRolledBack => complete(stage, rollback::all_disks(stage)).await,
         Scene::LateVoter => complete(stage, rollback::late_voter(stage)).await,
         Scene::FollowerRolledBack => complete(stage, rollback::one_follower(stage)).await,
+        Scene::StaleAddress => complete(stage, follower_links::stale_address(stage)).await,
+        Scene::OneWayLink => complete(stage, follower_links::one_way(stage)).await,
         Scene::WrongClock => complete(stage, wall_clock::elections(stage)).await,
     }
 }

@@ -32,6 +32,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 const OWN_ADDRESS_WITHIN: Duration = Duration::from_millis(500);
 /// How often a node that has no leader yet calls its own address again.
 const OWN_ADDRESS_EVERY: Duration = Duration::from_secs(2);
+/// Time for the leader to ping a new process, and for the other members to learn of it from the leader.
+const ADMITTED_WITHIN: Duration = Duration::from_millis(400);
 
 /// Starts a node of a cluster, and returns once it serves: as leader, or with a leader that it knows. It waits for the
 /// others for as long as it takes.
@@ -253,13 +255,24 @@ impl<R: Rt> Bootstrap<R> {
             proposer: store.parts().proposer.clone(),
             controller: store.parts().controller.clone(),
             health: store.parts().health.clone(),
+            forward: Arc::clone(&store.parts().forward),
         });
         let ready = store.wait_until_serving(&self.missing).await;
-        store.or_shut_down(ready).await
+        let store = store.or_shut_down(ready).await?;
+        // A peer that is down must not keep this node from serving.
+        let _ = R::timeout(ADMITTED_WITHIN, store.wait_until_admitted()).await;
+        Ok(store)
     }
 }
 
 impl<R: Rt> Store<R> {
+    /// Waits until every peer has answered this process, because the leader may be stopped as soon as it is ready.
+    async fn wait_until_admitted(&self) {
+        while !self.parts().health.borrow().unreachable().is_empty() {
+            R::sleep(LOOK_EVERY).await;
+        }
+    }
+
     /// Waits until this node leads, or knows who does and is known to it.
     async fn wait_until_serving(&self, missing: &MissingPeers) -> Result<(), StartError> {
         let (mut role, mut say_at) = (self.role(), R::now() + SAY_EVERY);

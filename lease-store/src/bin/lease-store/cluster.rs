@@ -4,7 +4,9 @@ use std::fmt::Write as _;
 use std::str::FromStr;
 use std::time::Duration;
 
+use anyhow::{Context as _, ensure};
 use clap::{Args, Subcommand};
+use lease_store::{Rt as _, Tokio};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -13,6 +15,9 @@ use crate::duration;
 
 /// How long a node may say nothing. It answers within a dozen seconds, unless it was told to wait.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
+/// The same while waiting for a healthy cluster. A node gives up on its quorum sooner.
+const HEALTH_SILENCE_MAX: Duration = Duration::from_secs(5);
+const HEALTH_INTERVAL: Duration = Duration::from_millis(250);
 
 #[derive(Debug, Args)]
 pub(crate) struct ClusterArgs {
@@ -25,7 +30,13 @@ enum Action {
     /// Show the members, the leader and replication lag
     Status(Asked),
     /// Show the cluster id and each member's condition; fails unless the node serves with a quorum
-    Health(Asked),
+    Health {
+        /// Wait until the cluster is healthy, so that any one voter can stop; fail if that takes longer
+        #[arg(long, value_name = "TIME", value_parser = duration::parse)]
+        wait: Option<Duration>,
+        #[command(flatten)]
+        asked: Asked,
+    },
     /// Add a node started with --join; it is a learner until it has caught up
     Add {
         /// An unused node id and the node's peer address
@@ -122,6 +133,8 @@ struct Member {
     heard_ms_ago: Option<u64>,
     #[serde(default)]
     condition: String,
+    #[serde(default)]
+    cannot_reach: Vec<u64>,
     round_trip_ms: Option<f64>,
 }
 
@@ -136,7 +149,11 @@ pub(crate) async fn run(args: ClusterArgs) -> anyhow::Result<Shown> {
     let mut patience = SILENCE_MAX;
     let (asked, path, body) = match &args.action {
         Action::Status(asked) => (asked, "/v1/cluster", None),
-        Action::Health(asked) => (asked, "/v1/cluster/health", None),
+        Action::Health {
+            wait: Some(wait),
+            asked,
+        } => return wait_until_healthy(*wait, asked).await,
+        Action::Health { wait: None, asked } => (asked, "/v1/cluster/health", None),
         Action::Add { node, wait, asked } => {
             patience = patience.saturating_add(*wait);
             let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
@@ -158,13 +175,40 @@ pub(crate) async fn run(args: ClusterArgs) -> anyhow::Result<Shown> {
     Ok(Shown {
         output: if asked.json {
             format!("{answer:#}\n")
-        } else if matches!(args.action, Action::Health(_)) {
+        } else if matches!(args.action, Action::Health { .. }) {
             cluster.health_report()
         } else {
             cluster.table()
         },
         note: args.action.note(&cluster),
     })
+}
+
+async fn wait_until_healthy(within: Duration, asked: &Asked) -> anyhow::Result<Shown> {
+    let began = Tokio::now();
+    loop {
+        let checked = require_healthy(asked).await;
+        if checked.is_ok() || Tokio::now() - began >= within {
+            return checked.with_context(|| format!("the cluster is not healthy after {within:?}"));
+        }
+        tokio::time::sleep(HEALTH_INTERVAL).await;
+    }
+}
+
+async fn require_healthy(asked: &Asked) -> anyhow::Result<Shown> {
+    let response = asked
+        .admin
+        .request("/v1/cluster/health", None, HEALTH_SILENCE_MAX);
+    let answer: Value = response.await?.json().await?;
+    let cluster = Cluster::deserialize(&answer).map_err(|_| unexpected_response(&asked.admin.admin))?;
+    let report = cluster.health_report();
+    ensure!(cluster.health == "healthy", "{}", report.trim_end());
+    let output = if asked.json {
+        format!("{answer:#}\n")
+    } else {
+        report
+    };
+    Ok(Shown { output, note: None })
 }
 
 async fn raise_token_floor(token: u64, asked: &Asked) -> anyhow::Result<Shown> {
@@ -203,7 +247,7 @@ impl Action {
                 Some("the cluster is degraded; see `lease-store cluster health`".to_owned())
             }
             Self::Status(_)
-            | Self::Health(_)
+            | Self::Health { .. }
             | Self::Add { .. }
             | Self::Transfer { .. }
             | Self::RaiseTokenFloor { .. } => None,
@@ -235,6 +279,9 @@ impl Cluster {
                 "node {node} ({role}): {condition}{}",
                 round_trip.unwrap_or_default()
             );
+            for other in &member.cannot_reach {
+                let _ = writeln!(text, "  cannot reach node {other}");
+            }
         }
         if self
             .members

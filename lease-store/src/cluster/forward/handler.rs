@@ -1,5 +1,6 @@
 //! The leader's side of forwarded requests.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,7 +11,7 @@ use super::wire_members::encode_attempt;
 use crate::cluster::members::ControllerHandle;
 use crate::disk::crash_point::CrashPoint;
 use crate::node::error::StoreError;
-use crate::node::forward::{Barrier, Forwarded, LeaderTime, Outcomes};
+use crate::node::forward::{Barrier, Forward, Forwarded, LeaderTime, Outcomes};
 use crate::node::health::SharedHealth;
 use crate::node::proposer::{Origin, ProposerHandle};
 use crate::node::replica::Node;
@@ -25,6 +26,7 @@ pub(crate) struct RequestHandler<R: Rt> {
     pub(crate) proposer: ProposerHandle<R::Instant>,
     pub(crate) controller: ControllerHandle,
     pub(crate) health: SharedHealth<R::Instant>,
+    pub(crate) forward: Arc<dyn Forward>,
 }
 
 impl<R: Rt> RequestHandler<R> {
@@ -33,11 +35,7 @@ impl<R: Rt> RequestHandler<R> {
         let request = Request::decode(request)
             .inspect_err(|error| tracing::warn!(%error, "peer sent a malformed request"));
         Some(match request.ok()? {
-            Request::Ping => encode_pong(
-                self.leader_state(),
-                self.health.borrow().readiness,
-                unix_time::<R>(),
-            ),
+            Request::Ping => self.pong(),
             Request::Submit(commands) => encode_outcomes(&self.submit(commands).await),
             Request::ChangeMembers(change) => {
                 encode_attempt(&self.controller.change(change, Origin::Peer).await)
@@ -57,6 +55,16 @@ impl<R: Rt> RequestHandler<R> {
         let outcomes = self.proposer.propose_for_peer::<R>(commands, role).await;
         CrashPoint::ForwardedApplied.pass();
         outcomes
+    }
+
+    fn pong(&self) -> Bytes {
+        let leader = self.leader_state();
+        let health = self.health.borrow();
+        let reached = health
+            .reached()
+            .map(|peer| (peer, self.forward.sighting(peer)))
+            .collect();
+        encode_pong(leader, health.readiness, unix_time::<R>(), &reached)
     }
 
     /// This node's time and the age of its contact with a quorum, if it leads and is not stalled.

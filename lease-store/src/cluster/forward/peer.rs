@@ -8,7 +8,7 @@ use crate::node::error::StoreError;
 use crate::node::forward::{
     Answer, Attempt, Barrier, Change, FORWARD_TIMEOUT, Forward, Forwarded, Outcomes, Pong,
 };
-use crate::peers::{Kind, Lane, PeerError, PeerTransport, Refusal};
+use crate::peers::{Kind, Lane, PeerError, PeerTransport, Refusal, Sighting};
 
 /// Fills an Ethernet frame. Every release ignores the body of a formation probe.
 const PADDING: &[u8] = &[0; 2_048];
@@ -76,6 +76,14 @@ impl<T: PeerTransport> Forward for OverPeers<T> {
 
     fn ping(&self, peer: u64) -> Answer<'_, Option<Pong>> {
         Box::pin(async move { decode_pong(self.call(peer, Request::Ping).await.ok()?).ok() })
+    }
+
+    fn sighting(&self, peer: u64) -> Sighting {
+        self.0.sighting(peer)
+    }
+
+    fn adopt(&self, peer: u64, sighting: Sighting) {
+        self.0.adopt(peer, sighting);
     }
 
     fn probe_large(&self, peer: u64) -> Answer<'_, bool> {

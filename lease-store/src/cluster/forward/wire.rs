@@ -14,7 +14,10 @@ use thiserror::Error;
 
 use super::wire_members::{put_change, take_change};
 use crate::node::error::StoreError;
-use crate::node::forward::{Barrier, Change, Forwarded, LeaderTime, Outcomes, PeerRole, Pong, Readiness};
+use crate::node::forward::{
+    Barrier, Change, Forwarded, LeaderTime, Outcomes, PeerRole, Pong, Reached, Readiness,
+};
+use crate::peers::Sighting;
 
 /// The format of these messages.
 const FORMAT: u8 = 1;
@@ -142,11 +145,12 @@ pub(super) fn decode_outcomes(bytes: Bytes, asked: usize) -> Result<Outcomes, Ma
 }
 
 /// The answer to [`PING`]: the leader's time and the milliseconds since its last contact with a quorum, or zeros;
-/// then the readiness and the wall clock. A release ignores the trailing fields that it does not know.
+/// then the readiness, the wall clock and the members reached. A release ignores trailing fields that it does not know.
 pub(super) fn encode_pong(
     leader: Option<(LeaderTime, Duration)>,
     readiness: Readiness,
     wall_clock: Duration,
+    reached: &Reached,
 ) -> Bytes {
     let (time, quorum_age) = leader.unzip();
     let mut out = BytesMut::from(PING);
@@ -157,6 +161,7 @@ pub(super) fn encode_pong(
         Readiness::Failing => NOT_READY,
     });
     out.put_u64_le(u64::try_from(wall_clock.as_millis()).unwrap_or(u64::MAX));
+    put_reached(&mut out, reached);
     out.freeze()
 }
 
@@ -167,6 +172,7 @@ pub(super) fn decode_pong(bytes: Bytes) -> Result<Pong, Malformed> {
             role: PeerRole::OlderRelease,
             readiness: Readiness::Ready,
             wall_clock: None,
+            reached: None,
         });
     }
     let time = take_time(&mut bytes)?;
@@ -178,7 +184,36 @@ pub(super) fn decode_pong(bytes: Bytes) -> Result<Pong, Malformed> {
             Ok(_) | Err(_) => Readiness::Ready,
         },
         wall_clock: bytes.try_get_u64_le().ok().map(Duration::from_millis),
+        reached: bytes
+            .has_remaining()
+            .then(|| take_reached(&mut bytes))
+            .transpose()?,
     })
+}
+
+/// A count, and for each member its id, its process or zero, and its address as text, which may be empty.
+fn put_reached(out: &mut BytesMut, reached: &Reached) {
+    out.put_u8(u8::try_from(reached.len()).unwrap_or(u8::MAX));
+    for (node, sighting) in reached {
+        out.put_u64_le(*node);
+        out.put_u64_le(sighting.process.unwrap_or(0));
+        let address = sighting.address.map(|address| address.to_string());
+        put_bytes(out, address.unwrap_or_default().as_bytes());
+    }
+}
+
+fn take_reached(bytes: &mut Bytes) -> Result<Reached, Malformed> {
+    let mut reached = Reached::new();
+    for _ in 0..bytes.try_get_u8().map_err(|_| Malformed)? {
+        let node = bytes.try_get_u64_le().map_err(|_| Malformed)?;
+        let process = bytes.try_get_u64_le().map_err(|_| Malformed)?;
+        let sighting = Sighting {
+            process: (process != 0).then_some(process),
+            address: String::from_utf8_lossy(&take_bytes(bytes)?).parse().ok(),
+        };
+        reached.insert(node, sighting);
+    }
+    Ok(reached)
 }
 
 /// No leader has term zero, which stands for `None`.

@@ -12,7 +12,10 @@ use super::wire::{
 };
 use super::wire_members::{decode_attempt, encode_attempt};
 use crate::node::error::StoreError;
-use crate::node::forward::{Attempt, Barrier, Change, Forwarded, LeaderTime, PeerRole, Pong, Readiness};
+use crate::node::forward::{
+    Attempt, Barrier, Change, Forwarded, LeaderTime, PeerRole, Pong, Reached, Readiness,
+};
+use crate::peers::Sighting;
 use crate::tests::recorded::recorded;
 
 const LEADER_TIME: LeaderTime = LeaderTime {
@@ -27,6 +30,7 @@ fn a_ping_is_an_empty_submission_that_older_releases_answer_without_a_time() {
         role: PeerRole::OlderRelease,
         readiness: Readiness::Ready,
         wall_clock: None,
+        reached: None,
     };
     assert_eq!(decode_pong(encode_outcomes(&Vec::new())), Ok(older));
 }
@@ -43,19 +47,45 @@ fn a_pong_extends_those_of_earlier_releases() {
             role,
             readiness,
             wall_clock,
+            reached: None,
         })
     };
     for (readiness, byte) in [(Readiness::Ready, 0), (Readiness::Failing, 1)] {
-        let whole = encode_pong(Some((time, quorum_age)), readiness, clock);
+        let whole = encode_pong(Some((time, quorum_age)), readiness, clock, &Reached::new());
         let released = recorded("sent/forward-pong", &whole[..22]);
-        assert_eq!(whole, [&released[..], &[byte, 2, 1, 0, 0, 0, 0, 0, 0]].concat());
+        assert_eq!(
+            whole,
+            [&released[..], &[byte, 2, 1, 0, 0, 0, 0, 0, 0, 0]].concat()
+        );
         assert!(decode_pong(whole.slice(..10)).is_err());
         assert_eq!(decode_pong(released.into()), pong(Readiness::Ready, None));
         assert_eq!(decode_pong(whole.slice(..23)), pong(readiness, None));
-        assert_eq!(decode_pong(whole), pong(readiness, Some(clock)));
+        assert_eq!(decode_pong(whole.slice(..31)), pong(readiness, Some(clock)));
     }
-    let follower = decode_pong(encode_pong(None, Readiness::Ready, clock));
+    let follower = decode_pong(encode_pong(None, Readiness::Ready, clock, &Reached::new()));
     assert_eq!(follower.unwrap().role, PeerRole::NotServing);
+}
+
+#[test]
+fn a_pong_ends_with_the_members_reached() {
+    let sighting = Sighting {
+        process: Some(7),
+        address: Some(([127, 0, 0, 2], 7422).into()),
+    };
+    let reached = Reached::from([(2, sighting), (3, Sighting::default())]);
+    let whole = encode_pong(None, Readiness::Ready, Duration::ZERO, &reached);
+    let expected: [&[u8]; 6] = [
+        &[2],
+        &2_u64.to_le_bytes(),
+        &7_u64.to_le_bytes(),
+        b"\x0e\x00\x00\x00127.0.0.2:7422",
+        &3_u64.to_le_bytes(),
+        &[0; 12],
+    ];
+    assert_eq!(whole.slice(31..), expected.concat());
+    assert!((32..whole.len()).all(|end| decode_pong(whole.slice(..end)).is_err()));
+    let extended = [&whole[..], b"later"].concat();
+    assert_eq!(decode_pong(extended.into()).unwrap().reached, Some(reached));
 }
 
 #[test]

@@ -14,6 +14,7 @@
 //! [`Health`] is the pure record, and [`Prober`] keeps it current.
 
 mod prober;
+mod reach;
 #[cfg(test)]
 mod tests;
 
@@ -81,7 +82,7 @@ enum Sickness {
 }
 
 /// What the pings to one peer have shown.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 struct Link {
     votes: bool,
     window: Window,
@@ -95,6 +96,8 @@ struct Link {
     small_answers: u32,
     /// The rounds since then.
     large_answer_age: u32,
+    /// The members that it reaches, if it has said so.
+    reached: Option<Vec<u64>>,
 }
 
 impl Link {
@@ -251,6 +254,7 @@ impl<I: Instant> Health<I> {
                 serves: 0,
                 small_answers: 0,
                 large_answer_age: 0,
+                reached: None,
                 readiness: Readiness::Ready,
             });
             link.votes = votes;
@@ -298,13 +302,17 @@ impl<I: Instant> Health<I> {
     }
 
     /// Records an answer, however late it is.
-    fn note_answer(&mut self, peer: u64, pong: Pong, round_trip: Duration) {
+    fn note_answer(&mut self, peer: u64, pong: &Pong, round_trip: Duration) {
         let round_trip_max = self.round_trip_max();
         let Some(link) = self.links.get_mut(&peer) else {
             return;
         };
         (link.unanswered, link.round_trip) = (0, Some(round_trip));
         link.readiness = pong.readiness;
+        link.reached = pong
+            .reached
+            .as_ref()
+            .map(|reached| reached.keys().copied().collect());
         link.serves = match pong.role {
             PeerRole::Leader { quorum_age, .. } if quorum_age < round_trip_max => SLOW_QUORUM_ANSWERS,
             PeerRole::Leader { .. } => link.serves.saturating_sub(1),

@@ -10,7 +10,7 @@ use futures_util::stream::FuturesUnordered;
 use tokio::sync::watch;
 
 use super::{Health, SharedHealth};
-use crate::node::forward::Forward;
+use crate::node::forward::{Forward, Pong};
 use crate::node::replica::Node;
 use crate::node::role::Role;
 use crate::node::wall_clocks::WallClocks;
@@ -65,6 +65,8 @@ impl<R: Rt> Prober<R> {
         let lost_for = self.health.borrow().quorum_lost_for(status.quorum_heard_ago);
         let leads = status.leader == Some(status.node);
         self.node.report_lost_quorum(lost_for.filter(|_| leads));
+        self.node
+            .report_dependent_voters(self.health.borrow().dependent_voters());
         peers.into_keys().collect()
     }
 
@@ -72,7 +74,7 @@ impl<R: Rt> Prober<R> {
         let (sent_at, within) = (R::now(), self.health.borrow().round_trip_max());
         let mut ping = self.forward.ping(peer);
         let in_time = R::timeout(within, &mut ping).await.ok();
-        self.record(|health| match in_time.flatten() {
+        self.record(|health| match in_time.as_ref().and_then(Option::as_ref) {
             Some(_) => health.note_hit(peer),
             None => health.note_miss(peer),
         });
@@ -82,7 +84,16 @@ impl<R: Rt> Prober<R> {
         };
         if let Some(pong) = answer {
             self.wall_clocks.record(peer, pong.wall_clock);
-            self.record(|health| health.note_answer(peer, pong, R::now() - sent_at));
+            self.record(|health| health.note_answer(peer, &pong, R::now() - sent_at));
+            self.adopt_sightings(&pong);
+        }
+    }
+
+    fn adopt_sightings(&self, pong: &Pong) {
+        for (&member, &sighting) in pong.reached.iter().flatten() {
+            if self.health.borrow().is_missing(member) {
+                self.forward.adopt(member, sighting);
+            }
         }
     }
 

@@ -78,10 +78,11 @@ impl Follower {
             }
             self.health.note_answer(
                 peer,
-                Pong {
+                &Pong {
                     role,
                     readiness,
                     wall_clock: None,
+                    reached: None,
                 },
                 round_trip,
             );

@@ -84,7 +84,7 @@ impl TcpPeers {
         }
     }
 
-    fn with_peer<T>(&self, node: u64, access: impl FnOnce(&mut Peer) -> T) -> Option<T> {
+    pub(super) fn with_peer<T>(&self, node: u64, access: impl FnOnce(&mut Peer) -> T) -> Option<T> {
         Some(access(self.peers().as_mut()?.get_mut(&node)?))
     }
 

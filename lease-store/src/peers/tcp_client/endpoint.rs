@@ -1,8 +1,9 @@
-//! Connects to a `host:port`, using the last good addresses while DNS is slow or failing.
+//! Connects to a `host:port`, using the last good addresses while DNS is slow or failing, and another member's
+//! address while DNS is stale.
 
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
@@ -27,8 +28,27 @@ const REDIAL_AFTER: Duration = Duration::from_millis(200);
 pub(super) struct Endpoint {
     pub(super) address: String,
     resolver: Resolver,
-    last_good: Mutex<Option<SocketAddr>>,
+    known: Mutex<Known>,
     _stop_refreshing: oneshot::Sender<()>,
+}
+
+/// The addresses that DNS may not list.
+#[derive(Debug, Clone, Copy, Default)]
+struct Known {
+    last_good: Option<SocketAddr>,
+    /// Where another member reaches the peer, until an attempt there fails.
+    suggested: Option<SocketAddr>,
+}
+
+impl Known {
+    /// An abandoned address takes a second to fail, which is too long for an election, so the likeliest comes first.
+    fn order(self, mut resolved: Vec<SocketAddr>) -> Vec<SocketAddr> {
+        // First while DNS still lists it, otherwise last.
+        resolved.sort_by_key(|address| Some(*address) != self.last_good);
+        resolved.extend(self.last_good.filter(|address| !resolved.contains(address)));
+        resolved.retain(|address| Some(*address) != self.suggested);
+        self.suggested.into_iter().chain(resolved).collect()
+    }
 }
 
 impl Endpoint {
@@ -43,7 +63,7 @@ impl Endpoint {
         Arc::new(Self {
             address: address.to_owned(),
             resolver,
-            last_good: Mutex::default(),
+            known: Mutex::default(),
             _stop_refreshing: stop,
         })
     }
@@ -51,17 +71,32 @@ impl Endpoint {
     /// The addresses to try, in order.
     pub(super) async fn candidates(&self) -> Vec<SocketAddr> {
         let resolved = self.resolver.resolve(REFRESH_WITHIN, FIRST_LOOKUP_WITHIN).await;
-        let mut candidates = resolved.unwrap_or_default();
-        let last_good = *self.last_good.lock().unwrap_or_else(PoisonError::into_inner);
-        // First while DNS still lists it, otherwise last.
-        candidates.sort_by_key(|address| Some(*address) != last_good);
-        candidates.extend(last_good.filter(|address| !candidates.contains(address)));
-        candidates
+        self.known().order(resolved.unwrap_or_default())
+    }
+
+    pub(super) fn last_good(&self) -> Option<SocketAddr> {
+        self.known().last_good
     }
 
     /// Records that the right peer completed a handshake at `address`.
     pub(super) fn confirm(&self, address: SocketAddr) {
-        *self.last_good.lock().unwrap_or_else(PoisonError::into_inner) = Some(address);
+        self.known().last_good = Some(address);
+    }
+
+    /// Records that an attempt at `address` failed.
+    pub(super) fn reject(&self, address: SocketAddr) {
+        self.known().suggested.take_if(|suggested| *suggested == address);
+    }
+
+    /// Records how another member resolves the host name. An IP address in the membership is never overridden.
+    pub(super) fn suggest(&self, address: SocketAddr) {
+        if self.address.parse::<SocketAddr>().is_err() {
+            self.known().suggested = Some(address);
+        }
+    }
+
+    fn known(&self) -> MutexGuard<'_, Known> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -97,6 +132,21 @@ mod tests {
     async fn answer_after((number, delay_ms): (usize, u64)) -> usize {
         Tokio::sleep(Duration::from_millis(delay_ms)).await;
         number
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_suggested_address_precedes_those_of_a_host_name_only() {
+        let [stale, current] = [1, 2].map(|host| SocketAddr::from(([127, 0, 0, host], 7422)));
+        let known = Known {
+            last_good: Some(stale),
+            suggested: Some(current),
+        };
+        for resolved in [vec![], vec![stale], vec![stale, current]] {
+            assert_eq!(known.order(resolved), [current, stale]);
+        }
+        let literal = Endpoint::new(1, &stale.to_string());
+        literal.suggest(current);
+        assert_eq!(literal.candidates().await, [stale]);
     }
 
     #[tokio::test(start_paused = true)]

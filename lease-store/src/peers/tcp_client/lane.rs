@@ -115,6 +115,7 @@ impl LaneTask {
                 Err(error) if matches!(failure, NotSent::Unreachable { .. }) => failure = error,
                 Err(_) => {}
             }
+            endpoint.reject(address);
         }
         Err(failure)
     }

@@ -24,7 +24,7 @@ use self::slow_link::SlowLink;
 use self::ticket::{Call, Ticket};
 use super::callers::{Callers, ProcessId};
 use super::identity::PeerIdentity;
-use super::transport::{Kind, Lane, NotSent, PeerError, PeerTransport};
+use super::transport::{Kind, Lane, NotSent, PeerError, PeerTransport, Sighting};
 use crate::runtime::{AsyncRuntime, Rt, Tokio};
 
 /// Calls that wait for one lane at the most. Raft has one or two under way; forwarded requests come in batches.
@@ -184,6 +184,28 @@ impl PeerTransport for TcpPeers {
                 Err(PeerError::NoAnswer { to, within })
             }
         }
+    }
+
+    fn sighting(&self, peer: u64) -> Sighting {
+        let sighting = self.with_peer(peer, |peer| Sighting {
+            process: peer.callers.confirmed(),
+            address: peer.member.as_ref().and_then(|endpoint| endpoint.last_good()),
+        });
+        sighting.unwrap_or_default()
+    }
+
+    fn adopt(&self, peer: u64, sighting: Sighting) {
+        self.with_peer(peer, |peer| {
+            if let Some((endpoint, address)) = peer.member.as_ref().zip(sighting.address) {
+                endpoint.suggest(address);
+            }
+            if sighting
+                .process
+                .is_some_and(|process| peer.callers.vouch(process))
+            {
+                peer.restarted.notify_waiters();
+            }
+        });
     }
 
     fn introduce(&self, peer: u64, address: &str) {

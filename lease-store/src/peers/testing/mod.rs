@@ -8,7 +8,7 @@
 
 mod process;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
@@ -20,7 +20,7 @@ use tokio::sync::oneshot;
 
 use self::process::NodeProcess;
 use super::identity::PeerIdentity;
-use super::transport::{Kind, Lane, NotSent, PeerError, PeerHandler, PeerTransport, Refusal};
+use super::transport::{Kind, Lane, NotSent, PeerError, PeerHandler, PeerTransport, Refusal, Sighting};
 use crate::runtime::{Instant, Rt};
 
 /// The process that messages travel in under a simulation: the wires belong to no node. Node ids start at 1.
@@ -100,6 +100,8 @@ struct Shared<I> {
     held_until: BTreeMap<u64, I>,
     /// The longest call that passes from one node to another.
     call_bytes_max: BTreeMap<(u64, u64), usize>,
+    /// Pairs of hosts of which the first resolves the name of the second to an abandoned address.
+    stale: BTreeSet<(u64, u64)>,
     carried: u64,
     lost: u64,
     /// Calls that each node has answered well, by kind.
@@ -133,6 +135,7 @@ impl<R: Rt> MemoryNet<R> {
             ways: BTreeMap::new(),
             held_until: BTreeMap::new(),
             call_bytes_max: BTreeMap::new(),
+            stale: BTreeSet::new(),
             carried: 0,
             lost: 0,
             served: BTreeMap::new(),
@@ -287,7 +290,7 @@ impl<R: Rt> MemoryNet<R> {
     ) -> Option<Result<Bytes, PeerError>> {
         let (from, host) = (caller.host(), self.route(&caller, to));
         let bytes_max = self.lock().call_bytes_max.get(&(from, host)).copied();
-        if bytes_max.is_some_and(|max| body.len() > max) {
+        if bytes_max.is_some_and(|max| body.len() > max) || !self.knows_address(from, host) {
             return None;
         }
         self.pass((from, host, lane, Leg::Call)).await?;
@@ -418,6 +421,14 @@ impl<R: Rt> PeerTransport for MemoryTransport<R> {
             Ok(Err(_)) => Err(PeerError::Broken { to }),
             Err(_) => Err(PeerError::NoAnswer { to, within }),
         }
+    }
+
+    fn sighting(&self, peer: u64) -> Sighting {
+        self.process.sighting(peer)
+    }
+
+    fn adopt(&self, peer: u64, sighting: Sighting) {
+        self.process.adopt(peer, sighting);
     }
 
     fn introduce(&self, peer: u64, address: &str) {

@@ -1,8 +1,10 @@
 //! The processes on the in-memory network, and how they apply the [admission rule](crate::peers::callers).
 //!
-//! Members never move, so a recorded address always leads to the host with the member's id.
+//! A recorded address is a name for the host with the member's id. Like a pod, each process has a new IP address, which
+//! a [stale cache](MemoryNet::hide_address) can hide.
 
 use std::collections::BTreeMap;
+use std::net::{Ipv6Addr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -11,7 +13,7 @@ use tokio::sync::Semaphore;
 use super::{Leg, MemoryNet, WIRES};
 use crate::peers::callers::{Callers, ProcessId, admits_unlisted};
 use crate::peers::identity::PeerIdentity;
-use crate::peers::transport::Lane;
+use crate::peers::transport::{Lane, Sighting};
 use crate::runtime::Rt;
 
 /// The time limit of a handshake over TCP.
@@ -29,6 +31,8 @@ struct State {
     /// The members' recorded addresses.
     addresses: BTreeMap<u64, String>,
     callers: BTreeMap<u64, Callers>,
+    /// The IP addresses that other members have reported.
+    suggested: BTreeMap<u64, SocketAddr>,
     /// By calling process and lane. Calls wait in order behind a check, and fail with it.
     connections: BTreeMap<(u64, Lane), Arc<Semaphore>>,
     /// How often this process was refused.
@@ -63,6 +67,23 @@ impl NodeProcess {
         self.lock().callers.entry(node).or_default();
     }
 
+    pub(super) fn sighting(&self, node: u64) -> Sighting {
+        let process = self.with_callers(node, |callers| callers.confirmed());
+        Sighting {
+            process,
+            address: process.map(ip_address),
+        }
+    }
+
+    pub(super) fn adopt(&self, node: u64, sighting: Sighting) {
+        if let Some(address) = sighting.address {
+            self.lock().suggested.insert(node, address);
+        }
+        if let Some(process) = sighting.process {
+            self.with_callers(node, |callers| callers.vouch(process));
+        }
+    }
+
     fn with_callers<T>(&self, node: u64, access: impl FnOnce(&mut Callers) -> T) -> T {
         access(self.lock().callers.entry(node).or_default())
     }
@@ -79,7 +100,33 @@ impl NodeProcess {
     }
 }
 
+fn ip_address(process: u64) -> SocketAddr {
+    (Ipv6Addr::from_bits(process.into()), 0).into()
+}
+
 impl<R: Rt> MemoryNet<R> {
+    /// Makes `from` resolve the name of `to` to an address at which nothing answers.
+    pub fn hide_address(&self, from: u64, to: u64) {
+        self.lock().stale.insert((from, to));
+    }
+
+    /// Ends [`MemoryNet::hide_address`].
+    pub fn reveal_address(&self, from: u64, to: u64) {
+        self.lock().stale.remove(&(from, to));
+    }
+
+    /// Whether host `from` has the current IP address of `to`, from DNS or from another member.
+    pub(super) fn knows_address(&self, from: u64, to: u64) -> bool {
+        let shared = self.lock();
+        if !shared.stale.contains(&(from, to)) {
+            return true;
+        }
+        let ends = shared.processes.get(&from).zip(shared.processes.get(&to));
+        ends.is_some_and(|(caller, called)| {
+            caller.lock().suggested.get(&to) == Some(&ip_address(called.identity.process().id))
+        })
+    }
+
     /// The same network for copies of nodes. The copy of node `n` runs on host `site + n`.
     #[must_use]
     pub fn at_site(&self, site: u64) -> Self {
@@ -145,6 +192,7 @@ impl<R: Rt> MemoryNet<R> {
     async fn find(&self, from: u64, to: u64) -> Option<ProcessId> {
         let (net, deadline) = (self.clone(), R::now() + IDENTIFY_WITHIN);
         let exchange = R::spawn_on(WIRES, async move {
+            net.knows_address(from, to).then_some(())?;
             net.pass((from, to, Lane::Formation, Leg::Call)).await?;
             let found = net.identify(from, to).await;
             net.pass((to, from, Lane::Formation, Leg::Answer)).await?;

@@ -1,6 +1,7 @@
 //! Which processes node 2 serves as node 1.
 
 use super::*;
+use crate::peers::Sighting;
 use crate::peers::handshake::Caller;
 
 const ANY_PORT: ([u8; 4], u16) = ([127, 0, 0, 1], 0);
@@ -153,4 +154,37 @@ async fn an_unlisted_caller_may_replicate_only_if_it_has_found_itself_where_that
     peers_of(&newcomer, &[(1, &address)]).find_original().await;
     assert_eq!(served(member(1), &address, &server).await, (false, true));
     assert_eq!(served(newcomer, &address, &server).await, (true, true));
+}
+
+#[tokio::test]
+async fn a_process_that_another_member_has_admitted_is_served_and_its_copy_is_not() {
+    let original = member(1);
+    let (recorded, stop) = serve(original.clone(), &[]).await;
+    let witness = peers_of(&member(3), &[(1, &recorded)]);
+    let call = Caller {
+        from: 1,
+        lane: Lane::Request,
+        version: 1,
+        process: Some(original.process()),
+    };
+    assert!(witness.admits(call).await);
+    // Node 2 finds nobody at the address.
+    stop.send_replace(());
+    stop.closed().await;
+    let own = member(2);
+    let peers = peers_of(&own, &[(1, &recorded)]);
+    let (server, _server) = serve_at(ANY_PORT.into(), own, peers.clone()).await;
+    assert_eq!(served(original.clone(), &recorded, &server).await, (false, false));
+
+    peers.adopt(1, witness.sighting(1));
+    assert_eq!(served(member(1), &recorded, &server).await, (false, false));
+    assert_eq!(served(original.clone(), &recorded, &server).await, (true, true));
+
+    let outdated = Sighting {
+        process: Some(member(1).process().id),
+        address: None,
+    };
+    peers.adopt(1, outdated);
+    assert_eq!(served(original, &recorded, &server).await, (true, true));
+    assert_eq!(peers.sighting(1), witness.sighting(1));
 }

@@ -13,10 +13,10 @@ mod status;
 mod storage;
 mod transfer;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 
 use bytes::Bytes;
 use lease_core::Timestamp;
@@ -74,6 +74,7 @@ struct Shared<R: Rt, A: Applier> {
     gate: WorkGate,
     droppable: Droppable,
     suspicion: Suspicion,
+    dependent_voters: Mutex<BTreeSet<u64>>,
     stopping: AtomicBool,
     /// Set right after the start: `None` if the node has no peers.
     peers: OnceLock<Option<CommitNotices>>,
@@ -168,6 +169,7 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
                 gate,
                 droppable,
                 suspicion: Suspicion::default(),
+                dependent_voters: Mutex::default(),
                 stopping: AtomicBool::new(false),
                 peers: OnceLock::new(),
                 is_muted: OnceLock::new(),

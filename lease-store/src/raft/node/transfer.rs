@@ -1,5 +1,7 @@
 //! Handing the leadership over to a member that can take it.
 
+use std::collections::BTreeSet;
+use std::sync::{MutexGuard, PoisonError};
 use std::time::Duration;
 
 use thiserror::Error;
@@ -61,9 +63,20 @@ impl TransferError {
 }
 
 impl<R: Rt, A: Applier> RaftNode<R, A> {
-    /// Hands the leadership to the voting member that lacks least, if this node leads, and waits until that one leads or
-    /// `within` is over. Answers with the new leader; `None` if this node does not lead, nobody can take over, or nobody
-    /// has in time.
+    /// Reports the voters that would reach no quorum without this node.
+    pub(crate) fn report_dependent_voters(&self, voters: BTreeSet<u64>) {
+        *self.dependent_voters() = voters;
+    }
+
+    fn dependent_voters(&self) -> MutexGuard<'_, BTreeSet<u64>> {
+        self.shared
+            .dependent_voters
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Transfers leadership, preferring a voter that reaches a quorum without this node, and then the longest log.
+    /// Returns the new leader, or `None` if this node does not lead or no other has taken over `within` that time.
     ///
     /// # Cancel safety
     /// Cancel safe: the request was made, or was not.
@@ -76,7 +89,9 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
             Some((voter, member.progress?))
         });
         let there = progress.filter(|(_, progress)| progress.heard_ago.is_some_and(|ago| ago <= SILENT_MAX));
-        let (to, _) = there.max_by_key(|(_, progress)| next(progress.matched_index))?;
+        let is_independent = |voter: &u64| !self.dependent_voters().contains(voter);
+        let (to, _) =
+            there.max_by_key(|(voter, progress)| (is_independent(voter), next(progress.matched_index)))?;
         if let Err(error) = self.transfer_leader(to).await {
             tracing::debug!(%error, to, "leadership transfer failed");
             return None;

@@ -38,6 +38,8 @@ struct Member {
     /// How long ago the leader sent the last thing that it has answered.
     heard_ms_ago: Option<u64>,
     condition: Condition,
+    /// The voters that do not answer its pings.
+    cannot_reach: Vec<u64>,
     /// The latest round trip from this node to a reachable peer.
     round_trip_ms: Option<f64>,
 }
@@ -45,8 +47,9 @@ struct Member {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 enum Verdict {
+    /// Any one voter can stop, unless it is the only one.
     Healthy,
-    /// This node serves, but a member is slow or unreachable, or there are only two voters.
+    /// This node serves, but a member is slow, is unreachable or cannot reach a voter, or there are only two voters.
     Degraded,
     /// This node is not ready.
     Unavailable,
@@ -94,10 +97,11 @@ impl Cluster {
             .collect();
         // Who serves, not who was elected a moment ago.
         let leader = store.confirmed_leader();
+        let is_well = |member: &Member| member.condition == Condition::Up && member.cannot_reach.is_empty();
         let health = match leader {
             None => Verdict::Unavailable,
             Some(_) if status.quorum_members().count() == 2 => Verdict::Degraded,
-            Some(_) if members.iter().all(|member| member.condition == Condition::Up) => Verdict::Healthy,
+            Some(_) if members.iter().all(is_well) => Verdict::Healthy,
             Some(_) => Verdict::Degraded,
         };
         Self {
@@ -161,6 +165,7 @@ fn member(status: &MemberStatus, own: &NodeStatus, store: &LeaseStore) -> Member
             true => Condition::Up,
             false => health.condition(status.node),
         },
+        cannot_reach: health.unreached_by(status.node, own),
         round_trip_ms: health
             .round_trip(status.node)
             .map(|time| time.as_micros() as f64 / 1_000.0),

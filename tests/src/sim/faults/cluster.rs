@@ -155,6 +155,36 @@ impl One {
         self.stage.net().mend(other, node);
     }
 
+    pub(super) async fn stale_address(&mut self) {
+        let (stale, moved) = self.pair();
+        self.stage.net().hide_address(stale, moved);
+        self.stage.crash(moved);
+        self.stage.start(moved);
+        self.last(1_000, 4_000).await;
+        self.stage.net().reveal_address(stale, moved);
+    }
+
+    pub(super) async fn one_way_calls(&mut self) {
+        let (from, to) = self.pair();
+        let restarted = *self.random.choose(&[from, to]);
+        self.stage.net().refuse(from, to);
+        self.stage.crash(restarted);
+        self.stage.start(restarted);
+        self.last(1_000, 4_000).await;
+        self.stage.net().mend(from, to);
+    }
+
+    /// Two different nodes, if there are that many.
+    fn pair(&mut self) -> (u64, u64) {
+        let node = self.stage.some_node(&mut self.random);
+        let mut others = self.stage.ids();
+        others.retain(|other| *other != node);
+        match others.is_empty() {
+            true => (node, node),
+            false => (node, *self.random.choose(&others)),
+        }
+    }
+
     /// If a quorum is refused, it elects a new leader while the old one still holds openraft's leader lease.
     pub(super) async fn reset_links(&mut self) {
         let node = self.node();

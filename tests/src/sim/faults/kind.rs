@@ -27,6 +27,10 @@ pub enum Fault {
     CutOneWay,
     /// Two nodes are cut off from each other.
     CutPair,
+    /// A node restarts on an address that another node's DNS cache hides.
+    StaleAddress,
+    /// One node cannot call another but still answers it, and one of them restarts.
+    OneWayCalls,
     /// A live node's connections are reset, and some nodes cannot reconnect to it.
     ResetLinks,
     /// Messages between nodes are delayed and reordered.
@@ -98,6 +102,8 @@ impl Fault {
             | Self::Copies
             | Self::CutOneWay
             | Self::CutPair
+            | Self::StaleAddress
+            | Self::OneWayCalls
             | Self::ResetLinks
             | Self::SlowLinks
             | Self::LossyLinks

@@ -125,6 +125,8 @@ impl One {
             Fault::Isolate => self.isolate().await,
             Fault::CutOneWay => self.cut_one_way().await,
             Fault::CutPair => self.cut_pair().await,
+            Fault::StaleAddress => self.stale_address().await,
+            Fault::OneWayCalls => self.one_way_calls().await,
             Fault::ResetLinks => self.reset_links().await,
             Fault::SlowLinks => self.slow_links().await,
             Fault::LossyLinks => self.lossy_links().await,

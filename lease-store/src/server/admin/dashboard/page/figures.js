@@ -70,7 +70,7 @@ const CONDITIONS = {
   unreachable: { state: "bad", label: "Unreachable" },
 };
 
-/** @typedef {{node: number, role: string, condition: string}} Member */
+/** @typedef {{node: number, role: string, condition: string, cannot_reach: number[]}} Member */
 
 /**
  * @param {Member[]} members
@@ -78,6 +78,11 @@ const CONDITIONS = {
  */
 const describeFaults = (members, isReady) => {
   const faults = members.filter(({ condition }) => condition !== "up").map(({ node, condition }) => `node ${node} is ${condition}`);
+  const up = members.filter(({ condition }) => condition === "up");
+  for (const from of up) {
+    const unreached = up.filter(({ node }) => from.cannot_reach.includes(node));
+    faults.push(...unreached.map(({ node }) => `node ${from.node} cannot reach node ${node}`));
+  }
   const seen = faults.length ? ` As seen from this node, ${new Intl.ListFormat("en").format(faults)}.` : "";
   const voters = members.filter(({ role }) => role !== "learner");
   const reachable = voters.filter(({ condition }) => condition !== "unreachable");

@@ -1,0 +1,62 @@
+//! Who reaches whom. This node's row of that table comes from its pings, and every other row from a peer's pongs.
+
+use std::collections::BTreeSet;
+
+use super::{Health, Link};
+use crate::raft::node::NodeStatus;
+use crate::runtime::Instant;
+
+/// The misses in a row after which a peer no longer counts as reached. One lost packet causes fewer.
+const MISSES_UNREACHED: u32 = 3;
+
+impl Link {
+    const fn is_reached(&self) -> bool {
+        self.round_trip.is_some() && self.unanswered < MISSES_UNREACHED
+    }
+
+    /// Whether the peer says that it does not reach `member`. A silent peer or an older release says nothing.
+    fn lacks(&self, member: u64) -> bool {
+        self.is_reached()
+            && self
+                .reached
+                .as_ref()
+                .is_some_and(|reached| !reached.contains(&member))
+    }
+}
+
+impl<I: Instant> Health<I> {
+    /// The members that this node reaches.
+    pub(crate) fn reached(&self) -> impl Iterator<Item = u64> {
+        let reached = self.links.iter().filter(|(_, link)| link.is_reached());
+        reached.map(|(peer, _)| *peer)
+    }
+
+    /// The voters that `member` is known not to reach.
+    pub(crate) fn unreached_by(&self, member: u64, status: &NodeStatus) -> Vec<u64> {
+        let is_unreached = |voter: &u64| match member == status.node {
+            true => !self.links.get(voter).is_some_and(Link::is_reached),
+            false => self.links.get(&member).is_some_and(|link| link.lacks(*voter)),
+        };
+        let voters = status.quorum_members().map(|voter| voter.node);
+        voters
+            .filter(|voter| *voter != member)
+            .filter(is_unreached)
+            .collect()
+    }
+
+    /// Whether `peer` has left this node's latest ping unanswered, so that another member may know it better.
+    pub(super) fn is_missing(&self, peer: u64) -> bool {
+        let link = self.links.get(&peer);
+        link.is_some_and(|link| link.round_trip.is_none() || link.unanswered > 0)
+    }
+
+    /// The voters that would reach no quorum if this node stopped.
+    pub(super) fn dependent_voters(&self) -> BTreeSet<u64> {
+        let voters = || self.links.iter().filter(|(_, link)| link.votes);
+        let dependent = voters().filter(|(peer, link)| {
+            let reached = voters().filter(|(other, _)| other != peer && !link.lacks(**other));
+            2 * reached.count() < voters().count()
+        });
+        dependent.map(|(peer, _)| *peer).collect()
+    }
+}
