@@ -1,7 +1,7 @@
 //! Tells the machine of nodes that stay lost, so that no lease is granted to a caller parked there.
 //!
-//! Owns: what was observed of the others' silence. Asks: Raft. Asked by: nobody. Stops: when nobody tells it the role any
-//! more.
+//! Owns: which nodes it has reported. Asks: the health table, Raft. Asked by: nobody. Stops: when nobody tells it
+//! the role any more.
 //!
 //! Only the leader can tell, since it alone hears from everybody. Without this, the callers of a dead node would be
 //! granted one after another, each for a whole ttl.
@@ -10,7 +10,7 @@
 //! successor: a leader that was cut off hears from nobody, and the cluster would throw out the callers of nodes that are
 //! well.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -18,11 +18,11 @@ use lease_core::machine::Command;
 use lease_core::machine::codec::{self, EncodedCommand};
 use tokio::sync::watch;
 
+use crate::node::health::SharedHealth;
 use crate::node::replica::{Node, Replica};
 use crate::node::role::{Leading, Role};
 use crate::raft::error::ProposeError;
-use crate::raft::types::LeadershipId;
-use crate::runtime::{Instant, Rt};
+use crate::runtime::Rt;
 
 /// How often the leader looks.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -30,79 +30,18 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 const TELL_WITHIN: Duration = Duration::from_secs(1);
 /// How long a node must be silent. Longer than an election and a slow restart: its callers lose their places.
 const LOST_AFTER: Duration = Duration::from_secs(5);
-/// A look that comes so long after the one before means that this process stood still: it was silent, not the others.
-/// Longer than looks that are in time; with what a node may be silent beside it, shorter than [`LOST_AFTER`].
-const STOOD_STILL_AFTER: Duration = Duration::from_secs(3);
 
 /// What the actor works with.
 pub(crate) struct FailureDetector<R: Rt> {
     pub(crate) node: Node<R>,
     pub(crate) role: watch::Receiver<Role<R::Instant>>,
     pub(crate) replica: Replica,
-}
-
-/// What one leadership has observed of the others, while this process did not stand still.
-#[derive(Debug)]
-struct Observed<I> {
-    leadership: LeadershipId,
-    /// The first look.
-    since: I,
-    /// The newest look.
-    looked_at: I,
-    absences: BTreeMap<u64, Absence<I>>,
-}
-
-/// How long a node has been silent, and whether it was told.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Absence<I> {
-    /// It was not heard of since then.
-    Since(I),
-    /// The machine knows.
-    Told,
-}
-
-impl<I: Instant> Observed<I> {
-    const fn begin(leadership: LeadershipId, now: I) -> Self {
-        Self {
-            leadership,
-            since: now,
-            looked_at: now,
-            absences: BTreeMap::new(),
-        }
-    }
-
-    /// Takes note of a look at `now`. Another leadership counts anew, and so does a process that stood still.
-    fn look(&mut self, leadership: LeadershipId, now: I) {
-        if self.leadership != leadership || now - self.looked_at >= STOOD_STILL_AFTER {
-            *self = Self::begin(leadership, now);
-        }
-        self.looked_at = now;
-    }
-
-    /// Whether a node that was last heard of `heard_ago` is lost, and the machine is to be told.
-    fn is_lost(&mut self, node: u64, heard_ago: Option<Duration>) -> bool {
-        if heard_ago.is_some_and(|ago| ago < LOST_AFTER) {
-            self.absences.remove(&node);
-            return false;
-        }
-        let now = self.looked_at;
-        match *self.absences.entry(node).or_insert(Absence::Since(now)) {
-            Absence::Told => false,
-            Absence::Since(since) => {
-                let silent_for = heard_ago.unwrap_or_else(|| now - since);
-                silent_for.min(now - self.since) >= LOST_AFTER
-            }
-        }
-    }
-
-    fn told(&mut self, node: u64) {
-        self.absences.insert(node, Absence::Told);
-    }
+    pub(crate) health: SharedHealth<R::Instant>,
 }
 
 impl<R: Rt> FailureDetector<R> {
     pub(crate) async fn run(mut self) {
-        let mut observed = None;
+        let mut reported = BTreeSet::new();
         loop {
             tokio::select! {
                 biased;
@@ -111,35 +50,29 @@ impl<R: Rt> FailureDetector<R> {
                         break;
                     }
                     // A new leader counts anew.
-                    observed = None;
+                    reported.clear();
                 }
-                () = R::sleep(LOOK_EVERY) => self.look(&mut observed).await,
+                () = R::sleep(LOOK_EVERY) => self.look(&mut reported).await,
             }
         }
     }
 
-    async fn look(&self, observed: &mut Option<Observed<R::Instant>>) {
+    async fn look(&self, reported: &mut BTreeSet<u64>) {
         let Some(leading) = self.role.borrow().leading().copied() else {
             return;
         };
-        let now = R::now();
-        let observed = observed.get_or_insert_with(|| Observed::begin(leading.id, now));
-        observed.look(leading.id, now);
-        let status = self.node.status();
-        for member in status.members.iter().filter(|member| member.node != status.node) {
-            let heard_ago = member.progress.and_then(|progress| progress.heard_ago);
-            if !observed.is_lost(member.node, heard_ago) {
-                continue;
+        let lost = self.health.borrow().silent_for(LOST_AFTER);
+        reported.retain(|node| lost.contains(node));
+        // One at a time, because the others may answer meanwhile.
+        let Some(&node) = lost.difference(reported).next() else {
+            return;
+        };
+        match R::timeout(TELL_WITHIN, self.tell(&leading, node)).await {
+            Ok(Ok(())) => {
+                reported.insert(node);
             }
-            match R::timeout(TELL_WITHIN, self.tell(&leading, member.node)).await {
-                Ok(Ok(())) => observed.told(member.node),
-                Ok(Err(error)) => {
-                    tracing::debug!(%error, node = member.node, "cannot record an unreachable node yet")
-                }
-                Err(_) => tracing::debug!(node = member.node, "cannot record an unreachable node yet"),
-            }
-            // The next one at the next look, which must not come late.
-            break;
+            Ok(Err(error)) => tracing::debug!(%error, node, "cannot record an unreachable node yet"),
+            Err(_) => tracing::debug!(node, "cannot record an unreachable node yet"),
         }
     }
 
@@ -187,61 +120,15 @@ mod tests {
     use super::*;
     use crate::node::clock::ClusterClock;
     use crate::node::events::Events;
+    use crate::node::health::Health;
     use crate::node::orphans::Orphans;
     use crate::node::replica::LeaseApplier;
     use crate::node::waiters::Waiters;
     use crate::raft::error::Refusal;
     use crate::raft::leadership::Role as RaftRole;
     use crate::raft::node::{NodeConfig, RaftNode, Storage};
+    use crate::raft::types::LeadershipId;
     use crate::runtime::Tokio;
-
-    const THIS: LeadershipId = LeadershipId { term: 3, node: 1 };
-    const SECOND: Duration = Duration::from_secs(1);
-
-    #[test]
-    fn a_node_is_lost_once_when_it_was_silent_for_long_and_again_when_it_was_heard_meanwhile() {
-        let start = Tokio::now();
-        let mut observed = Observed::begin(THIS, start);
-        for second in 1..=12 {
-            let silent = second - 1;
-            observed.look(THIS, start + SECOND * second);
-            let never_heard = observed.is_lost(2, None);
-            assert_eq!(never_heard, silent == 5, "{second}");
-            if never_heard {
-                observed.told(2);
-            }
-            assert_eq!(observed.is_lost(3, Some(SECOND * (second % 6))), second % 6 == 5);
-        }
-    }
-
-    #[test]
-    fn a_leader_that_stood_still_holds_nobodys_silence_against_them() {
-        let start = Tokio::now();
-        let mut observed = Observed::begin(THIS, start);
-        for second in 1..=60 {
-            observed.look(THIS, start + SECOND * second);
-            assert!(!observed.is_lost(2, Some(SECOND / 10)));
-        }
-        for second in 70..75 {
-            observed.look(THIS, start + SECOND * second);
-            assert!(!observed.is_lost(2, Some(SECOND * (second - 60))), "{second}");
-        }
-        observed.look(THIS, start + SECOND * 75);
-        assert!(observed.is_lost(2, Some(SECOND * 15)), "it is silent indeed");
-    }
-
-    #[test]
-    fn each_leadership_counts_anew() {
-        let start = Tokio::now();
-        let mut observed = Observed::begin(THIS, start);
-        for second in 1..=6 {
-            observed.look(THIS, start + SECOND * second);
-        }
-        let next = LeadershipId { term: 5, node: 1 };
-        observed.look(next, start + SECOND * 7);
-        assert!(!observed.is_lost(2, Some(SECOND * 7)));
-        assert!(!observed.is_lost(3, None));
-    }
 
     /// A leader that was cut off is deposed before it knows.
     #[tokio::test]
@@ -275,7 +162,13 @@ mod tests {
             .unwrap();
         pending.await.unwrap();
         let (_role, role) = watch::channel(Role::Leading(leading(id)));
-        let absences = FailureDetector { node, role, replica };
+        let health = SharedHealth::new(Health::new(LOST_AFTER, Tokio::now()));
+        let absences = FailureDetector {
+            node,
+            role,
+            replica,
+            health,
+        };
 
         let before = absences.node.status().last_index;
         let over = LeadershipId {

@@ -21,13 +21,13 @@ use crate::config::token_floor::{FloorError, Opened, TokenFloor};
 use crate::node::clock::ClusterClock;
 use crate::node::error::StoreError;
 use crate::node::forward::{Forward, Forwarded};
+use crate::node::health::{Readings, SharedHealth};
 use crate::node::replica::{Node, Replica};
 use crate::node::role::{Leading, Role};
-use crate::node::wall_clocks::{Readings, WallClocks};
 use crate::raft::data_dir::Quarantine;
 use crate::raft::leadership::{LeadershipWatch, Leading as Elected, Role as RaftRole};
 use crate::raft::node::Standing;
-use crate::runtime::Rt;
+use crate::runtime::{Rt, unix_time};
 
 /// How long until a role that could not be taken up is tried again.
 const TRY_AGAIN_AFTER: Duration = Duration::from_millis(200);
@@ -53,7 +53,7 @@ pub(crate) struct Leadership<R: Rt> {
     pub(crate) id: u64,
     pub(crate) incarnation: u64,
     pub(crate) floor: TokenFloor,
-    pub(crate) wall_clocks: Arc<WallClocks<R>>,
+    pub(crate) health: SharedHealth<R::Instant>,
     pub(crate) limits: Option<Limits>,
     pub(crate) limit_overrides: LimitOverrides,
     pub(crate) quotas: Vec<Quota>,
@@ -177,9 +177,16 @@ impl<R: Rt> Leadership<R> {
         own.is_some_and(|own| own.standing != Standing::Learner || !status.change_under_way)
     }
 
+    fn clocks(&self) -> Readings {
+        let status = self.node.status();
+        self.health
+            .borrow()
+            .wall_clocks(&status, unix_time::<R>(), R::now())
+    }
+
     async fn conclusive_clocks(&self) -> Readings {
         loop {
-            let readings = self.wall_clocks.read(&self.node.status());
+            let readings = self.clocks();
             if readings.is_conclusive() {
                 return readings;
             }
@@ -192,7 +199,7 @@ impl<R: Rt> Leadership<R> {
         if let Ok(readings) = R::timeout(CLOCKS_WITHIN, self.conclusive_clocks()).await {
             return Ok(readings);
         }
-        let readings = self.wall_clocks.read(&self.node.status());
+        let readings = self.clocks();
         readings
             .has_majority()
             .then_some(readings)

@@ -19,4 +19,3 @@ pub(crate) mod stalls;
 pub(crate) mod supervisor;
 pub(crate) mod timers;
 pub(crate) mod waiters;
-pub(crate) mod wall_clocks;

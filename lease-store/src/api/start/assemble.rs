@@ -24,7 +24,6 @@ use crate::node::stalls::{Detector, SharedStalls, Stalls};
 use crate::node::supervisor::{PeerServing, Supervisor};
 use crate::node::timers::Timers;
 use crate::node::waiters::Waiters;
-use crate::node::wall_clocks::WallClocks;
 use crate::raft::error::StartError as RaftStartError;
 use crate::runtime::{Rt, Tasks};
 
@@ -47,7 +46,7 @@ pub(super) struct Assembly<R: Rt> {
     orphans: Arc<Orphans>,
     waiters: Arc<Waiters>,
     metrics: Arc<Metrics>,
-    wall_clocks: Arc<WallClocks<R>>,
+    health: SharedHealth<R::Instant>,
     pub(super) forward: Arc<dyn Forward>,
     pub(super) directory: Arc<Directory>,
     pub(super) peers: Option<PeerServing<R>>,
@@ -78,6 +77,7 @@ impl<R: Rt> Assembly<R> {
             LeaseApplier::new(replica.clone(), Arc::clone(&waiters), Arc::clone(&events));
         Ok(Self {
             node: start_raft(applier).await?,
+            health: SharedHealth::new(Health::new(config.timeouts.stall_limit(), R::now())),
             config,
             cluster,
             incarnation,
@@ -87,7 +87,6 @@ impl<R: Rt> Assembly<R> {
             orphans,
             waiters,
             metrics: Arc::default(),
-            wall_clocks: Arc::new(WallClocks::new()),
             forward: Arc::new(NobodyElse),
             directory: Arc::default(),
             peers: None,
@@ -98,8 +97,7 @@ impl<R: Rt> Assembly<R> {
     pub(super) fn complete(self) -> Store<R> {
         let mut tasks = Tasks::new(self.config.node);
         let mut roles = Roles(Vec::new());
-        let health = self.probe_health(&mut tasks, &mut roles);
-        let stalls = self.detect_stalls(&mut tasks, &mut roles);
+        let stalls = self.start_prober(&mut tasks, &mut roles);
         let (proposer, propose) = self.proposer(roles.add(), stalls).with_mailbox();
         let reader = Reader::<R> {
             node: self.node.clone(),
@@ -112,6 +110,7 @@ impl<R: Rt> Assembly<R> {
             node: self.node.clone(),
             role: roles.add(),
             replica: self.replica.clone(),
+            health: self.health.clone(),
         };
         let (controller, keep_members) = self.controller(roles.add()).with_mailbox();
         let role = roles.add();
@@ -146,42 +145,30 @@ impl<R: Rt> Assembly<R> {
             controller,
             forward: self.forward,
             directory: self.directory,
-            health,
+            health: self.health,
             last_contact: LastContact::default(),
             role,
         })
     }
 
-    /// Starts the stall detector, if this node has peers.
-    fn detect_stalls(&self, tasks: &mut Tasks<R>, roles: &mut Roles<R::Instant>) -> SharedStalls<R::Instant> {
+    /// Starts the prober, if this node has peers.
+    fn start_prober(&self, tasks: &mut Tasks<R>, roles: &mut Roles<R::Instant>) -> SharedStalls<R::Instant> {
         if self.peers.is_none() {
             return SharedStalls::default();
         }
         let limit = self.config.timeouts.stall_limit();
         let stalls = SharedStalls::new(Some(Stalls::new(limit, R::now())));
-        let detector = Detector {
+        let prober = Prober {
             node: self.node.clone(),
             forward: Arc::clone(&self.forward),
-            stalls: stalls.clone(),
-            limit,
+            health: self.health.clone(),
+            detector: Detector {
+                stalls: stalls.clone(),
+            },
+            role: roles.add(),
         };
-        tasks.spawn("stall_detector", detector.run(roles.add()));
+        tasks.spawn("prober", prober.run());
         stalls
-    }
-
-    /// Starts the health prober, if this node has peers.
-    fn probe_health(&self, tasks: &mut Tasks<R>, roles: &mut Roles<R::Instant>) -> SharedHealth<R::Instant> {
-        let health = SharedHealth::new(Health::new(self.config.timeouts.stall_limit(), R::now()));
-        if self.peers.is_some() {
-            let prober = Prober {
-                node: self.node.clone(),
-                forward: Arc::clone(&self.forward),
-                health: health.clone(),
-                wall_clocks: Arc::clone(&self.wall_clocks),
-            };
-            tasks.spawn("health_prober", prober.run(roles.add()));
-        }
-        health
     }
 
     fn proposer(
@@ -229,7 +216,7 @@ impl<R: Rt> Assembly<R> {
             id: self.config.node,
             incarnation: self.incarnation,
             floor: self.config.floor,
-            wall_clocks: Arc::clone(&self.wall_clocks),
+            health: self.health.clone(),
             limits: self.config.limits,
             limit_overrides: self.config.limit_overrides.unwrap_or_default(),
             quotas: self.config.quotas.clone(),

@@ -11,12 +11,14 @@
 //! Prompt pings do not show that writes commit. A peer also *blocks writes* while it reports that it cannot commit them,
 //! or while a probe of more than one packet does not reach it. A leader that keeps blocking writes is suspected too.
 //!
-//! [`Health`] is the pure record, and [`Prober`] keeps it current.
+//! [`Health`] is the pure record, and [`Prober`] keeps it current. It also answers who [`reach`]es whom, and what the
+//! [`wall_clocks`] show.
 
 mod prober;
 mod reach;
 #[cfg(test)]
 mod tests;
+mod wall_clocks;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,6 +26,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 pub(crate) use self::prober::Prober;
+pub(crate) use self::wall_clocks::Readings;
 use crate::node::forward::{PeerRole, Pong, Readiness};
 use crate::raft::types::LeadershipId;
 use crate::runtime::Instant;
@@ -57,7 +60,7 @@ pub(crate) type SharedHealth<I> = watch::Sender<Health<I>>;
 pub(crate) struct Health<I> {
     stall_limit: Duration,
     round_at: I,
-    links: BTreeMap<u64, Link>,
+    links: BTreeMap<u64, Link<I>>,
     pauses: Window,
     /// The last leadership known. It remains during an election.
     leadership: Option<LeadershipId>,
@@ -83,7 +86,7 @@ enum Sickness {
 
 /// What the pings to one peer have shown.
 #[derive(Debug, Clone)]
-struct Link {
+struct Link<I> {
     votes: bool,
     window: Window,
     /// The misses since its last answer.
@@ -96,11 +99,20 @@ struct Link {
     small_answers: u32,
     /// The rounds since then.
     large_answer_age: u32,
-    /// The members that it reaches, if it has said so.
-    reached: Option<Vec<u64>>,
+    /// The rounds of the current leadership that have begun since its latest pong.
+    silent_rounds: u32,
+    report: Option<Report<I>>,
 }
 
-impl Link {
+/// A peer's latest pong.
+#[derive(Debug, Clone)]
+struct Report<I> {
+    pong: Pong,
+    pinged_at: I,
+    received_at: I,
+}
+
+impl<I> Link<I> {
     const fn drops_large_packets(&self) -> bool {
         self.small_answers >= LARGE_PROBE_PONGS
     }
@@ -243,6 +255,7 @@ impl<I: Instant> Health<I> {
         if leadership.is_some() && leadership != self.leadership {
             (self.leadership, self.elected_at) = (leadership, now);
             self.leader_blocked = 0;
+            self.links.values_mut().for_each(|link| link.silent_rounds = 0);
         }
         self.links.retain(|peer, _| peers.contains_key(peer));
         for (&peer, &votes) in peers {
@@ -254,10 +267,12 @@ impl<I: Instant> Health<I> {
                 serves: 0,
                 small_answers: 0,
                 large_answer_age: 0,
-                reached: None,
+                silent_rounds: 0,
+                report: None,
                 readiness: Readiness::Ready,
             });
             link.votes = votes;
+            link.silent_rounds = link.silent_rounds.saturating_add(1);
             link.large_answer_age = link.large_answer_age.saturating_add(1);
         }
         let overdue = now.saturating_duration_since(self.round_at + self.round_trip_max());
@@ -301,7 +316,14 @@ impl<I: Instant> Health<I> {
         }
     }
 
-    /// Records an answer, however late it is.
+    /// Records any pong, also one to a ping between two rounds.
+    fn note_report(&mut self, peer: u64, report: Report<I>) {
+        if let Some(link) = self.links.get_mut(&peer) {
+            (link.report, link.silent_rounds) = (Some(report), 0);
+        }
+    }
+
+    /// Records the answer to a round's ping, however late it is.
     fn note_answer(&mut self, peer: u64, pong: &Pong, round_trip: Duration) {
         let round_trip_max = self.round_trip_max();
         let Some(link) = self.links.get_mut(&peer) else {
@@ -309,10 +331,6 @@ impl<I: Instant> Health<I> {
         };
         (link.unanswered, link.round_trip) = (0, Some(round_trip));
         link.readiness = pong.readiness;
-        link.reached = pong
-            .reached
-            .as_ref()
-            .map(|reached| reached.keys().copied().collect());
         link.serves = match pong.role {
             PeerRole::Leader { quorum_age, .. } if quorum_age < round_trip_max => SLOW_QUORUM_ANSWERS,
             PeerRole::Leader { .. } => link.serves.saturating_sub(1),
@@ -348,7 +366,7 @@ impl<I: Instant> Health<I> {
             .iter()
             .any(|(peer, link)| link.serves > 0 || self.is_leader(*peer));
         // When a network that was slow everywhere recovers, the windows are still bad but the last answer is prompt.
-        let is_slow = |link: &Link| self.is_sick() || link.round_trip > Some(self.round_trip_max());
+        let is_slow = |link: &Link<I>| self.is_sick() || link.round_trip > Some(self.round_trip_max());
         let another_serves = self.links.values().any(|link| link.serves > 0 && is_slow(link));
         self.sickness = if another_leads && !is_well(self.pauses) {
             Some(Sickness::Pauses)
@@ -358,7 +376,7 @@ impl<I: Instant> Health<I> {
     }
 
     /// Whether this node and the voters whose links pass `test` are a majority.
-    fn has_majority(&self, test: impl Fn(&Link) -> bool) -> bool {
+    fn has_majority(&self, test: impl Fn(&Link<I>) -> bool) -> bool {
         let voters = || self.links.values().filter(|link| link.votes);
         2 * voters().filter(|link| test(link)).count() >= voters().count()
     }

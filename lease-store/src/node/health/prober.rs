@@ -1,23 +1,28 @@
-//! Pings the other members, and reports a suspected leader or a lost quorum to Raft.
+//! The only task that pings. It feeds [`Health`] and the stall [`Detector`], and reports its conclusions to Raft.
 //!
 //! Stops when the role is no longer published.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use tokio::sync::watch;
 
-use super::{Health, SharedHealth};
-use crate::node::forward::{Forward, Pong};
+use super::{Health, Report, SharedHealth};
+use crate::node::forward::{Forward, PeerRole, Pong};
 use crate::node::replica::Node;
 use crate::node::role::Role;
-use crate::node::wall_clocks::WallClocks;
-use crate::raft::node::Standing;
+use crate::node::stalls::Detector;
+use crate::raft::node::{NodeStatus, Standing};
 use crate::raft::types::LeadershipId;
 use crate::runtime::Rt;
 
+/// Equal to the default interval of the rounds. Those slow down with a longer election timeout, but pings do not.
+const PING_INTERVAL: Duration = Duration::from_millis(100);
+/// Writes wait until a new leader has answered as the leader.
+const RETRY_AFTER: Duration = Duration::from_millis(50);
 const ROUNDS_PER_LARGE_PROBE: u64 = 5;
 
 /// The task of a node that has peers.
@@ -25,36 +30,74 @@ pub(crate) struct Prober<R: Rt> {
     pub(crate) node: Node<R>,
     pub(crate) forward: Arc<dyn Forward>,
     pub(crate) health: SharedHealth<R::Instant>,
-    pub(crate) wall_clocks: Arc<WallClocks<R>>,
+    pub(crate) detector: Detector<R>,
+    pub(crate) role: watch::Receiver<Role<R::Instant>>,
+}
+
+/// One ping to every peer.
+#[derive(Clone, Copy)]
+struct Ping<I> {
+    sent_at: I,
+    role: Role<I>,
+    /// Only the pings of a round count as hits and misses.
+    is_of_round: bool,
 }
 
 impl<R: Rt> Prober<R> {
-    pub(crate) async fn run(self, mut roles: watch::Receiver<Role<R::Instant>>) {
-        let interval = self.health.borrow().interval();
-        let (mut pings, mut next_at) = (FuturesUnordered::new(), R::now());
-        let (mut probes, mut round) = (FuturesUnordered::new(), 0_u64);
-        loop {
-            tokio::select! {
-                biased;
-                changed = roles.changed() => if changed.is_err() { return },
-                Some(()) = pings.next() => {}
-                Some(()) = probes.next() => {}
-                () = R::sleep_until(next_at) => {
-                    let peers = self.begin_round();
-                    pings.extend(peers.iter().map(|peer| self.ping(*peer)));
-                    if round.is_multiple_of(ROUNDS_PER_LARGE_PROBE) {
-                        probes.extend(peers.iter().map(|peer| self.probe_large(*peer)));
-                    }
-                    round += 1;
-                    next_at = R::now() + interval;
-                }
-            }
+    pub(crate) async fn run(self) {
+        tokio::select! {
+            biased;
+            () = self.keep_pinging() => {}
+            () = self.detector.keep_ticking() => {}
         }
     }
 
-    /// Returns the peers to ping.
-    fn begin_round(&self) -> Vec<u64> {
-        let status = self.node.status();
+    /// Pings overlap, so that a long round trip does not make them rarer.
+    async fn keep_pinging(&self) {
+        let (mut roles, interval) = (self.role.clone(), self.health.borrow().interval());
+        let (mut pings, mut probes) = (FuturesUnordered::new(), FuturesUnordered::new());
+        let (mut ping_at, mut round_at, mut round) = (R::now(), R::now(), 0_u64);
+        loop {
+            tokio::select! {
+                biased;
+                changed = roles.changed() => match changed {
+                    Ok(()) => ping_at = R::now(),
+                    Err(_) => return,
+                },
+                Some(should_retry) = pings.next() => if should_retry {
+                    ping_at = ping_at.min(R::now() + RETRY_AFTER);
+                },
+                Some(()) = probes.next() => {}
+                () = R::sleep_until(ping_at.min(round_at)) => {}
+            }
+            let now = R::now();
+            if now < ping_at.min(round_at) {
+                continue;
+            }
+            let status = self.node.status();
+            let members = status.members.iter().map(|member| member.node);
+            let peers: Vec<u64> = members.filter(|node| *node != status.node).collect();
+            let ping = Ping {
+                sent_at: now,
+                role: *roles.borrow(),
+                is_of_round: now >= round_at,
+            };
+            if ping.is_of_round {
+                self.begin_round(&status);
+                if round.is_multiple_of(ROUNDS_PER_LARGE_PROBE) {
+                    probes.extend(peers.iter().map(|peer| self.probe_large(*peer)));
+                }
+                (round, round_at) = (round + 1, now + interval);
+            }
+            if let Some(leading) = ping.role.leading() {
+                self.detector.note_heartbeats(leading, &status);
+            }
+            pings.extend(peers.iter().map(|peer| self.ping(*peer, ping)));
+            ping_at = now + PING_INTERVAL;
+        }
+    }
+
+    fn begin_round(&self, status: &NodeStatus) {
         let others = status.members.iter().filter(|member| member.node != status.node);
         let peers: BTreeMap<_, _> = others
             .map(|member| (member.node, member.standing != Standing::Learner))
@@ -67,26 +110,51 @@ impl<R: Rt> Prober<R> {
         self.node.report_lost_quorum(lost_for.filter(|_| leads));
         self.node
             .report_dependent_voters(self.health.borrow().dependent_voters());
-        peers.into_keys().collect()
     }
 
-    async fn ping(&self, peer: u64) {
-        let (sent_at, within) = (R::now(), self.health.borrow().round_trip_max());
+    /// Returns whether `peer` should lead, but has not answered as the leader.
+    async fn ping(&self, peer: u64, ping: Ping<R::Instant>) -> bool {
+        let Ping { sent_at, role, .. } = ping;
+        let answer = match ping.is_of_round {
+            true => self.ping_in_round(peer, sent_at).await,
+            false => self.forward.ping(peer).await,
+        };
+        let is_current = role == *self.role.borrow();
+        let is_leader = is_current && role.leader() == Some(peer);
+        let Some(pong) = answer else {
+            return is_leader;
+        };
+        self.adopt_sightings(&pong);
+        let peer_role = pong.role;
+        let report = Report {
+            pong,
+            pinged_at: sent_at,
+            received_at: R::now(),
+        };
+        self.record(|health| health.note_report(peer, report));
+        let has_quorum = is_current && self.health.borrow().has_quorum_since(sent_at);
+        if let Some(leading) = role.leading().filter(|_| has_quorum) {
+            self.detector.note_quorum(leading, sent_at, Duration::ZERO);
+        } else if is_leader {
+            self.detector.note_leader(peer, peer_role, sent_at);
+        }
+        is_leader && peer_role == PeerRole::NotServing
+    }
+
+    async fn ping_in_round(&self, peer: u64, sent_at: R::Instant) -> Option<Pong> {
+        let within = self.health.borrow().round_trip_max();
         let mut ping = self.forward.ping(peer);
         let in_time = R::timeout(within, &mut ping).await.ok();
-        self.record(|health| match in_time.as_ref().and_then(Option::as_ref) {
-            Some(_) => health.note_hit(peer),
-            None => health.note_miss(peer),
+        self.record(|health| match in_time {
+            Some(Some(_)) => health.note_hit(peer),
+            Some(None) | None => health.note_miss(peer),
         });
-        let answer = match in_time {
-            Some(answer) => answer,
-            None => ping.await,
+        let pong = match in_time {
+            Some(answer) => answer?,
+            None => ping.await?,
         };
-        if let Some(pong) = answer {
-            self.wall_clocks.record(peer, pong.wall_clock);
-            self.record(|health| health.note_answer(peer, &pong, R::now() - sent_at));
-            self.adopt_sightings(&pong);
-        }
+        self.record(|health| health.note_answer(peer, &pong, R::now() - sent_at));
+        Some(pong)
     }
 
     fn adopt_sightings(&self, pong: &Pong) {

@@ -1,6 +1,7 @@
 //! Who reaches whom. This node's row of that table comes from its pings, and every other row from a peer's pongs.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use super::{Health, Link};
 use crate::raft::node::NodeStatus;
@@ -9,18 +10,18 @@ use crate::runtime::Instant;
 /// The misses in a row after which a peer no longer counts as reached. One lost packet causes fewer.
 const MISSES_UNREACHED: u32 = 3;
 
-impl Link {
+impl<I> Link<I> {
     const fn is_reached(&self) -> bool {
         self.round_trip.is_some() && self.unanswered < MISSES_UNREACHED
     }
 
     /// Whether the peer says that it does not reach `member`. A silent peer or an older release says nothing.
     fn lacks(&self, member: u64) -> bool {
-        self.is_reached()
-            && self
-                .reached
-                .as_ref()
-                .is_some_and(|reached| !reached.contains(&member))
+        let reached = self
+            .report
+            .as_ref()
+            .and_then(|report| report.pong.reached.as_ref());
+        self.is_reached() && reached.is_some_and(|reached| !reached.contains_key(&member))
     }
 }
 
@@ -42,6 +43,23 @@ impl<I: Instant> Health<I> {
             .filter(|voter| *voter != member)
             .filter(is_unreached)
             .collect()
+    }
+
+    /// The members that have been silent for `time` under the current leadership. Counting rounds leaves out this
+    /// node's own pauses.
+    pub(crate) fn silent_for(&self, time: Duration) -> BTreeSet<u64> {
+        let links = self.links.iter();
+        let silent = links.filter(|(_, link)| self.interval() * link.silent_rounds > time);
+        silent.map(|(peer, _)| *peer).collect()
+    }
+
+    /// Whether a quorum has answered pings that were sent at `since` or later.
+    pub(crate) fn has_quorum_since(&self, since: I) -> bool {
+        self.has_majority(|link| {
+            link.report
+                .as_ref()
+                .is_some_and(|report| report.pinged_at >= since)
+        })
     }
 
     /// Whether `peer` has left this node's latest ping unanswered, so that another member may know it better.

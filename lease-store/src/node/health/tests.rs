@@ -76,16 +76,19 @@ impl Follower {
             if reply != SmallOnly {
                 self.health.note_large_answer(peer);
             }
-            self.health.note_answer(
-                peer,
-                &Pong {
-                    role,
-                    readiness,
-                    wall_clock: None,
-                    reached: None,
-                },
-                round_trip,
-            );
+            let pong = Pong {
+                role,
+                readiness,
+                wall_clock: None,
+                reached: None,
+            };
+            self.health.note_answer(peer, &pong, round_trip);
+            let report = Report {
+                pong,
+                pinged_at: self.now - round_trip,
+                received_at: self.now,
+            };
+            self.health.note_report(peer, report);
         }
     }
 
@@ -267,4 +270,33 @@ fn a_leader_that_was_never_acknowledged_counts_from_its_election() {
         node.health.quorum_lost_for(None),
         Some(Duration::from_millis(800))
     );
+}
+
+#[test]
+fn a_peers_silence_excludes_own_pauses_and_earlier_leaderships() {
+    let silent = |node: &Follower| Vec::from_iter(node.health.silent_for(Duration::from_secs(5)));
+    let mut node = Follower::of_node_1();
+    node.now += Duration::from_secs(60);
+    node.rounds(50, [Late, Never]);
+    assert!(silent(&node).is_empty());
+    node.rounds(1, [Late, Never]);
+    assert_eq!(silent(&node), [2]);
+
+    node.leadership = LeadershipId { term: 2, node: 3 };
+    node.rounds(50, [Late, Never]);
+    assert!(silent(&node).is_empty());
+    node.rounds(1, [Late, Never]);
+    assert_eq!(silent(&node), [2]);
+    node.rounds(1, [Late; 2]);
+    assert!(silent(&node).is_empty());
+}
+
+#[test]
+fn only_answers_to_later_pings_show_a_quorum() {
+    let mut node = Follower::of_node_1();
+    let since = node.now;
+    node.rounds(1, [Late, Never]);
+    assert!(!node.health.has_quorum_since(since));
+    node.rounds(1, [Prompt, Never]);
+    assert!(node.health.has_quorum_since(since));
 }
