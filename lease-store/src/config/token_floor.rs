@@ -27,6 +27,11 @@ const TOKENS_PER_MS_LOG2: u32 = 12;
 /// How long the wall clock may take to leave its millisecond. A slew takes some more of it, a step back for ever.
 const LEFT_WITHIN: Duration = Duration::from_secs(1);
 
+/// A smaller lead of the counter over a clock is ordinary clock skew.
+const LEAD_TOLERANCE: Duration = Duration::from_secs(10);
+/// The clock that moved a counter ahead may also have misdated its backup. This allows for 14 billion later grants.
+const RESTORE_MARGIN: Duration = Duration::from_secs(3_600);
+
 /// The floors that a plausible wall clock can give.
 pub(crate) const CLOCK_FLOORS: Range<u64> =
     (EARLIEST_MS - EPOCH_MS) << TOKENS_PER_MS_LOG2..(LATEST_MS - EPOCH_MS) << TOKENS_PER_MS_LOG2;
@@ -93,6 +98,25 @@ impl TokenFloor {
             Self::WallClock | Self::Keep => Some(floor_at(now_ms)?),
         })
     }
+}
+
+/// How far the counter is ahead of the wall clock, if that is more than skew. Until the clock has caught up, its floor
+/// is no protection.
+pub(crate) fn counter_lead(last_token: u64, now: Duration) -> Option<Duration> {
+    let tokens = last_token.checked_sub(floor_at(millis(now)).ok()?.token)?;
+    Some(Duration::from_millis(tokens >> TOKENS_PER_MS_LOG2)).filter(|lead| *lead > LEAD_TOLERANCE)
+}
+
+/// The floor of a restore, if the backup's counter was ahead of the clock. The counter then keeps its lead: it advances
+/// by the backup's age, which covers the grants that the backup lacks.
+pub(crate) fn after_backup(last_token: u64, taken_at: Duration, now: Duration) -> Option<u64> {
+    let is_plausible = taken_at <= now && floor_at(millis(taken_at)).is_ok();
+    let taken_at = if is_plausible { taken_at } else { now };
+    if last_token <= floor_at(millis(taken_at)).ok()?.token {
+        return None;
+    }
+    let margin = counter_lead(last_token, now).map_or(Duration::ZERO, |_| RESTORE_MARGIN);
+    Some(last_token.saturating_add(millis(now - taken_at + margin) << TOKENS_PER_MS_LOG2))
 }
 
 /// The median of the plausible clocks, or any clock if none is. Of two it takes the earlier, because a counter that has
@@ -237,6 +261,29 @@ mod tests {
             let clocks: Vec<_> = clocks.into_iter().map(Duration::from_millis).collect();
             let floor = TokenFloor::WallClock.at_election(Opened::Yes, &clocks, 3);
             assert_eq!(floor, expected.map(floor_at).transpose(), "{clocks:?}");
+        }
+    }
+
+    #[test]
+    fn a_restored_counter_that_was_ahead_of_the_clock_keeps_its_lead() {
+        let at = |hour: u64| Duration::from_millis(EARLIEST_MS + hour * 3_600_000);
+        let token = |hour| floor_at(millis(at(hour))).unwrap().token;
+        // The counter is at hour 8.
+        for (taken_at, now, expected) in [
+            (at(0), 0, Some(9)),
+            (at(0), 2, Some(11)),
+            (at(0), 8, Some(16)),
+            (at(9), 1, Some(9)),
+            (Duration::ZERO, 1, Some(9)),
+            (Duration::ZERO, 9, None),
+            (at(9), 10, None),
+        ] {
+            let floor = after_backup(token(8), taken_at, at(now));
+            assert_eq!(
+                floor,
+                expected.map(token),
+                "taken at {taken_at:?}, restored at hour {now}"
+            );
         }
     }
 

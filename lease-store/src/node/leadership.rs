@@ -17,7 +17,7 @@ use lease_core::machine::{Command, LeaseMachine, Limits, MachineVersion, Outcome
 use tokio::sync::watch;
 
 use crate::config::limit_overrides::LimitOverrides;
-use crate::config::token_floor::{FloorError, Opened, TokenFloor};
+use crate::config::token_floor::{FloorError, Opened, TokenFloor, counter_lead};
 use crate::node::clock::ClusterClock;
 use crate::node::error::StoreError;
 use crate::node::forward::{Forward, Forwarded};
@@ -35,6 +35,8 @@ const TRY_AGAIN_AFTER: Duration = Duration::from_millis(200);
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 /// How long a new leader waits for a clock that would decide between two others: the time to reconnect to a peer.
 const CLOCKS_WITHIN: Duration = Duration::from_millis(500);
+/// How often the token counter is compared with the wall clock, which can be corrected at any time.
+const COMPARE_EVERY: Duration = Duration::from_secs(1);
 
 /// How far this node has come in registering its incarnation with the state machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,6 +66,32 @@ pub(crate) struct Leadership<R: Rt> {
 
 impl<R: Rt> Leadership<R> {
     pub(crate) async fn run(self) {
+        tokio::select! {
+            biased;
+            () = self.follow_raft() => {}
+            never = self.warn_of_counter_lead() => match never {},
+        }
+    }
+
+    async fn warn_of_counter_lead(&self) -> Infallible {
+        let mut was_ahead = false;
+        loop {
+            R::sleep(COMPARE_EVERY).await;
+            let last_token = self.replica.look(LeaseMachine::stats).last_token;
+            let lead = counter_lead(last_token, unix_time::<R>());
+            if let (Some(lead), false) = (lead, was_ahead) {
+                tracing::warn!(
+                    last_token,
+                    ahead_seconds = lead.as_secs(),
+                    "the token counter is ahead of the system clock; check the clocks and take a new backup, because \
+                     an earlier backup or a volume snapshot would issue lower tokens until the clock has caught up"
+                );
+            }
+            was_ahead = lead.is_some();
+        }
+    }
+
+    async fn follow_raft(&self) {
         let mut watched: LeadershipWatch<R, _> = self.node.leadership();
         let mut registration = Registration::Unchecked;
         let mut provisional = None;

@@ -4,8 +4,9 @@ use std::fs;
 
 use tests::clock::wait_until;
 use tests::cluster::{NODES, Trio, others};
+use tests::{Launch, run_command};
 
-use super::{REJOIN, TOKENS_PER_DAY, VolumeSnapshot, acquire, expect_held, expect_refused};
+use super::{REJOIN, TOKENS_PER_DAY, VolumeSnapshot, acquire, expect_held, expect_refused, restore};
 
 /// Returns a stopped cluster whose volumes are from before a grant, and the token of that grant.
 fn rolled_back() -> (Trio, u64) {
@@ -41,6 +42,27 @@ fn tokens_rise_after_all_volumes_are_restored_and_a_wrong_clock_does_not_move_th
             first < second && second < lost + TOKENS_PER_DAY,
             "{days_ahead} days: {second} after {first}"
         );
+    }
+}
+
+#[test]
+fn tokens_rise_after_a_restore_although_two_clocks_were_ahead_during_an_election() {
+    let trio = Trio::form_by(NODES, |trio, id| spawn_with_clock(trio, id, i64::from(id != 3)));
+    for id in NODES {
+        fs::write(trio.directory(id).with_extension("orders"), "").unwrap();
+    }
+    let backup = trio.directory(1).with_extension("backup");
+    let admin = format!("http://{}", trio.node(1).admin());
+    run_command(["backup", backup.to_str().unwrap(), "--admin", &admin]).expect_clean();
+    let lost = acquire(trio.node(1), "job");
+
+    let directory = trio.directory(1).with_extension("restored");
+    restore(&backup, &directory, "0s");
+    let restored = Launch::in_directory(&directory).start();
+    let token = acquire(&restored, "job");
+    assert!(token > lost, "{token} after {lost}");
+    for node in [trio.node(1), &restored] {
+        node.stderr().wait_for_text("the token counter is ahead");
     }
 }
 

@@ -9,7 +9,7 @@ pub(super) const MAGIC: Magic = *b"LEASBAK1";
 /// Where and when a backup was taken.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Head {
-    /// Milliseconds since 1970, by the clock of the node that took it.
+    /// Milliseconds since 1970.
     pub(super) taken_at_ms: u64,
     /// The node.
     pub(super) node: u64,

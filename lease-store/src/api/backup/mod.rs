@@ -36,7 +36,7 @@ pub struct Backup {
 /// A summary of a backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BackupSummary {
-    /// When it was taken, as Unix time, by the clock of the node that took it.
+    /// When it was taken, as Unix time, by the clock of the node that took it, or by its peers' if that one is behind.
     pub taken_at: Duration,
     /// The node that took it.
     pub node: u64,
@@ -102,11 +102,14 @@ impl<R: Rt> Store<R> {
     /// Cancel safe: nothing is changed.
     pub async fn backup(&self) -> Result<Backup, StoreError> {
         self.proven_time().await?;
-        let taken_at_ms = u64::try_from(unix_time::<R>().as_millis()).unwrap_or(u64::MAX);
+        let (status, own) = (self.status(), unix_time::<R>());
+        let clocks = self.parts().health.borrow().wall_clocks(&status, own, R::now());
+        // With an early date, the counter would seem to be ahead, and a restore would move it ahead.
+        let taken_at_ms = u64::try_from(own.max(clocks.upper_median()).as_millis()).unwrap_or(u64::MAX);
         Ok(Backup {
             head: Head {
                 taken_at_ms,
-                node: self.status().node,
+                node: status.node,
             },
             view: self.read_local(LeaseMachine::view),
         })

@@ -9,17 +9,17 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use lease_core::machine::{Command, Outcome, Refusal};
+use lease_core::machine::{Command, LeaseMachine, Outcome, Refusal};
 use thiserror::Error;
 
 use super::{BackupError, BackupSummary, read};
 use crate::api::start::StartError;
 use crate::api::store::{LeaseStore, Store};
 use crate::config::StoreConfig;
-use crate::config::token_floor::TokenFloor;
+use crate::config::token_floor::{self, TokenFloor};
 use crate::disk::{private_files, sync_directory};
 use crate::node::error::StoreError;
-use crate::runtime::{AsyncRuntime as _, Rt, Tokio};
+use crate::runtime::{AsyncRuntime as _, Rt, Tokio, unix_time};
 
 /// The folder in which the new store is made.
 const DRAFT: &str = "restoring";
@@ -123,7 +123,7 @@ pub async fn restore(backup: &Path, config: RestoreConfig) -> Result<Restored, R
     // A hold-off of zero must still end after time zero, because that marks the store as restored.
     Tokio::sleep(Duration::from_millis(1)).await;
     let hold_off_ms = u64::try_from(hold_off.as_millis()).unwrap_or(u64::MAX);
-    let written = write_all(&store, &machine.remains(hold_off_ms)).await;
+    let written = write_all(&store, &backup, &machine, hold_off_ms).await;
     let floor = store.stats().last_token;
     store.shutdown().await?;
     written?;
@@ -138,8 +138,16 @@ pub async fn restore(backup: &Path, config: RestoreConfig) -> Result<Restored, R
     })
 }
 
-pub(super) async fn write_all<R: Rt>(store: &Store<R>, commands: &[Command]) -> Result<(), RestoreError> {
-    for command in commands {
+pub(super) async fn write_all<R: Rt>(
+    store: &Store<R>,
+    backup: &BackupSummary,
+    machine: &LeaseMachine,
+    hold_off_ms: u64,
+) -> Result<(), RestoreError> {
+    let mut commands = machine.remains(hold_off_ms);
+    let floor = token_floor::after_backup(backup.last_token, backup.taken_at, unix_time::<R>());
+    commands.extend(floor.map(|floor| Command::RaiseTokenFloor { floor }));
+    for command in &commands {
         // The new store has activated its latest version, which may be above the backup's.
         if matches!(command, Command::Activate { version } if *version <= store.version()) {
             continue;

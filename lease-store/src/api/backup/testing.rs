@@ -26,11 +26,11 @@ impl<R: Rt> Store<R> {
         hold_off_ms: u64,
     ) -> Result<(), RestoreError> {
         let path = Path::new("simulated");
-        let (_, machine) = decode(backup, path)?;
+        let (summary, machine) = decode(backup, path)?;
         let config = StoreConfig::in_directory(path).node(node);
         let alone = ClusterConfig::growing(SocketAddr::from(([127, 0, 0, 1], 0)));
         let store = Self::start_simulated(config, alone, disk, &MemoryNet::new()).await?;
-        write_all(&store, &machine.remains(hold_off_ms)).await?;
+        write_all(&store, &summary, &machine, hold_off_ms).await?;
         Ok(store.shutdown().await?)
     }
 }

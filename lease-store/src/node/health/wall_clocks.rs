@@ -46,6 +46,15 @@ impl<I: Instant> Health<I> {
 }
 
 impl Readings {
+    /// The median, or the later of two.
+    pub(crate) fn upper_median(mut self) -> Duration {
+        self.clocks.sort_unstable();
+        self.clocks
+            .get(self.clocks.len() / 2)
+            .copied()
+            .unwrap_or_default()
+    }
+
     pub(crate) const fn has_majority(&self) -> bool {
         2 * self.answers > self.voters
     }
