@@ -151,7 +151,9 @@ async fn append<R: Rt, A: Applier>(
     // Only a commit of the sender's own entry proves that the entries before it are committed.
     let sender = request.vote.leader_id;
     request.leader_commit.take_if(|commit| commit.leader_id != sender);
-    if node.is_contradicted_by(&request).await {
+    if node.is_contradicted_by(&request).await
+        || node.would_overrule(request.vote, request.leader_commit).await
+    {
         node.quarantine(Quarantine::Diverged).await;
         return Err(Refusal::Stopped);
     }

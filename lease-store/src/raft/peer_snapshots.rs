@@ -17,6 +17,7 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 use tokio::sync::oneshot;
 
 use super::applier::Applier;
+use super::data_dir::Quarantine;
 use super::node::RaftNode;
 use super::peer_rpc::{Nonsense, SnapshotAnswer, SnapshotBegin, SnapshotChunk, SnapshotEnd};
 use super::peer_service::nonsense;
@@ -62,6 +63,10 @@ impl<R: Rt, A: Applier> PeerSnapshots<R, A> {
         let meta = begin.covers.meta().map_err(|error| sense(error.into()))?;
         let known = self.node.core().metrics().borrow_watched().vote;
         if vote < known {
+            if self.node.would_overrule(vote, meta.last_log_id).await {
+                self.node.quarantine(Quarantine::Diverged).await;
+                return Err(Refusal::Stopped);
+            }
             let vote = (&known).into();
             return Ok(SnapshotAnswer::Over { vote });
         }

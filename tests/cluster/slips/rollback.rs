@@ -106,3 +106,32 @@ fn a_name_that_is_granted_again_by_an_old_copy_and_a_lagging_node_has_a_higher_t
     expect_refused(trio.launch(leader).spawn(), "is quarantined", REJOIN);
     expect_held(trio.node(lagging), "job", token);
 }
+
+#[test]
+fn a_volume_from_a_later_term_that_starts_late_does_not_stop_the_serving_majority() {
+    let mut trio = Trio::form(NODES);
+    let snapshots = [1, 2].map(|id| VolumeSnapshot::of(trio.directory(id)));
+    // More elections than the restored nodes will need.
+    for successor in ["1", "2", "1", "2", "1", "3"] {
+        wait_until("leadership is transferred", || {
+            (trio.cluster_command(3, &["transfer", successor]).code == Some(0)).then_some(())
+        });
+    }
+    acquire(trio.node(3), "lost");
+    NODES.into_iter().for_each(|id| trio.kill(id));
+    snapshots.into_iter().for_each(VolumeSnapshot::roll_back);
+    trio.spawn(1);
+    trio.start(2);
+    trio.wait_until_ready(1);
+    let token = acquire(trio.node(1), "job");
+
+    expect_refused(
+        trio.launch(3).spawn(),
+        "was rolled back",
+        &["cluster remove", "lease-store restore"],
+    );
+    for id in [1, 2] {
+        trio.wait_for_write(id);
+        expect_held(trio.node(id), "job", token);
+    }
+}

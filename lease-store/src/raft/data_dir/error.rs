@@ -9,7 +9,8 @@ const REPLACE: &str =
     "In a cluster, remove this node and join it again under a new id; restore a single node from a backup";
 
 pub(crate) const REJOIN: &str = "To rejoin, remove this node's id with `lease-store cluster remove`, start the node \
-     with --join, an unused --node-id and an empty data directory, and add it with `lease-store cluster add`";
+     with --join, an unused --node-id and an empty data directory, and add it with `lease-store cluster add`. If \
+     most members cannot start, use `lease-store restore` instead; see the runbook \"Recover from quorum loss\"";
 
 /// Why a data directory cannot be used.
 #[derive(Debug, thiserror::Error)]

@@ -2,13 +2,16 @@
 //!
 //! That happens only if a quorum has lost entries, as after a rollback of volumes. Raft assumes that it cannot happen: it
 //! skips the leader's entries up to the local commit index, which would leave this node with a different state for ever.
+//!
+//! If this node's volume is from a later term, Raft would instead depose that leader and elect this node, which would
+//! then contradict the majority. So in either case, it is this node that stops.
 
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::raft::AppendEntriesRequest;
 
 use super::RaftNode;
 use crate::raft::applier::Applier;
-use crate::raft::types::{LogId, Types};
+use crate::raft::types::{LogId, Types, Vote};
 use crate::runtime::Rt;
 
 impl<R: Rt, A: Applier> RaftNode<R, A> {
@@ -32,6 +35,25 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
         // With the commit, the first heartbeat reveals a shorter log, before a read could be served from this state.
         let mut ids = entries.chain(append.prev_log_id).chain(append.leader_commit);
         append.vote >= vote && ids.any(|id| !fit_one_log(id, committed))
+    }
+
+    /// Whether this node has no leader, and would win an election although it lacks an entry that `leader` has
+    /// `committed`. Without a rollback, the log of every later leader has that entry.
+    pub(in crate::raft) async fn would_overrule(&self, leader: Vote, committed: Option<LogId>) -> bool {
+        let Some(committed) = committed.filter(|_| leader.leader_id != self.vote().leader_id) else {
+            return false;
+        };
+        let verdict = self.core().with_raft_state(move |state| {
+            let log = &state.log_ids;
+            let has_leader = state.server_state.is_leader() || state.last_leader_contact().is_some();
+            let is_later = log.last().is_some_and(|last| last.leader_id > leader.leader_id);
+            let may_have_entry = match log.purged() {
+                Some(purged) if committed.index <= purged.index => fit_one_log(committed, *purged),
+                _ => log.get(committed.index) == Some(committed),
+            };
+            !has_leader && is_later && !may_have_entry
+        });
+        verdict.await.unwrap_or(false)
     }
 }
 

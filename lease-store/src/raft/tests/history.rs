@@ -1,6 +1,6 @@
 //! A leader whose log contradicts what a node has committed.
 
-use openraft::raft::AppendEntriesRequest;
+use openraft::raft::{AppendEntriesRequest, VoteRequest};
 
 use super::super::peer_rpc::encode_append;
 use super::super::peer_service::RaftService;
@@ -46,6 +46,7 @@ async fn a_node_is_quarantined_only_if_a_current_leader_contradicts_a_committed_
         (60, (40, 5), None, None, true),
         (60, (50, 0), None, Some((60, 1)), true),
         (40, (40, 5), None, None, false),
+        (40, (40, 5), None, Some((40, 5)), false),
         (60, (50, 0), Some((50, 1)), None, false),
         (60, (50, 1), Some((60, 2)), None, false),
         (60, (60, 5), None, None, false),
@@ -79,5 +80,32 @@ async fn a_node_is_quarantined_only_if_a_current_leader_contradicts_a_committed_
         let case = format!("term {term}, {entry:?} after {previous:?}, commit {commit:?}");
         assert_eq!(node.shutdown().await.is_err(), is_quarantined, "{case}");
         assert_eq!(dir.path().join("quarantine").exists(), is_quarantined, "{case}");
+    }
+}
+
+#[tokio::test]
+async fn a_node_without_a_leader_is_quarantined_if_its_later_log_lacks_a_committed_entry() {
+    // The log has one entry of term 40 and one of term 50. The leader of term 40 has committed up to a position.
+    for (position, is_quarantined) in [(0, false), (1, true), (5, true)] {
+        let dir = tempfile::tempdir().unwrap();
+        let (node, _) = in_dir(dir.path()).await;
+        lead(&node).await;
+        node.core().runtime_config().elect(false);
+        let last = node
+            .core()
+            .with_raft_state(|state| state.local_committed().copied());
+        let last = last.await.unwrap().unwrap();
+        let at = |term, position: u64| id(term, LEADER, last.index + 1 + position);
+        append(&node, 50, Some(last), &[at(40, 0), at(50, 1)], None).await;
+        // A new vote ends the contact with the leader, as a restart does.
+        let campaign = VoteRequest::new(Vote::new(60, LEADER), Some(at(50, 1)));
+        assert!(node.core().vote(campaign).await.unwrap().vote_granted);
+
+        append(&node, 40, None, &[], Some(at(40, position))).await;
+        assert_eq!(
+            node.shutdown().await.is_err(),
+            is_quarantined,
+            "position {position}"
+        );
     }
 }
