@@ -121,11 +121,12 @@ spec:
             httpGet: {path: /healthz, port: admin, scheme: HTTPS}
             periodSeconds: 5
             failureThreshold: 6
-          # Two ready pods may not reach each other yet. If the wait fails, the pod still stops gracefully.
+          # Two ready pods may not reach each other yet, so a pod that serves waits for a healthy cluster. If the hook
+          # fails, the pod still stops gracefully.
           lifecycle:
             preStop:
               exec:
-                command: [lease-store, cluster, health, --wait=45s, "--admin=https://localhost:7421", --tls-ca=/certificates/ca.pem]
+                command: [sh, -c, '"$@" && "$@" --wait=45s', hook, lease-store, cluster, health, "--admin=https://localhost:7421", --tls-ca=/certificates/ca.pem]
           resources:
             requests: {cpu: "1", memory: 512Mi}
           volumeMounts:

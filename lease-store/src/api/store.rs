@@ -357,7 +357,7 @@ impl<R: Rt> Store<R> {
     }
 
     /// Transfers leadership, if this node is the leader and another node can take over. Returns once the new leader is
-    /// elected, or after two seconds. This node then forwards its clients' requests.
+    /// elected, or after 2.5 s at most. This node then forwards its clients' requests.
     ///
     /// # Cancel safety
     /// Cancel safe: leadership may or may not be transferred.

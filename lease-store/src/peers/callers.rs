@@ -5,10 +5,10 @@
 //!
 //! One member's check is enough for all. Otherwise a stale DNS answer or a one-way firewall between two followers would
 //! leave them without a quorum when the leader stops. A copy cannot vouch for itself or for another copy, because
-//! sightings come only in answers to calls that this node has made.
+//! sightings come only in answers to calls that this node has made. If two processes run, this node's own check wins.
 
 use super::identity::{Process, address_sum};
-use super::transport::Lane;
+use super::transport::{Lane, Sighting};
 
 /// All processes of releases before 0.4.0 look alike.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,6 +27,8 @@ pub(super) struct Callers {
     confirmed: Option<ProcessId>,
     /// Admitted by another member. That report may be outdated, so it counts only once the process calls.
     vouched: Option<ProcessId>,
+    /// Confirmed before the current process. It may still run at an abandoned address, without the latest votes.
+    displaced: Option<ProcessId>,
     /// It has found itself at the member's address. That counts only while this node has never reached anyone there, as
     /// behind a firewall that blocks its outgoing connections.
     self_confirmed: Option<ProcessId>,
@@ -68,6 +70,11 @@ impl Callers {
         self.confirmed?.0
     }
 
+    /// Whether another member's sighting is of a process that has been replaced here.
+    pub(super) fn is_outdated(&self, sighting: Sighting) -> bool {
+        self.displaced == Some(ProcessId(sighting.process))
+    }
+
     /// Records that another member has admitted a process. Returns whether that process is new to this node.
     pub(super) fn vouch(&mut self, process: u64) -> bool {
         let process = ProcessId(Some(process));
@@ -75,7 +82,10 @@ impl Callers {
         self.confirmed != Some(process) && self.vouched.replace(process) != Some(process)
     }
 
-    const fn confirm(&mut self, process: ProcessId) {
+    fn confirm(&mut self, process: ProcessId) {
+        if self.confirmed != Some(process) {
+            self.displaced = self.confirmed;
+        }
         (self.confirmed, self.vouched, self.moved) = (Some(process), None, None);
     }
 }

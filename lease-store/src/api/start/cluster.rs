@@ -33,7 +33,7 @@ const OWN_ADDRESS_WITHIN: Duration = Duration::from_millis(500);
 /// How often a node that has no leader yet calls its own address again.
 const OWN_ADDRESS_EVERY: Duration = Duration::from_secs(2);
 /// Time for the leader to ping a new process, and for the other members to learn of it from the leader.
-const ADMITTED_WITHIN: Duration = Duration::from_millis(400);
+const ADMITTED_WITHIN: Duration = Duration::from_millis(500);
 
 /// Starts a node of a cluster, and returns once it serves: as leader, or with a leader that it knows. It waits for the
 /// others for as long as it takes.

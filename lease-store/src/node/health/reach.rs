@@ -62,18 +62,18 @@ impl<I: Instant> Health<I> {
         })
     }
 
-    /// Whether `peer` has left this node's latest ping unanswered, so that another member may know it better.
+    /// Whether `peer` does not answer at the address that this node has. Only then does another member's sighting count.
     pub(super) fn is_missing(&self, peer: u64) -> bool {
         let link = self.links.get(&peer);
-        link.is_some_and(|link| link.round_trip.is_none() || link.unanswered > 0)
+        link.is_some_and(|link| link.unanswered >= MISSES_UNREACHED)
     }
 
-    /// The voters that would reach no quorum if this node stopped.
+    /// The voters that are silent, or would reach no quorum if this node stopped.
     pub(super) fn dependent_voters(&self) -> BTreeSet<u64> {
         let voters = || self.links.iter().filter(|(_, link)| link.votes);
         let dependent = voters().filter(|(peer, link)| {
             let reached = voters().filter(|(other, _)| other != peer && !link.lacks(**other));
-            2 * reached.count() < voters().count()
+            !link.is_reached() || 2 * reached.count() < voters().count()
         });
         dependent.map(|(peer, _)| *peer).collect()
     }

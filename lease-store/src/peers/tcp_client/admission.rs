@@ -101,8 +101,9 @@ impl TcpPeers {
 
     async fn find(&self, node: u64, endpoints: &[Arc<Endpoint>]) -> Option<ProcessId> {
         for endpoint in endpoints {
-            for address in endpoint.candidates().await {
+            for address in endpoint.resolve().await {
                 if let Some(process) = self.identify(node, address).await {
+                    endpoint.confirm(address);
                     return Some(process);
                 }
             }

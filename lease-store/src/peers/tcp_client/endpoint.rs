@@ -40,17 +40,6 @@ struct Known {
     suggested: Option<SocketAddr>,
 }
 
-impl Known {
-    /// An abandoned address takes a second to fail, which is too long for an election, so the likeliest comes first.
-    fn order(self, mut resolved: Vec<SocketAddr>) -> Vec<SocketAddr> {
-        // First while DNS still lists it, otherwise last.
-        resolved.sort_by_key(|address| Some(*address) != self.last_good);
-        resolved.extend(self.last_good.filter(|address| !resolved.contains(address)));
-        resolved.retain(|address| Some(*address) != self.suggested);
-        self.suggested.into_iter().chain(resolved).collect()
-    }
-}
-
 impl Endpoint {
     /// A host name is resolved by a task of `node` until the endpoint is dropped.
     pub(super) fn new(node: u64, address: &str) -> Arc<Self> {
@@ -68,19 +57,35 @@ impl Endpoint {
         })
     }
 
-    /// The addresses to try, in order.
-    pub(super) async fn candidates(&self) -> Vec<SocketAddr> {
+    /// The addresses that this node has found itself, in order.
+    pub(super) async fn resolve(&self) -> Vec<SocketAddr> {
         let resolved = self.resolver.resolve(REFRESH_WITHIN, FIRST_LOOKUP_WITHIN).await;
-        self.known().order(resolved.unwrap_or_default())
+        let mut addresses = resolved.unwrap_or_default();
+        let last_good = self.last_good();
+        // First while DNS still lists it, otherwise last.
+        addresses.sort_by_key(|address| Some(*address) != last_good);
+        addresses.extend(last_good.filter(|address| !addresses.contains(address)));
+        addresses
+    }
+
+    /// The addresses for a lane. A suggestion comes first, because an abandoned address takes a second to fail, which
+    /// is too long for an election.
+    pub(super) async fn candidates(&self) -> Vec<SocketAddr> {
+        let resolved = self.resolve().await;
+        let suggested = self.known().suggested;
+        let others = resolved.into_iter().filter(|address| Some(*address) != suggested);
+        suggested.into_iter().chain(others).collect()
     }
 
     pub(super) fn last_good(&self) -> Option<SocketAddr> {
         self.known().last_good
     }
 
-    /// Records that the right peer completed a handshake at `address`.
+    /// Records that the right peer completed a handshake at `address`, which overrules any other suggestion.
     pub(super) fn confirm(&self, address: SocketAddr) {
-        self.known().last_good = Some(address);
+        let mut known = self.known();
+        known.last_good = Some(address);
+        known.suggested.take_if(|suggested| *suggested != address);
     }
 
     /// Records that an attempt at `address` failed.
@@ -135,18 +140,22 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_suggested_address_precedes_those_of_a_host_name_only() {
-        let [stale, current] = [1, 2].map(|host| SocketAddr::from(([127, 0, 0, host], 7422)));
-        let known = Known {
-            last_good: Some(stale),
-            suggested: Some(current),
-        };
-        for resolved in [vec![], vec![stale], vec![stale, current]] {
-            assert_eq!(known.order(resolved), [current, stale]);
-        }
-        let literal = Endpoint::new(1, &stale.to_string());
-        literal.suggest(current);
-        assert_eq!(literal.candidates().await, [stale]);
+    async fn a_suggestion_for_a_host_name_comes_first_until_it_fails_or_is_overruled() {
+        let [own, suggested] = [1, 2].map(|host| SocketAddr::from(([127, 0, 0, host], 7422)));
+        let mut endpoint = Arc::into_inner(Endpoint::new(1, &own.to_string())).unwrap();
+        endpoint.suggest(suggested);
+        assert_eq!(endpoint.candidates().await, [own]);
+
+        // The resolver keeps its IP address, so nothing is looked up.
+        endpoint.address = "peer.test:7422".to_owned();
+        endpoint.suggest(suggested);
+        assert_eq!(endpoint.candidates().await, [suggested, own]);
+        assert_eq!(endpoint.resolve().await, [own]);
+        endpoint.reject(suggested);
+        assert_eq!(endpoint.candidates().await, [own]);
+        endpoint.suggest(suggested);
+        endpoint.confirm(own);
+        assert_eq!(endpoint.candidates().await, [own]);
     }
 
     #[tokio::test(start_paused = true)]

@@ -196,6 +196,9 @@ impl PeerTransport for TcpPeers {
 
     fn adopt(&self, peer: u64, sighting: Sighting) {
         self.with_peer(peer, |peer| {
+            if peer.callers.is_outdated(sighting) {
+                return;
+            }
             if let Some((endpoint, address)) = peer.member.as_ref().zip(sighting.address) {
                 endpoint.suggest(address);
             }

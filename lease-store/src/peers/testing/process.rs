@@ -76,6 +76,9 @@ impl NodeProcess {
     }
 
     pub(super) fn adopt(&self, node: u64, sighting: Sighting) {
+        if self.with_callers(node, |callers| callers.is_outdated(sighting)) {
+            return;
+        }
         if let Some(address) = sighting.address {
             self.lock().suggested.insert(node, address);
         }

@@ -186,5 +186,22 @@ async fn a_process_that_another_member_has_admitted_is_served_and_its_copy_is_no
     };
     peers.adopt(1, outdated);
     assert_eq!(served(original, &recorded, &server).await, (true, true));
-    assert_eq!(peers.sighting(1), witness.sighting(1));
+    assert_eq!(peers.sighting(1).process, witness.sighting(1).process);
+}
+
+#[tokio::test]
+async fn a_running_process_that_was_replaced_at_its_address_cannot_be_vouched_for() {
+    let (former, current, own) = (member(1), member(1), member(2));
+    let (recorded, _current) = serve(current.clone(), &[]).await;
+    let peers = peers_of(&own, &[(1, &recorded)]);
+    let (server, _server) = serve_at(ANY_PORT.into(), own, peers.clone()).await;
+    let sighting = Sighting {
+        process: Some(former.process().id),
+        address: None,
+    };
+    peers.adopt(1, sighting);
+    assert_eq!(served(former.clone(), &recorded, &server).await, (true, true));
+    assert_eq!(served(current, &recorded, &server).await, (true, true));
+    peers.adopt(1, sighting);
+    assert_eq!(served(former, &recorded, &server).await, (false, false));
 }

@@ -15,6 +15,9 @@ use crate::runtime::Rt;
 const SILENT_MAX: Duration = Duration::from_secs(1);
 /// Entries that a member may lack: it fetches them before it stands for election, and proposals are refused meanwhile.
 const ENTRIES_LACKED_MAX: u64 = 1_000;
+/// How long a leader keeps serving while no successor reports a quorum. Reports lag a restart by a few pings.
+const REPORTS_WITHIN: Duration = Duration::from_millis(500);
+const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// Why a leadership is not handed over. Nothing has changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
@@ -82,16 +85,7 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
     /// Cancel safe: the request was made, or was not.
     pub async fn hand_over(&self, within: Duration) -> Option<u64> {
         let own = self.node();
-        let status = self.status();
-        let next = |index: Option<u64>| index.map_or(0, |index| index.saturating_add(1));
-        let progress = status.members.iter().filter_map(|member| {
-            let voter = (member.standing == Standing::Voter).then_some(member.node)?;
-            Some((voter, member.progress?))
-        });
-        let there = progress.filter(|(_, progress)| progress.heard_ago.is_some_and(|ago| ago <= SILENT_MAX));
-        let is_independent = |voter: &u64| !self.dependent_voters().contains(voter);
-        let (to, _) =
-            there.max_by_key(|(voter, progress)| (is_independent(voter), next(progress.matched_index)))?;
+        let to = self.choose_successor().await?;
         if let Err(error) = self.transfer_leader(to).await {
             tracing::debug!(%error, to, "leadership transfer failed");
             return None;
@@ -103,6 +97,28 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
             "another node is now the leader",
         );
         other(led.await.ok()?.current_leader)
+    }
+
+    async fn choose_successor(&self) -> Option<u64> {
+        let deadline = R::now() + REPORTS_WITHIN;
+        loop {
+            let members = self.status().members.into_iter();
+            let ranked = members.filter_map(|member| {
+                let progress = member.progress.filter(|_| member.standing == Standing::Voter)?;
+                let is_independent = !self.dependent_voters().contains(&member.node);
+                (progress.heard_ago? <= SILENT_MAX).then_some((
+                    is_independent,
+                    progress.matched_index,
+                    member.node,
+                ))
+            });
+            let ranked: Vec<_> = ranked.collect();
+            let &(is_independent, _, best) = ranked.iter().max()?;
+            if is_independent || ranked.len() == 1 || R::now() >= deadline {
+                return Some(best);
+            }
+            R::sleep(LOOK_EVERY).await;
+        }
     }
 
     /// Asks the cluster to make `to` its leader, and returns before that has happened. From now until the next

@@ -97,7 +97,9 @@ impl Cluster {
             .collect();
         // Who serves, not who was elected a moment ago.
         let leader = store.confirmed_leader();
-        let is_well = |member: &Member| member.condition == Condition::Up && member.cannot_reach.is_empty();
+        let is_well = |member: &Member| {
+            member.condition == Condition::Up && (member.cannot_reach.is_empty() || member.role == "learner")
+        };
         let health = match leader {
             None => Verdict::Unavailable,
             Some(_) if status.quorum_members().count() == 2 => Verdict::Degraded,
