@@ -31,6 +31,8 @@ const LEFT_WITHIN: Duration = Duration::from_secs(1);
 const LEAD_TOLERANCE: Duration = Duration::from_secs(10);
 /// The clock that moved a counter ahead may also have misdated its backup. This allows for 14 billion later grants.
 const RESTORE_MARGIN: Duration = Duration::from_secs(3_600);
+/// The error assumed of a clock that has dated a backup in the future. It covers a wrong time zone.
+const DATE_ERROR: Duration = Duration::from_secs(86_400);
 
 /// The floors that a plausible wall clock can give.
 pub(crate) const CLOCK_FLOORS: Range<u64> =
@@ -110,12 +112,18 @@ pub(crate) fn counter_lead(last_token: u64, now: Duration) -> Option<Duration> {
 /// The floor of a restore, if the backup's counter was ahead of the clock. The counter then keeps its lead: it advances
 /// by the backup's age, which covers the grants that the backup lacks.
 pub(crate) fn after_backup(last_token: u64, taken_at: Duration, now: Duration) -> Option<u64> {
-    let is_plausible = taken_at <= now && floor_at(millis(taken_at)).is_ok();
-    let taken_at = if is_plausible { taken_at } else { now };
+    let taken_at = if floor_at(millis(taken_at)).is_err() {
+        now
+    } else if taken_at > now && counter_lead(last_token, now).is_some() {
+        // A fixed date, so that a second restore starts above the first.
+        now.min(taken_at.saturating_sub(DATE_ERROR))
+    } else {
+        now.min(taken_at)
+    };
     if last_token <= floor_at(millis(taken_at)).ok()?.token {
         return None;
     }
-    let margin = counter_lead(last_token, now).map_or(Duration::ZERO, |_| RESTORE_MARGIN);
+    let margin = counter_lead(last_token, taken_at).map_or(Duration::ZERO, |_| RESTORE_MARGIN);
     Some(last_token.saturating_add(millis(now - taken_at + margin) << TOKENS_PER_MS_LOG2))
 }
 
@@ -266,14 +274,16 @@ mod tests {
 
     #[test]
     fn a_restored_counter_that_was_ahead_of_the_clock_keeps_its_lead() {
-        let at = |hour: u64| Duration::from_millis(EARLIEST_MS + hour * 3_600_000);
+        let at = |hour: u64| Duration::from_millis(EARLIEST_MS + hour * 3_600_000) + DATE_ERROR;
         let token = |hour| floor_at(millis(at(hour))).unwrap().token;
         // The counter is at hour 8.
         for (taken_at, now, expected) in [
             (at(0), 0, Some(9)),
             (at(0), 2, Some(11)),
-            (at(0), 8, Some(16)),
-            (at(9), 1, Some(9)),
+            (at(0), 7, Some(16)),
+            (at(0), 8, Some(17)),
+            (at(9), 1, Some(25)),
+            (at(9), 2, Some(26)),
             (Duration::ZERO, 1, Some(9)),
             (Duration::ZERO, 9, None),
             (at(9), 10, None),
