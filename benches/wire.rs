@@ -102,7 +102,7 @@ fn replies(criterion: &mut Criterion) {
         let decode = |decoder: &mut ReplyDecoder| {
             decoder.feed(&bytes);
             while let Some(reply) = decoder.next_reply().unwrap() {
-                black_box(AcquireReply::from_reply(reply).unwrap());
+                black_box(&AcquireReply::from_reply(reply).unwrap());
             }
         };
         bencher.iter_batched_ref(ReplyDecoder::new, decode, BatchSize::SmallInput);
