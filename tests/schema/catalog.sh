@@ -20,7 +20,7 @@ test_privileges() {
             --command "ALTER DEFAULT PRIVILEGES GRANT ALL ON FUNCTIONS TO service"
     done
     expect "is at migration" sql new --file "$SCHEMA"
-    sed 's/is_new := installed = 0 .*/is_new := latest < 0;/' "$SCHEMA" >"$work/without-baseline.sql"
+    sed 's/is_new := installed = 0 .*/is_new := latest < 0;/' "$SCHEMA" >"${work:?}/without-baseline.sql"
     grep --quiet 'is_new := latest < 0;' "$work/without-baseline.sql"
     expect "is at migration" sql migrated --file "$work/without-baseline.sql"
     diff <(dump new --schema-only) <(dump migrated --schema-only)
