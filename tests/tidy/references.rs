@@ -106,6 +106,7 @@ fn older_functions_are_marked_and_unused() {
         current.iter().any(|prefix| file.path.starts_with(prefix))
             && !path.contains("compat")
             && !path.contains("/test/")
+            && !path.contains("/dist/")
     });
     let uses = files.flat_map(|file| {
         let called = older

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use clap::{Args, Subcommand};
+use lease_store::runtime::AsyncRuntime as _;
 use lease_store::{Rt as _, Tokio};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -191,7 +192,7 @@ async fn wait_until_healthy(within: Duration, asked: &Asked) -> anyhow::Result<S
         if checked.is_ok() || Tokio::now() - began >= within {
             return checked.with_context(|| format!("the cluster is not healthy after {within:?}"));
         }
-        tokio::time::sleep(HEALTH_INTERVAL).await;
+        Tokio::sleep(HEALTH_INTERVAL).await;
     }
 }
 
