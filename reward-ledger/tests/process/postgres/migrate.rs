@@ -99,12 +99,15 @@ async fn a_failed_migration_is_named_without_its_text() {
     };
     let owner = server.uri("postgres", &empty_database(server).await);
     sql(&owner, "CREATE TABLE reward_void ()").await;
-    let error = fails(
-        run(&owner, "migrate"),
-        &["reward-ledger: migration 4", "already exists"],
-    );
-    assert!(!error.contains("CREATE TABLE"), "{error}");
+    let fails_in = |migration| {
+        let error = fails(run(&owner, "migrate"), &[migration, "already exists"]);
+        assert!(!error.contains("CREATE TABLE"), "{error}");
+    };
+    // A new ledger is created in one step.
+    fails_in("reward-ledger: migration 1 ");
     assert_problem(&owner, "there is no ledger");
+    sql(&owner, &read("tests/data/0.1.0/postgres.sql")).await;
+    fails_in("reward-ledger: migration 4 ");
 }
 
 #[tokio::test]
