@@ -21,15 +21,18 @@ fn manager(address: SocketAddr, tries: u32) -> LockManager {
 }
 
 pub(super) async fn use_locks(address: SocketAddr) {
+    // It also gives up a lock whose reply took longer than its TTL, so each round doubles the short one.
+    let mut short = SHORT;
     for _ in 1..ROUNDS {
-        if one_round(address).await.is_ok() {
+        if one_round(address, short).await.is_ok() {
             return;
         }
+        short *= 2;
     }
-    one_round(address).await.unwrap();
+    one_round(address, short).await.unwrap();
 }
 
-async fn one_round(address: SocketAddr) -> Result<(), LockError> {
+async fn one_round(address: SocketAddr, short_ttl: Duration) -> Result<(), LockError> {
     let (once, patient) = (manager(address, 1), manager(address, 500));
     let key = key();
     let held = once.lock(key.as_bytes(), LONG).await?;
@@ -43,7 +46,7 @@ async fn one_round(address: SocketAddr) -> Result<(), LockError> {
     once.unlock(&extended).await;
 
     // Taken for a moment, and lost.
-    let short = once.lock(key.as_bytes(), SHORT).await?;
+    let short = once.lock(key.as_bytes(), short_ttl).await?;
     let next = patient.lock(key.as_bytes(), LONG).await?;
     assert!(once.extend(&short, LONG).await.is_err(), "it was lost");
     once.unlock(&short).await;
