@@ -4,7 +4,7 @@
 //! process, it calls the member's address and asks which process is there. This is the rule; the transport calls.
 //!
 //! One member's check is enough for all. Otherwise a stale DNS answer or a one-way firewall between two followers would
-//! leave them without a quorum when the leader stops. A copy cannot vouch for itself or for another copy, because
+//! leave them without a quorum when the leader stops. A copy cannot report itself or another copy, because
 //! sightings come only in answers to calls that this node has made. If two processes run, this node's own check wins.
 
 use super::identity::{Process, address_sum};
@@ -23,10 +23,10 @@ impl ProcessId {
 /// The processes that have called as one member.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Callers {
-    /// Last found at the member's address, by this node or by a member that has vouched for it.
+    /// Last found at the member's address, by this node or by a member that has reported it.
     confirmed: Option<ProcessId>,
     /// Admitted by another member. That report may be outdated, so it counts only once the process calls.
-    vouched: Option<ProcessId>,
+    reported: Option<ProcessId>,
     /// Confirmed before the current process. It may still run at an abandoned address, without the latest votes.
     displaced: Option<ProcessId>,
     /// It has found itself at the member's address. That counts only while this node has never reached anyone there, as
@@ -42,7 +42,7 @@ pub(super) struct Callers {
 impl Callers {
     /// A leader knows every address, so only a confirmed process may send it requests, such as to register its start.
     pub(super) fn admits(&mut self, process: ProcessId, lane: Lane) -> bool {
-        if self.vouched == Some(process) {
+        if self.reported == Some(process) {
             self.confirm(process);
         }
         lane == Lane::Formation
@@ -65,7 +65,7 @@ impl Callers {
         }
     }
 
-    /// The process that this node vouches for.
+    /// The process that this node reports to the other members.
     pub(super) fn confirmed(&self) -> Option<u64> {
         self.confirmed?.0
     }
@@ -76,17 +76,17 @@ impl Callers {
     }
 
     /// Records that another member has admitted a process. Returns whether that process is new to this node.
-    pub(super) fn vouch(&mut self, process: u64) -> bool {
+    pub(super) fn adopt(&mut self, process: u64) -> bool {
         let process = ProcessId(Some(process));
         self.can_call_out = true;
-        self.confirmed != Some(process) && self.vouched.replace(process) != Some(process)
+        self.confirmed != Some(process) && self.reported.replace(process) != Some(process)
     }
 
     fn confirm(&mut self, process: ProcessId) {
         if self.confirmed != Some(process) {
             self.displaced = self.confirmed;
         }
-        (self.confirmed, self.vouched, self.moved) = (Some(process), None, None);
+        (self.confirmed, self.reported, self.moved) = (Some(process), None, None);
     }
 }
 

@@ -204,7 +204,7 @@ impl PeerTransport for TcpPeers {
             }
             if sighting
                 .process
-                .is_some_and(|process| peer.callers.vouch(process))
+                .is_some_and(|process| peer.callers.adopt(process))
             {
                 peer.restarted.notify_waiters();
             }

@@ -83,7 +83,7 @@ impl NodeProcess {
             self.lock().suggested.insert(node, address);
         }
         if let Some(process) = sighting.process {
-            self.with_callers(node, |callers| callers.vouch(process));
+            self.with_callers(node, |callers| callers.adopt(process));
         }
     }
 

@@ -190,7 +190,7 @@ async fn a_process_that_another_member_has_admitted_is_served_and_its_copy_is_no
 }
 
 #[tokio::test]
-async fn a_running_process_that_was_replaced_at_its_address_cannot_be_vouched_for() {
+async fn a_running_process_that_was_replaced_at_its_address_is_not_readmitted() {
     let (former, current, own) = (member(1), member(1), member(2));
     let (recorded, _current) = serve(current.clone(), &[]).await;
     let peers = peers_of(&own, &[(1, &recorded)]);
