@@ -158,24 +158,40 @@ fn every_node_counts_expiries_but_not_releases_or_its_replayed_log() {
 }
 
 #[test]
-fn a_one_way_link_between_followers_is_degraded_and_survives_the_leaders_shutdown() {
-    let mut trio = Trio::form_on_wires();
+fn a_cut_between_followers_is_degraded() {
+    let trio = Trio::form_on_wires();
     trio.cluster_command(1, &["health", "--wait", "20s"])
         .expect_clean();
     let leader = trio.leader();
-    let [open, blocked] = others(leader);
-    trio.wires().hold_calls(blocked, open);
-    trio.kill(open);
-    trio.start(open);
-    let fault = format!("cannot reach node {open}");
-    wait_until("the blocked link is the only fault", || {
+    let [one, other] = others(leader);
+    trio.wires().cut_pair(one, other);
+    let fault = format!("cannot reach node {one}");
+    wait_until("the cut is the only fault", || {
         let exit = trio.cluster_command(leader, &["health", "--wait", "300ms"]);
         let are_up = exit.stderr.matches("): up").count() == NODES.len();
-        (are_up && exit.stderr.matches("cannot reach").count() == 1).then_some(exit)
+        (are_up && exit.stderr.matches("cannot reach").count() == 2).then_some(exit)
     })
     .expect_failure(&["is degraded", &fault]);
-    trio.take(leader).stop();
-    trio.wait_for_write(open);
+}
+
+#[test]
+fn followers_with_a_one_way_link_serve_although_only_the_blocked_one_can_be_elected() {
+    for restarted in 0..2 {
+        let mut trio = Trio::form_on_wires();
+        let leader = trio.leader();
+        let followers @ [open, blocked] = others(leader);
+        trio.wires().hold_calls(blocked, open);
+        trio.kill(followers[restarted]);
+        trio.start(followers[restarted]);
+        wait_until_healthy(&trio);
+
+        trio.wires().cut_pair(leader, open);
+        trio.wait_for_write(leader);
+        trio.kill(leader);
+        for follower in followers {
+            trio.wait_for_write(follower);
+        }
+    }
 }
 
 #[test]

@@ -141,6 +141,9 @@ pub(crate) trait Forward: Send + Sync + 'static {
     /// See [`crate::peers::PeerTransport::adopt`].
     fn adopt(&self, _peer: u64, _sighting: Sighting) {}
 
+    /// See [`crate::peers::PeerTransport::open_reverse`].
+    fn open_reverse(&self, _peer: u64) {}
+
     /// Whether a message of more than one packet reaches a peer. One that is stuck delays no other request.
     fn probe_large(&self, _peer: u64) -> Answer<'_, bool> {
         Box::pin(std::future::ready(false))

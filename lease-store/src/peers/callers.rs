@@ -65,6 +65,12 @@ impl Callers {
         }
     }
 
+    /// Whether this node may send its calls on a connection that `process` has opened. The answers count as the
+    /// member's votes, so the process's own check of its address is not enough.
+    pub(super) fn may_answer(&self, process: u64) -> bool {
+        self.confirmed() == Some(process)
+    }
+
     /// The process that this node reports to the other members.
     pub(super) fn confirmed(&self) -> Option<u64> {
         self.confirmed?.0

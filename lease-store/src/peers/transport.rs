@@ -51,6 +51,9 @@ pub trait PeerTransport: Clone + Send + Sync + 'static {
 
     /// Uses another member's sighting of a peer that this node does not reach.
     fn adopt(&self, _peer: u64, _sighting: Sighting) {}
+
+    /// Opens connections on which `peer` can call this node, because it cannot open its own.
+    fn open_reverse(&self, _peer: u64) {}
 }
 
 /// What a node knows about a member that it reaches.

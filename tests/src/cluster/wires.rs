@@ -33,7 +33,7 @@ impl Wires {
         self.proxy(from).hold_up(to, Direction::FromServer);
     }
 
-    /// Holds the requests of `from`, such as its log entries. Its answers to `to` still pass.
+    /// Holds what `from` sends on the connections that it has opened. Those that `to` opens still work.
     pub fn hold_calls(&self, from: u64, to: u64) {
         self.proxy(to).hold_up(from, Direction::ToServer);
     }

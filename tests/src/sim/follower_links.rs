@@ -49,12 +49,53 @@ pub(super) async fn one_way(stage: &Stage) -> Option<()> {
         expect_unreached(stage, leader, blocked, &[]).await?;
         stage.net().refuse(blocked, open);
         restart(stage, *followers.get(restarted)?).await?;
-        expect_unreached(stage, leader, blocked, &[open]).await?;
-        expect_failover(stage, leader, stop, &[open]).await?;
+        NodeRt::sleep(SETTLE).await;
+        expect_failover(stage, leader, stop, &followers).await?;
         stage.net().mend(blocked, open);
         stage.start(leader);
     }
+    blocked_follower_is_ahead(stage).await?;
+    shutdown_precedes_reverse_connections(stage).await
+}
+
+/// Only the blocked follower can win the election.
+async fn blocked_follower_is_ahead(stage: &Stage) -> Option<()> {
+    let (leader, followers @ [open, blocked]) = leader_and_others(stage).await?;
+    wait_until_serving(stage, &followers).await?;
+    stage.net().refuse(blocked, open);
+    NodeRt::sleep(SETTLE).await;
+    stage.net().cut(leader, open);
+    grant(stage, leader).await;
+    expect_failover(stage, leader, Stop::Kill, &followers).await?;
+    stage.net().mend(leader, open);
+    stage.net().mend(blocked, open);
+    stage.start(leader);
     Some(())
+}
+
+/// Neither follower can call the other, until one direction opens just before the shutdown.
+async fn shutdown_precedes_reverse_connections(stage: &Stage) -> Option<()> {
+    let (leader, followers @ [open, blocked]) = leader_and_others(stage).await?;
+    wait_until_serving(stage, &followers).await?;
+    stage.net().refuse(blocked, open);
+    stage.net().refuse(open, blocked);
+    restart(stage, open).await?;
+    expect_unreached(stage, leader, blocked, &[open]).await?;
+    stage.net().mend(open, blocked);
+    expect_unreached(stage, leader, open, &[]).await?;
+    expect_failover(stage, leader, Stop::Shutdown, &followers).await?;
+    if stage.store(open)?.leader() != Some(open) {
+        stage.notes().wrong(format!("node {open} is not the successor"));
+    }
+    stage.net().mend(blocked, open);
+    stage.start(leader);
+    Some(())
+}
+
+async fn grant(stage: &Stage, node: u64) {
+    while request(stage, node, &format!("at-{}", now()), Step::Lock).await != Effect::Changed {
+        NodeRt::sleep(RETRY_AFTER).await;
+    }
 }
 
 async fn restart(stage: &Stage, node: u64) -> Option<()> {
@@ -82,9 +123,7 @@ async fn expect_failover(stage: &Stage, leader: u64, stop: Stop, serving: &[u64]
         }
         stage.crash(leader);
         for &node in serving {
-            while request(stage, node, &format!("at-{}", now()), Step::Lock).await != Effect::Changed {
-                NodeRt::sleep(RETRY_AFTER).await;
-            }
+            grant(stage, node).await;
         }
     };
     if NodeRt::timeout(GRANT_WITHIN, failover).await.is_err() {

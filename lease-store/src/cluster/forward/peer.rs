@@ -86,6 +86,10 @@ impl<T: PeerTransport> Forward for OverPeers<T> {
         self.0.adopt(peer, sighting);
     }
 
+    fn open_reverse(&self, peer: u64) {
+        self.0.open_reverse(peer);
+    }
+
     fn probe_large(&self, peer: u64) -> Answer<'_, bool> {
         let body = Bytes::from_static(PADDING);
         let call = self

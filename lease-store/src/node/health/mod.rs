@@ -101,6 +101,8 @@ struct Link<I> {
     large_answer_age: u32,
     /// The rounds of the current leadership that have begun since its latest pong.
     silent_rounds: u32,
+    /// The rounds in a row in which it has reported that it does not reach this node.
+    one_way_rounds: u32,
     report: Option<Report<I>>,
 }
 
@@ -268,6 +270,7 @@ impl<I: Instant> Health<I> {
                 small_answers: 0,
                 large_answer_age: 0,
                 silent_rounds: 0,
+                one_way_rounds: 0,
                 report: None,
                 readiness: Readiness::Ready,
             });

@@ -104,7 +104,14 @@ impl<R: Rt> Prober<R> {
             .collect();
         let term = status.term;
         let leadership = status.leader.map(|node| LeadershipId { term, node });
-        self.record(|health| health.begin_round(&peers, leadership, R::now()));
+        self.record(|health| {
+            health.begin_round(&peers, leadership, R::now());
+            health.count_one_way_links(status.node);
+        });
+        let blocked_peers = self.health.borrow().blocked_peers();
+        for peer in blocked_peers {
+            self.forward.open_reverse(peer);
+        }
         let lost_for = self.health.borrow().quorum_lost_for(status.quorum_heard_ago);
         let leads = status.leader == Some(status.node);
         self.node.report_lost_quorum(lost_for.filter(|_| leads));

@@ -68,6 +68,23 @@ impl<I: Instant> Health<I> {
         link.is_some_and(|link| link.unanswered >= MISSES_UNREACHED)
     }
 
+    /// Counts a round on each link that works only from this node (`own`) to the peer.
+    pub(super) fn count_one_way_links(&mut self, own: u64) {
+        for link in self.links.values_mut() {
+            link.one_way_rounds = match link.lacks(own) {
+                true => link.one_way_rounds.saturating_add(1),
+                false => 0,
+            };
+        }
+    }
+
+    /// The peers that answer this node, but have been unable to call it for longer than after a restart.
+    pub(super) fn blocked_peers(&self) -> Vec<u64> {
+        let links = self.links.iter();
+        let blocked = links.filter(|(_, link)| link.one_way_rounds > MISSES_UNREACHED);
+        blocked.map(|(peer, _)| *peer).collect()
+    }
+
     /// The voters that are silent, or would reach no quorum if this node stopped.
     pub(super) fn dependent_voters(&self) -> BTreeSet<u64> {
         let voters = || self.links.iter().filter(|(_, link)| link.votes);

@@ -11,8 +11,11 @@
 //! Numbers are little-endian. This layout never changes: later versions append fields, which earlier ones skip. So two
 //! builds always understand each other's refusal.
 //!
+//! Since 0.5.0, the lane's highest bit marks a reverse connection. Earlier releases refuse it as an unknown lane.
+//!
 //! Reaching the wrong node, or oneself, would break Raft; both ends check, and both say why.
 
+mod refusal;
 #[cfg(test)]
 mod tests;
 
@@ -24,12 +27,15 @@ use lease_tls::Shown;
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
-use super::identity::{PeerIdentity, Process};
+pub use self::refusal::HandshakeRefusal;
+use super::identity::{PeerIdentity, Process, address_sum};
 use super::transport::Lane;
 
 const MAGIC: [u8; 8] = *b"LSPEERS\n";
 /// Fields of later versions fit too.
 const FIELDS_BYTES_MAX: usize = 1_024;
+/// In the lane of a hello: its sender serves the calls on this connection.
+const REVERSE: u8 = 0x80;
 
 /// Versions of the frames and of what is in them that this build speaks.
 pub(super) const SPOKEN: Versions = Versions { min: 1, max: 1 };
@@ -57,67 +63,6 @@ impl fmt::Display for Versions {
     }
 }
 
-/// Why two ends do not take each other for peers.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[non_exhaustive]
-pub enum HandshakeRefusal {
-    /// The other end is no node of a lease store, or its bytes were damaged.
-    #[error("the remote endpoint does not use the lease-store peer protocol; check the peer address")]
-    NoPeer,
-    /// The builds have no version in common.
-    #[error(
-        "incompatible peer protocol: this build supports versions {ours}, the peer {theirs}; upgrade one \
-         version at a time"
-    )]
-    Version {
-        /// Of this end.
-        ours: Versions,
-        /// Of the other end.
-        theirs: Versions,
-    },
-    /// The other end is in another cluster.
-    #[error("cluster id mismatch: this node is in {}, the peer in {}", cluster(*ours), cluster(*theirs))]
-    OtherCluster {
-        /// Of this end.
-        ours: Option<u64>,
-        /// Of the other end.
-        theirs: Option<u64>,
-    },
-    /// Another node answers at the address than the one that was called.
-    #[error("expected node {asked} but reached node {found}; check the peer addresses")]
-    OtherNode {
-        /// Which was called.
-        asked: u64,
-        /// Which is there.
-        found: u64,
-    },
-    /// A node has called itself, or another one has its id.
-    #[error("both endpoints are node {node}; check for a wrong address or a duplicate node id")]
-    Oneself {
-        /// The id of both.
-        node: u64,
-    },
-    /// The certificate of the caller is another node's.
-    #[error("the certificate of node {node} does not match its id: it must be for {}", lease_tls::node_name(*node))]
-    Certificate {
-        /// Who the caller says that it is.
-        node: u64,
-    },
-    /// The other end has too many connections.
-    #[error("the peer has too many connections")]
-    Busy,
-    /// The other end refuses for a reason that this build does not know.
-    #[error("the peer rejected the handshake with code {code} from a newer build")]
-    Other {
-        /// The number of the reason.
-        code: u8,
-    },
-}
-
-fn cluster(id: Option<u64>) -> String {
-    id.map_or_else(|| "none".to_owned(), |id| format!("{id:016x}"))
-}
-
 /// What was agreed on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Caller {
@@ -125,6 +70,8 @@ pub(super) struct Caller {
     pub(super) lane: Lane,
     pub(super) version: u16,
     pub(super) process: Option<Process>,
+    /// Whether the node that was dialled makes the calls.
+    pub(super) is_reverse: bool,
 }
 
 /// Why there is no connection.
@@ -240,7 +187,7 @@ impl Hello {
         if shown.is_some_and(|shown| !shown.is_of(self.from)) {
             return Err(HandshakeRefusal::Certificate { node: self.from });
         }
-        let lane = Lane::from_code(self.lane).ok_or(HandshakeRefusal::NoPeer)?;
+        let lane = Lane::from_code(self.lane & !REVERSE).ok_or(HandshakeRefusal::NoPeer)?;
         if let Some(theirs) = self.cluster
             && lane != Lane::Formation
         {
@@ -253,6 +200,7 @@ impl Hello {
                 lane,
                 version,
                 process: self.process,
+                is_reverse: self.lane & REVERSE != 0,
             }),
             Room::None => Err(HandshakeRefusal::Busy),
         }
@@ -342,6 +290,33 @@ pub(super) async fn call<S: AsyncRead + AsyncWrite + Unpin>(
     welcome
         .judge(identity, &hello, lane)
         .map_err(HandshakeError::Refused)
+}
+
+/// Offers to serve node `to`, whose address in the membership is `address`. Returns that node as a caller.
+///
+/// Not cancel safe: the stream is useless then.
+pub(super) async fn reverse<S: AsyncRead + AsyncWrite + Unpin>(
+    stream: &mut S,
+    identity: &PeerIdentity,
+    to: u64,
+    lane: Lane,
+    address: &str,
+) -> Result<Caller, HandshakeError> {
+    let mut hello = Hello::new(identity, to, lane);
+    hello.lane |= REVERSE;
+    let welcome = hello.send(stream).await?;
+    let version = welcome.judge(identity, &hello, lane);
+    Ok(Caller {
+        from: to,
+        lane,
+        version: version.map_err(HandshakeError::Refused)?,
+        process: welcome.process.map(|id| Process {
+            id,
+            address_sum: address_sum(address),
+            has_found_itself: false,
+        }),
+        is_reverse: true,
+    })
 }
 
 /// Asks which process is at the other end, and fails unless that is node `to` of this cluster. A refusal names the

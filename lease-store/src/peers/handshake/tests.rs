@@ -40,7 +40,8 @@ async fn two_members_agree_on_the_version_and_know_each_other() {
                 from: 1,
                 lane,
                 version,
-                process: Some(caller.process())
+                process: Some(caller.process()),
+                is_reverse: false,
             })
         );
     }

@@ -5,14 +5,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use lease_tls::Stream;
 use tokio::sync::watch;
 
 use super::endpoint::{Endpoint, dial};
-use super::lane::HANDSHAKE_WITHIN;
+use super::lane::{HANDSHAKE_WITHIN, secure};
 use super::{Peer, TcpPeers};
 use crate::peers::callers::{ProcessId, admits_unlisted};
-use crate::peers::handshake::{self, Caller, HandshakeError};
+use crate::peers::handshake::{self, Caller};
 use crate::runtime::{AsyncRuntime as _, Tokio};
 
 /// How often a node calls its own address until it has found itself there. Its host name may not resolve at first.
@@ -114,10 +113,7 @@ impl TcpPeers {
     async fn identify(&self, node: u64, address: SocketAddr) -> Option<ProcessId> {
         let (identity, stream) = (&self.shared.identity, dial(address).await.ok()?);
         let attempt = async {
-            let mut stream = match identity.tls() {
-                Some(tls) => tls.call(node, stream).await.map_err(HandshakeError::Io)?,
-                None => Stream::Plain(stream),
-            };
+            let mut stream = secure(identity, node, stream).await?;
             handshake::identify(&mut stream, identity, node).await
         };
         Tokio::timeout(HANDSHAKE_WITHIN, attempt)

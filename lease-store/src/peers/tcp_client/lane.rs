@@ -51,17 +51,19 @@ pub(super) struct LaneTask {
 }
 
 impl LaneTask {
-    pub(super) async fn run(mut self, mut inbox: mpsc::Receiver<Call>) {
-        while let Some(first) = inbox.recv().await {
-            let stream = match self.connect().await {
-                Ok(stream) => stream,
-                Err(reason) => {
-                    self.tell_failed(&reason);
-                    self.fail(first, &reason);
-                    self.pause(&mut inbox, &reason).await;
-                    continue;
-                }
+    pub(super) async fn run(
+        mut self,
+        mut inbox: mpsc::Receiver<Call>,
+        mut reversed: mpsc::Receiver<Stream<TcpStream>>,
+    ) {
+        loop {
+            let mut first = None;
+            let (stream, is_dialled) = tokio::select! {
+                biased;
+                Some(stream) = reversed.recv() => (Some(stream), false),
+                stream = self.connect_when_called(&mut inbox, &mut first) => (stream, true),
             };
+            let Some(stream) = stream else { break };
             if self.told.take().is_some() {
                 tracing::info!(peer = self.to, lane = %self.lane, "peer is reachable again");
             }
@@ -72,9 +74,29 @@ impl LaneTask {
                 Ended::Stopped => break,
                 Ended::Useful => self.failed_in_a_row = 0,
                 // A connection that was accepted and closed at once counts as a failed attempt.
-                Ended::Useless => {
+                Ended::Useless if is_dialled => {
                     let reason = NotSent::unreachable("it closed the connection");
                     self.pause(&mut inbox, &reason).await;
+                }
+                Ended::Useless => {}
+            }
+        }
+    }
+
+    /// Returns `None` once the transport stops. Cancel safe: the call that needs the connection stays in `first`.
+    async fn connect_when_called(
+        &mut self,
+        inbox: &mut mpsc::Receiver<Call>,
+        first: &mut Option<Call>,
+    ) -> Option<Stream<TcpStream>> {
+        loop {
+            *first = Some(inbox.recv().await?);
+            match self.connect().await {
+                Ok(stream) => return Some(stream),
+                Err(reason) => {
+                    self.tell_failed(&reason);
+                    self.fail(first.take()?, &reason);
+                    self.pause(inbox, &reason).await;
                 }
             }
         }
@@ -125,10 +147,7 @@ impl LaneTask {
             .await
             .map_err(|error| NotSent::unreachable(&error.to_string()))?;
         let attempt = async {
-            let mut stream = match self.identity.tls() {
-                Some(tls) => tls.call(self.to, stream).await?,
-                None => Stream::Plain(stream),
-            };
+            let mut stream = secure(&self.identity, self.to, stream).await?;
             let began = Tokio::now();
             handshake::call(&mut stream, &self.identity, self.to, self.lane).await?;
             // On a very slow link no call is answered in time, so this is the only sample.
@@ -197,6 +216,18 @@ impl LaneTask {
             }
         }
         self.told = Some(reason.clone());
+    }
+}
+
+/// Starts TLS on a dialled connection, if this node uses it.
+pub(super) async fn secure(
+    identity: &PeerIdentity,
+    to: u64,
+    stream: TcpStream,
+) -> io::Result<Stream<TcpStream>> {
+    match identity.tls() {
+        Some(tls) => tls.call(to, stream).await,
+        None => Ok(Stream::Plain(stream)),
     }
 }
 

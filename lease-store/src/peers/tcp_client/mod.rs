@@ -7,6 +7,7 @@
 mod admission;
 mod endpoint;
 mod lane;
+mod reverse;
 mod session;
 mod slow_link;
 mod ticket;
@@ -16,6 +17,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use lease_tls::Stream;
+use tokio::net::TcpStream;
 use tokio::sync::{Notify, mpsc, oneshot};
 
 use self::endpoint::Endpoint;
@@ -42,6 +45,8 @@ struct Shared {
     identity: PeerIdentity,
     /// `None` once stopped.
     peers: Mutex<Option<BTreeMap<u64, Peer>>>,
+    /// Woken when [`Peer::is_blocked`] is set.
+    peer_blocked: Notify,
 }
 
 /// Dropping it closes its connections.
@@ -57,6 +62,10 @@ struct Peer {
     refused: Option<ProcessId>,
     /// Woken when a new process is found at its address.
     restarted: Arc<Notify>,
+    /// Whether it cannot call this node, and the server has yet to open reverse connections for it.
+    is_blocked: bool,
+    /// The process whose reverse connections the lanes may hold.
+    reversed_by: Option<u64>,
 }
 
 /// The way to the task of one lane.
@@ -65,6 +74,8 @@ struct LaneHandle {
     mailbox: mpsc::Sender<Call>,
     /// Woken when a call that was sent is overdue.
     overdue: Arc<Notify>,
+    /// A reverse connection waits here until the lane has no other.
+    reverse: mpsc::Sender<Stream<TcpStream>>,
 }
 
 impl TcpPeers {
@@ -80,7 +91,11 @@ impl TcpPeers {
         });
         let peers = Mutex::new(Some(peers.collect()));
         Self {
-            shared: Arc::new(Shared { identity, peers }),
+            shared: Arc::new(Shared {
+                identity,
+                peers,
+                peer_blocked: Notify::new(),
+            }),
             round_trip_max: Duration::MAX,
         }
     }
@@ -101,6 +116,12 @@ impl TcpPeers {
         let mut peers = self.peers();
         let peer = peers.as_mut().ok_or(NotSent::Stopped)?.get_mut(&to);
         let peer = peer.ok_or(NotSent::UnknownPeer)?;
+        let replaced = peer
+            .reversed_by
+            .take_if(|process| !peer.callers.may_answer(*process));
+        if replaced.is_some() {
+            peer.lanes.clear();
+        }
         if let Some(handle) = peer.lanes.get(&lane) {
             return Ok(handle.clone());
         }
@@ -111,10 +132,12 @@ impl TcpPeers {
             Duration::MAX
         };
         let (mailbox, inbox) = mpsc::channel(MAILBOX_DEPTH);
+        let (reverse, reversed) = mpsc::channel(1);
         let overdue = Arc::new(Notify::new());
         let handle = LaneHandle {
             mailbox,
             overdue: Arc::clone(&overdue),
+            reverse,
         };
         let task = LaneTask {
             identity: self.shared.identity.clone(),
@@ -128,7 +151,10 @@ impl TcpPeers {
             told: None,
         };
         // It ends with its mailbox, and nobody waits for it: what it has not sent by then is not sent.
-        drop(Tokio::spawn_on(self.shared.identity.node(), task.run(inbox)));
+        drop(Tokio::spawn_on(
+            self.shared.identity.node(),
+            task.run(inbox, reversed),
+        ));
         peer.lanes.insert(lane, handle.clone());
         Ok(handle)
     }
@@ -209,6 +235,11 @@ impl PeerTransport for TcpPeers {
                 peer.restarted.notify_waiters();
             }
         });
+    }
+
+    fn open_reverse(&self, peer: u64) {
+        self.with_peer(peer, |peer| peer.is_blocked = true);
+        self.shared.peer_blocked.notify_one();
     }
 
     fn introduce(&self, peer: u64, address: &str) {

@@ -77,7 +77,7 @@ impl Session {
     pub(super) async fn run(
         self,
         stream: Stream<TcpStream>,
-        first: Call,
+        first: Option<Call>,
         inbox: &mut mpsc::Receiver<Call>,
         slow_link: &mut SlowLink,
     ) -> Ended {
@@ -155,10 +155,10 @@ impl Session {
     async fn write_calls(
         &self,
         mut frames: FrameWriter<impl AsyncWrite + Unpin + Send>,
-        first: Call,
+        first: Option<Call>,
         inbox: &mut mpsc::Receiver<Call>,
     ) -> Option<Ended> {
-        let mut next = Some(first);
+        let mut next = first;
         loop {
             let call = match next.take() {
                 Some(call) => call,

@@ -16,7 +16,7 @@ use lease_process::connections::Slot;
 use lease_tls::Stream;
 use tokio::io::AsyncWrite;
 use tokio::net::TcpStream;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::watch;
 
 use super::Known;
 use crate::peers::frame::{ANSWERED, Frame, FrameError, FrameReader, FrameWriter};
@@ -43,10 +43,15 @@ const CALL_BYTES_MAX: usize = 64 * 1_024 * 1_024;
 /// A connection that is to be served.
 pub(super) struct Connection<H> {
     pub(super) identity: PeerIdentity,
-    pub(super) handler: Arc<H>,
-    pub(super) members: TcpPeers,
+    pub(super) service: Service<H>,
     pub(super) known: Arc<Known>,
     pub(super) address: SocketAddr,
+}
+
+/// Serves the calls on an established connection, whichever node has opened it.
+pub(super) struct Service<H> {
+    pub(super) handler: Arc<H>,
+    pub(super) members: TcpPeers,
 }
 
 /// A call that was served.
@@ -85,7 +90,10 @@ impl<H: PeerHandler> Connection<H> {
         tokio::select! {
             biased;
             _ = stop.changed() => return,
-            is_admitted = self.members.admits(caller) => if !is_admitted { return },
+            is_admitted = self.service.members.admits(caller) => if !is_admitted { return },
+        }
+        if caller.is_reverse {
+            return self.service.members.accept_reverse(caller, stream);
         }
         tracing::debug!(peer = from, %lane, version, "peer connected");
         // Any process may probe, so a probe replaces only an earlier one of its own process.
@@ -93,12 +101,11 @@ impl<H: PeerHandler> Connection<H> {
         let replaced = self.known.enter((from, lane, prober.map(|process| process.id)));
         let ended = tokio::select! {
             biased;
-            _ = stop.changed() => Ok(()),
-            ended = self.serve(stream, caller, replaced) => {
-                self.handler.disconnected(from);
-                ended
-            }
+            _ = stop.changed() => return,
+            _ = replaced => Ok(()),
+            ended = self.service.serve(stream, caller) => ended,
         };
+        self.service.handler.disconnected(from);
         match ended {
             Ok(()) => tracing::debug!(peer = from, %lane, "peer disconnected"),
             Err(error) => tracing::warn!(peer = from, %lane, %error, "inbound peer connection failed"),
@@ -121,13 +128,10 @@ impl<H: PeerHandler> Connection<H> {
         let caller = handshake::answer(&mut stream, &self.identity, shown.as_ref(), room).await?;
         Ok((caller, stream))
     }
+}
 
-    async fn serve(
-        &self,
-        stream: Stream<TcpStream>,
-        caller: Caller,
-        mut replaced: oneshot::Receiver<()>,
-    ) -> Result<(), FrameError> {
+impl<H: PeerHandler> Service<H> {
+    pub(super) async fn serve(&self, stream: Stream<TcpStream>, caller: Caller) -> Result<(), FrameError> {
         let Caller { from, lane, .. } = caller;
         let (read, write) = tokio::io::split(stream);
         let mut calls = FrameReader::new(read, lane.call_bytes_max());
@@ -138,7 +142,6 @@ impl<H: PeerHandler> Connection<H> {
             let has_room = served.len() < CALLS_MAX && served_bytes < CALL_BYTES_MAX;
             tokio::select! {
                 biased;
-                _ = &mut replaced => return Ok(()),
                 Some(done) = served.next(), if !served.is_empty() => {
                     let done: Served = done;
                     served_bytes = served_bytes.saturating_sub(done.bytes);

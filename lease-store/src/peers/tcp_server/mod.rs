@@ -5,6 +5,7 @@
 //! hold off the calls of peers.
 
 mod connection;
+mod reverse;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -19,7 +20,7 @@ use lease_process::{descriptors, panics};
 use tokio::net::TcpListener;
 use tokio::sync::{oneshot, watch};
 
-use self::connection::Connection;
+use self::connection::{Connection, Service};
 use super::handshake::Room;
 use super::identity::PeerIdentity;
 use super::tcp_client::TcpPeers;
@@ -81,6 +82,11 @@ impl TcpServer {
     pub async fn run<H: PeerHandler>(self, handler: Arc<H>, mut stop: watch::Receiver<()>) {
         let known = Arc::new(Known::default());
         let mut handshakes = Slots::new(descriptors::for_internal_listener(HANDSHAKES_MAX));
+        let service = || Service {
+            handler: Arc::clone(&handler),
+            members: self.members.clone(),
+        };
+        let reverse = Tokio::spawn_on(self.identity.node(), reverse::serve(service(), stop.clone()));
         let mut open = FuturesUnordered::new();
         loop {
             let accepted = tokio::select! {
@@ -111,8 +117,7 @@ impl TcpServer {
             };
             let connection = Connection {
                 identity: self.identity.clone(),
-                handler: Arc::clone(&handler),
-                members: self.members.clone(),
+                service: service(),
                 known: Arc::clone(&known),
                 address,
             };
@@ -124,6 +129,7 @@ impl TcpServer {
             open.push(Tokio::spawn_on(self.identity.node(), served));
         }
         drop(self.socket);
+        tell_panic(reverse.await);
         while let Some(ended) = open.next().await {
             tell_panic(ended);
         }

@@ -338,7 +338,7 @@ impl<R: Rt> MemoryNet<R> {
 
 impl<I: Instant> Shared<I> {
     fn connect(&self, from: u64, to: u64) -> Option<Arc<dyn AnyHandler>> {
-        if self.link(from, to).passage == Passage::Refused {
+        if self.link(from, to).passage == Passage::Refused && !self.is_reversed(from, to) {
             return None;
         }
         let cluster = self
@@ -429,6 +429,10 @@ impl<R: Rt> PeerTransport for MemoryTransport<R> {
 
     fn adopt(&self, peer: u64, sighting: Sighting) {
         self.process.adopt(peer, sighting);
+    }
+
+    fn open_reverse(&self, peer: u64) {
+        self.net.open_reverse(&self.process, peer);
     }
 
     fn introduce(&self, peer: u64, address: &str) {

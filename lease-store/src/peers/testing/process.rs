@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use tokio::sync::Semaphore;
 
-use super::{Leg, MemoryNet, WIRES};
+use super::{Leg, MemoryNet, Passage, Shared, WIRES};
 use crate::peers::callers::{Callers, ProcessId, admits_unlisted};
 use crate::peers::identity::PeerIdentity;
 use crate::peers::transport::{Lane, Sighting};
-use crate::runtime::Rt;
+use crate::runtime::{Instant, Rt};
 
 /// The time limit of a handshake over TCP.
 const IDENTIFY_WITHIN: Duration = Duration::from_secs(2);
@@ -35,6 +35,8 @@ struct State {
     suggested: BTreeMap<u64, SocketAddr>,
     /// By calling process and lane. Calls wait in order behind a check, and fail with it.
     connections: BTreeMap<(u64, Lane), Arc<Semaphore>>,
+    /// By host, the processes that have opened reverse connections to this one.
+    reversed_by: BTreeMap<u64, u64>,
     /// How often this process was refused.
     refused: u64,
 }
@@ -107,7 +109,30 @@ fn ip_address(process: u64) -> SocketAddr {
     (Ipv6Addr::from_bits(process.into()), 0).into()
 }
 
+impl<I: Instant> Shared<I> {
+    /// Whether host `from` can call `to` on connections that `to` has opened.
+    pub(super) fn is_reversed(&self, from: u64, to: u64) -> bool {
+        let ends = self.processes.get(&from).zip(self.processes.get(&to));
+        ends.is_some_and(|(caller, origin)| {
+            let process = origin.identity.process().id;
+            let is_open = caller.lock().reversed_by.get(&to) == Some(&process);
+            is_open
+                && self.link(to, from).passage != Passage::Refused
+                && caller.with_callers(origin.identity.node(), |callers| callers.may_answer(process))
+        })
+    }
+}
+
 impl<R: Rt> MemoryNet<R> {
+    pub(super) fn open_reverse(&self, origin: &NodeProcess, peer: u64) {
+        let host = self.route(origin, peer);
+        if let Some(peer) = self.lock().processes.get(&host) {
+            peer.lock()
+                .reversed_by
+                .insert(origin.host(), origin.identity.process().id);
+        }
+    }
+
     /// Makes `from` resolve the name of `to` to an address at which nothing answers.
     pub fn hide_address(&self, from: u64, to: u64) {
         self.lock().stale.insert((from, to));

@@ -1,5 +1,7 @@
 //! Which processes node 2 serves as node 1.
 
+use tokio::io::AsyncReadExt as _;
+
 use super::*;
 use crate::peers::Sighting;
 use crate::peers::handshake::Caller;
@@ -111,6 +113,7 @@ async fn neither_a_copy_nor_a_check_of_one_interrupts_a_members_probe() {
             from: 2,
             lane: Lane::Append,
             version: 1,
+            is_reverse: false,
             process: Some(member(2).process()),
         };
         assert!(!pair.peers.admits(copy_of_server).await);
@@ -165,6 +168,7 @@ async fn a_process_that_another_member_has_admitted_is_served_and_its_copy_is_no
         from: 1,
         lane: Lane::Request,
         version: 1,
+        is_reverse: false,
         process: Some(original.process()),
     };
     assert!(witness.admits(call).await);
@@ -195,13 +199,61 @@ async fn a_running_process_that_was_replaced_at_its_address_is_not_readmitted() 
     let (recorded, _current) = serve(current.clone(), &[]).await;
     let peers = peers_of(&own, &[(1, &recorded)]);
     let (server, _server) = serve_at(ANY_PORT.into(), own, peers.clone()).await;
-    let sighting = Sighting {
-        process: Some(former.process().id),
-        address: None,
-    };
+    let sighting = sighting_of(&former);
     peers.adopt(1, sighting);
     assert_eq!(served(former.clone(), &recorded, &server).await, (true, true));
     assert_eq!(served(current, &recorded, &server).await, (true, true));
     peers.adopt(1, sighting);
     assert_eq!(served(former, &recorded, &server).await, (false, false));
+}
+
+/// Starts a process of node 2 that opens reverse connections to node 1 at `server`.
+async fn reversing(identity: PeerIdentity, server: &str) -> watch::Sender<()> {
+    let peers = peers_of(&identity, &[(1, server)]);
+    let (_, stop) = serve_at(ANY_PORT.into(), identity, peers.clone()).await;
+    let probe = peers.call(1, Lane::Formation, Kind::FormationProbe, Bytes::new(), LONG);
+    probe.await.unwrap();
+    peers.open_reverse(1);
+    stop
+}
+
+fn sighting_of(identity: &PeerIdentity) -> Sighting {
+    Sighting {
+        process: Some(identity.process().id),
+        address: None,
+    }
+}
+
+/// Node 1 finds only a stranger at the address of node 2.
+#[tokio::test]
+async fn reverse_connections_carry_calls_until_their_process_is_replaced() {
+    let (own, former, current) = (member(1), member(2), member(2));
+    let (recorded, _stranger) = serve(PeerIdentity::in_cluster(2, 0xD2), &[]).await;
+    let peers = peers_of(&own, &[(2, &recorded)]);
+    let (server, _server) = serve_at(ANY_PORT.into(), own, peers.clone()).await;
+    request(&peers, "before", LONG).await.unwrap_err();
+
+    peers.adopt(2, sighting_of(&former));
+    let _former = reversing(former, &server).await;
+    wait_for(&peers, "reversed", LONG).await;
+    assert_eq!(request(&peers, "who", LONG).await.unwrap(), "1");
+
+    peers.adopt(2, sighting_of(&current));
+    let current = peers_of(&current, &[(1, &server)]);
+    let call = current.call(1, Lane::Request, Kind::Request, Bytes::new(), LONG);
+    call.await.unwrap();
+    request(&peers, "after", LONG).await.unwrap_err();
+}
+
+/// The copy claims to have moved, which is enough for its own Raft messages to be served.
+#[tokio::test]
+async fn the_reverse_connection_of_a_copy_is_closed() {
+    let (recorded, _stranger) = serve(PeerIdentity::in_cluster(1, 0xD2), &[]).await;
+    let (server, _server) = serve(member(2), &[(1, &recorded)]).await;
+    let copy = peers_of(&member(1), &[(2, &server)]);
+    let append = copy.call(2, Lane::Append, Kind::Append, Bytes::new(), LONG);
+    append.await.unwrap();
+    let (_, mut stream) = copy.dial_reverse(2, Lane::Heartbeat).await.unwrap();
+    let read = Tokio::timeout(LONG, stream.read(&mut [0])).await;
+    assert_eq!(read.unwrap().unwrap(), 0);
 }
