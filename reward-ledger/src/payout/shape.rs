@@ -58,10 +58,13 @@ pub(super) struct SplitAmounts {
     numbers: usize,
     words: usize,
     blanks: usize,
+    /// Whether some row omits its last cells. A split amount can then fill any column without making its row too long.
+    has_short_rows: bool,
 }
 
 impl SplitAmounts {
     pub(super) fn note(&mut self, record: &Record<'_>, header: &Header) {
+        self.has_short_rows |= record.cells.len() < header.names.len();
         let [amount, next] = [0, 1].map(|at| record.cells.get(header.amount() + at).unwrap_or_default());
         let joined = format!("{amount}{}{next}", char::from(header.delimiter));
         let may_be_split = || header.delimiter == b',' && record.text.contains(&joined);
@@ -92,15 +95,20 @@ impl SplitAmounts {
         }
     }
 
-    /// The suspect rows, unless the column holds numbers. If only its other rows suggest that, they become warnings.
+    /// The suspect rows, unless the column holds numbers and no row is short. If only its other rows suggest numbers,
+    /// they become warnings.
     pub(super) fn finish(mut self, header: &Header, warnings: &mut Vec<String>) -> InvalidPayout {
         let next = header.amount() + 1;
+        let mut refused = match self.has_short_rows {
+            true => std::mem::take(&mut self.found),
+            false => InvalidPayout::default(),
+        };
         let is_needed = |at| header.places.contains(&Some(at));
         let name = trimmed(header.names.get(next).unwrap_or_default()).to_lowercase();
         let is_named = is_needed(next) || NUMERIC.iter().any(|ending| name.ends_with(ending));
         // Without an optional column to fill, a split amount makes its row too long.
         if (next..header.names.len()).all(is_needed) || (is_named && self.words == 0) {
-            return InvalidPayout::default();
+            return refused;
         }
         let (is_textual, others) = (
             TEXTUAL.iter().any(|part| name.contains(part)),
@@ -113,6 +121,27 @@ impl SplitAmounts {
         if self.numbers > others && !is_textual {
             warnings.extend(std::mem::take(&mut self.found).lines());
         }
-        self.found
+        refused.append(self.found);
+        refused
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::payout::{Payout, PayoutOptions};
+
+    #[test]
+    fn a_split_amount_cannot_hide_in_a_numeric_column_that_other_rows_omit() {
+        let options = PayoutOptions {
+            event: Some("season".into()),
+            item: Some("gold".into()),
+            ..PayoutOptions::default()
+        };
+        let file = b"player_id,amount,rank\n1,12,500\n2,700\n";
+        let problem = Payout::read(file, &options).unwrap_err().to_string();
+        assert!(
+            problem.starts_with("row 2: amount \"12,500\": may be one number"),
+            "{problem}"
+        );
     }
 }
