@@ -15,7 +15,7 @@ use benches::database::Database;
 use benches::deliveries;
 use benches::embedded::{Embedded, Flavour};
 use benches::findings::{Figure, Findings};
-use benches::hand_written::{HandWritten, Style};
+use benches::hand_written::HandWritten;
 use benches::options::{Effort, Options};
 use benches::population::{BATCH, LEASES};
 use benches::progress::say;
@@ -253,19 +253,17 @@ impl Run {
 
     fn postgres(&self, database: &Database, findings: &mut Findings) -> Result<(), Error> {
         let (rounds, time) = self.rounds();
-        let open = |style| HandWritten::open(&database.create()?, style, CALLERS_OF_DATABASE);
-        let (mut by_hand, mut in_one_call) = (open(Style::Statements)?, open(Style::OneCall)?);
+        let mut by_hand = HandWritten::open(&database.create()?, CALLERS_OF_DATABASE)?;
         let open = || Claims::on_postgres(&database.create()?);
         let (claims, single) = (open()?, open()?);
-        let mut alone_by_hand = HandWritten::open(&database.create()?, Style::Statements, 1)?;
-        let (mut hand, mut call, mut alone, mut one, mut many) = (vec![], vec![], vec![], vec![], vec![]);
+        let mut alone_by_hand = HandWritten::open(&database.create()?, 1)?;
+        let (mut hand, mut alone, mut one, mut many) = (vec![], vec![], vec![], vec![]);
         for round in 1..=rounds {
             say(format_args!(
                 "ledger in PostgreSQL vs. hand-written transaction, round {round} of {rounds}"
             ));
             hand.push(by_hand.rate(time)?);
             many.push(claims.rate(CALLERS_OF_DATABASE, time)?);
-            call.push(in_one_call.rate(time)?);
             alone.push(alone_by_hand.rate(time)?);
             one.push(single.rate(1, time)?);
         }
@@ -275,7 +273,6 @@ impl Run {
             "| hand-written transaction of six statements, 64 connections | {:.0} | 1 |",
             median(&hand)
         );
-        ratio_line("one call of the SQL kit's function, 64 connections", &call, &hand);
         findings.note(
             Figure::ClaimsInPostgres,
             ratio_line("the ledger, 64 callers", &many, &hand),
@@ -291,7 +288,7 @@ impl Run {
 
     fn postgres_at_a_distance(&self, database: &Database, findings: &mut Findings) -> Result<(), Error> {
         let (rounds, time) = self.rounds();
-        let mut by_hand = HandWritten::open(&database.create_at_a_distance()?, Style::Statements, 1)?;
+        let mut by_hand = HandWritten::open(&database.create_at_a_distance()?, 1)?;
         let claims = Claims::on_postgres(&database.create_at_a_distance()?)?;
         let (mut hand, mut one) = (vec![], vec![]);
         for _ in 0..rounds {

@@ -2,7 +2,7 @@
 //! compared with.
 //!
 //! The tables are those of the usual published design, and the statements its safe forms. Each caller waits for each
-//! statement, all of them prepared. Beside it stands the same work as one call of a function in the database, of the SQL kit.
+//! statement, all of them prepared.
 
 use std::time::Duration;
 
@@ -36,29 +36,13 @@ pub(crate) const INSERT_CLAIM: &str =
 pub(crate) const INSERT_LEDGER: &str =
     "INSERT INTO reward_ledger (player_id, reward_event_id, amount) VALUES ($1, $2, $3)";
 const INSERT_OUTBOX: &str = "INSERT INTO reward_outbox (id, player_id, reward_event_id) VALUES ($1, $2, $3)";
-const IN_ONE_CALL: &str = "SELECT outcome FROM reward_grant_once($1, $2, $3, $4, $5)";
-/// The SQL kit: fence, grant and outbox as functions.
-const KIT: [&str; 2] = [
-    include_str!("../../reward-ledger/sql/postgres.sql"),
-    include_str!("../../reward-ledger/sql/postgres_reward.sql"),
-];
 
 const TOKEN: i64 = 1;
-
-/// How the transaction is written.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Style {
-    /// `BEGIN`, fence, claim, ledger, outbox, `COMMIT`: six trips to the server.
-    Statements,
-    /// One call of the SQL kit's function: one trip.
-    OneCall,
-}
 
 /// Callers with a connection each.
 #[derive(Debug)]
 pub struct HandWritten {
     runtime: Runtime,
-    style: Style,
     callers: Vec<Caller>,
 }
 
@@ -68,18 +52,10 @@ struct Caller {
     /// The number of its next reward. Callers count in steps of `step` from different starts.
     next: u32,
     step: u32,
-    prepared: Prepared,
-}
-
-#[derive(Debug)]
-enum Prepared {
-    Statements {
-        fence: Statement,
-        claim: Statement,
-        ledger: Statement,
-        outbox: Statement,
-    },
-    OneCall(Statement),
+    fence: Statement,
+    claim: Statement,
+    ledger: Statement,
+    outbox: Statement,
 }
 
 impl HandWritten {
@@ -87,31 +63,18 @@ impl HandWritten {
     ///
     /// # Errors
     /// The server refuses.
-    pub fn open(url: &str, style: Style, callers: u32) -> Result<Self, Error> {
+    pub fn open(url: &str, callers: u32) -> Result<Self, Error> {
         let runtime = Flavour::CurrentThread.runtime()?;
         let callers = runtime.block_on(async {
             let setup = connect(url).await?;
-            match style {
-                Style::Statements => setup.batch_execute(TABLES).await?,
-                Style::OneCall => setup.batch_execute(&KIT.concat()).await?,
-            }
+            setup.batch_execute(TABLES).await?;
             let mut connected = Vec::new();
             for caller in 0..callers {
-                connected.push(Caller::open(url, style, caller, callers).await?);
+                connected.push(Caller::open(url, caller, callers).await?);
             }
             Ok::<_, Error>(connected)
         })?;
-        Ok(Self {
-            runtime,
-            style,
-            callers,
-        })
-    }
-
-    /// How the transaction is written.
-    #[must_use]
-    pub const fn style(&self) -> Style {
-        self.style
+        Ok(Self { runtime, callers })
     }
 
     /// All callers at once for about `time`; answers with claims per second.
@@ -140,22 +103,16 @@ impl HandWritten {
 }
 
 impl Caller {
-    async fn open(url: &str, style: Style, first: u32, step: u32) -> Result<Self, Error> {
+    async fn open(url: &str, first: u32, step: u32) -> Result<Self, Error> {
         let client = connect(url).await?;
-        let prepared = match style {
-            Style::Statements => Prepared::Statements {
-                fence: client.prepare(RAISE_FENCE).await?,
-                claim: client.prepare(INSERT_CLAIM).await?,
-                ledger: client.prepare(INSERT_LEDGER).await?,
-                outbox: client.prepare(INSERT_OUTBOX).await?,
-            },
-            Style::OneCall => Prepared::OneCall(client.prepare(IN_ONE_CALL).await?),
-        };
         Ok(Self {
+            fence: client.prepare(RAISE_FENCE).await?,
+            claim: client.prepare(INSERT_CLAIM).await?,
+            ledger: client.prepare(INSERT_LEDGER).await?,
+            outbox: client.prepare(INSERT_OUTBOX).await?,
             client,
             next: first,
             step,
-            prepared,
         })
     }
 
@@ -172,33 +129,18 @@ impl Caller {
         let reward = Reward::number(self.next);
         let (player, resource, event) = (reward.player, &reward.resource, &reward.event);
         self.next += self.step;
-        match &self.prepared {
-            Prepared::OneCall(call) => {
-                let row = self
-                    .client
-                    .query_one(call, &[resource, &TOKEN, &player, &event, &GOLD])
-                    .await?;
-                match row.get(0) {
-                    "granted" => Ok(()),
-                    other => Err(format!("not granted: {other}").into()),
-                }
-            }
-            Prepared::Statements {
-                fence,
-                claim,
-                ledger,
-                outbox,
-            } => {
-                let transaction = self.client.transaction().await?;
-                let raised = transaction.query_opt(fence, &[resource, &TOKEN]).await?;
-                raised.ok_or("the token is stale")?;
-                let claimed = transaction.query_opt(claim, &[&player, &event, &TOKEN]).await?;
-                let id: i64 = claimed.ok_or("granted before")?.get(0);
-                transaction.execute(ledger, &[&player, &event, &GOLD]).await?;
-                transaction.execute(outbox, &[&id, &player, &event]).await?;
-                Ok(transaction.commit().await?)
-            }
-        }
+        let transaction = self.client.transaction().await?;
+        let raised = transaction.query_opt(&self.fence, &[resource, &TOKEN]).await?;
+        raised.ok_or("the token is stale")?;
+        let claimed = transaction
+            .query_opt(&self.claim, &[&player, &event, &TOKEN])
+            .await?;
+        let id: i64 = claimed.ok_or("granted before")?.get(0);
+        transaction
+            .execute(&self.ledger, &[&player, &event, &GOLD])
+            .await?;
+        transaction.execute(&self.outbox, &[&id, &player, &event]).await?;
+        Ok(transaction.commit().await?)
     }
 }
 

@@ -225,3 +225,6 @@ EXCEPTION WHEN unique_violation THEN
         USING ERRCODE = 'FN004', HINT = 'Cancel or refund one of the two, and record it as failed.';
 END
 $$;
+
+COMMENT ON FUNCTION order_payment_start(text, bigint, text, text, bigint) IS 'Deprecated: use ledger_payment_step for new orders.';
+COMMENT ON FUNCTION order_payment_report(text, bigint, text, text) IS 'Deprecated: use ledger_payment_step for new orders.';

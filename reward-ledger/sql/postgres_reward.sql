@@ -72,3 +72,5 @@ BEGIN
     END IF;
 END
 $$;
+
+COMMENT ON FUNCTION reward_grant_once(text, bigint, bigint, text, bigint) IS 'Deprecated: use ledger_grant for new events.';

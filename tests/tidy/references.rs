@@ -85,13 +85,21 @@ fn the_sql_reference_lists_every_public_function() {
 
 #[test]
 fn older_functions_are_marked_and_unused() {
-    let older = listed(&must_read(COMPATIBILITY_PAGE), "## Older SQL functions", "###");
+    let mut older = listed(&must_read(COMPATIBILITY_PAGE), "## Older SQL functions", "###");
     let comments = must_read("reward-ledger/sql/functions/compat_calls.sql");
     let marked = comments
         .lines()
         .filter_map(|line| line.trim().strip_prefix("('")?.split_once('\''))
         .map(|(name, _)| name.to_owned());
     expect_same(COMPATIBILITY_PAGE, &older, &marked.collect());
+
+    let kits = ["reward", "payment"].map(|kit| must_read(&format!("reward-ledger/sql/postgres_{kit}.sql")));
+    let marked_in_kits = kits.iter().flat_map(|kit| kit.lines()).filter_map(|line| {
+        let (name, _) = line.strip_prefix("COMMENT ON FUNCTION ")?.split_once('(')?;
+        Some(name.to_owned())
+    });
+    older.extend(marked_in_kits);
+    assert!(older.contains("reward_grant_once") && older.contains("order_payment_start"));
 
     let current = [
         "README",
