@@ -6845,10 +6845,11 @@ BEGIN
     IF token IS NULL OR token < 1 THEN
         RAISE 'fencing token must be 1 or more, not %', token USING ERRCODE = 'FN002';
     ELSIF seen > token THEN
-        RAISE 'stale fencing token % for %: % was seen', token, resource, seen
-            USING ERRCODE = 'FN001', HINT = 'The lease has had a newer holder. Roll back, and do not retry under this lease. '
-                'If new leases are refused too, another store, such as a test node, has used this database; '
-                'run lease-store cluster raise-token-floor ' || seen || '.';
+        -- The remedy is in the message, because the results of a group have no hints.
+        RAISE 'stale fencing token % for %: % was seen. '
+            'If new leases are refused too, another store, such as a test node, has used this database; '
+            'run lease-store cluster raise-token-floor %', token, resource, seen, seen
+            USING ERRCODE = 'FN001', HINT = 'The lease has had a newer holder. Roll back, and do not retry under this lease.';
     END IF;
 END
 $$;
@@ -10509,7 +10510,6 @@ BEGIN
     FOR routine, replacement IN
         SELECT p.oid, successor FROM pg_proc p JOIN (VALUES
             ('ledger_claim', 'ledger_grant'),
-            ('ledger_payment_mark_due', 'ledger_payment_step'),
             ('ledger_payment_report', 'ledger_payment_step'),
             ('ledger_payment_report_only', 'ledger_payment_step'),
             ('ledger_payment_start', 'ledger_payment_step'),

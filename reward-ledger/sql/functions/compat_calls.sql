@@ -24,7 +24,6 @@ BEGIN
     FOR routine, replacement IN
         SELECT p.oid, successor FROM pg_proc p JOIN (VALUES
             ('ledger_claim', 'ledger_grant'),
-            ('ledger_payment_mark_due', 'ledger_payment_step'),
             ('ledger_payment_report', 'ledger_payment_step'),
             ('ledger_payment_report_only', 'ledger_payment_step'),
             ('ledger_payment_start', 'ledger_payment_step'),
