@@ -61,8 +61,15 @@ pub trait PeerTransport: Clone + Send + Sync + 'static {
 pub struct Sighting {
     /// The admitted process. Releases before 0.4.0 have no process id.
     pub(crate) process: Option<u64>,
-    /// The resolved address.
+    /// The resolved address, unless the node calls the member on reverse connections.
     pub(crate) address: Option<SocketAddr>,
+}
+
+impl Sighting {
+    /// Whether the node serves a process without reaching its address, and so cannot see it being replaced there.
+    pub(crate) const fn is_indirect(self) -> bool {
+        self.process.is_some() && self.address.is_none()
+    }
 }
 
 /// Serves the calls of peers.

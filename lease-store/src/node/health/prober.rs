@@ -164,9 +164,10 @@ impl<R: Rt> Prober<R> {
         Some(pong)
     }
 
+    /// Another member's sighting counts only where this node cannot check the address itself.
     fn adopt_sightings(&self, pong: &Pong) {
         for (&member, &sighting) in pong.reached.iter().flatten() {
-            if self.health.borrow().is_missing(member) {
+            if self.forward.sighting(member).is_indirect() || self.health.borrow().is_missing(member) {
                 self.forward.adopt(member, sighting);
             }
         }

@@ -62,7 +62,7 @@ impl<I: Instant> Health<I> {
         })
     }
 
-    /// Whether `peer` does not answer at the address that this node has. Only then does another member's sighting count.
+    /// Whether `peer` does not answer at the address that this node has.
     pub(super) fn is_missing(&self, peer: u64) -> bool {
         let link = self.links.get(&peer);
         link.is_some_and(|link| link.unanswered >= MISSES_UNREACHED)

@@ -15,6 +15,7 @@ use tokio::net::TcpStream;
 use tokio::sync::{Notify, mpsc};
 
 use super::endpoint::{Endpoint, dial};
+use super::reverse::Spare;
 use super::session::{Ended, Session};
 use super::slow_link::SlowLink;
 use super::ticket::Call;
@@ -51,16 +52,12 @@ pub(super) struct LaneTask {
 }
 
 impl LaneTask {
-    pub(super) async fn run(
-        mut self,
-        mut inbox: mpsc::Receiver<Call>,
-        mut reversed: mpsc::Receiver<Stream<TcpStream>>,
-    ) {
+    pub(super) async fn run(mut self, mut inbox: mpsc::Receiver<Call>, spare: Arc<Spare>) {
         loop {
             let mut first = None;
             let (stream, is_dialled) = tokio::select! {
                 biased;
-                Some(stream) = reversed.recv() => (Some(stream), false),
+                stream = spare.take() => (Some(stream), false),
                 stream = self.connect_when_called(&mut inbox, &mut first) => (stream, true),
             };
             let Some(stream) = stream else { break };

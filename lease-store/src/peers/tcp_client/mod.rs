@@ -17,12 +17,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use lease_tls::Stream;
-use tokio::net::TcpStream;
 use tokio::sync::{Notify, mpsc, oneshot};
 
 use self::endpoint::Endpoint;
 use self::lane::LaneTask;
+use self::reverse::Spare;
 use self::slow_link::SlowLink;
 use self::ticket::{Call, Ticket};
 use super::callers::{Callers, ProcessId};
@@ -74,8 +73,7 @@ struct LaneHandle {
     mailbox: mpsc::Sender<Call>,
     /// Woken when a call that was sent is overdue.
     overdue: Arc<Notify>,
-    /// A reverse connection waits here until the lane has no other.
-    reverse: mpsc::Sender<Stream<TcpStream>>,
+    spare: Arc<Spare>,
 }
 
 impl TcpPeers {
@@ -132,12 +130,12 @@ impl TcpPeers {
             Duration::MAX
         };
         let (mailbox, inbox) = mpsc::channel(MAILBOX_DEPTH);
-        let (reverse, reversed) = mpsc::channel(1);
+        let spare = Arc::new(Spare::default());
         let overdue = Arc::new(Notify::new());
         let handle = LaneHandle {
             mailbox,
             overdue: Arc::clone(&overdue),
-            reverse,
+            spare: Arc::clone(&spare),
         };
         let task = LaneTask {
             identity: self.shared.identity.clone(),
@@ -153,7 +151,7 @@ impl TcpPeers {
         // It ends with its mailbox, and nobody waits for it: what it has not sent by then is not sent.
         drop(Tokio::spawn_on(
             self.shared.identity.node(),
-            task.run(inbox, reversed),
+            task.run(inbox, spare),
         ));
         peer.lanes.insert(lane, handle.clone());
         Ok(handle)
@@ -213,9 +211,12 @@ impl PeerTransport for TcpPeers {
     }
 
     fn sighting(&self, peer: u64) -> Sighting {
-        let sighting = self.with_peer(peer, |peer| Sighting {
-            process: peer.callers.confirmed(),
-            address: peer.member.as_ref().and_then(|endpoint| endpoint.last_good()),
+        let sighting = self.with_peer(peer, |peer| {
+            let dialled = peer.member.as_ref().filter(|_| peer.reversed_by.is_none());
+            Sighting {
+                process: peer.callers.confirmed(),
+                address: dialled.and_then(|endpoint| endpoint.last_good()),
+            }
         });
         sighting.unwrap_or_default()
     }

@@ -1,7 +1,10 @@
 //! Both ends of a reverse connection, on which the node that was dialled makes the calls.
 
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
 use lease_tls::Stream;
 use tokio::net::TcpStream;
+use tokio::sync::Notify;
 
 use super::TcpPeers;
 use super::endpoint::dial;
@@ -9,6 +12,35 @@ use super::lane::{HANDSHAKE_WITHIN, secure};
 use crate::peers::handshake::{self, Caller};
 use crate::peers::transport::Lane;
 use crate::runtime::{AsyncRuntime as _, Tokio};
+
+/// Holds a lane's newest reverse connection until the lane has no other.
+#[derive(Debug, Default)]
+pub(super) struct Spare {
+    stream: Mutex<Option<Stream<TcpStream>>>,
+    arrived: Notify,
+}
+
+impl Spare {
+    /// Cancel safe.
+    pub(super) async fn take(&self) -> Stream<TcpStream> {
+        loop {
+            let stream = self.lock().take();
+            match stream {
+                Some(stream) => return stream,
+                None => self.arrived.notified().await,
+            }
+        }
+    }
+
+    fn put(&self, stream: Stream<TcpStream>) {
+        *self.lock() = Some(stream);
+        self.arrived.notify_one();
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Option<Stream<TcpStream>>> {
+        self.stream.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
 
 impl TcpPeers {
     /// Waits for a peer that needs reverse connections. Cancel safe.
@@ -54,7 +86,8 @@ impl TcpPeers {
             let Some(process) = process.filter(|process| peer.callers.may_answer(*process)) else {
                 return;
             };
-            if lane.reverse.try_send(stream).is_ok() && peer.reversed_by.replace(process).is_none() {
+            lane.spare.put(stream);
+            if peer.reversed_by.replace(process).is_none() {
                 tracing::warn!(
                     peer = origin.from,
                     "cannot call the peer, so using connections that it opens; check the firewall"

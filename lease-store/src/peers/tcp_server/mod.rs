@@ -86,7 +86,8 @@ impl TcpServer {
             handler: Arc::clone(&handler),
             members: self.members.clone(),
         };
-        let reverse = Tokio::spawn_on(self.identity.node(), reverse::serve(service(), stop.clone()));
+        let node = self.identity.node();
+        let reverse = Tokio::spawn_on(node, reverse::serve(node, service(), stop.clone()));
         let mut open = FuturesUnordered::new();
         loop {
             let accepted = tokio::select! {
@@ -126,7 +127,7 @@ impl TcpServer {
             };
             connections::configure(&stream);
             let served = panics::contained(connection.run(stream, room, slot, stop.clone()));
-            open.push(Tokio::spawn_on(self.identity.node(), served));
+            open.push(Tokio::spawn_on(node, served));
         }
         drop(self.socket);
         tell_panic(reverse.await);

@@ -71,9 +71,10 @@ impl NodeProcess {
 
     pub(super) fn sighting(&self, node: u64) -> Sighting {
         let process = self.with_callers(node, |callers| callers.confirmed());
+        let dialled = process.filter(|process| self.lock().reversed_by.get(&node) != Some(process));
         Sighting {
             process,
-            address: process.map(ip_address),
+            address: dialled.map(ip_address),
         }
     }
 
@@ -124,9 +125,12 @@ impl<I: Instant> Shared<I> {
 }
 
 impl<R: Rt> MemoryNet<R> {
+    /// Only refused calls are reversed, so that the other faults keep their effect.
     pub(super) fn open_reverse(&self, origin: &NodeProcess, peer: u64) {
         let host = self.route(origin, peer);
-        if let Some(peer) = self.lock().processes.get(&host) {
+        let is_refused = self.link(host, origin.host()).passage == Passage::Refused;
+        let peer = self.lock().processes.get(&host).cloned();
+        if let Some(peer) = peer.filter(|_| is_refused) {
             peer.lock()
                 .reversed_by
                 .insert(origin.host(), origin.identity.process().id);

@@ -1,10 +1,11 @@
 //! Which processes node 2 serves as node 1.
 
 use tokio::io::AsyncReadExt as _;
+use tokio::net::TcpListener;
 
 use super::*;
 use crate::peers::Sighting;
-use crate::peers::handshake::Caller;
+use crate::peers::handshake::{self, Caller, Room};
 
 const ANY_PORT: ([u8; 4], u16) = ([127, 0, 0, 1], 0);
 
@@ -237,6 +238,7 @@ async fn reverse_connections_carry_calls_until_their_process_is_replaced() {
     let _former = reversing(former, &server).await;
     wait_for(&peers, "reversed", LONG).await;
     assert_eq!(request(&peers, "who", LONG).await.unwrap(), "1");
+    assert!(peers.sighting(2).is_indirect());
 
     peers.adopt(2, sighting_of(&current));
     let current = peers_of(&current, &[(1, &server)]);
@@ -256,4 +258,35 @@ async fn the_reverse_connection_of_a_copy_is_closed() {
     let (_, mut stream) = copy.dial_reverse(2, Lane::Heartbeat).await.unwrap();
     let read = Tokio::timeout(LONG, stream.read(&mut [0])).await;
     assert_eq!(read.unwrap().unwrap(), 0);
+}
+
+/// Node 1 keeps its connections open and silent, as they appear after its host has failed.
+#[tokio::test]
+async fn reverse_connections_are_replaced_if_the_peer_stays_blocked() {
+    let listener = TcpListener::bind(SocketAddr::from(ANY_PORT)).await.unwrap();
+    let own = member(2);
+    let peers = peers_of(&own, &[(1, &listener.local_addr().unwrap().to_string())]);
+    let _server = serve_at(ANY_PORT.into(), own, peers.clone()).await;
+    let accept = async {
+        let (mut streams, mut reversed) = (Vec::new(), 0);
+        while reversed < 2 * Lane::ALL.len() {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            let caller = handshake::answer(&mut stream, &member(1), None, Room::There).await;
+            reversed += usize::from(caller.is_ok_and(|caller| caller.is_reverse));
+            streams.push(stream);
+        }
+    };
+    let report = async {
+        loop {
+            let round = Duration::from_millis(100);
+            let ping = peers.call(1, Lane::Request, Kind::Request, Bytes::new(), round);
+            ping.await.unwrap_err();
+            peers.open_reverse(1);
+        }
+    };
+    tokio::select! {
+        biased;
+        accepted = Tokio::timeout(LONG, accept) => assert!(accepted.is_ok()),
+        () = report => {}
+    }
 }
