@@ -12,6 +12,7 @@ import java.util.HashSet;
 import java.util.Map;
 import java.util.Set;
 import org.hibernate.Session;
+import org.hibernate.SessionBuilder;
 import org.hibernate.engine.jdbc.connections.spi.JdbcConnectionAccess;
 import org.hibernate.engine.spi.SessionImplementor;
 import org.springframework.aop.support.AopUtils;
@@ -34,7 +35,8 @@ final class GatewaySession implements AutoCloseable {
     GatewaySession(EntityManager ofRequest) {
         pool = ((SessionImplementor) ofRequest.getDelegate()).getJdbcConnectionAccess();
         Connection connection = proxy(Connection.class, (proxy, method, arguments) -> onConnection(method, arguments));
-        entities = ((Session) ofRequest.getDelegate()).getSessionFactory().withOptions().connection(connection).openSession();
+        SessionBuilder withRequestsTenant = ((Session) ofRequest.getDelegate()).sessionWithOptions();
+        entities = withRequestsTenant.connection(connection).openSession();
     }
 
     @Override

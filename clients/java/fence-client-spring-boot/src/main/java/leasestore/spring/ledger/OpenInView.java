@@ -65,15 +65,23 @@ final class OpenInView {
         return () -> TransactionSynchronizationManager.bindResource(factory, holder);
     }
 
+    /** Enables the filters of a suspended EntityManager, if there is one, in the one that has replaced it. */
+    void inheritFilters(EntityManagerHolder suspended) {
+        if (HAS_HIBERNATE && suspended != null && TransactionSynchronizationManager.getResource(factory) instanceof EntityManagerHolder current) {
+            SessionFilters.copy(suspended.getEntityManager(), current.getEntityManager());
+        }
+    }
+
     /** The request's session would keep its connection after a read. Without any session, the call could not load lazy associations. */
     <T> T withoutKeepingConnection(Callable<T> call) throws Exception {
         if (!HAS_HIBERNATE || !(idleDelegate() instanceof SessionImplementor) || idleHolder().isSynchronizedWithTransaction()) {
             return call.call();
         }
-        EntityManager ofRequest = idleHolder().getEntityManager();
+        EntityManagerHolder ofRequest = idleHolder();
         Runnable resume = suspend();
-        try (var substitute = new GatewaySession(ofRequest)) {
+        try (var substitute = new GatewaySession(ofRequest.getEntityManager())) {
             TransactionSynchronizationManager.bindResource(factory, new GatewayHolder(substitute.entities));
+            inheritFilters(ofRequest);
             return call.call();
         } finally {
             TransactionSynchronizationManager.unbindResourceIfPossible(factory);

@@ -73,7 +73,21 @@ public final class SpringTransactions implements Transactions {
 
     @Override
     public Owned begin() {
-        Runnable resume = view == null ? () -> {} : view.suspend();
+        if (view == null) {
+            return begin(() -> {});
+        }
+        var ofRequest = view.idleHolder();
+        OwnedTransaction owned = begin(view.suspend());
+        try {
+            view.inheritFilters(ofRequest);
+            return owned;
+        } catch (RuntimeException | Error error) {
+            owned.close();
+            throw error;
+        }
+    }
+
+    private OwnedTransaction begin(Runnable resume) {
         try {
             return new OwnedTransaction(transaction(TransactionDefinition.PROPAGATION_REQUIRES_NEW), resume);
         } catch (RuntimeException | Error error) {
