@@ -32,7 +32,8 @@ export function parseOptions(): Options {
             seconds: { type: "string", default: "2" },
             players: { type: "string", default: "100000" },
             release: { type: "string" },
-            "redis-connections": { type: "string", default: "1" },
+            // One for each caller, because a pipelined WAIT blocks the other callers on its connection.
+            "redis-connections": { type: "string", default: "64" },
         },
     });
     const runnable = ROWS.filter(({ name }) => values.release !== undefined || !name.startsWith("release:"));
