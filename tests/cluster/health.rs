@@ -195,6 +195,20 @@ fn followers_with_a_one_way_link_serve_although_only_the_blocked_one_can_be_elec
 }
 
 #[test]
+fn followers_with_a_one_way_link_serve_after_the_leaders_shutdown() {
+    let mut trio = Trio::form_on_wires();
+    let leader = trio.leader();
+    let [open, blocked] = others(leader);
+    trio.wires().hold_calls(blocked, open);
+    trio.kill(open);
+    trio.start(open);
+    wait_until_healthy(&trio);
+    trio.take(leader).stop();
+    trio.wait_for_write(open);
+    trio.wait_for_write(blocked);
+}
+
+#[test]
 fn two_voters_are_degraded() {
     let trio = Trio::form(NODES);
     let leader = trio.leader();
