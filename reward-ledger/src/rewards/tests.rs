@@ -181,6 +181,8 @@ async fn a_callers_stale_fence_neither_grants_nor_spends() {
             matches!(refused, Err(RewardError::StaleToken { .. })),
             "{refused:?}"
         );
+        let message = refused.unwrap_err().to_string();
+        assert!(message.ends_with("raise-token-floor 3"), "{message}");
     }
     assert_eq!(rewards.balance(42, "gold").await.unwrap(), 500);
 }
