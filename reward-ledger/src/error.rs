@@ -164,6 +164,7 @@ impl StoreError {
             Self::Unavailable { failure, .. } => !matches!(
                 **failure,
                 StorageFailure::CorruptRow { .. }
+                    | StorageFailure::SchemaUnusable { .. }
                     | StorageFailure::SettingRefused { .. }
                     | StorageFailure::SpendNotVoided { .. }
             ),
@@ -297,6 +298,12 @@ pub enum StorageFailure {
         /// The cause, such as the wallet's refusal to take back an item.
         problem: String,
     },
+    /// The ledger's schema is missing, too old, not granted to the role, or cannot be installed. A retry does not help.
+    #[error("the ledger's schema is not installed, upgraded or granted to this role")]
+    SchemaUnusable {
+        /// The server's error, or the remedy.
+        source: Cause,
+    },
 }
 
 impl StorageFailure {
@@ -313,7 +320,8 @@ impl StorageFailure {
             | Self::Database { .. }
             | Self::UnsafeSetting { .. }
             | Self::WriterDied
-            | Self::SequenceBehind { .. } => false,
+            | Self::SequenceBehind { .. }
+            | Self::SchemaUnusable { .. } => false,
         }
     }
 }

@@ -7,7 +7,7 @@ use sqlx::pool::PoolConnection;
 use sqlx::{Executor as _, PgConnection, PgPool, Postgres};
 use tokio::sync::{OnceCell, Semaphore};
 
-use super::statements::{classify, fetch, find_schema, not_applied};
+use super::statements::{classify, fetch, find_schema, not_applied, not_installed};
 use crate::error::Certainty;
 use crate::event_id::RewardEventId;
 use crate::reward_error::RewardError;
@@ -86,7 +86,7 @@ impl SqlxLedger {
         transaction
             .execute(sqlx::raw_sql(INSTALLER))
             .await
-            .map_err(not_applied)?;
+            .map_err(not_installed)?;
         transaction
             .commit()
             .await

@@ -1,11 +1,18 @@
 //! Statements on an sqlx connection, and the meaning of their errors.
 
+use std::sync::Arc;
+
 use sqlx::postgres::{PgDatabaseError, PgSeverity};
 use sqlx::{AssertSqlSafe, PgConnection, Postgres};
 
-use crate::error::Certainty;
+use crate::error::{Cause, Certainty, StorageFailure, StoreError};
 use crate::reward_error::RewardError;
 use crate::store::sql_calls::{self, Arguments, DEFAULT_SCHEMA, FIND_LEDGER, failure};
+
+/// The SQLSTATEs of a missing schema, privilege and function.
+const SCHEMA_STATES: [&str; 3] = ["3F000", "42501", "42883"];
+/// The SQLSTATE with which the installer refuses a database that needs an operator.
+const INSTALLER_STATE: &str = "55000";
 
 pub(super) async fn fetch(
     connection: &mut PgConnection,
@@ -36,11 +43,37 @@ pub(super) async fn find_schema(
         "found no ledger; call SqlxLedger::install_schema, or name its schema with SqlxLedger::in_schema";
     found
         .map_err(not_applied)?
-        .ok_or_else(|| failure(Certainty::NotApplied, missing))
+        .ok_or_else(|| schema_unusable(Certainty::NotApplied, missing))
 }
 
 pub(super) fn not_applied(error: sqlx::Error) -> RewardError {
-    failure(Certainty::NotApplied, error)
+    failed(Certainty::NotApplied, error)
+}
+
+pub(super) fn not_installed(error: sqlx::Error) -> RewardError {
+    if has_state(&error, &[INSTALLER_STATE]) {
+        schema_unusable(Certainty::NotApplied, error)
+    } else {
+        not_applied(error)
+    }
+}
+
+fn failed(certainty: Certainty, error: sqlx::Error) -> RewardError {
+    if has_state(&error, &SCHEMA_STATES) {
+        schema_unusable(certainty, error)
+    } else {
+        failure(certainty, error)
+    }
+}
+
+fn has_state(error: &sqlx::Error, states: &[&str]) -> bool {
+    let state = error.as_database_error().and_then(|error| error.code());
+    state.is_some_and(|state| states.contains(&&*state))
+}
+
+fn schema_unusable(certainty: Certainty, cause: impl Into<Cause>) -> RewardError {
+    let failure = Arc::new(StorageFailure::SchemaUnusable { source: cause.into() });
+    RewardError::Store(StoreError::Unavailable { certainty, failure })
 }
 
 /// `earlier` says whether the call's earlier statements may have committed.
@@ -58,5 +91,5 @@ pub(super) fn classify(error: sqlx::Error, earlier: Certainty) -> RewardError {
         "55P03" | "40P01" => Some(sql_calls::blocked_error()),
         code => sql_calls::refusal(code, raised.constraint(), raised.message()),
     };
-    refusal.unwrap_or_else(|| failure(earlier, error))
+    refusal.unwrap_or_else(|| failed(earlier, error))
 }

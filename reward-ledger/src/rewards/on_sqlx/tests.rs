@@ -118,6 +118,39 @@ async fn a_grant_to_a_broken_wallet_can_be_retried() {
 }
 
 #[tokio::test]
+async fn a_missing_outdated_or_forbidden_schema_is_not_retryable() {
+    if !installed_or_skip() {
+        return;
+    }
+    let (url, pool) = database(2).await;
+    let found = Rewards::unfenced(SqlxLedger::new(pool.clone()));
+    let named = Rewards::unfenced(SqlxLedger::in_schema(pool.clone(), "game").unwrap());
+    let mut errors = vec![
+        found.grant(42, "pack", GOLD).await.unwrap_err(),
+        named.grant(42, "pack", GOLD).await.unwrap_err(),
+    ];
+    execute(&url, "CREATE SCHEMA game").await.unwrap();
+    errors.push(named.grant(42, "pack", GOLD).await.unwrap_err());
+
+    named.ledger().install_schema().await.unwrap();
+    let mut tx = pool.begin().await.unwrap();
+    let as_monitor = sqlx::query("SET LOCAL ROLE pg_monitor");
+    as_monitor.execute(&mut *tx).await.unwrap();
+    errors.push(named.join(&mut tx).grant(42, "pack", GOLD).await.unwrap_err());
+    tx.rollback().await.unwrap();
+
+    // The installer refuses a ledger that has claims but no record of its migrations.
+    named.grant(42, "pack", GOLD).await.unwrap();
+    execute(&url, "DELETE FROM game.reward_migration").await.unwrap();
+    errors.push(named.ledger().install_schema().await.unwrap_err());
+
+    let advice = errors
+        .iter()
+        .map(|error| (error.is_retryable(), error.may_have_applied()));
+    assert_eq!(Vec::from_iter(advice), [(false, false); 5], "{errors:#?}");
+}
+
+#[tokio::test]
 async fn a_hundred_callers_that_hang_up_share_two_connections() {
     if !installed_or_skip() {
         return;
