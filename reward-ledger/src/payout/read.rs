@@ -97,6 +97,9 @@ impl Payout {
         let ignored = header.names.iter().map(trimmed).enumerate();
         let ignored = ignored.filter(|(at, name)| !header.places.contains(&Some(*at)) && !name.is_empty());
         let mut warnings = Vec::from_iter(ignored.map(|(_, name)| format!("the column {name:?} is ignored")));
+        if options.item.is_none() && rows.iter().all(|row| row.item.as_str().is_empty()) {
+            warnings.push("no row has an item, so each pays the empty item; name one with --item".to_owned());
+        }
         let mut suspect = suspects.finish(&mut warnings);
         suspect.append(split.finish(&header, &mut warnings));
         suspect.append(respellings::within(&rows));

@@ -31,6 +31,24 @@ fn results(payout: &Payout) -> Vec<&'static str> {
 }
 
 #[test]
+fn an_empty_item_column_is_named_in_a_warning() {
+    let file = format!("{HEADER}1,quest,,5\n2,quest,,5\n");
+    let warnings = read(&file).unwrap().warnings;
+    assert!(
+        matches!(&warnings[..], [warning] if warning.contains("--item")),
+        "{warnings:?}"
+    );
+
+    for item in ["gold", ""] {
+        let options = PayoutOptions {
+            item: Some(item.into()),
+            ..PayoutOptions::default()
+        };
+        assert_eq!(Payout::read(file.as_ref(), &options).unwrap().warnings, [""; 0]);
+    }
+}
+
+#[test]
 fn files_as_spreadsheets_save_them_give_the_clean_result() {
     let expected = [
         "76561198000000001 s34-rank 금화 1500",
