@@ -239,7 +239,7 @@ final class Acquisition {
     private void tryFailed(CallFailure failure) {
         state = State.UNTRIED;
         // A final refusal concerns only this request.
-        if (ticket != null && failure.kind != CallFailure.Kind.REFUSED) {
+        if (ticket != null && !failure.isFinal()) {
             ticket.failed(failure);
         }
     }

@@ -19,7 +19,9 @@ final class CallFailure extends Exception {
         /** Refused for now: a limit, or the hold-off after a restore. */
         BUSY,
         /** Refused, and a retry would be refused too. */
-        REFUSED
+        REFUSED,
+        /** The request was not sent, because the client is closed. */
+        CLOSED
     }
 
     final Kind kind;
@@ -55,6 +57,11 @@ final class CallFailure extends Exception {
     }
 
     boolean isRefusal() {
-        return kind == Kind.BUSY || kind == Kind.REFUSED;
+        return kind == Kind.BUSY || isFinal();
+    }
+
+    /** Returns whether this client's next attempt would fail in the same way. */
+    boolean isFinal() {
+        return kind == Kind.REFUSED || kind == Kind.CLOSED;
     }
 }

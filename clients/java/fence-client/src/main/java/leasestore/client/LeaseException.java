@@ -12,8 +12,12 @@ public class LeaseException extends RuntimeException {
         super(message, cause);
     }
 
-    /** Returns whether repeating the operation can succeed without a change to the request or the setup. It is true for every subclass. */
+    /**
+     * Returns whether repeating the operation can succeed without a change to the request or the setup. It is false only if
+     * the store has refused the request itself or its credentials. After a close, another client can repeat the operation.
+     */
     public boolean isRetryable() {
-        return getClass() != LeaseException.class;
+        boolean isRefused = getCause() instanceof CallFailure failure && failure.kind == CallFailure.Kind.REFUSED;
+        return !isRefused || this instanceof UnknownOutcomeException;
     }
 }

@@ -193,7 +193,7 @@ final class Node {
 
     private synchronized Connection open() throws CallFailure {
         if (closed) {
-            throw new CallFailure(CallFailure.Kind.REFUSED, "the client is closed", null);
+            throw new CallFailure(CallFailure.Kind.CLOSED, "the client is closed", null);
         }
         connections.removeIf(Connection::isClosed);
         var connection = new Connection(dialer, settings.clock());

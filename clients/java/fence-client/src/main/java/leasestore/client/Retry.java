@@ -55,7 +55,7 @@ final class Retry {
         boolean isFirstDoubt = !inDoubt && failure.mayHaveApplied();
         inDoubt |= failure.mayHaveApplied();
         long left = until - clock.getAsLong();
-        if (failure.kind == CallFailure.Kind.REFUSED || (left <= 0 && !isFirstDoubt)) {
+        if (failure.isFinal() || (left <= 0 && !isFirstDoubt)) {
             throw result(failure);
         }
         TimeUnit.NANOSECONDS.sleep(Math.min(left, ThreadLocalRandom.current().nextLong(pause)));

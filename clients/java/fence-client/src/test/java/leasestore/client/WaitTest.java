@@ -71,6 +71,7 @@ class WaitTest extends StoreFixture {
         awaitWaiters(1);
         waiter.interrupt();
         assertMentions(failure.join(), name, "interrupted");
+        assertTrue(failure.join().isRetryable());
         held.release();
         await(() -> isFree(name));
     }
