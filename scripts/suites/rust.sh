@@ -4,8 +4,12 @@
 RULES=tests/suites.txt
 # The named suites build with these options, so that none recompiles a dependency with other features.
 WORKSPACE=(--locked --workspace --all-features)
-# The default run builds only the published packages.
-PRODUCTS=(--locked --all-features --package={lease-core,lease-process,lease-tls,lease-store,fence-client,reward-ledger})
+# The default run builds only the published packages, and omits the feature sqlx, whose tests are in the suite ledger.
+PRODUCTS=(
+    --locked
+    --package={lease-core,lease-process,lease-tls,lease-store,fence-client,reward-ledger}
+    --features={lease-store/test-util,reward-ledger/test-store,reward-ledger/test-util}
+)
 # The path of the inventory, once the tests are built.
 inventory=
 
