@@ -95,7 +95,21 @@ fn what_clients_ask_on_their_way_is_answered() {
             "-ERR This instance has cluster support disabled"
         );
     }
-    assert_eq!(client.say("FUNCTION FLUSH"), "+OK");
+    for (command, reply) in [
+        ("FUNCTION FLUSH", "+OK"),
+        ("function list", "[]"),
+        ("LATENCY LATEST", "[]"),
+        ("LATENCY RESET", ":0"),
+        ("SLOWLOG GET", "[]"),
+        ("SLOWLOG LEN", ":0"),
+        ("SLOWLOG RESET", "+OK"),
+        (
+            "SLOWLOG LIST",
+            "-ERR unknown subcommand 'LIST'. Try SLOWLOG HELP.",
+        ),
+    ] {
+        assert_eq!(client.say(command), reply, "{command}");
+    }
     assert_eq!(client.say("WAIT 1 100"), ":0");
     assert_eq!(client.say("CLIENT TRACKING ON OPTIN"), "+OK");
     assert!(

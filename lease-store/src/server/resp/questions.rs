@@ -1,9 +1,9 @@
-//! `CONFIG`, `CLUSTER`, `FUNCTION`, `LATENCY`, `SLOWLOG`, `TIME` and `WAIT`: what clients ask on their way, or by habit.
+//! `CONFIG`, `FUNCTION`, `LATENCY`, `SLOWLOG`, `TIME` and `WAIT`: what clients ask on their way, or by habit.
 
 use lease_core::redis::{matches, read_integer};
 use lease_core::wire::{Reply, Request};
 
-use super::verb::{err, is, lowercase, subcommand, unknown_subcommand, wrong_arity};
+use super::verb::{err, is, subcommand, unknown_subcommand, wrong_arity};
 use crate::runtime::{Tokio, unix_time};
 
 /// Answers `CONFIG GET pattern ..`: the few names that clients look at, with what is true here.
@@ -36,17 +36,31 @@ pub(super) fn config(databases: u8, request: &Request) -> Reply {
     )
 }
 
-/// Answers as Redis does without a cluster or functions, and with its latency monitor and slow log disabled.
-pub(super) fn disabled(request: &Request) -> Reply {
-    let (command, (subcommand, _)) = (lowercase(request.command()), subcommand(request));
-    match (command.as_str(), subcommand.as_str()) {
-        ("cluster", _) => err("This instance has cluster support disabled"),
-        ("function", "flush") | ("slowlog", "reset") => Reply::OK,
-        ("function", "list") | ("latency", "latest" | "history") | ("slowlog", "get") => {
-            Reply::Array(Vec::new())
-        }
-        ("latency", "histogram") => Reply::Map(Vec::new()),
-        ("latency", "reset") | ("slowlog", "len") => Reply::Integer(0),
+/// Answers `FUNCTION` as Redis does when no function is loaded.
+pub(super) fn function(request: &Request) -> Reply {
+    match subcommand(request).0.as_str() {
+        "flush" => Reply::OK,
+        "list" => Reply::Array(Vec::new()),
+        _ => unknown_subcommand(request),
+    }
+}
+
+/// Answers `LATENCY` as Redis does with its latency monitor disabled.
+pub(super) fn latency(request: &Request) -> Reply {
+    match subcommand(request).0.as_str() {
+        "latest" | "history" => Reply::Array(Vec::new()),
+        "histogram" => Reply::Map(Vec::new()),
+        "reset" => Reply::Integer(0),
+        _ => unknown_subcommand(request),
+    }
+}
+
+/// Answers `SLOWLOG` as Redis does with its slow log disabled.
+pub(super) fn slowlog(request: &Request) -> Reply {
+    match subcommand(request).0.as_str() {
+        "get" => Reply::Array(Vec::new()),
+        "len" => Reply::Integer(0),
+        "reset" => Reply::OK,
         _ => unknown_subcommand(request),
     }
 }

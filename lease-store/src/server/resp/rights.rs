@@ -25,7 +25,7 @@ impl Connection {
     pub(super) fn refused(&mut self, spec: Spec, request: &Request) -> Option<Reply> {
         let denied = self
             .refuse_in_sentinel_mode(spec.verb)
-            .or_else(|| refuse_publish(request))
+            .or_else(|| refuse_publish(spec.verb, request))
             .or_else(|| self.denied(spec, request));
         let refused = denied.or_else(|| self.refused_by_rate(spec.verb, request))?;
         if let Some(transaction) = &mut self.session.transaction {

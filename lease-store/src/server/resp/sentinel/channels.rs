@@ -1,7 +1,10 @@
 //! The channels that Sentinel clients trust. Several clients connect to whatever address a message names, so no message
 //! from a client is delivered on them. In return, every user may subscribe.
 
+use lease_core::redis::KeyVerb;
 use lease_core::wire::{ErrorWord, Reply, Request};
+
+use crate::server::resp::verb::Verb;
 
 pub(super) const SWITCH_MASTER: &str = "+switch-master";
 pub(super) const DOWN: &str = "+sdown";
@@ -33,10 +36,9 @@ pub(in crate::server::resp) fn matches_only_reserved(pattern: &[u8]) -> bool {
 }
 
 /// Returns the error for a `PUBLISH` on a reserved channel. What scripts publish there is dropped on delivery.
-pub(in crate::server::resp) fn refuse_publish(request: &Request) -> Option<Reply> {
-    let channel = request
-        .arg(1)
-        .filter(|_| request.command().eq_ignore_ascii_case(b"PUBLISH"))?;
+pub(in crate::server::resp) fn refuse_publish(verb: Verb, request: &Request) -> Option<Reply> {
+    let is_publish = matches!(verb, Verb::Key(spec) if spec.verb() == Some(KeyVerb::Publish));
+    let channel = request.arg(1).filter(|_| is_publish)?;
     is_reserved(channel).then(|| {
         let channel = channel.escape_ascii();
         let text = format!("the '{channel}' channel is reserved for Sentinel events; use another channel");
