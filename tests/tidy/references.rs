@@ -54,6 +54,29 @@ fn listed(page: &str, heading: &str, marker: &str) -> BTreeSet<String> {
         .collect()
 }
 
+/// Whether a file is code, an example or a guide that must not use a deprecated function.
+fn is_current(path: &str) -> bool {
+    let prefixes = [
+        "README",
+        "benches/",
+        "clients/",
+        "docs/",
+        "examples/",
+        "reward-ledger/sql/functions/",
+        "reward-ledger/src/",
+    ];
+    let exempt = ["compat", "Compat", "/test/", "tests/", "tests.rs"];
+    prefixes.iter().any(|prefix| path.starts_with(prefix)) && !exempt.iter().any(|part| path.contains(part))
+}
+
+/// Whether `text` calls the function in SQL, or through the Node.js client's `call`, which omits the prefix.
+fn calls(text: &str, function: &str) -> bool {
+    let short_name = format!("\"{}\"", function.trim_start_matches("ledger_"));
+    let is_client_call =
+        |line: &str| (line.contains("call(") || line.contains("call<")) && line.contains(&short_name);
+    text.contains(&format!("{function}(")) || text.lines().any(is_client_call)
+}
+
 #[track_caller]
 fn expect_same(page: &str, documented: &BTreeSet<String>, defined: &BTreeSet<String>) {
     assert!(!defined.is_empty(), "found no definitions for {page}");
@@ -101,31 +124,30 @@ fn older_functions_are_marked_and_unused() {
     older.extend(marked_in_kits);
     assert!(older.contains("reward_grant_once") && older.contains("order_payment_start"));
 
-    let current = [
-        "README",
-        "benches/",
-        "clients/",
-        "docs/",
-        "examples/",
-        "reward-ledger/sql/functions/",
-    ];
-    let files = TEXT_FILES.iter().filter(|file| {
-        let path = file.path.to_lowercase();
-        current.iter().any(|prefix| file.path.starts_with(prefix))
-            && !path.contains("compat")
-            && !path.contains("/test/")
-            && !path.contains("/dist/")
-    });
+    let files = TEXT_FILES.iter().filter(|file| is_current(&file.path));
     let uses = files.flat_map(|file| {
-        let called = older
-            .iter()
-            .filter(|name| file.text.contains(&format!("{name}(")));
+        let called = older.iter().filter(|name| calls(&file.text, name));
         called.map(|name| Finding::new(&file.path, 0, format!("calls `{name}`")))
     });
     expect_none(
         uses.collect(),
         "Call the replacement, or move this to a compat file.",
     );
+}
+
+#[test]
+fn calls_of_functions_are_found_in_every_language() {
+    for ending in [".java", ".md", ".py", ".rs", ".sql", ".ts"] {
+        let mut files = TEXT_FILES
+            .iter()
+            .filter(|file| file.path.ends_with(ending) && is_current(&file.path));
+        assert!(
+            files.any(|file| calls(&file.text, "ledger_grant") || calls(&file.text, "ledger_grant_many")),
+            "found no grant in a {ending} file"
+        );
+    }
+    assert!(calls(r#"sql.call<Row>("claim", values)"#, "ledger_claim"));
+    assert!(!calls(r#"sql.call("claim_items", values)"#, "ledger_claim"));
 }
 
 #[test]

@@ -11,17 +11,21 @@ use serde::Deserialize;
 use crate::code::Code;
 
 /// Build output, history and data directories: nobody wrote what is in them.
-const NOT_OURS: [&str; 5] = [
+const NOT_OURS: [&str; 8] = [
     "target",
+    "dist",
     "node_modules",
+    "venv",
+    ".venv",
     ".git",
     "lease-data",
     "proptest-regressions",
 ];
 
 /// Endings of the files that people read and write.
-const TEXT_ENDINGS: [&str; 11] = [
-    "rs", "toml", "md", "sh", "yml", "yaml", "sql", "txt", "json", "service", "conf",
+const TEXT_ENDINGS: [&str; 19] = [
+    "rs", "toml", "md", "sh", "yml", "yaml", "sql", "txt", "json", "service", "conf", "java", "ts", "cts",
+    "js", "mjs", "py", "go", "php",
 ];
 
 /// Files without an ending that are text all the same, by name or by folder.
