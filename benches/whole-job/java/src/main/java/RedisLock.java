@@ -14,7 +14,7 @@ interface RedisLock {
 
     boolean release(String name, String owner);
 
-    /** All callers share one connection, as in the Node.js benchmark. */
+    /** All callers share one connection. */
     record Shared(StatefulRedisConnection<String, String> redis) implements RedisLock {
         @Override
         public long acquire(String name, String owner) {
