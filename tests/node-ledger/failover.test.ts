@@ -1,4 +1,4 @@
-// After a failover, the pool's connections lead to a server that is read-only or silent.
+// After a failover, the pool's connections lead to a server that is read-only, gone or silent.
 
 import assert from "node:assert/strict";
 import type { Socket } from "node:net";
@@ -45,14 +45,37 @@ test("Prisma 8: a grant discards a read-only connection", async (t) => {
     );
     const driver = await QUERY_DRIVERS["Prisma 8"](Object.assign(new URL(game.url), { username: role }).href);
     t.after(() => driver.close());
-    const ledger = new Ledger(client, driver.db);
+    // Without a lease to acquire, the retry starts before the driver has seen the connection close.
+    const ledger = new Ledger(null, driver.db);
     await ledger.schema();
     await game.pool.query(`ALTER USER "${role}" RESET ALL`);
     const reward = quest();
     await assert.rejects(ledger.grant(reward), /read-only/);
-    await until(async () => (await outcomeOf(ledger.grant(reward))) !== UNKNOWN.name);
+    assert.equal((await ledger.grant(reward)).outcome, "applied");
     assert.equal(await goldOf(game, reward.player), 500);
 });
+
+for (const [name, connect] of [...POOLS, ...Object.entries(QUERY_DRIVERS)]) {
+    test(`${name}: a grant is retryable if its connection closes during the search for the schema`, async (t) => {
+        let hasClosed = false;
+        const relayed = await startRelay(t, (front, back) => {
+            back.pipe(front);
+            front.on("data", (data) => {
+                const closes = !hasClosed && data.includes("AS found");
+                hasClosed ||= closes;
+                if (closes) back.destroy();
+                else back.write(data);
+            });
+        });
+        const driver = await connect(new URL(new URL(game.url).pathname, relayed).href);
+        t.after(() => driver.close());
+        const ledger = new Ledger(client, driver.db);
+        const reward = quest();
+        await assert.rejects(ledger.grant(reward), { ...UNKNOWN, message: /connection ended/ });
+        assert.equal((await ledger.grant(reward)).outcome, "applied");
+        assert.equal(await goldOf(game, reward.player), 500);
+    });
+}
 
 /** The first connection that sends `text` loses its server, and is not told. */
 async function silentFrom(t: TestContext, text: RegExp): Promise<{ url: string; socket: () => Socket | undefined }> {

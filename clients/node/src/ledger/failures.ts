@@ -193,13 +193,18 @@ export function functionFailure(cause: unknown, schema: string): unknown {
     }
 }
 
-/** For a call that commits by itself. */
-export function autocommitFailure(cause: unknown, schema: string): unknown {
+/**
+ * For a call that commits by itself.
+ *
+ * @param schema Undefined if the call failed during the search for its schema.
+ */
+export function autocommitFailure(cause: unknown, schema: string | undefined): unknown {
     if (isSessionEnd(cause)) {
         return new OutcomeUnknownError("the database connection ended during the call; it is safe to repeat", {
             cause,
         });
     }
+    if (schema === undefined) return cause;
     const error = serverErrorOf(cause);
     if (error?.state === "25000") return new LedgerError(`${error.message}; ${ISOLATION_REMEDY}`, { cause });
     return functionFailure(cause, schema);

@@ -69,11 +69,11 @@ export class Schema {
         let statements: Statements | undefined;
         return {
             call: async <Columns extends Parameter[]>(name: FunctionName, values: Parameter[]) => {
-                statements ??= await this.statements(undefined, deadline);
                 try {
+                    statements ??= await this.statements(undefined, deadline);
                     return columnsOf<Columns>(await this.send(statements.get(name), values, deadline));
                 } catch (error) {
-                    throw autocommitFailure(error, statements.quotedSchema);
+                    throw autocommitFailure(error, statements?.quotedSchema);
                 }
             },
         };

@@ -1,6 +1,7 @@
 // Prisma 8 runs raw SQL only from a template, and returns only declared columns. That rules out `tx.query`.
 
-import { type Call, type Driver, replaceParameters, type Row } from "./driver.js";
+import { wasTerminated } from "../failures.js";
+import { type Call, type Driver, replaceParameters, type Row, type Statement } from "./driver.js";
 import { endingReadOnly } from "./read-only.js";
 
 export interface Prisma8 {
@@ -13,6 +14,22 @@ export interface Prisma8 {
 }
 
 const TEXT = { codecId: "pg/text@1", nullable: true };
+const PING: Statement = { text: "SELECT '' AS reply", columns: ["reply"] };
+
+/**
+ * Prisma 8 returns a terminated connection to its pool, and lends it first until the socket closes. One more statement
+ * fails on it in place of the next caller's, and the pool then removes it.
+ */
+function evictingTerminated(call: Call): Call {
+    return async (statement, values) => {
+        try {
+            return await call(statement, values);
+        } catch (error) {
+            if (wasTerminated(error)) await call(PING, []).catch(() => undefined);
+            throw error;
+        }
+    };
+}
 
 export function prisma8(db: Prisma8): Driver {
     if (!db.close)
@@ -28,5 +45,5 @@ export function prisma8(db: Prisma8): Driver {
                 .build(),
         );
     };
-    return endingReadOnly(call, undefined, 1);
+    return endingReadOnly(evictingTerminated(call), undefined, 1);
 }
