@@ -1,7 +1,7 @@
 // After a failover, the pool's connections lead to a server that is read-only, gone or silent.
 
 import assert from "node:assert/strict";
-import type { Socket } from "node:net";
+import { Socket } from "node:net";
 import { describe, test, type TestContext } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
@@ -15,6 +15,7 @@ import { createGame, goldOf, newPlayers, outcomeOf, quest, tally, until } from "
 const game = await createGame();
 const healthy = new Ledger(client, game.pool);
 const UNKNOWN = { name: "OutcomeUnknownError", message: /callTimeoutMs/, retryable: true };
+const DISCONNECTED = { ...UNKNOWN, message: /connection ended/ };
 const POOLS = Object.entries(DRIVERS).filter(([name]) => name !== "pg Client");
 
 type AnyLedger = Ledger<Database | QueryFunction>;
@@ -67,14 +68,44 @@ for (const [name, connect] of [...POOLS, ...Object.entries(QUERY_DRIVERS)]) {
                 else back.write(data);
             });
         });
-        const driver = await connect(new URL(new URL(game.url).pathname, relayed).href);
+        const driver = await connect(gameBehind(relayed));
         t.after(() => driver.close());
         const ledger = new Ledger(client, driver.db);
         const reward = quest();
-        await assert.rejects(ledger.grant(reward), { ...UNKNOWN, message: /connection ended/ });
+        await assert.rejects(ledger.grant(reward), DISCONNECTED);
         assert.equal((await ledger.grant(reward)).outcome, "applied");
         assert.equal(await goldOf(game, reward.player), 500);
     });
+
+    for (const code of ["ETIMEDOUT", "EHOSTUNREACH", "ENETUNREACH"]) {
+        test(`${name}: a committed grant is unknown if its socket fails with ${code}`, async (t) => {
+            const connects = t.mock.method(Socket.prototype, "connect");
+            const relayed = await startRelay(t, (front, back) => {
+                front.pipe(back);
+                back.on("data", (reply) => {
+                    if (!reply.includes("applied")) return void front.write(reply);
+                    // A loopback connection cannot lose its route, so the driver's socket is given the system's error.
+                    const sockets = connects.mock.calls.map((call) => call.this as Socket);
+                    const error = Object.assign(new Error(`read ${code}`), { code, syscall: "read", errno: -1 });
+                    sockets.find((socket) => isPeer(socket, front))?.destroy(error);
+                });
+            });
+            const driver = await connect(gameBehind(relayed));
+            t.after(() => driver.close());
+            const reward = quest();
+            await assert.rejects(new Ledger(client, driver.db).grant(reward), DISCONNECTED);
+            assert.equal((await healthy.grant(reward)).outcome, "replayed");
+            assert.equal(await goldOf(game, reward.player), 500);
+        });
+    }
+}
+
+function isPeer(one: Socket, other: Socket): boolean {
+    return one.localPort === other.remotePort && one.remotePort === other.localPort;
+}
+
+function gameBehind(relayUrl: string): string {
+    return new URL(new URL(game.url).pathname, relayUrl).href;
 }
 
 /** The first connection that sends `text` loses its server, and is not told. */
@@ -89,7 +120,7 @@ async function silentFrom(t: TestContext, text: RegExp): Promise<{ url: string; 
         });
     });
     t.after(() => silent?.destroy());
-    return { url: new URL(new URL(game.url).pathname, relayed).href, socket: () => silent };
+    return { url: gameBehind(relayed), socket: () => silent };
 }
 
 describe("a silent connection", { concurrency: true }, () => {

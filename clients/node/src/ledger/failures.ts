@@ -52,6 +52,8 @@ const CONNECTION_STATE = /^(08|57P)/;
 const CONNECTION_CODE = /^(ECONNRESET|EPIPE|CONNECTION_CLOSED|P1017)$/;
 /** These errors of pg and Prisma have no code. */
 const CONNECTION_MESSAGE = /Connection terminated|connection error and is not queryable|^ConnectionClosed$/;
+/** The system gave up on an open socket. The same codes after `connect` would mean that nothing was sent. */
+const UNREACHABLE_MESSAGE = /^(read|write) (ETIMEDOUT|EHOSTUNREACH|ENETUNREACH)$|^SocketTimeout$/m;
 /** Prisma has rolled the transaction back after its own timeout. */
 const EXPIRED_MESSAGE = /cannot be executed on an expired transaction/;
 /** postgres.js and Prisma refuse a statement after the commit or rollback themselves. */
@@ -100,7 +102,9 @@ function hasExpired(error: unknown): boolean {
 
 export function isSessionEnd(error: unknown): boolean {
     const isDisconnect = ({ code, message }: DriverError): boolean =>
-        CONNECTION_CODE.test(String(code)) || CONNECTION_MESSAGE.test(String(message));
+        CONNECTION_CODE.test(String(code)) ||
+        CONNECTION_MESSAGE.test(String(message)) ||
+        UNREACHABLE_MESSAGE.test(String(message));
     const state = serverErrorOf(error)?.state ?? "";
     const wasEnded = wasTerminated(error) || hasExpired(error);
     return wasEnded || CONNECTION_STATE.test(state) || causesOf(error).some(isDisconnect);

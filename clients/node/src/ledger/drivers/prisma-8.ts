@@ -18,7 +18,7 @@ const PING: Statement = { text: "SELECT '' AS reply", columns: ["reply"] };
 
 /**
  * Prisma 8 returns a terminated connection to its pool, and lends it first until the socket closes. One more statement
- * fails on it in place of the next caller's, and the pool then removes it.
+ * fails on it, and the pool then removes it. A caller that is already waiting for a connection can still get it.
  */
 function evictingTerminated(call: Call): Call {
     return async (statement, values) => {
