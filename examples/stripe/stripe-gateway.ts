@@ -4,12 +4,20 @@ import type { CheckoutGateway, Reply } from "fence-client";
 import Stripe from "stripe";
 
 const HOUR_MS = 3_600_000;
+/** Stripe asks that these be presented as a generic decline. Its Dashboard has the actual code. */
+const CONCEALED_CODES = ["fraudulent", "lost_card", "merchant_blacklist", "stolen_card"];
+
+/** The note becomes the result's `reason`, which the buyer sees. */
+function noteOf(error: { decline_code?: string; code?: string } | null): string | undefined {
+    const code = error?.decline_code || error?.code;
+    return code && CONCEALED_CODES.includes(code) ? "generic_decline" : code;
+}
 
 /** Only a cancelled intent has failed for good. */
 function replyOf(intent: Stripe.PaymentIntent): Reply {
     const { id: reference, status, last_payment_error: error } = intent;
     if (status === "succeeded") return { result: "approved", reference, amount: intent.amount_received };
-    const note = error?.decline_code || error?.code || status;
+    const note = noteOf(error) || status;
     if (status === "canceled") return { result: "failed", reference, note };
     // The browser passes the secret to `stripe.handleNextAction`.
     return { result: "pending", reference, note, action: status === "requires_action" ? intent.client_secret : null };
@@ -76,7 +84,7 @@ export function stripeGateway(stripe: Stripe): CheckoutGateway {
                 return replyOf(await paymentIntents.create(intent, { idempotencyKey: attemptId }));
             } catch (error) {
                 if (!(error instanceof Stripe.errors.StripeError)) throw error;
-                const note = error.decline_code || error.code || error.type;
+                const note = noteOf(error) || error.type;
                 if (error.payment_intent) return await decline(error.payment_intent.id, note);
                 if (isRefusal(error) && requestCounts.get(attemptId) === 1) return { result: "refused", note };
                 throw error;

@@ -159,3 +159,17 @@ withSale("a decline's reason and a challenge's secret reach the caller, and the 
     assert.equal((await sale.submit("debit")).action, undefined);
     assert((await sale.submit("visa")).blocked);
 });
+
+for (const code of ["fraudulent", "lost_card", "merchant_blacklist", "stolen_card"]) {
+    withSale(`${code} reaches the buyer as a generic decline, at once or after a look-up`, async (sale) => {
+        sale.mock.declineCode = code;
+        assert.equal((await sale.submit("declined")).reason, "generic_decline");
+        await sale.pay("debit");
+        sale.mock.advance(sale.mock.intents[1], "requires_payment_method");
+        assert.equal((await sale.submit("debit")).reason, "generic_decline");
+        const notes = (await sale.checkout.attempts(sale.order)).map(({ note }) => note);
+        assert.deepEqual(notes, ["generic_decline", "generic_decline"]);
+        await sale.pay("visa");
+        await assertPaidWith(sale, "visa");
+    });
+}

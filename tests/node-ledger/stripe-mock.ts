@@ -19,7 +19,7 @@ export interface Intent {
     amount_received: number;
     payment_method: string;
     client_secret: string;
-    last_payment_error?: { code: string } | undefined;
+    last_payment_error?: { code: string; decline_code?: string } | undefined;
     /** In seconds, on the mock's clock. */
     created: number;
     metadata: { order: string; attemptId: string };
@@ -56,6 +56,8 @@ export class StripeMock {
     /** Events that the test has yet to deliver. */
     readonly events: Stripe.Event[] = [];
     losesReplies = false;
+    /** Why the bank declines. */
+    declineCode = "insufficient_funds";
     /** Whether the search misses the intents of the last hour. */
     searchLags = false;
     /** Runs once, while the next request is in flight. */
@@ -97,8 +99,11 @@ export class StripeMock {
     /** What the buyer or the bank does. A final status stays. */
     advance(intent: Intent, status: Status): void {
         if (intent.status === "succeeded" || intent.status === "canceled") return;
-        const code = intent.status === "requires_action" ? "payment_intent_authentication_failure" : "card_declined";
-        intent.last_payment_error = status === "requires_payment_method" ? { code } : undefined;
+        const error =
+            intent.status === "requires_action"
+                ? { code: "payment_intent_authentication_failure" }
+                : { code: "card_declined", decline_code: this.declineCode };
+        intent.last_payment_error = status === "requires_payment_method" ? error : undefined;
         intent.status = status;
         if (status === "succeeded") intent.amount_received = intent.amount;
         this.#emit(`payment_intent.${EVENTS[status] ?? status}`, intent);
@@ -173,7 +178,6 @@ export class StripeMock {
         this.intents.push(intent);
         this.advance(intent, status);
         if (status !== "requires_payment_method") return ok(intent);
-        const decline = { type: "card_error", code: "card_declined", decline_code: "insufficient_funds" };
-        return refusal(402, { ...decline, payment_intent: intent });
+        return refusal(402, { type: "card_error", ...intent.last_payment_error, payment_intent: intent });
     }
 }
