@@ -57,6 +57,14 @@ export async function supersedeUnnoticed(lease: Lease): Promise<void> {
     execFileSync("psql", [url, "-c", `SELECT ledger.ledger_take_over('${lease.name}', ${lease.token + 1})`]);
 }
 
+export async function freePort(): Promise<number> {
+    const server = createServer().listen(0, "127.0.0.1");
+    await once(server, "listening");
+    const { port } = server.address() as AddressInfo;
+    await once(server.close(), "close");
+    return port;
+}
+
 /** Returns the URL of a relay to the database, which closes a connection at each reply that `drops` selects. */
 export function relay(t: TestContext, drops: (reply: Buffer) => boolean): Promise<string> {
     return startRelay(t, (front, back) => {

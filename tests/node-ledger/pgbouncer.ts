@@ -3,21 +3,12 @@ import { spawn } from "node:child_process";
 import { chmodSync, existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { once } from "node:events";
-import { type AddressInfo, createServer } from "node:net";
 import type { TestContext } from "node:test";
 
+import { freePort } from "./fixture.js";
 import { until } from "./game.js";
 
 export const PGBOUNCER = "/usr/sbin/pgbouncer";
-
-async function freePort(): Promise<number> {
-    const server = createServer().listen(0, "127.0.0.1");
-    await once(server, "listening");
-    const { port } = server.address() as AddressInfo;
-    await once(server.close(), "close");
-    return port;
-}
 
 /** Starts PgBouncer in transaction mode. Clients take turns on its server connections, so named statements would fail. */
 export async function behindPgBouncer(t: TestContext, url: string): Promise<string> {

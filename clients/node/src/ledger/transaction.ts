@@ -3,6 +3,7 @@
 import { range, type } from "../options.js";
 import { anyText, complete, fields, flag, id, items } from "./arguments.js";
 import { AttemptTransaction } from "./compat/attempt-transaction.js";
+import { serializable } from "./json.js";
 import { Calls, type Target } from "./rewards/calls.js";
 import { checkReward, grantResult, type GrantRow, itemsAsText, player as checkPlayer } from "./rewards/encoding.js";
 import { transactionTarget } from "./rewards/targets.js";
@@ -35,7 +36,7 @@ const checkEventVoid = fields("cannot void", { player: id, event: key, reason: a
 const checkSourceVoid = fields("cannot void", { sourceKey: key, reason: anyText }, { credited: flag });
 
 function entryOf([id, player, event, item, amount]: EntryRow): LedgerEntry {
-    return { id, player, event, item, amount: BigInt(amount) };
+    return serializable({ id, player, event, item, amount: BigInt(amount) });
 }
 
 function checkStatement(text: string, values: readonly unknown[]): void {
@@ -170,7 +171,8 @@ export class Transaction<Db> extends AttemptTransaction implements FencedTransac
         credited: boolean,
         report: (calls: Calls) => Promise<VoidReport>,
     ): Promise<LedgerEntry[]> {
-        if (!credited && (await hasWallet(this.#scope))) return Object.assign([], await report(this.#calls));
+        if (!credited && (await hasWallet(this.#scope)))
+            return serializable(Object.assign([], await report(this.#calls)));
         const entries = (await this.#scope.call<EntryRow>(name, [...values, credited])).map(entryOf);
         if (credited || !(await hasFunction(this.#scope, "internal_void"))) return entries;
         const target = transactionTarget(this.#scope, this.#scope.fences[0]);

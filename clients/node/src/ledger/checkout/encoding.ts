@@ -1,5 +1,6 @@
 // The JSON of ledger_payment_step.
 
+import { serializable } from "../json.js";
 import type { Attempt, Reply } from "./types.js";
 
 const RESULTS: unknown[] = ["approved", "failed", "pending", "unknown"];
@@ -40,7 +41,7 @@ export function paymentOf(json: string): { attempt: Attempt; blocked: boolean } 
         ageMs: age_ms,
         leaseName: resource,
     };
-    return { attempt, blocked: blocked ?? false };
+    return { attempt: serializable(attempt), blocked: blocked ?? false };
 }
 
 /** A gateway's text must not keep its result from being stored. The caller's own text has been checked. */

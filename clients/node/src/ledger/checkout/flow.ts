@@ -3,6 +3,7 @@ import { type LeaseOptions, range, type Rule, type } from "../../options.js";
 import { anyText, callback, complete, fields, id } from "../arguments.js";
 import type { Dispatcher } from "../dispatcher.js";
 import { LedgerError } from "../errors.js";
+import { serializable } from "../json.js";
 import type { Runner } from "../runner.js";
 import { DEFAULT_SCHEMA } from "../schema.js";
 import { type FunctionName, hasFunction, type Sql } from "../statements.js";
@@ -87,7 +88,7 @@ export class CheckoutFlow<Db> implements CheckoutCalls {
         const results = [];
         for (const attempt of due) {
             const result = await this.#finish(attempt);
-            results.push({ ...result, attempt: result.attempt ?? attempt });
+            results.push(serializable({ ...result, attempt: result.attempt ?? attempt }));
         }
         return results;
     }

@@ -1,4 +1,5 @@
 import { LedgerError } from "../errors.js";
+import { serializable } from "../json.js";
 import type { CheckoutReport, CheckoutResult, PaymentGroup } from "./types.js";
 
 const GROUPS: Record<CheckoutResult["outcome"], PaymentGroup> = {
@@ -26,7 +27,7 @@ function blockedError(): LedgerError {
 
 export function reportOf(result: CheckoutResult & Partial<Pick<CheckoutReport, "action" | "blocked">>): CheckoutReport {
     const { outcome, attempt, recorded, cause, action, blocked = false } = result;
-    return {
+    return serializable({
         group: GROUPS[outcome],
         outcome,
         attempt,
@@ -35,5 +36,5 @@ export function reportOf(result: CheckoutResult & Partial<Pick<CheckoutReport, "
         reason: outcome === "failed" ? attempt?.note : undefined,
         action: outcome === "pending" && !blocked ? action : undefined,
         cause: cause ?? (blocked ? blockedError() : undefined),
-    };
+    });
 }

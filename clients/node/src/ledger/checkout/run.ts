@@ -5,6 +5,7 @@ import type { Lease, MultiLease } from "../../lease.js";
 import { checkPayment } from "../arguments.js";
 import { LedgerError, StaleTokenError } from "../errors.js";
 import { isSessionEnd } from "../failures.js";
+import { serializable } from "../json.js";
 import type { Runner } from "../runner.js";
 import type { Telemetry } from "../telemetry.js";
 import type { Transaction } from "../transaction.js";
@@ -115,7 +116,7 @@ export class PaymentRun<Db> {
         const { step, attempt } = decided;
         if (!attempt) return decided;
 
-        const withWholeNote = { ...attempt, note: request.note ?? attempt.note };
+        const withWholeNote = serializable({ ...attempt, note: request.note ?? attempt.note });
         if (step === "record") {
             this.#hasCalledRecord = true;
             await this.hooks.record(tx, withWholeNote);

@@ -7,6 +7,7 @@ import { type Hooks, StepRejected } from "../checkout/run.js";
 import type { CheckoutResult } from "../checkout/types.js";
 import type { Dispatcher } from "../dispatcher.js";
 import { LedgerError } from "../errors.js";
+import { serializable } from "../json.js";
 import type { Runner } from "../runner.js";
 import type { Telemetry } from "../telemetry.js";
 import type { Id } from "../types.js";
@@ -34,12 +35,12 @@ const OUTCOMES: Partial<Record<CheckoutResult["outcome"], PaymentResult["outcome
 const warned = new WeakSet<Telemetry>();
 
 function resultOf({ outcome, attempt, recorded, cause }: CheckoutResult): PaymentResult {
-    return {
+    return serializable({
         outcome: OUTCOMES[outcome] ?? "unknown",
         ...(attempt && { attemptId: attempt.attemptId }),
         recorded,
         ...(cause !== undefined && { cause }),
-    };
+    });
 }
 
 /** Other fields, such as an `amount` in another unit, have no meaning here. */
@@ -99,7 +100,8 @@ export class PaymentFlow<Db> implements Payments {
         return (await this.#checkout.finishAbandoned(olderThanMs)).map((result) => {
             const { outcome, attempt } = result;
             const mapped = { ...resultOf(result), order: attempt.order, attemptId: attempt.attemptId };
-            return outcome === "held" || outcome === "foreign" || outcome === "error" ? { ...mapped, outcome } : mapped;
+            const keepsOutcome = outcome === "held" || outcome === "foreign" || outcome === "error";
+            return serializable(keepsOutcome ? { ...mapped, outcome } : mapped);
         });
     }
 }

@@ -1,4 +1,5 @@
 import { range } from "../../options.js";
+import { serializable } from "../json.js";
 import type { Sql } from "../statements.js";
 import type { UnresolvedPayment } from "./types.js";
 
@@ -9,6 +10,6 @@ export async function unresolvedPayments(sql: Sql, olderThanMs: number): Promise
     const rows = await sql.call<UnresolvedRow>("unresolved_payments", [`${olderThanMs / 1000} seconds`]);
     return rows.map(([attemptId, order, leaseName, currency, amount, status, startedAtMs]) => {
         const startedAt = new Date(Number(startedAtMs));
-        return { attemptId, order, leaseName, currency, amount: BigInt(amount), status, startedAt };
+        return serializable({ attemptId, order, leaseName, currency, amount: BigInt(amount), status, startedAt });
     });
 }

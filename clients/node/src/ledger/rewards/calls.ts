@@ -1,6 +1,7 @@
 // The reward calls, as both a ledger and a transaction offer them.
 
 import { LedgerError } from "../errors.js";
+import { serializable } from "../json.js";
 import { hasFunction, type Sql } from "../statements.js";
 import { outcomeOf, type Telemetry, type Trace } from "../telemetry.js";
 import * as encoding from "./encoding.js";
@@ -77,7 +78,7 @@ export class Calls {
             const [row] = await sql.call<encoding.RecordRow>("get", subject());
             if (!row) return null;
             const record = encoding.rewardRecord(row);
-            return { ...record, owed: await owedOf(sql, record.delivery, subject()) };
+            return serializable({ ...record, owed: await owedOf(sql, record.delivery, subject()) });
         });
     }
 
@@ -103,6 +104,6 @@ export class Calls {
         }
         const owed = await owedOf(target.sql, result.delivery, request.subject);
         if (owed) trace.owed = owed;
-        return { ...result, wasGranted: result.delivery !== null, owed };
+        return serializable({ ...result, wasGranted: result.delivery !== null, owed });
     }
 }

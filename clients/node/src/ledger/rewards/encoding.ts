@@ -2,6 +2,7 @@
 
 import type { Rule } from "../../options.js";
 import { fields, flag, id, items, recordOf, sqlText } from "../arguments.js";
+import { serializable } from "../json.js";
 import type { Id } from "../types.js";
 import type {
     Amounts,
@@ -134,14 +135,21 @@ function objectOf(json: Text | Record<string, string>): Record<string, string> |
 
 function amountsOf(json: Text): Amounts | null {
     const amounts = objectOf(json);
-    return amounts && Object.fromEntries(Object.entries(amounts).map(([item, digits]) => [item, BigInt(digits)]));
+    if (!amounts) return null;
+    return serializable(Object.fromEntries(Object.entries(amounts).map(([item, digits]) => [item, BigInt(digits)])));
 }
 
 export function grantResult(
     [outcome, claimId, delivery, balances]: [...GrantRow, ...Text[]],
     fenced: boolean,
 ): GrantResult {
-    return { outcome: outcome as GrantResult["outcome"], claimId, delivery, balances: amountsOf(balances), fenced };
+    return serializable({
+        outcome: outcome as GrantResult["outcome"],
+        claimId,
+        delivery,
+        balances: amountsOf(balances),
+        fenced,
+    });
 }
 
 export function voidResult([outcome, reversals, delivery, balances, problem]: VoidRow): VoidResult {
@@ -155,7 +163,7 @@ function totals(entries: [item: string, amount: string][], sign: 1n | -1n): Amou
         const amount = BigInt(digits) * sign;
         if (amount > 0n) sums.set(item, (sums.get(item) ?? 0n) + amount);
     }
-    return sums.size > 0 ? Object.fromEntries(sums) : null;
+    return sums.size > 0 ? serializable(Object.fromEntries(sums)) : null;
 }
 
 export function owedAmounts(deadLetters: [item: string, amount: string][]): Amounts | null {

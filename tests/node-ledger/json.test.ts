@@ -1,0 +1,105 @@
+// Every result passes through JSON.stringify, with its amounts as strings.
+
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { existsSync } from "node:fs";
+import { test, type TestContext } from "node:test";
+
+import { Queue, QueueEvents, Worker } from "bullmq";
+import { type CallMetric, Ledger } from "fence-client";
+
+import { client, freePort, ledger as walletless, newId } from "./fixture.js";
+import { createGame, goldOf, quest, sword } from "./game.js";
+
+const REDIS = "/usr/bin/redis-server";
+const game = await createGame();
+const ledger = new Ledger(client, game.pool);
+const reason = "refunded";
+const price = () => ({ amount: 4900, currency: "USD" });
+
+function viaJson<T>(value: T): T {
+    return JSON.parse(JSON.stringify(value)) as T;
+}
+
+/** Returns a function that runs its argument as a BullMQ job, and returns the job's stored result. */
+async function bullMq(t: TestContext): Promise<<T>(handler: () => Promise<T>) => Promise<T>> {
+    const connection = { host: "127.0.0.1", port: await freePort() };
+    const redis = spawn(REDIS, ["--bind", connection.host, "--port", `${connection.port}`, "--save", ""]);
+    for await (const output of redis.stdout.iterator({ destroyOnReturn: false })) {
+        if (String(output).includes("Ready to accept connections")) break;
+    }
+    const handlers: (() => Promise<unknown>)[] = [];
+    const queue = new Queue<number>("rewards", { connection });
+    const events = new QueueEvents("rewards", { connection, lastEventId: "0" });
+    const worker = new Worker<number>("rewards", ({ data }) => handlers[data](), { connection });
+    t.after(() => Promise.all([worker.close(), events.close(), queue.close()]).finally(() => redis.kill()));
+    return async <T>(handler: () => Promise<T>) => {
+        const job = await queue.add("reward", handlers.push(handler) - 1);
+        return (await job.waitUntilFinished(events)) as T;
+    };
+}
+
+test("a BullMQ handler returns each reward call's result", { skip: !existsSync(REDIS) }, async (t) => {
+    const asJob = await bullMq(t);
+    const player = newId();
+    const key = { player, event: "shop:1" };
+
+    assert.deepEqual((await asJob(() => ledger.grant({ ...quest(player), sourceKey: player }))).balances, {
+        gold: "500",
+    });
+    assert.deepEqual((await asJob(() => ledger.spend(sword(player)))).balances, { gold: "400", sword: "1" });
+    const { cost, items, grantedAt } = (await asJob(() => ledger.get(key))) ?? assert.fail();
+    assert.deepEqual([cost, items], [{ gold: "100" }, { sword: "1" }]);
+    assert.equal(grantedAt, (await ledger.get(key))?.grantedAt?.toISOString());
+    assert.deepEqual((await asJob(() => ledger.voidSource({ sourceKey: player, reason }))).owed, { gold: "500" });
+    const refund = await asJob(() => ledger.playerTransaction(player, (tx) => tx.voidEvent({ ...key, reason })));
+    assert.deepEqual([refund.outcome, refund.balances], ["reversed", { gold: "500", sword: "0" }]);
+    assert.equal(await goldOf(game, player), 500);
+});
+
+test("amounts stay bigints, and serialize in a copy, by themselves and in a metric", async () => {
+    const metrics: CallMetric[] = [];
+    const measured = new Ledger(client, game.pool, { onMetric: (metric) => metrics.push(metric) });
+    const { player, event } = quest();
+    const result = await measured.grant(quest(player));
+    assert.deepEqual(result.balances, { gold: 500n });
+    assert.deepEqual([viaJson({ ...result }).balances, viaJson(result.balances)], [{ gold: "500" }, { gold: "500" }]);
+    await measured.spend(sword(player));
+    await measured.voidEvent({ player, event, reason });
+    assert.deepEqual(viaJson(metrics).at(-1)?.owed, { gold: "500" });
+});
+
+test("an item can have any name", async () => {
+    const result = await ledger.grant({ ...quest(), items: { toJSON: 1, cause: 2 } });
+    assert.deepEqual(result.balances, { toJSON: 1n, cause: 2n });
+    assert.deepEqual(viaJson(result).balances, { toJSON: "1", cause: "2" });
+});
+
+test("without a wallet, a void on tx serializes as its entries", async () => {
+    const { player, event } = quest();
+    await walletless.grant(quest(player));
+    const entries = await walletless.withoutLease((tx) => tx.voidEvent({ player, event, reason }));
+    assert.deepEqual(viaJson(entries), [{ id: entries[0].id, player, event, item: "gold", amount: "-500" }]);
+});
+
+test("a payment's results serialize, even if the gateway's exception has a cycle", async () => {
+    const order = newId();
+    const timeout = new Error("timed out");
+    const fail = (): Promise<never> => Promise.reject(Object.assign(timeout, { request: { error: timeout } }));
+    let status = (): Promise<{ result: "approved"; amount: number }> => fail();
+    const checkout = ledger.checkout({
+        gateway: { name: "json", keyLifetimeMs: 0, charge: fail, status: () => status() },
+        price,
+        record: (tx, attempt) => tx.grant({ ...quest(order), items: { gold: viaJson(attempt).amount } }),
+    });
+
+    for (const { attempt, cause } of viaJson([await checkout.pay({ order }), ...(await checkout.finishAbandoned(0))]))
+        assert.deepEqual([attempt?.amount, cause], ["4900", { name: "Error", message: "timed out" }]);
+    // eslint-disable-next-line @typescript-eslint/no-deprecated -- released programs call it
+    const lists = [await checkout.attempts(order), await ledger.openPayments(), await ledger.unresolvedPayments()];
+    for (const [{ amount }] of viaJson(lists)) assert.equal(amount, "4900");
+
+    status = () => Promise.resolve({ result: "approved", amount: 4900 });
+    assert.equal(viaJson(await checkout.pay({ order })).outcome, "approved");
+    assert.equal(await goldOf(game, order), 4900);
+});
