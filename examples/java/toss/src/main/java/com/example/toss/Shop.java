@@ -4,21 +4,31 @@ import leasestore.ledger.Checkout;
 import leasestore.ledger.CheckoutResult;
 import leasestore.ledger.Ledger;
 import leasestore.ledger.PaymentGroup;
+import org.springframework.http.HttpStatus;
 import org.springframework.web.bind.annotation.GetMapping;
+import org.springframework.web.bind.annotation.PathVariable;
 import org.springframework.web.bind.annotation.PostMapping;
 import org.springframework.web.bind.annotation.RequestBody;
 import org.springframework.web.bind.annotation.RequestParam;
 import org.springframework.web.bind.annotation.RestController;
+import org.springframework.web.server.ResponseStatusException;
 
 @RestController
-record Shop(Ledger ledger, Checkout checkout, TossGateway toss) {
+record Shop(Ledger ledger, Checkout checkout, TossGateway toss, PaymentWindows windows) {
     /** What the buyer sees. The detail may be null. */
     record Page(PaymentGroup group, String detail) {}
+
+    /** The browser calls this each time before it opens the payment window. */
+    @PostMapping("/orders/{order}/windows")
+    PaymentWindows.Window openWindow(@PathVariable String order) {
+        return windows.open(order).orElseThrow(() -> new ResponseStatusException(HttpStatus.NOT_FOUND));
+    }
 
     /** The payment window's success URL. Its amount comes from the browser, so the order's own is confirmed instead. */
     @GetMapping("/success")
     Page confirm(@RequestParam String orderId, @RequestParam String paymentKey) {
-        CheckoutResult result = checkout.pay(orderId, paymentKey);
+        String order = windows.orderOf(orderId).orElseThrow(() -> new ResponseStatusException(HttpStatus.NOT_FOUND));
+        CheckoutResult result = checkout.pay(order, new TossGateway.Authentication(orderId, paymentKey).toData());
         String detail = switch (result.group()) {
             case PAID -> null;
             case NOT_PAID -> result.reason();
@@ -35,6 +45,6 @@ record Shop(Ledger ledger, Checkout checkout, TossGateway toss) {
         if (payment.isCancelled()) {
             ledger.voidSource(payment.paymentKey(), "refunded");
         }
-        checkout.notify(payment.orderId(), null, payment.paymentKey());
+        windows.orderOf(payment.orderId()).ifPresent(order -> checkout.notify(order, null, payment.paymentKey()));
     }
 }

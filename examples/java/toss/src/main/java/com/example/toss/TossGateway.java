@@ -16,9 +16,21 @@ import org.springframework.web.client.HttpClientErrorException;
 import org.springframework.web.client.HttpStatusCodeException;
 import org.springframework.web.client.RestClient;
 
-/** The calls to Toss Payments. An attempt's data is the payment key that the buyer's browser brought back. */
+/** The calls to Toss Payments. */
 @Component
 class TossGateway implements Gateway {
+    /** What the buyer's browser brings back from a payment window. It is stored as the attempt's data. */
+    record Authentication(String orderId, String paymentKey) {
+        static Authentication of(PaymentAttempt attempt) {
+            String[] parts = attempt.data().split(":", 2);
+            return new Authentication(parts[0], parts[1]);
+        }
+
+        String toData() {
+            return orderId + ":" + paymentKey;
+        }
+    }
+
     record Payment(String paymentKey, String orderId, String status, long totalAmount, long balanceAmount,
                    VirtualAccount virtualAccount, Failure failure) {
         /** A payment that was refunded in parts can keep the status PARTIAL_CANCELED. */
@@ -79,7 +91,8 @@ class TossGateway implements Gateway {
 
     @Override
     public GatewayReply charge(PaymentAttempt attempt) {
-        var body = Map.of("paymentKey", attempt.data(), "orderId", attempt.order(), "amount", attempt.amount());
+        var window = Authentication.of(attempt);
+        var body = Map.of("paymentKey", window.paymentKey(), "orderId", window.orderId(), "amount", attempt.amount());
         try {
             return replyOf(post(api.post().uri("/confirm").header("Idempotency-Key", attempt.attemptId()), body)).orElseThrow();
         } catch (HttpStatusCodeException error) {
@@ -121,7 +134,8 @@ class TossGateway implements Gateway {
 
     /** A buyer can send any key, also that of another order. */
     private Optional<Payment> paymentOf(PaymentAttempt attempt) {
-        return find(attempt.data()).filter(payment -> payment.orderId().equals(attempt.order()));
+        var window = Authentication.of(attempt);
+        return find(window.paymentKey()).filter(payment -> payment.orderId().equals(window.orderId()));
     }
 
     private Optional<Payment> find(String paymentKey) {

@@ -11,6 +11,7 @@ import java.util.Map;
 import java.util.Random;
 import java.util.UUID;
 import java.util.stream.IntStream;
+import java.util.stream.Stream;
 import leasestore.client.TestStore;
 import leasestore.ledger.Checkout;
 import leasestore.ledger.GatewayReply;
@@ -32,6 +33,7 @@ import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.Lifecycle;
 import org.springframework.jdbc.core.simple.JdbcClient;
 import org.springframework.jdbc.datasource.DriverManagerDataSource;
+import org.springframework.web.client.HttpClientErrorException;
 import org.springframework.web.client.RestClient;
 
 @EnabledIfEnvironmentVariable(named = "JDBC_URL", matches = ".+")
@@ -44,6 +46,7 @@ class ShopTest {
 
     private final long player = ++players;
     private final String order = "order-" + player;
+    private final List<String> windows = new ArrayList<>();
     private final JdbcClient jdbc = shop.getBean(JdbcClient.class);
     private final Checkout checkout = shop.getBean(Checkout.class);
     private final Lifecycle sweeper = shop.getBean("leaseStoreAbandonedPayments", Lifecycle.class);
@@ -82,14 +85,14 @@ class ShopTest {
     void aPurchaseIsGrantedOnceAndOnlyARealRefundTakesItBack() {
         assertEquals(PaymentGroup.NOT_PAID, confirm(authenticate("ABORTED")));
         String key = authenticate("DONE");
-        assertEquals(PaymentGroup.PAID, confirm(key));
         String second = authenticate("DONE");
+        assertEquals(PaymentGroup.PAID, confirm(key));
         assertEquals(PaymentGroup.PAID, confirm(second));
         assertEquals("IN_PROGRESS", toss.payments.get(second).status());
-        webhook(new TossGateway.Payment(key, order, "CANCELED", 4900, 0, null, null));
+        webhook(new TossGateway.Payment(key, windowOf(key), "CANCELED", 4900, 0, null, null));
         assertEquals(500, gold());
         webhook(toss.advance(key, "CANCELED"));
-        webhook(new TossGateway.Payment(key, order, "DONE", 4900, 4900, null, null));
+        webhook(new TossGateway.Payment(key, windowOf(key), "DONE", 4900, 4900, null, null));
         assertEquals(0, gold());
     }
 
@@ -132,6 +135,26 @@ class ShopTest {
         assertEquals(500, gold());
     }
 
+    @ParameterizedTest
+    @ValueSource(ints = {1, 10})
+    void aCardPaysAfterCancelledAccountsAndDeclines(int rounds) {
+        for (int round = 0; round < rounds; round++) {
+            assertEquals(PaymentGroup.WAIT, confirm(authenticate("WAITING_FOR_DEPOSIT")));
+            assertEquals(PaymentOutcome.FAILED, checkout.cancel(order).outcome());
+            assertEquals(new Shop.Page(PaymentGroup.NOT_PAID, "REJECT_CARD_PAYMENT"), visit(authenticate("ABORTED")));
+        }
+        assertPayable();
+    }
+
+    @Test
+    void aWindowThatIsUsedTwiceDoesNotBlockTheOrder() {
+        String first = authenticate("WAITING_FOR_DEPOSIT");
+        confirm(first);
+        assertEquals(new Shop.Page(PaymentGroup.NOT_PAID, "DUPLICATED_ORDER_ID"), visit(toss.authenticate(windowOf(first), 4900, "DONE")));
+        assertPayable();
+        assertThrows(HttpClientErrorException.NotFound.class, this::openWindow);
+    }
+
     @Test
     void anApprovalAfterACancellationIsContradicted() {
         String key = authenticate("WAITING_FOR_DEPOSIT");
@@ -143,14 +166,18 @@ class ShopTest {
 
     @Test
     void theKeyOfAnotherOrderPaysNothing() {
-        assertEquals(PaymentGroup.NOT_PAID, confirm(toss.advance(toss.authenticate("another", 4900, "DONE"), "DONE").paymentKey()));
-        assertEquals(PaymentGroup.NOT_PAID, confirm("no-such-key"));
+        TossGateway.Payment another = toss.advance(toss.authenticate("another", 4900, "DONE"), "DONE");
+        assertEquals(PaymentGroup.NOT_PAID, visit(openWindow().orderId(), another.paymentKey()).group());
+        assertEquals(PaymentGroup.NOT_PAID, visit(openWindow().orderId(), "no-such-key").group());
+        assertThrows(HttpClientErrorException.NotFound.class, () -> visit(another.paymentKey()));
+        webhook(another);
+        assertEquals(0, gold());
     }
 
     @Test
     void aChargeThatCannotBeRecordedIsKeptUntilItIsClosed() {
         jdbc.sql("ALTER TABLE wallet ADD CHECK (player <> " + player + ")").update();
-        assertThrows(RuntimeException.class, () -> checkout.pay(order, authenticate("DONE")));
+        assertThrows(RuntimeException.class, () -> pay(authenticate("DONE")));
         assertEquals(List.of(PaymentOutcome.UNRECORDED), states());
         assertTrue(checkout.closeUnrecorded(checkout.finishAbandoned(Duration.ZERO).get(0).attempt().attemptId(), "refunded"));
         assertEquals(List.of(PaymentOutcome.CLOSED), states());
@@ -171,7 +198,7 @@ class ShopTest {
     @Test
     void aPriceBelowTheMinimumCanBeCorrected() {
         jdbc.sql("UPDATE orders SET amount = 49 WHERE id = ?").param(order).update();
-        assertEquals(new Shop.Page(PaymentGroup.NOT_PAID, "BELOW_MINIMUM_AMOUNT"), visit(toss.authenticate(order, 49, "DONE")));
+        assertEquals(new Shop.Page(PaymentGroup.NOT_PAID, "BELOW_MINIMUM_AMOUNT"), visit(authenticate("DONE")));
         jdbc.sql("UPDATE orders SET amount = 4900 WHERE id = ?").param(order).update();
         assertPayable();
     }
@@ -256,7 +283,7 @@ class ShopTest {
     void aRefundClosesAChargeThatWasNotRecorded() {
         String key = authenticate("DONE");
         jdbc.sql("ALTER TABLE wallet ADD CONSTRAINT broken CHECK (player <> " + player + ")").update();
-        assertThrows(RuntimeException.class, () -> checkout.pay(order, key));
+        assertThrows(RuntimeException.class, () -> pay(key));
         jdbc.sql("ALTER TABLE wallet DROP CONSTRAINT broken").update();
         webhook(toss.advance(key, "CANCELED"));
         sweepAfter(Duration.ofMinutes(5));
@@ -275,9 +302,11 @@ class ShopTest {
     void everyAttemptEnds(int seed) {
         var random = new Random(seed);
         var keys = new ArrayList<String>();
-        for (int visits = 1 + random.nextInt(5); visits > 0; visits--) {
+        // A window stays open after another one has paid the order.
+        for (PaymentWindows.Window window : Stream.generate(this::openWindow).limit(1 + random.nextInt(5)).toList()) {
             if (keys.isEmpty() || random.nextInt(3) > 0) {
-                keys.add(0, authenticate(List.of("DONE", "ABORTED", "WAITING_FOR_DEPOSIT").get(random.nextInt(3))));
+                String nextStatus = List.of("DONE", "ABORTED", "WAITING_FOR_DEPOSIT").get(random.nextInt(3));
+                keys.add(0, toss.authenticate(window.orderId(), window.amount(), nextStatus));
             }
             visitUnreliably(keys.get(0), random);
         }
@@ -325,7 +354,7 @@ class ShopTest {
     }
 
     private List<String> charges() {
-        return toss.payments.values().stream().filter(payment -> payment.orderId().equals(order) && payment.status().equals("DONE"))
+        return toss.payments.values().stream().filter(payment -> windows.contains(payment.orderId()) && payment.status().equals("DONE"))
             .map(TossGateway.Payment::paymentKey).toList();
     }
 
@@ -339,8 +368,23 @@ class ShopTest {
         checkout.finishAbandoned(Duration.ofMinutes(5));
     }
 
+    private PaymentWindows.Window openWindow() {
+        var window = http.post().uri("/orders/{order}/windows", order).retrieve().body(PaymentWindows.Window.class);
+        windows.add(window.orderId());
+        return window;
+    }
+
     private String authenticate(String nextStatus) {
-        return toss.authenticate(order, 4900, nextStatus);
+        PaymentWindows.Window window = openWindow();
+        return toss.authenticate(window.orderId(), window.amount(), nextStatus);
+    }
+
+    private String windowOf(String key) {
+        return toss.payments.get(key).orderId();
+    }
+
+    private void pay(String key) {
+        checkout.pay(order, new TossGateway.Authentication(windowOf(key), key).toData());
     }
 
     private PaymentGroup confirm(String key) {
@@ -348,7 +392,11 @@ class ShopTest {
     }
 
     private Shop.Page visit(String key) {
-        return http.get().uri("/success?orderId={order}&paymentKey={key}&amount=1", order, key).retrieve().body(Shop.Page.class);
+        return visit(windowOf(key), key);
+    }
+
+    private Shop.Page visit(String window, String key) {
+        return http.get().uri("/success?orderId={window}&paymentKey={key}&amount=1", window, key).retrieve().body(Shop.Page.class);
     }
 
     private void webhook(TossGateway.Payment payment) {

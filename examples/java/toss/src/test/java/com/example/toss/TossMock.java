@@ -8,6 +8,7 @@ import com.sun.net.httpserver.HttpServer;
 import java.io.IOException;
 import java.net.InetSocketAddress;
 import java.util.Map;
+import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicInteger;
 import tools.jackson.databind.JsonNode;
@@ -26,6 +27,7 @@ final class TossMock {
     volatile Response postError;
     volatile boolean losesReplies;
     private final Map<String, String> statusAfterConfirm = new ConcurrentHashMap<>();
+    private final Set<String> usedOrderIds = ConcurrentHashMap.newKeySet();
     private final Map<String, Response> byIdempotencyKey = new ConcurrentHashMap<>();
 
     TossMock() throws IOException {
@@ -39,10 +41,10 @@ final class TossMock {
     }
 
     /** The buyer completes the payment window. Returns the payment key. */
-    String authenticate(String order, long amount, String nextStatus) {
+    String authenticate(String orderId, long amount, String nextStatus) {
         String key = "key" + payments.size();
         VirtualAccount account = nextStatus.equals("WAITING_FOR_DEPOSIT") ? account(false) : null;
-        payments.put(key, new Payment(key, order, "IN_PROGRESS", amount, amount, account, null));
+        payments.put(key, new Payment(key, orderId, "IN_PROGRESS", amount, amount, account, null));
         statusAfterConfirm.put(key, nextStatus);
         return key;
     }
@@ -106,6 +108,10 @@ final class TossMock {
         }
         if (!payment.status().equals("IN_PROGRESS")) {
             return error(400, "ALREADY_PROCESSED_PAYMENT");
+        }
+        // Toss refuses an id that was approved or cancelled. A decline is assumed to use it up too, which is the harder case.
+        if (!usedOrderIds.add(payment.orderId())) {
+            return error(400, "DUPLICATED_ORDER_ID");
         }
         payment = advance(key, statusAfterConfirm.get(key));
         return payment.failure() == null ? new Response(200, payment) : error(403, payment.failure().code());

@@ -1,0 +1,1 @@
+CREATE TABLE payment_windows (id text PRIMARY KEY, order_id text NOT NULL REFERENCES orders);
