@@ -3,7 +3,7 @@
 use std::fs;
 use std::net::TcpStream;
 
-use reward_ledger::testing::server::{PostgresServer, execute, installed_or_skip};
+use reward_ledger::testing::server::{PostgresServer, execute};
 use tempfile::TempPath;
 use tests::clock::wait_until;
 use tests::cluster::free_address;
@@ -79,10 +79,8 @@ fn a_held_lease_reconnects_while_dns_fails_or_is_slow() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn the_ledger_reconnects_to_postgres_while_dns_fails() {
-    if !installed_or_skip() {
-        return;
-    }
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let (database, address, orders) = (free_address(), free_address(), orders(WORKS));
     let server = runtime.block_on(PostgresServer::start_at(database)).unwrap();

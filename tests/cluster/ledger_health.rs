@@ -1,6 +1,6 @@
 //! The ledger's metrics agree with its health check.
 
-use reward_ledger::testing::server::{PostgresServer, execute, installed_or_skip};
+use reward_ledger::testing::server::{PostgresServer, execute};
 use tests::clock::wait_until;
 use tests::cluster::free_address;
 use tests::http;
@@ -14,10 +14,8 @@ pub(crate) fn uri(runtime: &Runtime, url: &str, host: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_ledger_that_can_read_but_not_write_reports_its_store_as_unavailable() {
-    if !installed_or_skip() {
-        return;
-    }
     let runtime = Runtime::new().unwrap();
     let database = free_address();
     let server = runtime.block_on(PostgresServer::start_at(database)).unwrap();

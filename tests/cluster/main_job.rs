@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::{env, fs};
 
-use reward_ledger::testing::server::{PgBouncer, PostgresServer, installed_or_skip, skip};
+use reward_ledger::testing::server::{PgBouncer, PostgresServer, skip};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tests::clock::{Deadline, SOON, wait_until, wait_within};
@@ -151,8 +151,9 @@ fn prints(worker: Node, expected: &str) {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL, PgBouncer, Flask and curl"]
 async fn every_wallet_ends_at_its_exact_sum() {
-    let Some(python) = python().filter(|_| installed_or_skip()) else {
+    let Some(python) = python() else {
         return;
     };
     let database = PostgresServer::start(&[]).await.unwrap();

@@ -160,6 +160,7 @@ fn cluster_id(health: &str) -> u64 {
 }
 
 #[test]
+#[ignore = "needs OpenSSL"]
 fn every_runbook_works_as_written() {
     let Some(mut book) = Runbook::new(&document("docs/operate/runbooks.md")) else {
         return;
@@ -225,6 +226,7 @@ fn every_runbook_works_as_written() {
 }
 
 #[test]
+#[ignore = "needs OpenSSL"]
 fn the_kubernetes_lost_volume_recipe_works_as_written() {
     let readme = document("deploy/README.md");
     let Some(mut book) = Runbook::new(readme.split_once("## Kubernetes").unwrap().1) else {

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use examples::outside::Switches;
 use fence_client::ListReply;
-use reward_ledger::testing::server::installed_or_skip;
 use reward_ledger::{Claim, Partition, RewardEventId};
 use tests::clock::{wait_until, wait_within};
 use tests::service::Service;
@@ -47,10 +46,8 @@ async fn claim_all(ledger: &Desk, ranks: std::ops::RangeInclusive<i64>) {
 
 /// Two services share the deliveries; one is killed in the middle of them, and the other takes its share over.
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn of_two_services_one_is_killed_and_the_other_delivers_its_share_once_and_in_order() {
-    if !installed_or_skip() {
-        return;
-    }
     let (ledger, items) = (Place::Postgres.ledger().await, OutsideServer::of_items().await);
     // It would do everything again that it is told again.
     let working = Switches {

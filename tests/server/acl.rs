@@ -52,6 +52,7 @@ fn a_digest_after_nopass_requires_the_password() {
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn every_pair_of_rules_grants_what_it_grants_in_redis() {
     let Some(redis) = Redis::start() else { return };
     let rules = format!(

@@ -125,6 +125,7 @@ fn every_metric_of_the_dashboard_and_of_the_alerts_is_told() {
 }
 
 #[test]
+#[ignore = "needs promtool"]
 fn the_alert_rules_pass_their_promtool_tests() {
     let deploy = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy");
     let read = |name| std::fs::read_to_string(deploy.join(name)).unwrap();

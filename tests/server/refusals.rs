@@ -83,6 +83,7 @@ fn answers(address: SocketAddr, bytes: &[u8]) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn what_is_broken_is_refused_in_the_words_of_redis_and_what_is_odd_is_taken_as_there() {
     let Some(redis) = Redis::start() else { return };
     let node = Launch::in_memory().start();
@@ -98,6 +99,7 @@ fn what_is_broken_is_refused_in_the_words_of_redis_and_what_is_odd_is_taken_as_t
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn a_line_without_an_end_is_refused_in_the_words_of_redis() {
     let Some(redis) = Redis::start() else { return };
     let node = Launch::in_memory().start();
@@ -122,6 +124,7 @@ fn a_line_without_an_end_is_refused_in_the_words_of_redis() {
 
 /// Names and arguments of every length around the cut, with bytes that are no text.
 #[test]
+#[ignore = "needs Redis"]
 fn an_unknown_word_is_repeated_as_far_as_redis_repeats_it() {
     let Some(redis) = Redis::start() else { return };
     let node = Launch::in_memory().start();

@@ -187,6 +187,7 @@ fn skipped() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_full_disk_stops_the_node_and_loses_nothing_acknowledged() {
     let Some(disk) = SmallDisk::mount(4) else {
         return skipped();

@@ -54,13 +54,15 @@ fn unbounded(_: &RustFile, path: &CodePath) -> bool {
         || (path.role == Role::CallWithoutArguments && path.ends_with(&["mpsc", "channel"]))
 }
 
+/// Ignored tests that do not name the outside program that they need.
 fn ignored_tests(files: &[RustFile]) -> Vec<Finding> {
     let of_file = |file: &RustFile| -> Vec<Finding> {
         let marks = file
             .code
             .attributes
             .iter()
-            .filter(|attribute| attribute.text == "ignore" || attribute.text.starts_with("ignore="));
+            .filter(|attribute| attribute.text == "ignore" || attribute.text.starts_with("ignore="))
+            .filter(|attribute| !attribute.text.starts_with("ignore=\"needs "));
         marks
             .map(|mark| Finding::new(&file.path, mark.line, "#[ignore]"))
             .collect()
@@ -82,7 +84,7 @@ fn nothing_unfinished_is_left() {
 fn every_test_runs() {
     expect_none(
         ignored_tests(&RUST_FILES),
-        "A test that does not run holds nothing: make it fast or reliable enough, or take it out.",
+        "Only a test that needs an outside program is ignored, as in `#[ignore = \"needs PostgreSQL\"]`.",
     );
 }
 
@@ -130,6 +132,7 @@ mod samples {
     fn a_test_that_does_not_run_is_caught() {
         assert!(!ignored_tests(&code("#[test] #[ignore = \"slow\"] fn a() {}")).is_empty());
         assert!(!ignored_tests(&code("#[ignore] #[test] fn a() {}")).is_empty());
+        assert!(ignored_tests(&code("#[test] #[ignore = \"needs Redis\"] fn a() {}")).is_empty());
         assert!(ignored_tests(&code("#[test] fn ignore() {}")).is_empty());
     }
 

@@ -7,7 +7,7 @@ use super::tests::{Running, serve};
 use crate::json::{merged, without_nulls};
 use crate::rewards::tests::{Case, Step};
 use crate::rewards::wallet_tests::{check_and_clear, register_wallet};
-use crate::testing::server::{PostgresServer, installed_or_skip};
+use crate::testing::server::PostgresServer;
 use crate::{Amounts, Ledger, MemoryStore, SledStore};
 
 fn as_text(amounts: &Amounts) -> Value {
@@ -96,10 +96,8 @@ async fn the_cases_hold_over_http_in_memory_and_on_sled() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_cases_hold_over_http_on_postgres_with_the_manuals_wallet() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = PostgresServer::shared().await.database().await;
     let service = serve(Ledger::on_postgres(&url).await.unwrap(), Access::LoopbackOnly).await;
     register_wallet(&url).await;

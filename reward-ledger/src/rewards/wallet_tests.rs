@@ -1,7 +1,7 @@
 //! The schema that Rust selects on PostgreSQL, and the manual's wallet for the cases.
 
 use super::tests::Case;
-use crate::testing::server::{PostgresServer, execute, installed_or_skip};
+use crate::testing::server::{PostgresServer, execute};
 use crate::{Ledger, PostgresStore, Rewards};
 
 pub(crate) async fn register_wallet(url: &str) {
@@ -28,10 +28,8 @@ pub(crate) async fn check_and_clear(url: &str, case: &Case) {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_existing_ledger_in_public_gets_no_second_one() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = PostgresServer::shared().await.database().await;
     let earlier = Rewards::unfenced(Ledger::open(PostgresStore::open(&url).await.unwrap()));
     earlier.grant(42, "pack", [("gold", 500)]).await.unwrap();

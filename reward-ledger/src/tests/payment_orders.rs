@@ -208,10 +208,8 @@ async fn no_order_of_requests_drops_a_charge_on_sled() {
 
 #[cfg(feature = "postgres")]
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn no_order_of_requests_drops_a_charge_on_postgresql() {
-    if !crate::testing::server::installed_or_skip() {
-        return;
-    }
     let url = crate::testing::server::PostgresServer::shared()
         .await
         .database()

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use reward_ledger::testing::server::{execute, installed_or_skip};
+use reward_ledger::testing::server::execute;
 use serde_json::Value;
 
 use super::program::{Exit, Serving, run};
@@ -101,28 +101,22 @@ fn an_export_of_the_last_release_is_imported_whole(store: &str, other: &str) {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn on_sled_an_export_of_the_last_release_is_imported_whole() {
-    if !installed_or_skip() {
-        return;
-    }
     let dir = tempfile::tempdir().unwrap();
     an_export_of_the_last_release_is_imported_whole(&sled(dir.path()), &database().await);
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn on_postgresql_an_export_of_the_last_release_is_imported_whole() {
-    if !installed_or_skip() {
-        return;
-    }
     let dir = tempfile::tempdir().unwrap();
     an_export_of_the_last_release_is_imported_whole(&database().await, &sled(dir.path()));
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_ledger_that_moved_from_sled_to_postgresql_answers_as_before() {
-    if !installed_or_skip() {
-        return;
-    }
     let (dir, postgres) = (tempfile::tempdir().unwrap(), database().await);
     let (sled, run) = (sled(dir.path()), |store: &str, words: &str| {
         run(store, &Vec::from_iter(words.split_whitespace()))
@@ -188,10 +182,8 @@ fn on_sled_a_damaged_import_fails_every_audit_until_it_is_finished() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn on_postgresql_a_damaged_import_fails_every_audit_until_it_is_finished() {
-    if !installed_or_skip() {
-        return;
-    }
     a_damaged_import_fails_every_audit_until_it_is_finished(&database().await);
 }
 
@@ -215,10 +207,8 @@ fn an_export_is_imported_however_an_editor_saved_it() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn on_postgresql_an_export_is_complete_or_fails_whichever_table_lost_rows() {
-    if !installed_or_skip() {
-        return;
-    }
     let of_claim =
         "DELETE FROM reward_claim WHERE claim_id = 1; DELETE FROM reward_outbox WHERE claim_id = 1";
     let of_reversal = "DELETE FROM reward_reversal; DELETE FROM reward_outbox WHERE claim_id <> about";

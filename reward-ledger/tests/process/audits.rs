@@ -2,7 +2,6 @@
 
 use std::fs;
 
-use reward_ledger::testing::server::installed_or_skip;
 use serde_json::Value;
 
 use super::archive::{fails, fill, saved_forms, sled};
@@ -98,10 +97,8 @@ fn on_sled_all_input_is_compared() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn on_postgresql_all_input_is_compared() {
-    if !installed_or_skip() {
-        return;
-    }
     all_input_is_compared(&database().await);
 }
 

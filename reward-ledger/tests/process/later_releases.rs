@@ -5,7 +5,7 @@
 
 use std::process::Command;
 
-use reward_ledger::testing::server::{execute, installed_or_skip};
+use reward_ledger::testing::server::execute;
 use serde_json::{Value, json};
 
 use crate::contradictions::{is_conflict, report};
@@ -160,10 +160,8 @@ async fn upgraded_database(release: &str) -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_database_opens_whole() {
-    if !installed_or_skip() {
-        return;
-    }
     for release in ["0.2.0", "0.3.0"] {
         let store = upgraded_database(release).await;
         assert_rows_are_enforced(&store, &format!("{release}/postgres.jsonl"));
@@ -177,10 +175,8 @@ async fn a_database_opens_whole() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn what_the_sql_functions_wrote_is_not_paid_again() {
-    if !installed_or_skip() {
-        return;
-    }
     let store = upgraded_database("0.3.0").await;
     for (query, expected) in [
         (
@@ -207,10 +203,8 @@ async fn what_the_sql_functions_wrote_is_not_paid_again() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_database_with_a_wallet_opens_whole() {
-    if !installed_or_skip() {
-        return;
-    }
     let store = upgraded_database("0.4.0").await;
     assert_rows_are_enforced(&store, WITH_WALLET);
     for (event, outcome) in [("credited", "replayed"), ("next", "applied")] {
@@ -258,10 +252,8 @@ async fn exports_import_into_each_store() {
 
 /// The kits have not changed since 0.2.0.
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_kit_keeps_its_rows_and_waiting_approvals() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = database().await;
     execute(&url, &read("0.2.0/kits/postgres.sql")).await.unwrap();
     execute(&url, &KIT.concat()).await.unwrap();

@@ -41,7 +41,7 @@ mod upgrade;
 use std::io::{Read as _, Write as _};
 use std::process::Stdio;
 
-use reward_ledger::testing::server::{PostgresServer, installed_or_skip};
+use reward_ledger::testing::server::PostgresServer;
 
 use program::{Exit, Serving, program, run};
 
@@ -167,10 +167,8 @@ fn on_sled_it_serves_answers_the_same_again_and_stops_when_told() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn on_postgresql_it_serves_answers_the_same_again_and_stops_when_told() {
-    if !installed_or_skip() {
-        return;
-    }
     serves_and_stops(&database().await);
 }
 
@@ -181,18 +179,14 @@ fn on_sled_every_command_does_its_work() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn on_postgresql_every_command_does_its_work() {
-    if !installed_or_skip() {
-        return;
-    }
     every_command_does_its_work(&database().await);
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn on_postgresql_a_ledger_that_is_served_is_used_by_other_processes_too() {
-    if !installed_or_skip() {
-        return;
-    }
     let store = database().await;
     let serving = Serving::start(&store);
     done(&claim(&store, "102", EVENT, "500"), "applied: ");
@@ -205,10 +199,8 @@ async fn on_postgresql_a_ledger_that_is_served_is_used_by_other_processes_too() 
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_ledger_moves_from_sled_to_postgresql_through_a_pipe() {
-    if !installed_or_skip() {
-        return;
-    }
     let dir = tempfile::tempdir().unwrap();
     let (from, to) = (format!("sled:{}", dir.path().display()), database().await);
     for rank in 1..=20 {
@@ -242,10 +234,8 @@ async fn a_ledger_moves_from_sled_to_postgresql_through_a_pipe() {
 
 /// More rows than one transaction of an import holds: answers rest on claims that came in an earlier one.
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_ledger_of_many_pages_is_imported_into_postgresql() {
-    if !installed_or_skip() {
-        return;
-    }
     let dir = tempfile::tempdir().unwrap();
     let (from, to) = (format!("sled:{}/ledger", dir.path().display()), database().await);
     let serving = Serving::start(&from);
@@ -275,10 +265,8 @@ async fn a_ledger_of_many_pages_is_imported_into_postgresql() {
 
 /// A nightly audit or backup of a mistyped store must not pass.
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_ledger_that_is_not_there_is_not_made_by_looking_at_it() {
-    if !installed_or_skip() {
-        return;
-    }
     let dir = tempfile::tempdir().unwrap();
     for store in [
         format!("sled:{}/mistyped", dir.path().display()),

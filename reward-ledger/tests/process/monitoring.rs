@@ -1,6 +1,6 @@
 //! What operators see of abandoned payments, stale claims and claim latency.
 
-use reward_ledger::testing::server::{execute, installed_or_skip};
+use reward_ledger::testing::server::execute;
 
 use crate::program::{Serving, run};
 use crate::{body, database, done};
@@ -24,10 +24,8 @@ async fn abandon_payments(store: &str) {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn abandoned_payments_are_listed_by_age_counted_and_audited() {
-    if !installed_or_skip() {
-        return;
-    }
     let (postgres, dir) = (database().await, tempfile::tempdir().unwrap());
     let (sled, export) = (
         format!("sled:{}/ledger", dir.path().display()),

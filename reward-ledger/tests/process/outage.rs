@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Arc, Mutex};
 
-use reward_ledger::testing::server::{PostgresServer, installed_or_skip};
+use reward_ledger::testing::server::PostgresServer;
 
 use crate::program::{Serving, program, run};
 use crate::{LOCK, done};
@@ -85,10 +85,8 @@ fn carry(near: &TcpStream, far: &UnixStream) {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_database_that_is_out_of_reach_gives_503_and_is_used_again_when_it_is_back() {
-    if !installed_or_skip() {
-        return;
-    }
     let server = PostgresServer::shared().await;
     let url = server.database().await;
     let (_, database) = url.rsplit_once("dbname=").unwrap();

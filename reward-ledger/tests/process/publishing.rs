@@ -2,8 +2,6 @@
 
 use std::fs;
 
-use reward_ledger::testing::server::installed_or_skip;
-
 use crate::outside::{Mood, Outside, Vouched};
 use crate::program::{Exit, Serving, run};
 use crate::{EVENT, body, database, done, refused};
@@ -78,10 +76,8 @@ fn on_sled_dead_letters_are_listed_retried_and_discarded() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn on_postgresql_dead_letters_are_listed_retried_and_discarded() {
-    if !installed_or_skip() {
-        return;
-    }
     dead_letters_are_listed_retried_and_discarded(&database().await);
 }
 

@@ -1,6 +1,5 @@
 //! Taking money back does what was said, and one purchase pays once.
 
-use reward_ledger::testing::server::installed_or_skip;
 use serde_json::{Value, json};
 
 use crate::program::{Exit, Serving, run};
@@ -453,10 +452,8 @@ async fn every_id_that_can_be_granted_works_through_a_url() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_export_keeps_source_once_and_voided_source_keys() {
-    if !installed_or_skip() {
-        return;
-    }
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("export").display().to_string();
     let (copy, longest) = (crate::database().await, "k".repeat(512));

@@ -157,6 +157,7 @@ fn the_token_file_is_reloaded_and_sighup_does_not_stop_the_service() {
 }
 
 #[test]
+#[ignore = "needs Flask"]
 fn a_target_that_expects_the_untrimmed_token_still_gets_it() {
     let (theirs, ours) = (
         tempfile::NamedTempFile::new().unwrap(),
@@ -186,6 +187,7 @@ fn a_target_that_expects_the_untrimmed_token_still_gets_it() {
 }
 
 #[test]
+#[ignore = "needs Express"]
 fn the_header_file_is_sent_and_reloaded() {
     let (token, headers) = (
         tempfile::NamedTempFile::new().unwrap(),

@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use lease_tls::issue::{Issuer, Times};
 use lease_tls::{Client, Roots};
-use reward_ledger::testing::server::installed_or_skip;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use crate::program::{Serving, read_answer, run};
@@ -54,10 +53,8 @@ fn l01_l07_on_sled_of_sixty_four_callers_one_is_granted_and_all_get_the_same_byt
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn l01_l07_on_postgresql_of_sixty_four_callers_one_is_granted_and_all_get_the_same_bytes() {
-    if !installed_or_skip() {
-        return;
-    }
     of_sixty_four_callers_one_is_granted_and_all_get_the_same_bytes(&database().await);
 }
 
@@ -193,10 +190,8 @@ fn on_sled_a_request_under_way_is_answered_before_the_service_ends() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn on_postgresql_a_request_under_way_is_answered_before_the_service_ends() {
-    if !installed_or_skip() {
-        return;
-    }
     a_request_under_way_is_answered_before_the_service_ends(&database().await);
 }
 
@@ -258,9 +253,7 @@ fn on_sled_an_audit_that_finds_violations_exits_with_four() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn on_postgresql_an_audit_that_finds_violations_exits_with_four() {
-    if !installed_or_skip() {
-        return;
-    }
     an_audit_that_finds_violations_exits_with_four(&database().await);
 }

@@ -209,10 +209,8 @@ async fn an_order_has_one_active_payment_in_all_its_spellings() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn processes_that_race_on_postgres_let_one_spelling_through() {
-    if !installed_or_skip() {
-        return;
-    }
     let store = database().await;
     let services = [Serving::start(&store), Serving::start(&store)];
     for round in 0..15 {

@@ -20,16 +20,15 @@ macro_rules! on_both_stores {
     ($($name:ident),* $(,)?) => {$(
         mod $name {
             #[test]
+            #[ignore = "needs Flask and Express"]
             fn on_sled() {
                 let dir = tempfile::tempdir().unwrap();
                 super::$name(&format!("sled:{}", dir.path().display()));
             }
 
             #[tokio::test]
+            #[ignore = "needs PostgreSQL, Flask and Express"]
             async fn on_postgresql() {
-                if !reward_ledger::testing::server::installed_or_skip() {
-                    return;
-                }
                 super::$name(&super::database().await);
             }
         }
@@ -193,6 +192,7 @@ fn a_rotated_token_loses_no_delivery(store: &str) -> Option<()> {
 }
 
 #[test]
+#[ignore = "needs Flask"]
 fn rejected_credentials_use_up_neither_tries_nor_the_give_up_time() {
     let Some(items) = Items::start(Flask, &[]) else {
         return;
@@ -416,6 +416,7 @@ fn dead_letters_are_logged_and_retried_by_filter(store: &str) -> Option<()> {
 }
 
 #[test]
+#[ignore = "needs Express"]
 fn deliveries_go_through_http_proxy() {
     let Some(items) = Items::start(Express, &[]) else {
         return;

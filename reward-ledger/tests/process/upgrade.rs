@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use reward_ledger::testing::server::{execute, installed_or_skip};
+use reward_ledger::testing::server::execute;
 use serde_json::Value;
 
 use crate::contradictions::{is_conflict, report};
@@ -182,10 +182,8 @@ fn sled_ledgers_of_formats_4_and_5_open_whole() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_database_is_migrated_by_its_owner_and_served_without_new_grants() {
-    if !installed_or_skip() {
-        return;
-    }
     let owner = old_database().await;
     let (_, role) = owner.rsplit_once('/').unwrap();
     let grants = format!(
@@ -217,10 +215,8 @@ async fn a_database_is_migrated_by_its_owner_and_served_without_new_grants() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn rows_that_a_running_old_process_writes_after_the_migration_are_covered() {
-    if !installed_or_skip() {
-        return;
-    }
     let store = old_database().await;
     let service = Serving::start(&store);
     assert_eq!(claim(&service, 42, "s34:player-42:Rank-4").0, 201);
@@ -233,10 +229,8 @@ async fn rows_that_a_running_old_process_writes_after_the_migration_are_covered(
 
 /// Written by `migration-5/generate`.
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_database_at_migration_5_keeps_its_receipts_and_takes_claims_in_sql() {
-    if !installed_or_skip() {
-        return;
-    }
     let store = database().await;
     let read = |name| std::fs::read_to_string(fixture("../migration-5").join(name)).unwrap();
     execute(&store, &read("postgres.sql")).await.unwrap();

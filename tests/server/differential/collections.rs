@@ -213,6 +213,7 @@ fn compare_all(commands: &[Vec<String>]) {
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn generated_sequences_on_collections_match_redis() {
     let Some(redis) = Redis::start() else { return };
     let node = Launch::in_memory().start();
@@ -232,12 +233,14 @@ fn generated_sequences_on_collections_match_redis() {
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn pairs_computed_names_time_and_keys_in_scripts_match_redis() {
     let run = |eval| SCRIPTS.iter().map(move |script| owned(&[eval, script, "0"]));
     compare_all(&run("EVAL").chain(run("EVAL_RO")).collect::<Vec<_>>());
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn rare_cases_match_redis() {
     let commands = [
         "ZADD z 1e-999 a",
@@ -269,6 +272,7 @@ fn rare_cases_match_redis() {
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn expiry_times_that_overflow_the_clock_match_redis() {
     let mut commands = Vec::new();
     for time in [
@@ -295,6 +299,7 @@ fn expiry_times_that_overflow_the_clock_match_redis() {
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn string_format_matches_redis() {
     let flags = ["", "-", "0", "+", " ", "-0", "+0"];
     let sizes = ["", "1", "9", ".0", ".", ".3", "12.5", ".17", "99.99"];

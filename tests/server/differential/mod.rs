@@ -105,6 +105,7 @@ enum Pipelined {
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn generated_sequences_are_answered_as_redis_answers_them() {
     let Some(redis) = Redis::start() else { return };
     let node = Launch::in_memory().start();
@@ -168,6 +169,7 @@ fn begin_anew(client: &mut Client, protocol: Protocol) {
 
 /// Keys that run out by themselves, at both servers.
 #[test]
+#[ignore = "needs Redis"]
 fn keys_whose_time_runs_out_are_gone_as_with_redis() {
     let Some(redis) = Redis::start() else { return };
     let node = Launch::in_memory().start();

@@ -97,6 +97,7 @@ fn both(seed: u64) -> Option<(Both, tests::Node, Redis)> {
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn scripts_of_all_shapes_answer_and_leave_what_they_do_in_redis() {
     let Some((mut both, _node, _redis)) = both(41) else {
         return;
@@ -198,6 +199,7 @@ fn is_alike(ours: &Reply, theirs: &Reply) -> bool {
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn programs_put_together_at_random_answer_what_they_answer_in_redis() {
     let Some((mut both, _node, _redis)) = both(42) else {
         return;
@@ -221,6 +223,7 @@ fn programs_put_together_at_random_answer_what_they_answer_in_redis() {
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn refusals_of_the_commands_themselves_are_redis_own() {
     let Some((mut both, _node, _redis)) = both(43) else {
         return;

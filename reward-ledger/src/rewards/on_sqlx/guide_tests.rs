@@ -8,7 +8,7 @@ use sqlx::PgPool;
 
 use super::tests::database;
 use crate::rewards::wallet_tests::{balance, register_wallet};
-use crate::testing::server::{execute, installed_or_skip};
+use crate::testing::server::execute;
 use crate::{RewardError, Rewards, SqlxLedger};
 
 async fn open(pool: &PgPool, client: &FenceClient) -> Result<Rewards<SqlxLedger>, RewardError> {
@@ -32,10 +32,8 @@ fn sendable<F: Send>(future: F) -> F {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_guides_transaction_pays_once_on_one_connection() {
-    if !installed_or_skip() {
-        return;
-    }
     let ((url, pool), client) = (database(1).await, TestStore::start().await.client());
     let early = Rewards::unfenced(SqlxLedger::new(pool.clone()));
     let missing = early.get(42, "quest-9").await.unwrap_err();

@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 
 use crate::rewards::tests::{Case, fence};
 use crate::rewards::wallet_tests::{balance, check_and_clear, register_wallet};
-use crate::testing::server::{PostgresServer, execute, installed_or_skip};
+use crate::testing::server::{PostgresServer, execute};
 use crate::{RewardError, Rewards, SqlxLedger};
 
 const GOLD: [(&str, i64); 1] = [("gold", 500)];
@@ -38,10 +38,8 @@ async fn shop() -> (String, PgPool, Rewards<SqlxLedger>) {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_cases_hold_on_a_pool_and_in_transactions() {
-    if !installed_or_skip() {
-        return;
-    }
     let (url, pool, rewards) = shop().await;
     for case in Case::all() {
         for step in &case.steps {
@@ -58,10 +56,8 @@ async fn the_cases_hold_on_a_pool_and_in_transactions() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_transaction_survives_a_refused_spend_but_not_a_newer_holder() {
-    if !installed_or_skip() {
-        return;
-    }
     let (url, pool, rewards) = shop().await;
     let mut paused = pool.begin().await.unwrap();
     let joined = rewards.join(&mut paused);
@@ -83,10 +79,8 @@ async fn a_transaction_survives_a_refused_spend_but_not_a_newer_holder() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_refused_read_or_void_keeps_the_earlier_grants_of_its_transaction() {
-    if !installed_or_skip() {
-        return;
-    }
     let (url, pool, rewards) = shop().await;
     let mut tx = pool.begin().await.unwrap();
     let joined = rewards.join(&mut tx);
@@ -104,10 +98,8 @@ async fn a_refused_read_or_void_keeps_the_earlier_grants_of_its_transaction() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_grant_to_a_broken_wallet_can_be_retried() {
-    if !installed_or_skip() {
-        return;
-    }
     let (url, _, rewards) = shop().await;
     execute(&url, "ALTER TABLE wallet RENAME TO moved").await.unwrap();
     let error = rewards.grant(42, "first", GOLD).await.unwrap_err();
@@ -118,10 +110,8 @@ async fn a_grant_to_a_broken_wallet_can_be_retried() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_missing_outdated_or_forbidden_schema_is_not_retryable() {
-    if !installed_or_skip() {
-        return;
-    }
     let (url, pool) = database(2).await;
     let found = Rewards::unfenced(SqlxLedger::new(pool.clone()));
     let named = Rewards::unfenced(SqlxLedger::in_schema(pool.clone(), "game").unwrap());
@@ -151,10 +141,8 @@ async fn a_missing_outdated_or_forbidden_schema_is_not_retryable() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_hundred_callers_that_hang_up_share_two_connections() {
-    if !installed_or_skip() {
-        return;
-    }
     let (url, _, rewards) = shop().await;
     let callers = (0..100).map(|caller| {
         let grant = rewards.grant(caller % 50, format!("quest:{caller}"), GOLD);
@@ -169,10 +157,8 @@ async fn a_hundred_callers_that_hang_up_share_two_connections() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_named_schema_is_quoted_and_a_blocked_void_is_retried() {
-    if !installed_or_skip() {
-        return;
-    }
     let (url, pool) = database(2).await;
     assert!(SqlxLedger::in_schema(pool.clone(), "").is_err());
     let rewards = Rewards::unfenced(SqlxLedger::in_schema(pool.clone(), "Our \"Game\"").unwrap());

@@ -9,7 +9,7 @@ use super::tests::{gold, is_sound, ledger};
 use crate::core::{ClaimOutcome, VoidOutcome};
 use crate::event_id::RewardEventId;
 use crate::ledger::Ledger;
-use crate::testing::server::{PostgresServer, connect, execute, installed_or_skip};
+use crate::testing::server::{PostgresServer, connect, execute};
 use crate::types::{Reason, Receipt};
 
 const UUID: &str = "5f0c4a7e-8a44-4c0e-9a53-0d8f5c9b2a11";
@@ -69,10 +69,8 @@ pub(super) fn refund() -> Reason {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_claim_commits_and_rolls_back_with_the_applications_writes() {
-    if !installed_or_skip() {
-        return;
-    }
     let (url, ledger, session) = opened().await;
     execute(&url, "CREATE TABLE wallet (gold int)").await.unwrap();
     for (token, name, end, is_accepted) in [
@@ -93,10 +91,8 @@ async fn a_claim_commits_and_rolls_back_with_the_applications_writes() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_service_and_the_application_replay_each_others_claims() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, ledger, session) = opened().await;
     let granted = ledger.claim(gold(1, 42, "first").build().unwrap()).await.unwrap();
     let query = async |name| {
@@ -172,10 +168,8 @@ const CLAIMS: &[(&str, &str)] = &[
 ];
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn each_refusal_has_its_sqlstate() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, ledger, session) = opened().await;
     let _ = ledger.void(1, &event("refunded"), refund()).await.unwrap();
     for &(arguments, expected) in CLAIMS {
@@ -205,10 +199,8 @@ async fn each_refusal_has_its_sqlstate() {
 
 /// node-postgres sends no types. JDBC sends `varchar`, `int4`, `int8` and `uuid`.
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn every_drivers_parameters_find_an_overload() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, ledger, session) = opened().await;
     let select = "SELECT * FROM ledger_claim($1, $2, $3, $4, $5, $6, $7)";
     let untyped = session.prepare(select).await.unwrap();
@@ -227,10 +219,8 @@ async fn every_drivers_parameters_find_an_overload() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_role_needs_execute_and_nothing_else_also_after_the_schema_is_renamed() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = PostgresServer::shared().await.database().await;
     let (_, role) = url.rsplit_once('=').unwrap();
     let generous =
@@ -281,10 +271,8 @@ async fn a_role_needs_execute_and_nothing_else_also_after_the_schema_is_renamed(
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_caller_that_waits_for_a_rival_under_another_fence_gets_its_receipt() {
-    if !installed_or_skip() {
-        return;
-    }
     let (url, ledger, winner) = opened().await;
     let loser = connect(&url).await.unwrap();
     let hold = format!("BEGIN; SELECT * FROM {}", call(1, 42, "a", "winner"));
@@ -300,10 +288,8 @@ async fn a_caller_that_waits_for_a_rival_under_another_fence_gets_its_receipt() 
 
 /// Applications and services claim the same events under different fences, while every other event is voided.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs PostgreSQL"]
 async fn applications_services_and_voids_that_race_grant_each_event_at_most_once() {
-    if !installed_or_skip() {
-        return;
-    }
     const PLAYERS: i64 = 40;
     let (url, first, _) = opened().await;
     let mut racers = JoinSet::new();
@@ -346,10 +332,8 @@ async fn applications_services_and_voids_that_race_grant_each_event_at_most_once
 
 /// A paused caller holds its own fence and player. Claims in the same group as one that waits for it go on.
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_paused_caller_holds_up_only_its_own_resource_and_player() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, ledger, paused) = opened().await;
     let hold = format!("BEGIN; SELECT * FROM {}", call(1, 0, "a", "paused"));
     paused.batch_execute(&hold).await.unwrap();
@@ -377,10 +361,8 @@ async fn a_paused_caller_holds_up_only_its_own_resource_and_player() {
 
 /// An older process inserts claims itself, and may have read the voids before one was committed.
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_older_process_cannot_grant_a_voided_event() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, ledger, session) = opened().await;
     let _ = ledger.void(42, &event("s:player-42:a"), refund()).await.unwrap();
     let insert = "INSERT INTO reward_claim \
@@ -393,10 +375,8 @@ async fn an_older_process_cannot_grant_a_voided_event() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_claim_that_reuses_an_attempt_id_raises_no_new_fence() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, ledger, session) = opened().await;
     assert_eq!(outcome(&session, &call(1, 1, "first", "used")).await, "applied");
     let reused = gold(9, 2, "second").attempt("used");

@@ -5,7 +5,7 @@ use super::tests::gold;
 use crate::audit::{AuditReport, Expectations, OutsideRecords};
 use crate::core::ClaimOutcome;
 use crate::ledger::Ledger;
-use crate::testing::server::{PostgresServer, connect, installed_or_skip};
+use crate::testing::server::{PostgresServer, connect};
 
 /// Claims 1 and 2 of player 1, claim 3 of player 2; a claim with a lower token, which is shown claim 1.
 async fn sound(url: &str) -> Ledger {
@@ -48,10 +48,8 @@ async fn checks_after(spoil: &str) -> Vec<&'static str> {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn whatever_is_spoiled_by_hand_is_found_by_its_check() {
-    if !installed_or_skip() {
-        return;
-    }
     for (spoil, expected) in [
         (
             "INSERT INTO reward_claim SELECT 9, player_id, reward_event_id, resource, fence_token, item, amount, \
@@ -117,10 +115,8 @@ async fn whatever_is_spoiled_by_hand_is_found_by_its_check() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_audit_does_not_trust_derived_columns() {
-    if !installed_or_skip() {
-        return;
-    }
     for (spoil, expected) in [
         // Columns that agree with each other, but not with the receipt.
         (
@@ -153,10 +149,8 @@ async fn the_audit_does_not_trust_derived_columns() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_outsides_books_are_held_against_it() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = PostgresServer::shared().await.database().await;
     let ledger = sound(&url).await;
     let admin = connect(&url).await.unwrap();

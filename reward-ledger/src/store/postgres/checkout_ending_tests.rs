@@ -4,7 +4,6 @@ use serde_json::json;
 
 use super::application_tests::{opened, run};
 use super::checkout_tests::call;
-use crate::testing::server::installed_or_skip;
 
 const DUE: &str = "SELECT string_agg(payment ->> 'state', ' ') FROM ledger_due_payments('0')";
 const VOID: &str = "SELECT outcome FROM ledger_void_source_key('pi_1', 'refunded')";
@@ -30,9 +29,6 @@ fn wait_minutes(minutes: u64) -> Step {
 
 /// Runs each of the endings after the same beginning.
 async fn check(beginning: &[Step], endings: &[&[Step]]) {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, _, session) = opened().await;
     for (number, ending) in endings.iter().enumerate() {
         run(&session, "BEGIN").await;
@@ -48,6 +44,7 @@ async fn check(beginning: &[Step], endings: &[&[Step]]) {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_attempt_fails_only_if_none_of_its_requests_can_charge() {
     let refused = [
         step!(after: "charge", result: "refused" => "decline failed"),
@@ -76,6 +73,7 @@ async fn an_attempt_fails_only_if_none_of_its_requests_can_charge() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_lost_request_is_resent_only_while_the_buyer_wants_it() {
     let lost = [
         step!(=> "charge unknown"),
@@ -121,6 +119,7 @@ async fn a_lost_request_is_resent_only_while_the_buyer_wants_it() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_pending_attempt_backs_off_and_is_cancelled_when_it_is_overdue() {
     let steps = [
         wait_minutes(1_200),
@@ -139,6 +138,7 @@ async fn a_pending_attempt_backs_off_and_is_cancelled_when_it_is_overdue() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_charge_that_is_taken_back_is_closed_or_listed() {
     let charged = [
         step!(=> "charge unknown"),
@@ -188,6 +188,7 @@ async fn a_charge_that_is_taken_back_is_closed_or_listed() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_unpaid_order_is_not_reported_as_paid_by_an_earlier_charge() {
     let approval = json!({ "intent": "notify", "result": "approved" });
     let steps = [
@@ -200,6 +201,7 @@ async fn an_unpaid_order_is_not_reported_as_paid_by_an_earlier_charge() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_approval_of_an_erased_attempt_needs_an_operator() {
     let reply = json!({
         "intent": "pay", "order_id": "1", "gateway": "a", "attempt_id": "erased", "result": "approved", "charged_amount": 499,
@@ -209,6 +211,7 @@ async fn the_approval_of_an_erased_attempt_needs_an_operator() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_older_program_finds_and_recovers_a_record_that_threw() {
     let listed = "SELECT status FROM ledger_unresolved_payments('0')";
     let start = "SELECT status, stale_approval FROM ledger_payment_start('o', 5, '1', 'usd', 499)";

@@ -8,7 +8,7 @@ use super::application_tests::{opened, refund, run};
 use super::job_tests::expect;
 use crate::core::{Judgement, PaymentReport, ReportOutcome};
 use crate::ledger::Ledger;
-use crate::testing::server::{connect, installed_or_skip};
+use crate::testing::server::connect;
 use crate::types::{Amount, AttemptId, Note, OrderId, PaymentAttempt, PaymentResult};
 
 const OPEN: &str = "SELECT payment ->> 'state' FROM ledger_open_payments('0')";
@@ -51,10 +51,8 @@ async fn attempt_of(ledger: &Ledger, order: &str) -> PaymentAttempt {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_charge_is_resent_only_while_that_is_safe() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, _, session) = opened().await;
     let absent = || json!({ "result": "absent" });
     let steps = [
@@ -92,10 +90,8 @@ async fn a_charge_is_resent_only_while_that_is_safe() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_approval_is_listed_until_it_is_recorded_once_or_closed() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, ledger, session) = opened().await;
     let pay = &call(5, &json!({}));
     let mismatch = &call(5, &json!({ "result": "approved", "charged_amount": 199 }));
@@ -146,10 +142,8 @@ async fn an_approval_is_listed_until_it_is_recorded_once_or_closed() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_order_that_an_older_client_recorded_is_not_recorded_again() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, _, session) = opened().await;
     let unnamed = &call(5, &json!({ "gateway": null }));
     let checked = |awaits: bool| {
@@ -197,10 +191,8 @@ async fn an_order_that_an_older_client_recorded_is_not_recorded_again() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_services_approval_of_an_older_attempt_is_listed() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, ledger, session) = opened().await;
     run(&session, OLD_START).await;
     let judgement = PaymentReport::of_person(
@@ -228,10 +220,8 @@ async fn the_services_approval_of_an_older_attempt_is_listed() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_copy_has_other_keys_but_an_erased_attempt_keeps_its_own() {
-    if !installed_or_skip() {
-        return;
-    }
     let ((_, _, original), (_, _, copy)) = (opened().await, opened().await);
     let key = async |session, change: &str, schema: &str| {
         let start = format!(
@@ -257,10 +247,8 @@ async fn a_copy_has_other_keys_but_an_erased_attempt_keeps_its_own() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_same_order_in_another_schema_does_not_wait() {
-    if !installed_or_skip() {
-        return;
-    }
     let (url, _, session) = opened().await;
     let other = connect(&url).await.unwrap();
     run(&other, "SET reward.schema = 'other'").await;
@@ -300,10 +288,8 @@ pub(super) fn report_of(attempt: AttemptId, (token, name, reference, amount): Re
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_second_charge_is_contradicted_until_it_is_settled() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, ledger, session) = opened().await;
     for (order, first, second) in [("1", 5, 5), ("2", 5, 4), ("3", 4, 5), ("4", 4, 4)] {
         run(&session, &call(5, &json!({ "order_id": order }))).await;

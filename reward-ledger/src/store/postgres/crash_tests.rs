@@ -11,7 +11,7 @@ use super::{PostgresConfig, PostgresStage, PostgresStore};
 use crate::core::ClaimOutcome;
 use crate::ledger::Ledger;
 use crate::testing::crash::{self, Acknowledged, CrashPoint, acknowledge, say};
-use crate::testing::server::{PostgresServer, installed_or_skip};
+use crate::testing::server::PostgresServer;
 
 const URL: &str = "REWARD_LEDGER_CHILD_URL";
 /// Which worker this is, out of those that share the events.
@@ -113,10 +113,8 @@ async fn verify(told: &Acknowledged, url: &str, context: &str) {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn whatever_was_acknowledged_survives_a_worker_that_dies_at_each_named_point() {
-    if !installed_or_skip() {
-        return;
-    }
     crash::run_if_child(child_main);
     for stage in [
         PostgresStage::BeforeTransaction,
@@ -136,10 +134,8 @@ async fn whatever_was_acknowledged_survives_a_worker_that_dies_at_each_named_poi
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn whatever_was_acknowledged_survives_workers_that_are_killed_beside_each_other() {
-    if !installed_or_skip() {
-        return;
-    }
     crash::run_if_child(child_main);
     let url = PostgresServer::shared().await.database().await;
     let mut told = Acknowledged::default();

@@ -7,14 +7,12 @@ use super::{PostgresConfig, PostgresStage, PostgresStore};
 use crate::core::ReversalOutcome;
 use crate::event_id::RewardEventId;
 use crate::ledger::Ledger;
-use crate::testing::server::{PostgresServer, connect, installed_or_skip};
+use crate::testing::server::{PostgresServer, connect};
 use crate::types::Reason;
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn of_several_hosts_the_one_that_takes_writes_is_used() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = PostgresServer::shared().await.database().await;
     let (_, name) = url.rsplit_once("dbname=").unwrap();
     let standby = PostgresServer::start(&[]).await.unwrap();
@@ -36,10 +34,8 @@ async fn of_several_hosts_the_one_that_takes_writes_is_used() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_write_that_a_standby_refuses_is_tried_over_a_new_connection() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = PostgresServer::shared().await.database().await;
     let session = connect(&url).await.unwrap();
     let freeze = "SET default_transaction_read_only = on";
@@ -50,10 +46,8 @@ async fn a_write_that_a_standby_refuses_is_tried_over_a_new_connection() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_reversal_whose_connection_is_lost_around_its_commit_is_reported_as_made_once() {
-    if !installed_or_skip() {
-        return;
-    }
     for stage in [PostgresStage::BeforeCommit, PostgresStage::AfterCommit] {
         let url = PostgresServer::shared().await.database().await;
         let granted = ledger(&url).await.claim(gold(1, 42, "a").build().unwrap()).await;

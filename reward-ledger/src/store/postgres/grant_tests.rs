@@ -4,7 +4,7 @@ use super::application_tests::{event, opened, run};
 use super::job_tests::expect;
 use super::tests::{gold, is_sound};
 use super::wallet_tests::{TOTAL, with_wallet};
-use crate::testing::server::{connect, installed_or_skip};
+use crate::testing::server::connect;
 
 /// One statement that grants 500 gold for each player, event and token.
 fn group(requests: &[(i64, &str, u64)], blocked_ms: u64) -> String {
@@ -21,10 +21,8 @@ fn group(requests: &[(i64, &str, u64)], blocked_ms: u64) -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn each_request_of_a_group_has_its_own_outcome() {
-    if !installed_or_skip() {
-        return;
-    }
     let (url, ledger, session) = with_wallet().await;
     run(&session, &group(&[(1, "a", 5), (2, "a", 5)], 0)).await;
     let frozen = connect(&url).await.unwrap();
@@ -57,10 +55,8 @@ async fn each_request_of_a_group_has_its_own_outcome() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_blocked_request_takes_over_after_half_a_second() {
-    if !installed_or_skip() {
-        return;
-    }
     let (url, _ledger, session) = with_wallet().await;
     let paused = connect(&url).await.unwrap();
     run(&paused, "BEGIN; SELECT ledger_take_over('lock:reward:1', 5)").await;
@@ -80,10 +76,8 @@ async fn a_blocked_request_takes_over_after_half_a_second() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_grant_stores_no_attempt_until_a_caller_reuses_its_id() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, ledger, session) = with_wallet().await;
     let rows = "SELECT (SELECT count(*) FROM claim_attempt), (SELECT count(*) FROM claim_answer), \
          (SELECT count(*) FROM reward_outbox), (SELECT count(*) FROM reward_outbox_pruned)";
@@ -103,10 +97,8 @@ async fn a_grant_stores_no_attempt_until_a_caller_reuses_its_id() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn ids_from_missing_values_and_grants_without_a_token_are_refused() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, ledger, session) = opened().await;
     let grant = async |event: &str, more: &str| {
         let text = format!(r#"SELECT outcome FROM ledger_grant(7, '{event}', '{{"gold": 1}}' {more})"#);
@@ -156,10 +148,8 @@ async fn ids_from_missing_values_and_grants_without_a_token_are_refused() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_group_that_meets_locks_writes_each_claim_at_most_twice() {
-    if !installed_or_skip() {
-        return;
-    }
     let (url, _ledger, session) = with_wallet().await;
     let other = connect(&url).await.unwrap();
     run(

@@ -4,16 +4,14 @@ use super::application_tests::run;
 use super::job_tests::expect;
 use super::spend_tests::{AUDIT, BALANCES, BUY, shop};
 use super::tests::{applied, gold, is_sound, ledger};
-use crate::testing::server::{PostgresServer, connect, installed_or_skip};
+use crate::testing::server::{PostgresServer, connect};
 
 const GUARD: &str = "SELECT ledger_guard_balance('wallet', 'balance')";
 const STRAY_WRITE: &str = "UPDATE wallet SET balance = 9 WHERE item = 'gold'";
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_guard_refuses_every_other_write_of_the_balance() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, ledger, session) = shop().await;
     expect(&session, &[(GUARD, "1"), (GUARD, "0")]).await;
     for write in [
@@ -50,10 +48,8 @@ async fn the_guard_refuses_every_other_write_of_the_balance() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_wallet_audit_names_each_difference() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, _ledger, session) = shop().await;
     let steps = [
         (BUY, "applied"),
@@ -73,10 +69,8 @@ async fn the_wallet_audit_names_each_difference() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_new_spelling_of_a_known_uuid_opens_no_second_wallet() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, ledger, session) = shop().await;
     assert_eq!(
         run(&session, "SELECT ledger_set_player_id_type('uuid')").await,
@@ -98,10 +92,8 @@ async fn a_new_spelling_of_a_known_uuid_opens_no_second_wallet() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn only_a_named_test_database_is_cleared() {
-    if !installed_or_skip() {
-        return;
-    }
     let server = PostgresServer::shared().await;
     let admin = connect(&server.url("postgres")).await.unwrap();
     let grant = r#"SELECT outcome FROM ledger_grant(7, 'a', '{"gold": 1}', 'lock:player-7', 5)"#;

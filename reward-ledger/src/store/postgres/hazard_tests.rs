@@ -7,7 +7,7 @@ use super::PostgresStore;
 use super::tests::{gold, is_sound};
 use crate::core::ClaimOutcome;
 use crate::ledger::Ledger;
-use crate::testing::server::{PostgresServer, connect, installed_or_skip};
+use crate::testing::server::{PostgresServer, connect};
 
 /// Sessions on a database with a fence and a claim as users have them.
 async fn sessions<const N: usize>() -> [Client; N] {
@@ -46,10 +46,8 @@ const FENCE_ADVANCE: &str = "INSERT INTO fence VALUES ('lock', $1) ON CONFLICT (
 
 /// `ON CONFLICT DO NOTHING` with a fallback `SELECT` in the same statement: neither part has a row.
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_fallback_in_the_same_statement_finds_no_row_and_a_second_statement_does() {
-    if !installed_or_skip() {
-        return;
-    }
     let [winner, loser] = sessions().await;
     run(
         &winner,
@@ -70,10 +68,8 @@ async fn a_fallback_in_the_same_statement_finds_no_row_and_a_second_statement_do
 
 /// A fenced `UPDATE` of a row that is not there yet looks like a stale token, and `<` refuses the holder's own retry.
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_fenced_update_mistakes_a_missing_row_and_a_retry_for_a_stale_token_and_the_upsert_does_not() {
-    if !installed_or_skip() {
-        return;
-    }
     let [session] = sessions().await;
     let fenced = "UPDATE claim SET token = 7 WHERE player = 42 AND event = 'week-34' AND token < 7";
     assert_eq!(
@@ -106,10 +102,8 @@ async fn a_fenced_update_mistakes_a_missing_row_and_a_retry_for_a_stale_token_an
 
 /// `SELECT .. FOR UPDATE` locks what is there; of a row that is not there yet it lets two sessions by.
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn for_update_locks_no_missing_row_and_the_upsert_does() {
-    if !installed_or_skip() {
-        return;
-    }
     let [a, b] = sessions().await;
     let lock = "SELECT token FROM fence WHERE resource = 'lock' FOR UPDATE";
     run(&a, "BEGIN").await;
@@ -126,10 +120,8 @@ async fn for_update_locks_no_missing_row_and_the_upsert_does() {
 
 /// Who waits for a lock alone holds up all that want to share it later: what is read every few seconds must not.
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn only_the_last_complete_id_waits_for_an_open_transaction() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = PostgresServer::shared().await.database().await;
     let ledger = Ledger::open(PostgresStore::open(&url).await.unwrap());
     let writer = connect(&url).await.unwrap();
@@ -150,10 +142,8 @@ async fn only_the_last_complete_id_waits_for_an_open_transaction() {
 
 /// A fence that is only read may be raised before the write commits.
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_plain_read_of_the_fence_lets_a_stale_claim_commit_and_the_upsert_does_not() {
-    if !installed_or_skip() {
-        return;
-    }
     let [stale, newer] = sessions().await;
     run(&newer, "INSERT INTO fence VALUES ('lock', 1)").await;
     run(&stale, "BEGIN").await;
@@ -191,10 +181,8 @@ async fn a_plain_read_of_the_fence_lets_a_stale_claim_commit_and_the_upsert_does
 
 /// A poller that goes on after the last id it saw never sees one that was drawn earlier and committed later.
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_poller_by_id_loses_rows_that_commit_late_and_one_by_state_does_not() {
-    if !installed_or_skip() {
-        return;
-    }
     let [late, early, poller] = sessions().await;
     run(
         &late,
@@ -234,10 +222,8 @@ async fn ids(session: &Client, text: &str) -> Vec<i64> {
 /// Stricter isolation as the database's default: two sessions that meet are sent away, and so they are where they only
 /// wait for each other. Ours asks for the level it is made for, and tries again.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs PostgreSQL"]
 async fn sessions_that_meet_are_sent_away_and_the_ledger_is_not_even_where_serializable_is_the_default() {
-    if !installed_or_skip() {
-        return;
-    }
     let [a, b] = sessions().await;
     run(&a, "INSERT INTO fence VALUES ('lock', 1)").await;
     run(&b, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT * FROM fence").await;
@@ -278,10 +264,8 @@ async fn sessions_that_meet_are_sent_away_and_the_ledger_is_not_even_where_seria
 /// A row that somebody else holds for ever: the ledger waits for as long as its patience, says that nothing was applied,
 /// and goes on when the row is free.
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_fence_that_is_held_for_too_long_fails_the_claim_and_nothing_else() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = PostgresServer::shared().await.database().await;
     let config = super::PostgresConfig::builder(&url)
         .patience(std::time::Duration::from_secs(2))

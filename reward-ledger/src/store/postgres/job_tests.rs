@@ -6,7 +6,7 @@ use tokio_postgres::Client;
 use super::application_tests::{event, opened, refund, run};
 use super::hazard_tests::until_somebody_waits;
 use super::tests::{gold, is_sound};
-use crate::testing::server::{PostgresServer, connect, installed_or_skip};
+use crate::testing::server::{PostgresServer, connect};
 
 const PURCHASE: &str = r#"SELECT outcome, reversed FROM ledger_claim_items('r', 1, 'G:ab', 'pack', '{"gold": 500, "gems": 5}',
     credited => true, source_key => 'pi_1', source_once => true)"#;
@@ -37,10 +37,8 @@ pub(super) async fn race(url: &str, first: &str, second: &str) -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_credited_purchase_is_refunded_once_and_never_delivered() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, ledger, session) = opened().await;
     let steps = [
         (PURCHASE, "applied f"),
@@ -57,10 +55,8 @@ async fn a_credited_purchase_is_refunded_once_and_never_delivered() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn claims_and_voids_wait_for_each_other() {
-    if !installed_or_skip() {
-        return;
-    }
     for (setup, first, second, expected) in [
         ("", PURCHASE, VOID_SOURCE, DEBITS),
         ("", PURCHASE, VOID_EVENT, DEBITS),
@@ -76,20 +72,16 @@ async fn claims_and_voids_wait_for_each_other() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn two_players_that_race_for_an_attempt_id_get_a_conflict() {
-    if !installed_or_skip() {
-        return;
-    }
     let (url, ..) = opened().await;
     let claim = |player| format!("SELECT ledger_claim('r{player}', 1, {player}, 'a', '', 1, 'shared')");
     assert_eq!(race(&url, &claim(1), &claim(2)).await, "FN003 attempt_id");
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_paused_void_holds_up_no_other_player() {
-    if !installed_or_skip() {
-        return;
-    }
     let (url, _ledger, paused) = opened().await;
     run(
         &paused,
@@ -102,10 +94,8 @@ async fn a_paused_void_holds_up_no_other_player() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_grant_that_has_not_reached_the_wallet_is_not_debited() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, ledger, session) = opened().await;
     let _granted = ledger.claim(gold(1, 7, "a").build().unwrap()).await.unwrap();
     let steps = [
@@ -118,10 +108,8 @@ async fn a_grant_that_has_not_reached_the_wallet_is_not_debited() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn each_delivery_is_taken_by_one_transaction() {
-    if !installed_or_skip() {
-        return;
-    }
     let (url, ledger, session) = opened().await;
     let rival = connect(&url).await.unwrap();
     let _granted = ledger.claim(gold(1, 7, "a").build().unwrap()).await.unwrap();
@@ -135,10 +123,8 @@ async fn each_delivery_is_taken_by_one_transaction() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_delivery_in_doubt_and_its_reversal_are_held() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, ledger, session) = opened().await;
     let _granted = ledger.claim(gold(1, 7, "a").build().unwrap()).await.unwrap();
     run(
@@ -155,10 +141,8 @@ async fn a_delivery_in_doubt_and_its_reversal_are_held() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_successor_adopts_the_attempt_and_learns_of_a_stale_approval() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, ledger, session) = opened().await;
     let attempt = run(
         &session,
@@ -193,10 +177,8 @@ async fn a_successor_adopts_the_attempt_and_learns_of_a_stale_approval() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_order_has_one_active_attempt_and_at_most_100_failed_ones() {
-    if !installed_or_skip() {
-        return;
-    }
     let (url, _ledger, session) = opened().await;
     let start = |name| {
         format!("SELECT outcome FROM ledger_payment_start('{name}', 1, '{name}-1', 'EUR', 5, '{name}')")
@@ -208,10 +190,8 @@ async fn an_order_has_one_active_attempt_and_at_most_100_failed_ones() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn invalid_arguments_are_refused() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, ledger, session) = opened().await;
     let items = [
         "NULL",
@@ -244,10 +224,8 @@ async fn invalid_arguments_are_refused() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_sequence_that_is_behind_is_refused_even_in_a_gap() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, _ledger, session) = opened().await;
     let claim = "SELECT claim_id FROM ledger_claim('r', 1, 1, 'a', '', 1, 'a')";
     let steps = [
@@ -264,10 +242,8 @@ async fn a_sequence_that_is_behind_is_refused_even_in_a_gap() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn claims_under_one_lease_do_not_rewrite_its_fence() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, _ledger, session) = opened().await;
     let claims = "SELECT ledger_fence('r', 1), ledger_claim('r', 1, n, 'a', '', 1, n::text) FROM generate_series(1, 10) n; \
          SELECT n_tup_ins, n_tup_upd FROM pg_stat_xact_user_tables WHERE relname = 'resource_fence'";
@@ -275,10 +251,8 @@ async fn claims_under_one_lease_do_not_rewrite_its_fence() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_replay_does_not_wait_for_the_players_other_claims() {
-    if !installed_or_skip() {
-        return;
-    }
     let (url, _ledger, paused) = opened().await;
     run(&paused, PURCHASE).await;
     run(
@@ -291,10 +265,8 @@ async fn a_replay_does_not_wait_for_the_players_other_claims() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn no_attempt_is_adopted_while_another_is_contradicted() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, _ledger, session) = opened().await;
     let history = "SELECT ledger_payment_start('r', 1, 'o', 'EUR', 5, 'a'); \
          SELECT ledger_payment_report('r', 2, 'a', 'failed'); \
@@ -305,10 +277,8 @@ async fn no_attempt_is_adopted_while_another_is_contradicted() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_claim_that_an_update_evaluates_twice_causes_a_warning() {
-    if !installed_or_skip() {
-        return;
-    }
     let (url, _ledger, session) = opened().await;
     run(
         &session,
@@ -323,10 +293,8 @@ async fn a_claim_that_an_update_evaluates_twice_causes_a_warning() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn taking_deliveries_does_not_wait_for_a_paused_worker() {
-    if !installed_or_skip() {
-        return;
-    }
     let (url, ledger, session) = opened().await;
     for player in [7, 8] {
         let _granted = ledger.claim(gold(1, player, "a").build().unwrap()).await.unwrap();
@@ -343,10 +311,8 @@ async fn taking_deliveries_does_not_wait_for_a_paused_worker() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_erased_attempt_gets_the_same_id_again_but_not_in_another_ledger() {
-    if !installed_or_skip() {
-        return;
-    }
     let start = "BEGIN; SELECT attempt_id FROM ledger_payment_start('r', 1, 'o', 'EUR', 5); ROLLBACK";
     let ((.., session), (.., other)) = (opened().await, opened().await);
     let id = run(&session, start).await;

@@ -11,7 +11,7 @@ use super::objects::{RELATIONS, functions};
 use super::tests::{gold, is_sound};
 use super::{OpenPostgresError, PostgresConfig, PostgresStore};
 use crate::ledger::Ledger;
-use crate::testing::server::{PostgresServer, connect, execute, installed_or_skip};
+use crate::testing::server::{PostgresServer, connect, execute};
 
 const PATIENCE: Duration = Duration::from_secs(2);
 /// A step that takes longer than [`PATIENCE`].
@@ -42,10 +42,8 @@ async fn migrate(url: &str, more: Migration) -> Result<(), OpenPostgresError> {
 
 /// Several processes at once: one takes the step, and the others wait for it, however long it takes.
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_older_database_is_brought_forward_once_and_keeps_what_it_holds() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = older().await;
     let mut openers = JoinSet::new();
     for _ in 0..4 {
@@ -67,10 +65,8 @@ async fn an_older_database_is_brought_forward_once_and_keeps_what_it_holds() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_migration_that_fails_leaves_the_database_as_it_was() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = older().await;
     let broken = Migration {
         text: "CREATE TABLE half_done (); SELECT 1 / 0",
@@ -91,10 +87,8 @@ async fn a_migration_that_fails_leaves_the_database_as_it_was() {
 
 /// The last migration is killed while it waits for a lock, halfway through its statements.
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_killed_migration_leaves_nothing_and_can_be_run_again() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = PostgresServer::shared().await.database().await;
     let config = PostgresConfig::builder(&url).build().unwrap();
     let mut link = Link::open(&config).await.unwrap();
@@ -127,10 +121,8 @@ async fn a_killed_migration_leaves_nothing_and_can_be_run_again() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_listed_objects_are_those_in_the_catalog() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = older().await;
     let relations = "SELECT relname FROM pg_class \
          WHERE relnamespace = 'public'::regnamespace AND relkind IN ('r', 'S') ORDER BY 1";

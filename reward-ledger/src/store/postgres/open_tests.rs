@@ -7,7 +7,7 @@ use super::migrations::{MIGRATIONS, apply};
 use super::tests::ledger;
 use super::{PostgresConfig, PostgresConfigBuilder, PostgresStore};
 use crate::error::StorageFailure;
-use crate::testing::server::{PostgresServer, execute, installed_or_skip};
+use crate::testing::server::{PostgresServer, execute};
 
 /// The error as the command line prints it.
 async fn refusal(config: PostgresConfigBuilder) -> String {
@@ -16,10 +16,8 @@ async fn refusal(config: PostgresConfigBuilder) -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_source_of_a_connection_error_is_a_storage_failure() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = PostgresServer::shared().await.url("absent");
     let error = PostgresStore::open(url).await.unwrap_err();
     assert_eq!(error.to_string(), "could not connect to the database");
@@ -31,10 +29,8 @@ async fn the_source_of_a_connection_error_is_a_storage_failure() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_connection_error_has_one_prefix() {
-    if !installed_or_skip() {
-        return;
-    }
     let server = PostgresServer::shared().await;
     let empty = tempfile::tempdir().unwrap();
     for (url, cause) in [
@@ -49,10 +45,8 @@ async fn a_connection_error_has_one_prefix() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_role_that_does_not_own_an_older_ledger_is_sent_to_its_owner() {
-    if !installed_or_skip() {
-        return;
-    }
     let server = PostgresServer::shared().await;
     let url = server.database().await;
     let (_, role) = url.rsplit_once('=').unwrap();
@@ -68,10 +62,8 @@ async fn a_role_that_does_not_own_an_older_ledger_is_sent_to_its_owner() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_command_that_creates_no_ledger_is_told_only_where_the_ledger_is() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = PostgresServer::shared().await.database().await;
     let config = PostgresConfig::builder(&url).schema("game").build().unwrap();
     PostgresStore::open_with(config).await.unwrap();
@@ -86,10 +78,8 @@ async fn a_command_that_creates_no_ledger_is_told_only_where_the_ledger_is() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_schema_in_which_every_role_can_create_objects_gets_a_warning() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = PostgresServer::shared().await.database().await;
     let log = tempfile::NamedTempFile::new().unwrap();
     let subscriber = tracing_subscriber::fmt().with_writer(log.reopen().unwrap());

@@ -15,7 +15,7 @@ use crate::clock::Clock;
 use crate::event_id::RewardEventId;
 use crate::ledger::Ledger;
 use crate::outbox::{Answer, PublishPolicy, Publisher, Status, Target, TargetFuture, Territory};
-use crate::testing::server::{PostgresServer, connect, execute, installed_or_skip};
+use crate::testing::server::{PostgresServer, connect, execute};
 use crate::types::{Amount, AttemptId, Delivery, Item, OrderId, PaymentStart, Reason, UnixMillis};
 
 const PAUSE: &str = "BEGIN; SELECT FROM ledger_claim('lock:reward:0', 1, 0, 'paused', 'gold', 5, 'paused')";
@@ -47,10 +47,8 @@ async fn void(ledger: &Ledger, player: i64, event: &str) {
 
 /// If unrelated requests queued behind the blocked ones, those would run out of patience first.
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn requests_that_wait_for_a_paused_caller_do_not_starve_the_others() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = PostgresServer::shared().await.database().await;
     let config = PostgresConfig::builder(&url).patience(Duration::from_secs(120));
     let ledger = Ledger::open(PostgresStore::open_with(config.build().unwrap()).await.unwrap());
@@ -115,10 +113,8 @@ impl Target for Pausing {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_paused_caller_neither_stops_other_deliveries_nor_repeats_one() {
-    if !installed_or_skip() {
-        return;
-    }
     // The second pause outlasts the row's lease.
     for pause_ms in [0, 60_000] {
         let url = PostgresServer::shared().await.database().await;
@@ -154,10 +150,8 @@ async fn a_paused_caller_neither_stops_other_deliveries_nor_repeats_one() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_users_constraint_or_trigger_fails_only_the_claim_that_it_refuses() {
-    if !installed_or_skip() {
-        return;
-    }
     for rule in [
         "CREATE TABLE player (id bigint PRIMARY KEY); INSERT INTO player SELECT generate_series(1, 20); \
          ALTER TABLE reward_ledger ADD FOREIGN KEY (player_id) REFERENCES player",

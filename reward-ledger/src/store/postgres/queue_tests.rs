@@ -11,7 +11,7 @@ use super::tests::{gold, is_sound, ledger};
 use crate::ledger::Ledger;
 use crate::limits::BATCH_CLAIMS_MAX;
 use crate::store::{LeaseRequest, SettleRequest, Share};
-use crate::testing::server::{PostgresServer, connect, installed_or_skip};
+use crate::testing::server::{PostgresServer, connect};
 use crate::types::{Delivery, Partition, PublisherId, Settlement, Verdict};
 
 /// Rows of one lease.
@@ -69,10 +69,8 @@ async fn entries_read(admin: &Client) -> i64 {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_work_of_a_lease_does_not_grow_with_the_backlog() {
-    if !installed_or_skip() {
-        return;
-    }
     const BACKLOG: i64 = 6_000;
     /// For each delivery. One pass over the backlog in all the leases together would add more than this.
     const ENTRIES_MAX: i64 = 40;
@@ -105,10 +103,8 @@ async fn the_work_of_a_lease_does_not_grow_with_the_backlog() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_claim_that_waits_for_the_delivery_of_its_players_last_row_is_found() {
-    if !installed_or_skip() {
-        return;
-    }
     let (url, admin) = waiting(PostgresServer::shared().await, 1, 1).await;
     let ledger = ledger(&url).await;
     // The session that is to wait is there before the transaction looks at sessions.
@@ -129,10 +125,8 @@ async fn a_claim_that_waits_for_the_delivery_of_its_players_last_row_is_found() 
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_row_that_is_not_committed_when_the_one_before_it_is_delivered_is_found() {
-    if !installed_or_skip() {
-        return;
-    }
     let (url, admin) = waiting(PostgresServer::shared().await, 2, 2).await;
     let ledger = ledger(&url).await;
     let hide = "CREATE TABLE late AS SELECT * FROM reward_outbox WHERE claim_id = 2; DELETE FROM reward_outbox WHERE claim_id = 2";
@@ -151,10 +145,8 @@ async fn a_row_that_is_not_committed_when_the_one_before_it_is_delivered_is_foun
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_lease_skips_a_player_whose_head_is_locked() {
-    if !installed_or_skip() {
-        return;
-    }
     let (url, admin) = waiting(PostgresServer::shared().await, 3, 1).await;
     let hold = "BEGIN; SELECT FROM ledger_claim('other', 1, 1, 'paused', 'gold', 5, 'paused')";
     admin.batch_execute(hold).await.unwrap();
@@ -163,10 +155,8 @@ async fn a_lease_skips_a_player_whose_head_is_locked() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn concurrent_leases_share_out_all_rows() {
-    if !installed_or_skip() {
-        return;
-    }
     let (url, _) = waiting(PostgresServer::shared().await, 640, 1).await;
     let ledger = ledger(&url).await;
     let publishers = std::iter::repeat_n(ledger, 40).map(|ledger| async move { lease(&ledger).await });
@@ -177,10 +167,8 @@ async fn concurrent_leases_share_out_all_rows() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn rows_that_waited_before_there_were_heads_are_found() {
-    if !installed_or_skip() {
-        return;
-    }
     let (url, admin) = waiting(PostgresServer::shared().await, 6, 2).await;
     let first_migration = installer(&MIGRATIONS[..1], Some("public"));
     let tables = [
@@ -214,10 +202,8 @@ async fn rows_that_waited_before_there_were_heads_are_found() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn heads_that_went_into_another_ledger_are_rebuilt_by_the_migration() {
-    if !installed_or_skip() {
-        return;
-    }
     let (url, admin) = waiting(PostgresServer::shared().await, 3, 1).await;
     let astray = "UPDATE reward_outbox_head SET player_id = 99 WHERE player_id = 1";
     admin.batch_execute(astray).await.unwrap();
@@ -229,10 +215,8 @@ async fn heads_that_went_into_another_ledger_are_rebuilt_by_the_migration() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_change_by_hand_moves_the_heads_from_any_search_path_and_never_under_an_old_snapshot() {
-    if !installed_or_skip() {
-        return;
-    }
     let server = PostgresServer::shared().await;
     let (_, admin) = waiting(server, 2, 2).await;
     let old = format!("BEGIN ISOLATION LEVEL REPEATABLE READ; {DELIVER}");

@@ -4,7 +4,6 @@ use super::application_tests::{opened, run};
 use super::spend_tests::{AUDIT, BALANCES, NEVER_NEGATIVE, shop};
 use super::tests::gold;
 use crate::rewards::tests::Case;
-use crate::testing::server::installed_or_skip;
 use crate::types::missing_value::{check_complete, check_complete_parts};
 use crate::{RewardDelivery, RewardError, Rewards};
 
@@ -17,10 +16,8 @@ const WALLET: &str = "CREATE SCHEMA game; SET search_path = game, public;
     SELECT ledger_set_wallet('credit', spends => true)";
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_cases_hold_on_postgres() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, ledger, session) = opened().await;
     assert_eq!(run(&session, WALLET).await, "0");
     for case in Case::all() {
@@ -38,10 +35,8 @@ async fn the_cases_hold_on_postgres() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_rejected_refund_is_owed() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, ledger, session) = shop().await;
     let rewards = Rewards::unfenced(ledger);
     assert_eq!(run(&session, NEVER_NEGATIVE).await, "");
@@ -56,10 +51,8 @@ async fn a_rejected_refund_is_owed() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_grant_takes_over_from_a_paused_holder_whose_token_is_then_stale() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, ledger, paused) = shop().await;
     let grant = async |token, event| {
         let bundle = gold(token, 7, event).build_bundle([]).unwrap();
@@ -86,10 +79,8 @@ async fn a_grant_takes_over_from_a_paused_holder_whose_token_is_then_stale() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn rust_and_sql_find_the_same_missing_values() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, _ledger, session) = opened().await;
     let words = ["undefined", "NaN", "null", "NULL", "None", "<nil>", "p_", "x"];
     let starts = ["", ":", "a", "1", "a-"]
@@ -113,10 +104,8 @@ async fn rust_and_sql_find_the_same_missing_values() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn rust_and_sql_count_a_held_reversal_as_owed_if_its_grant_may_have_arrived() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, ledger, session) = opened().await;
     let rewards = Rewards::unfenced(ledger.clone());
     rewards.grant(7, "pack", [("gold", 500)]).await.unwrap();

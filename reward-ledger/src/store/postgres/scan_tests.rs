@@ -14,17 +14,15 @@ use super::trouble::describe;
 use super::{PostgresConfig, PostgresStore};
 use crate::ledger::Ledger;
 use crate::store::{ArchiveTable, Store as _};
-use crate::testing::server::{PgBouncer, PostgresServer, connect, execute, installed_or_skip};
+use crate::testing::server::{PgBouncer, PostgresServer, connect, execute};
 
 const PATIENCE: Duration = Duration::from_secs(2);
 /// Turns a hang into a failure.
 const DEADLINE: Duration = Duration::from_secs(40);
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_export_fails_when_its_session_goes_silent() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = PostgresServer::shared().await.database().await;
     ledger(&url).await.close().await.unwrap();
     let config = PostgresConfig::builder(&url).patience(PATIENCE);
@@ -51,10 +49,8 @@ async fn an_export_fails_when_its_session_goes_silent() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_audit_outlasts_its_patience_while_the_server_works_on_it() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = PostgresServer::shared().await.database().await;
     ledger(&url).await.close().await.unwrap();
     // Each check of the audit's session is a transaction.
@@ -89,10 +85,8 @@ async fn idle_scan(url: String) -> (PostgresStore, Scan) {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_check_that_gets_no_connection_to_a_live_server_is_inconclusive() {
-    if !installed_or_skip() {
-        return;
-    }
     let server = PostgresServer::shared().await;
     let role = server.restricted_database().await;
     let url = server.url(&role);
@@ -152,10 +146,8 @@ mod pgbouncer {
     use super::*;
 
     #[tokio::test]
+    #[ignore = "needs PostgreSQL and PgBouncer"]
     async fn a_check_is_inconclusive_while_a_pooler_is_full_and_fails_when_it_is_gone() {
-        if !installed_or_skip() {
-            return;
-        }
         let server = PostgresServer::shared().await;
         let Some(pooler) = PgBouncer::start_without_prepared_statements(server).await else {
             return;

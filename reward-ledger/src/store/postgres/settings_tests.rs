@@ -5,13 +5,11 @@ use std::time::Duration;
 use super::tests::{applied, gold, ledger};
 use super::{OpenPostgresError, PostgresConfig, PostgresStore};
 use crate::error::{ClaimError, StoreError};
-use crate::testing::server::{PostgresServer, connect, installed_or_skip};
+use crate::testing::server::{PostgresServer, connect};
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn unsafe_settings_are_refused_and_named() {
-    if !installed_or_skip() {
-        return;
-    }
     let server = PostgresServer::start(&[("fsync", "off")]).await.unwrap();
     let refused = PostgresStore::open(server.url("postgres")).await.unwrap_err();
     assert!(
@@ -43,10 +41,8 @@ async fn unsafe_settings_are_refused_and_named() {
 
 /// A setting can change under an open connection; each transaction looks.
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_server_that_becomes_unsafe_is_refused_from_the_next_claim_on() {
-    if !installed_or_skip() {
-        return;
-    }
     let server = PostgresServer::start(&[]).await.unwrap();
     let url = server.url("postgres");
     let ledger = ledger(&url).await;

@@ -3,7 +3,7 @@
 use super::differential_tests::{Dice, UUID, seeds};
 use super::tests::ledger;
 use crate::event_id::RewardEventId;
-use crate::testing::server::{PostgresServer, connect, installed_or_skip};
+use crate::testing::server::{PostgresServer, connect};
 use crate::types::{Claim, OrderId, PlayerIdType};
 
 /// A player id and an event id made of pieces that the rules treat specially.
@@ -48,10 +48,8 @@ fn spelling(dice: &mut Dice) -> (String, String) {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn sql_accepts_and_normalizes_ids_as_the_library_does() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = PostgresServer::shared().await.database().await;
     let (_ledger, session) = (ledger(&url).await, connect(&url).await.unwrap());
     let select = "SELECT canonical, key, reward_event_key($2, canonical, $3), reward_player_has_spellings($1) \
@@ -102,10 +100,8 @@ async fn sql_accepts_and_normalizes_ids_as_the_library_does() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn sql_treats_every_character_as_the_library_does() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = PostgresServer::shared().await.database().await;
     let (_ledger, session) = (ledger(&url).await, connect(&url).await.unwrap());
     let select = session
@@ -151,10 +147,8 @@ async fn sql_treats_every_character_as_the_library_does() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn sql_normalizes_order_ids_as_the_library_does() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = PostgresServer::shared().await.database().await;
     let (_ledger, session) = (ledger(&url).await, connect(&url).await.unwrap());
     let (mut dice, uuid) = (Dice(seeds().pop().unwrap()), UUID.to_uppercase());

@@ -6,7 +6,6 @@ use super::application_tests::{opened, run};
 use super::job_tests::{expect, race};
 use super::tests::is_sound;
 use crate::ledger::Ledger;
-use crate::testing::server::installed_or_skip;
 
 /// Player 7 has 500 gold.
 const SHOP: &str = r#"
@@ -37,10 +36,8 @@ fn spend(event: &str, cost: &str) -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_spend_and_its_void_each_apply_once() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, ledger, session) = shop().await;
     let kinds = "SELECT DISTINCT note FROM wallet";
     let older_report = "SELECT sum(amount) FROM reward_ledger WHERE item = 'gold'";
@@ -71,10 +68,8 @@ async fn a_spend_and_its_void_each_apply_once() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn too_little_money_stores_nothing_and_is_decided_again() {
-    if !installed_or_skip() {
-        return;
-    }
     let conditional = SHOP
         .split_once(";\n    SELECT")
         .unwrap()
@@ -105,10 +100,8 @@ async fn too_little_money_stores_nothing_and_is_decided_again() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_group_refuses_only_the_spends_that_are_not_covered() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, ledger, session) = shop().await;
     let group = "SELECT coalesce(error_code, balances ->> 'gold') FROM ledger_grant_many((SELECT jsonb_agg(jsonb_build_object( \
          'player', 7, 'event', 'shop:' || price, 'cost', jsonb_build_object('gold', price), 'items', jsonb_build_object('axe', 1), \
@@ -123,10 +116,8 @@ async fn a_group_refuses_only_the_spends_that_are_not_covered() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_void_of_a_spend_is_whole_or_fails() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, ledger, session) = shop().await;
     let steps = [
         (NEVER_NEGATIVE, ""),
@@ -150,10 +141,8 @@ async fn the_void_of_a_spend_is_whole_or_fails() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_wallet_takes_spends_only_after_it_has_opted_in() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, _ledger, session) = shop().await;
     let other = "CREATE FUNCTION other(ledger_entry) RETURNS bigint LANGUAGE sql AS 'SELECT credit($1)'; \
          SELECT ledger_set_wallet('other')";
@@ -174,10 +163,8 @@ async fn a_wallet_takes_spends_only_after_it_has_opted_in() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_invalid_spend_is_refused() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, _ledger, session) = shop().await;
     let many = "(SELECT jsonb_object_agg(n, 1) FROM generate_series(1, 32) n)";
     for (from, to) in [
@@ -198,10 +185,8 @@ async fn an_invalid_spend_is_refused() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_wallet_that_stops_at_zero_does_not_sell_for_less() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, _ledger, session) = shop().await;
     let stopping = "CREATE OR REPLACE FUNCTION credit(entry ledger_entry) RETURNS bigint LANGUAGE sql AS \
          'UPDATE wallet SET balance = greatest(balance + entry.amount, 0) RETURNING balance'";

@@ -5,7 +5,7 @@ use tokio_postgres::Client;
 use super::application_tests::{opened, run};
 use super::hazard_tests::until_somebody_waits;
 use super::tests::{is_sound, ledger};
-use crate::testing::server::{connect, execute, installed_or_skip};
+use crate::testing::server::{connect, execute};
 
 /// A session that runs `call` in a transaction, and then pauses.
 async fn paused_after(url: &str, call: &str) -> Client {
@@ -22,10 +22,8 @@ async fn is_open(session: &Client) -> bool {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn only_a_lower_token_is_ended() {
-    if !installed_or_skip() {
-        return;
-    }
     const HIGH: i64 = 1 << 32;
     let (url, _ledger, session) = opened().await;
     for (held, presented, refusal) in [
@@ -48,10 +46,8 @@ async fn only_a_lower_token_is_ended() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn other_resources_and_ledgers_are_left_alone() {
-    if !installed_or_skip() {
-        return;
-    }
     let (url, first, session) = opened().await;
     execute(&url, "CREATE SCHEMA other").await.unwrap();
     let config = super::PostgresConfig::builder(&url)
@@ -81,10 +77,8 @@ async fn other_resources_and_ledgers_are_left_alone() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_transaction_that_has_not_opted_in_or_has_raised_its_token_is_left_alone() {
-    if !installed_or_skip() {
-        return;
-    }
     let (url, _ledger, session) = opened().await;
     for call in [
         "ledger_fence('r', 1)",
@@ -102,10 +96,8 @@ async fn a_transaction_that_has_not_opted_in_or_has_raised_its_token_is_left_alo
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_holder_that_is_busy_in_a_statement_is_ended_too() {
-    if !installed_or_skip() {
-        return;
-    }
     let (url, _ledger, session) = opened().await;
     let busy = paused_after(&url, "ledger_take_over('r', 1)").await;
     run(&session, "SELECT pg_advisory_lock(7)").await;
@@ -117,10 +109,8 @@ async fn a_holder_that_is_busy_in_a_statement_is_ended_too() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_role_that_may_not_signal_the_holder_is_told_the_remedy() {
-    if !installed_or_skip() {
-        return;
-    }
     let (url, ..) = opened().await;
     let (_, database) = url.rsplit_once('=').unwrap();
     let [old, new] = ["old", "new"].map(|role| format!("{database}_{role}"));
@@ -148,10 +138,8 @@ async fn a_role_that_may_not_signal_the_holder_is_told_the_remedy() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_stale_worker_that_pauses_in_its_report_is_ended() {
-    if !installed_or_skip() {
-        return;
-    }
     let (url, _, session) = opened().await;
     run(
         &session,
@@ -167,10 +155,8 @@ async fn a_stale_worker_that_pauses_in_its_report_is_ended() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_callers_settings_are_unchanged() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, _ledger, session) = opened().await;
     let settings = "SELECT name, setting FROM pg_settings";
     let before = run(&session, &format!("BEGIN; DO 'BEGIN END'; {settings}")).await;

@@ -15,7 +15,7 @@ use crate::event_id::RewardEventId;
 use crate::ledger::Ledger;
 use crate::outbox::{MemoryTarget, PublishPolicy, Publisher, Territory};
 use crate::store::{Health, conformance};
-use crate::testing::server::{PostgresServer, connect, installed_or_skip};
+use crate::testing::server::{PostgresServer, connect};
 use crate::types::{Claim, ClaimBuilder, Receipt};
 
 pub(super) fn gold(token: u64, player: i64, event: &str) -> ClaimBuilder {
@@ -39,10 +39,8 @@ pub(super) async fn is_sound(ledger: &Ledger) {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_postgres_store_passes_the_suite() {
-    if !installed_or_skip() {
-        return;
-    }
     let server = PostgresServer::shared().await;
     let open = async |protections: Protections| {
         let config = PostgresConfig::builder(server.database().await)
@@ -56,10 +54,8 @@ async fn the_postgres_store_passes_the_suite() {
 
 /// L01, with callers spread over workers that know nothing of each other, under locks of their own.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs PostgreSQL"]
 async fn of_sixty_four_callers_of_four_workers_one_is_granted_and_all_get_the_same_bytes() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = PostgresServer::shared().await.database().await;
     let mut callers = tokio::task::JoinSet::new();
     for worker in 0..4 {
@@ -91,10 +87,8 @@ async fn of_sixty_four_callers_of_four_workers_one_is_granted_and_all_get_the_sa
 
 /// One attempt id under two locks at once: the fences do not order them, the attempt's own key does.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs PostgreSQL"]
 async fn one_attempt_id_used_at_once_for_two_events_is_granted_once() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = PostgresServer::shared().await.database().await;
     let workers = [ledger(&url).await, ledger(&url).await];
     for round in 0..20_i64 {
@@ -129,10 +123,8 @@ async fn one_attempt_id_used_at_once_for_two_events_is_granted_once() {
 
 /// Workers that claim the same things in every order: nobody waits in a circle for long, and all agree.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs PostgreSQL"]
 async fn workers_that_claim_the_same_events_in_any_order_all_agree() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = PostgresServer::shared().await.database().await;
     let mut callers = tokio::task::JoinSet::new();
     for worker in 0..3_i64 {
@@ -175,10 +167,8 @@ pub(super) fn failing(stage: PostgresStage, times: u32) -> impl Fn(PostgresStage
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_connection_that_is_cut_at_any_stage_is_made_anew_and_the_claim_is_granted_once() {
-    if !installed_or_skip() {
-        return;
-    }
     let stages = [
         PostgresStage::BeforeTransaction,
         PostgresStage::BeforeWrites,
@@ -207,10 +197,8 @@ async fn a_connection_that_is_cut_at_any_stage_is_made_anew_and_the_claim_is_gra
 
 /// Patience ends while nothing is known of the commit: the caller is told so, and learns it by asking again.
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_commit_of_which_nothing_can_be_learnt_is_unknown_and_its_retry_gets_the_receipt() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = PostgresServer::shared().await.database().await;
     let config = PostgresConfig::builder(&url)
         .patience(Duration::from_secs(2))
@@ -240,10 +228,8 @@ async fn a_commit_of_which_nothing_can_be_learnt_is_unknown_and_its_retry_gets_t
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_server_that_cannot_be_reached_is_unavailable_and_nothing_was_applied() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = PostgresServer::shared().await.database().await;
     let config = PostgresConfig::builder(&url)
         .patience(Duration::from_secs(2))
@@ -263,10 +249,8 @@ async fn a_server_that_cannot_be_reached_is_unavailable_and_nothing_was_applied(
 
 /// The server ends every session under load: nobody is told an error, and nothing is granted twice.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs PostgreSQL"]
 async fn sessions_that_the_server_ends_are_made_anew_under_load() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = PostgresServer::shared().await.database().await;
     let ledger = ledger(&url).await;
     let admin = connect(&url).await.unwrap();
@@ -297,10 +281,8 @@ async fn sessions_that_the_server_ends_are_made_anew_under_load() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn many_processes_open_an_empty_database_at_once_and_a_newer_one_is_refused() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = PostgresServer::shared().await.database().await;
     let opened = Arc::new(AtomicU32::new(0));
     let mut openers = tokio::task::JoinSet::new();
@@ -334,10 +316,8 @@ async fn many_processes_open_an_empty_database_at_once_and_a_newer_one_is_refuse
 
 /// Somebody's own program writes nonsense into our tables: the audit names it, and everybody else is served.
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_row_that_does_not_read_back_is_named_by_the_audit_and_hurts_nobody_else() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = PostgresServer::shared().await.database().await;
     let ledger = ledger(&url).await;
     for player in 1..=3 {
@@ -375,10 +355,8 @@ async fn a_row_that_does_not_read_back_is_named_by_the_audit_and_hurts_nobody_el
 
 /// Tables grow faster than the server looks at them: a plan that was made while they were empty must not read them whole.
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn claims_never_read_a_table_whole() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = PostgresServer::shared().await.database().await;
     let ledger = ledger(&url).await;
     for player in 1..=40 {
@@ -407,10 +385,8 @@ async fn claims_never_read_a_table_whole() {
 
 /// One player's row in the outbox is nonsense: that player waits for a person, and the others are delivered.
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_outbox_row_that_does_not_read_back_holds_up_its_player_alone() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = PostgresServer::shared().await.database().await;
     let ledger = ledger(&url).await;
     for player in 1..=5 {

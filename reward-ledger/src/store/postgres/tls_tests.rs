@@ -7,7 +7,7 @@ use super::tests::gold;
 use super::{OpenPostgresError, PostgresConfig, PostgresStore};
 use crate::error::InvalidConfig;
 use crate::ledger::Ledger;
-use crate::testing::server::{PostgresServer, connect, installed_or_skip};
+use crate::testing::server::{PostgresServer, connect};
 
 /// An authority of the tests' own.
 fn authority() -> CertifiedIssuer<'static, KeyPair> {
@@ -54,10 +54,8 @@ async fn encrypted(server: &PostgresServer) -> Vec<bool> {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_ledger_is_kept_over_an_encrypted_connection() {
-    if !installed_or_skip() {
-        return;
-    }
     let (server, dir) = server_of("127.0.0.1").await;
     let file = dir.path().join("ca.pem");
     let full = format!("sslmode=verify-full&sslrootcert={}", file.display());
@@ -82,10 +80,8 @@ async fn a_ledger_is_kept_over_an_encrypted_connection() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_server_that_is_not_the_one_that_was_meant_is_refused() {
-    if !installed_or_skip() {
-        return;
-    }
     let (server, dir) = server_of("db.example").await;
     for file in ["ca.pem", "other.pem"] {
         let file = dir.path().join(file);
@@ -106,10 +102,8 @@ async fn a_server_that_is_not_the_one_that_was_meant_is_refused() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_server_without_tls_is_refused_where_it_is_asked_for() {
-    if !installed_or_skip() {
-        return;
-    }
     let server = PostgresServer::shared().await;
     let url = format!("{} sslmode=require", server.database().await);
     let refused = PostgresStore::open(url).await;

@@ -12,7 +12,7 @@ use super::{PostgresConfig, PostgresStore};
 use crate::core::{BatchOutcome, ClaimOutcome};
 use crate::ledger::Ledger;
 use crate::store::Amended;
-use crate::testing::server::{connect, installed_or_skip};
+use crate::testing::server::connect;
 use crate::types::ClaimId;
 
 /// Players 1 to 200 have accounts, which cannot be overdrawn. For any other, the function returns null.
@@ -36,10 +36,8 @@ pub(super) async fn with_wallet() -> (String, Ledger, Client) {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_purchase_and_its_refund_reach_the_wallet_once_in_either_order() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, ledger, session) = with_wallet().await;
     for void in [VOID_SOURCE, VOID_EVENT] {
         let steps = [
@@ -76,10 +74,8 @@ async fn a_purchase_and_its_refund_reach_the_wallet_once_in_either_order() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_rejected_reversal_is_a_dead_letter_until_it_is_retried() {
-    if !installed_or_skip() {
-        return;
-    }
     for through_library in [false, true] {
         let (_, ledger, session) = with_wallet().await;
         expect(
@@ -119,10 +115,8 @@ async fn a_rejected_reversal_is_a_dead_letter_until_it_is_retried() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_rejected_or_locked_player_does_not_stop_the_librarys_batch() {
-    if !installed_or_skip() {
-        return;
-    }
     let (url, ledger, session) = with_wallet().await;
     let claims = |name| Vec::from_iter((0..20).map(|player| gold(1, player, name).build().unwrap()));
     let whole = ledger.claim_all(claims("a")).await.unwrap();
@@ -150,10 +144,8 @@ async fn a_rejected_or_locked_player_does_not_stop_the_librarys_batch() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn entries_without_a_lease_wait_for_the_players_transaction() {
-    if !installed_or_skip() {
-        return;
-    }
     let (url, _ledger, _) = with_wallet().await;
     for (lease, entry, expected) in [
         ("lock:player-7", PURCHASE, APPLIED),
@@ -165,10 +157,8 @@ async fn entries_without_a_lease_wait_for_the_players_transaction() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn registration_credits_nothing_twice() {
-    if !installed_or_skip() {
-        return;
-    }
     for (pending, total) in [("credit", "505"), ("skip", "0")] {
         let (_, ledger, session) = opened().await;
         let register = format!("SELECT ledger_set_wallet('credit', pending => '{pending}')");
@@ -202,10 +192,8 @@ async fn registration_credits_nothing_twice() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_grant_that_never_reached_the_wallet_is_not_debited() {
-    if !installed_or_skip() {
-        return;
-    }
     for (void, expected) in [
         (VOID_EVENT, "reversed 2 dead_letter"),
         ("SELECT ledger_void(7, 'pack', 'refund', credited => true)", ""),
@@ -226,10 +214,8 @@ async fn a_grant_that_never_reached_the_wallet_is_not_debited() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_wallet_runs_with_its_callers_role_and_settings() {
-    if !installed_or_skip() {
-        return;
-    }
     let (url, ledger, owner) = opened().await;
     let setup = "CREATE ROLE wallet_caller; GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA public TO wallet_caller; \
          CREATE TABLE seen (what text); GRANT INSERT ON seen TO wallet_caller; \
@@ -260,10 +246,8 @@ async fn the_wallet_runs_with_its_callers_role_and_settings() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_deferred_constraint_rejects_only_its_own_entry() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, ledger, session) = with_wallet().await;
     let group = r#"SELECT outcome FROM ledger_grant_many((SELECT jsonb_agg(jsonb_build_object('player', n)
         || '{"event": "a", "items": {"gold": 1}, "unfenced": true}') FROM generate_series(7, 8) n))"#;
@@ -282,10 +266,8 @@ async fn a_deferred_constraint_rejects_only_its_own_entry() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_older_delivery_can_be_voided_but_not_credited_again() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, ledger, session) = opened().await;
     applied(
         ledger
@@ -310,10 +292,8 @@ async fn an_older_delivery_can_be_voided_but_not_credited_again() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_waiting_refund_does_not_deadlock_with_the_next_grant_of_its_source_key() {
-    if !installed_or_skip() {
-        return;
-    }
     let (url, _ledger, worker) = with_wallet().await;
     let purchase = PURCHASE.replace("unfenced", "source_once => false, unfenced");
     run(&worker, &purchase).await;
@@ -327,10 +307,8 @@ async fn a_waiting_refund_does_not_deadlock_with_the_next_grant_of_its_source_ke
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_refund_fails_while_the_wallet_is_broken() {
-    if !installed_or_skip() {
-        return;
-    }
     for (damage, repair) in [
         (
             "ALTER TABLE wallet RENAME balance TO b",
@@ -359,10 +337,8 @@ async fn a_refund_fails_while_the_wallet_is_broken() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_refund_waits_for_a_transaction_that_names_its_player() {
-    if !installed_or_skip() {
-        return;
-    }
     let (url, _ledger, session) = with_wallet().await;
     run(&session, PURCHASE).await;
     let transaction = "SELECT ledger_take_over('lock:user-7', 1), ledger_lock_player(7)";
@@ -370,10 +346,8 @@ async fn a_refund_waits_for_a_transaction_that_names_its_player() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_wait_for_a_player_outlasts_the_wait_for_a_fence() {
-    if !installed_or_skip() {
-        return;
-    }
     let (url, _ledger, session) = with_wallet().await;
     let frozen = connect(&url).await.unwrap();
     run(
@@ -389,10 +363,8 @@ async fn the_wait_for_a_player_outlasts_the_wait_for_a_fence() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_default_search_path_leads_to_the_functions_own_wallet() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, _ledger, session) = with_wallet().await;
     for schema in ["tenant", "world2"] {
         let setup =
@@ -415,10 +387,8 @@ async fn the_default_search_path_leads_to_the_functions_own_wallet() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_wallet_stays_registered_when_the_tables_are_emptied() {
-    if !installed_or_skip() {
-        return;
-    }
     let (_, _ledger, session) = with_wallet().await;
     expect(
         &session,

@@ -159,6 +159,7 @@ fn failed(state: &str, lines: &[String]) {
 }
 
 #[test]
+#[ignore = "needs MariaDB"]
 fn mariadb_refuses_stale_tokens_issues_rising_ones_and_judges_event_ids_as_the_library() {
     let Some(server) = Server::start_or_skip() else {
         return;
@@ -220,6 +221,7 @@ fn mariadb_refuses_stale_tokens_issues_rising_ones_and_judges_event_ids_as_the_l
 
 /// The examples: a reward is granted once and never by a stale holder; an order has one active attempt.
 #[test]
+#[ignore = "needs MariaDB"]
 fn on_mariadb_a_reward_is_granted_once_and_an_order_charged_by_one_attempt() {
     let Some(server) = Server::start_or_skip() else {
         return;
@@ -289,6 +291,7 @@ fn on_mariadb_a_reward_is_granted_once_and_an_order_charged_by_one_attempt() {
 }
 
 #[test]
+#[ignore = "needs MariaDB"]
 fn an_upgraded_mariadb_kit_refuses_second_spellings_and_records_contradictions() {
     let Some(server) = Server::start_or_skip() else {
         return;
@@ -329,6 +332,7 @@ impl Payments for Session {
 }
 
 #[tokio::test]
+#[ignore = "needs MariaDB"]
 async fn no_order_of_requests_drops_a_charge_in_the_mariadb_kit() {
     let Some(server) = Server::start_or_skip() else {
         return;
@@ -340,6 +344,7 @@ async fn no_order_of_requests_drops_a_charge_in_the_mariadb_kit() {
 }
 
 #[test]
+#[ignore = "needs MariaDB"]
 fn on_mariadb_a_stale_approval_outlasts_the_callers_rollback() {
     let Some(server) = Server::start_or_skip() else {
         return;

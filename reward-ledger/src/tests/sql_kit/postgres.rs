@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 
 use super::payment_orders;
-use crate::testing::server::{PostgresServer, Session, connect, execute, installed_or_skip};
+use crate::testing::server::{PostgresServer, Session, connect, execute};
 use crate::tests::payment_orders::{Order, Payments, Step, check_every_order};
 
 const KIT: &str = include_str!("../../../sql/postgres.sql");
@@ -23,10 +23,8 @@ fn code<T: Debug, E: std::error::Error + 'static>(outcome: Result<T, E>) -> Stri
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_stale_token_is_refused_an_equal_one_passes_and_the_row_is_held_to_the_commit() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = PostgresServer::shared().await.database().await;
     let (a, b) = (connect(&url).await.unwrap(), connect(&url).await.unwrap());
     a.batch_execute(KIT).await.unwrap();
@@ -73,10 +71,8 @@ async fn a_stale_token_is_refused_an_equal_one_passes_and_the_row_is_held_to_the
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn tokens_from_the_database_rise_and_no_two_are_equal() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = PostgresServer::shared().await.database().await;
     let sessions = [connect(&url).await.unwrap(), connect(&url).await.unwrap()];
     sessions[0].batch_execute(KIT).await.unwrap();
@@ -96,10 +92,8 @@ async fn tokens_from_the_database_rise_and_no_two_are_equal() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn event_ids_are_judged_as_the_library_judges_them() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = PostgresServer::shared().await.database().await;
     let session = connect(&url).await.unwrap();
     session.batch_execute(KIT).await.unwrap();
@@ -117,10 +111,8 @@ async fn event_ids_are_judged_as_the_library_judges_them() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_reward_is_granted_once_and_never_by_a_stale_holder() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = PostgresServer::shared().await.database().await;
     let (a, b) = (connect(&url).await.unwrap(), connect(&url).await.unwrap());
     a.batch_execute(&format!("{KIT}{REWARD}")).await.unwrap();
@@ -157,10 +149,8 @@ async fn a_reward_is_granted_once_and_never_by_a_stale_holder() {
 
 /// S14: A (101) sleeps past its lease, B (102) writes first.
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_order_has_one_active_attempt_and_a_stale_worker_touches_nothing() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = PostgresServer::shared().await.database().await;
     let session = connect(&url).await.unwrap();
     session.batch_execute(&format!("{KIT}{PAYMENT}")).await.unwrap();
@@ -196,10 +186,8 @@ async fn an_order_has_one_active_attempt_and_a_stale_worker_touches_nothing() {
 
 /// A message that comes again must not charge again, whoever takes it.
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_payment_started_again_says_how_it_stands_and_is_under_the_newer_token() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = PostgresServer::shared().await.database().await;
     let session = connect(&url).await.unwrap();
     let kit = format!("{KIT}{PAYMENT}");
@@ -238,10 +226,8 @@ async fn a_payment_started_again_says_how_it_stands_and_is_under_the_newer_token
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn canonical_forms_are_those_of_the_library() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = PostgresServer::shared().await.database().await;
     drop(crate::store::PostgresStore::open(&url).await.unwrap());
     let session = connect(&url).await.unwrap();
@@ -279,10 +265,8 @@ async fn canonical_forms_are_those_of_the_library() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_upgraded_kit_refuses_second_spellings_and_records_contradictions() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = PostgresServer::shared().await.database().await;
     let call = async |call: &str| execute(&url, &format!("SELECT {}", call.replace('#', ""))).await;
     execute(&url, include_str!("../../../tests/data/0.1.0/sql/postgres.sql"))
@@ -326,10 +310,8 @@ impl Payments for Kit {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn no_order_of_requests_drops_a_charge_in_the_postgresql_kit() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = PostgresServer::shared().await.database().await;
     let session = connect(&url).await.unwrap();
     let kit = format!("{KIT}{PAYMENT}; SET synchronous_commit = off");
@@ -354,10 +336,8 @@ fn select(order: usize, step: Step) -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_stale_approval_aborts_the_callers_transaction_and_is_kept() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = taken_over(6).await;
     // Like a role from before the slots, it has privileges only on the tables.
     let role = "GRANT ALL ON fence, order_payment, shipped TO pg_monitor";
@@ -384,10 +364,8 @@ async fn a_stale_approval_aborts_the_callers_transaction_and_is_kept() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_waiting_approval_is_not_overwritten_until_its_collection_commits() {
-    if !installed_or_skip() {
-        return;
-    }
     let url = taken_over(34).await;
     let report = |order| select(order, Step::Report(0, 5, "approved"));
     let collect = "SELECT order_payment_collect()";

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use reward_ledger::testing::server::{PostgresServer, execute, installed_or_skip};
+use reward_ledger::testing::server::{PostgresServer, execute};
 use tokio::task::JoinSet;
 
 use super::transactions_page::blocks;
@@ -37,10 +37,8 @@ async fn race(db: &str, old_code: &str) {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_live_application_moves_without_paying_twice() {
-    if !installed_or_skip() {
-        return;
-    }
     let server = PostgresServer::start(&[("wal_level", "logical")]).await.unwrap();
     let db = server.uri("postgres", "postgres");
     let [tables, old_code] = blocks(PAGE, "Moving a live application");

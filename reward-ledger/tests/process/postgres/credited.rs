@@ -1,6 +1,6 @@
 //! Rows that an application credited itself, next to rows that a target receives.
 
-use super::{Service, empty_database, run, shared_server, sql, wait_for_value};
+use super::{PostgresServer, Service, empty_database, run, sql, wait_for_value};
 use crate::outside::{Mood, Outside};
 use crate::{done, refused};
 
@@ -17,10 +17,9 @@ async fn mixed_ledger(store: &str, target: &Outside) {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_target_must_lack_credited_rows_also_after_pruning_and_import() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let store = server.uri("postgres", &empty_database(server).await);
     mixed_ledger(&store, &Outside::start(Mood::Well)).await;
     let scratch = tempfile::tempdir().unwrap();
@@ -65,10 +64,9 @@ async fn a_target_must_lack_credited_rows_also_after_pruning_and_import() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_status_route_is_not_verified_with_a_credited_row() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let (store, target) = (
         server.uri("postgres", &empty_database(server).await),
         Outside::start(Mood::Well),

@@ -4,7 +4,7 @@ use reward_ledger::testing::server::execute;
 use reward_ledger::{Ledger, PostgresStore};
 
 use super::migration_locks::Transaction;
-use super::{ADVISORY_LOCKS, claim, command, empty_database, run, shared_server, sql, wait_for_value};
+use super::{ADVISORY_LOCKS, PostgresServer, claim, command, empty_database, run, sql, wait_for_value};
 use crate::done;
 use crate::sql_files::read;
 
@@ -15,10 +15,9 @@ fn client_installer() -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn with_a_ledger_in_both_schemas_each_program_keeps_its_own() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let store = server.uri("postgres", &empty_database(server).await);
     done(&run(&store, &claim(1)), "applied");
     done(&run(&store, "migrate --schema ledger"), "up to date");
@@ -37,10 +36,9 @@ async fn with_a_ledger_in_both_schemas_each_program_keeps_its_own() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_search_path_names_a_new_ledger_unless_it_is_public() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let store = server.uri("postgres", &empty_database(server).await);
     sql(&store, &(client_installer() + "CREATE SCHEMA staging")).await;
     for path in ["public", "staging"] {
@@ -53,10 +51,9 @@ async fn a_search_path_names_a_new_ledger_unless_it_is_public() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_client_adds_its_ledger_only_beside_those_that_were_named() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let name = empty_database(server).await;
     let store = server.uri("postgres", &name);
     sql(
@@ -77,10 +74,9 @@ async fn a_client_adds_its_ledger_only_beside_those_that_were_named() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn simultaneous_first_starts_create_one_ledger() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let store = server.uri("postgres", &empty_database(server).await);
     let client = Transaction::begin(&store, &(client_installer() + "SELECT 1"));
     let mut command_line = command(&store, &claim(1)).spawn().unwrap();

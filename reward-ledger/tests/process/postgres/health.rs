@@ -1,13 +1,12 @@
 //! `/healthz` and the log when the database fails.
 
-use super::{ADVISORY_LOCKS, Service, own_server, run, shared_server, sql};
+use super::{ADVISORY_LOCKS, PostgresServer, Service, own_server, run, sql};
 use crate::done;
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_refused_statement_is_logged_and_leaves_no_lock() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let name = server.restricted_database().await;
     let owner = server.url(&name);
     let service = Service::start(&server.uri("postgres", &name), "");
@@ -27,10 +26,9 @@ async fn a_refused_statement_is_logged_and_leaves_no_lock() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_idle_service_notices_a_revoked_privilege() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let name = server.restricted_database().await;
     let owner = server.url(&name);
     let service = Service::start(&server.uri(&name, &name), "");
@@ -47,8 +45,9 @@ async fn an_idle_service_notices_a_revoked_privilege() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_idle_service_notices_a_stopped_server() {
-    let Some(server) = own_server().await else { return };
+    let server = own_server().await;
     let service = Service::start(&server.uri("postgres", "postgres"), "");
     service.wait_for_health(200).await;
     drop(server);
@@ -57,10 +56,9 @@ async fn an_idle_service_notices_a_stopped_server() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_sequence_that_falls_behind_is_reported_with_its_repair() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let name = server.restricted_database().await;
     let (owner, store) = (server.url(&name), server.uri(&name, &name));
     let service = Service::start(&store, "");

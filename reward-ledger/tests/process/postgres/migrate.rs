@@ -2,7 +2,7 @@
 
 use reward_ledger::testing::server::execute;
 
-use super::{Service, claim, empty_database, fails, run, shared_server, sql};
+use super::{PostgresServer, Service, claim, empty_database, fails, run, sql};
 use crate::done;
 use crate::sql_files::read;
 
@@ -32,10 +32,9 @@ async fn assert_denied(uri: &str, statement: &str) {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn check_names_each_problem_and_changes_nothing() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let owner = server.uri("postgres", &empty_database(server).await);
     assert_problem(&owner, "there is no ledger");
     sql(&owner, &read(DUMP_0_2_0)).await;
@@ -67,10 +66,9 @@ async fn check_names_each_problem_and_changes_nothing() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn printed_sql_creates_the_named_schema_and_leaves_the_session_unchanged() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let owner = server.uri("postgres", &empty_database(server).await);
     let settings = "SHOW search_path; SHOW lock_timeout";
     for schema in ["game", r#"My"Ledger's\;"#, "$installer$", "원장"] {
@@ -93,10 +91,9 @@ async fn printed_sql_creates_the_named_schema_and_leaves_the_session_unchanged()
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_failed_migration_is_named_without_its_text() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let owner = server.uri("postgres", &empty_database(server).await);
     sql(&owner, "CREATE TABLE reward_void ()").await;
     let fails_in = |migration| {
@@ -111,10 +108,9 @@ async fn a_failed_migration_is_named_without_its_text() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn functions_that_every_role_can_call_are_reported_until_migrate_revokes_them() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let name = server.restricted_database().await;
     let game = format!("{name}_game");
     let [owner, other, granted] = ["postgres", &name, &game].map(|role| server.uri(role, &name));
@@ -145,10 +141,9 @@ async fn functions_that_every_role_can_call_are_reported_until_migrate_revokes_t
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn migrate_also_revokes_what_default_privileges_granted_during_a_restore() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let name = empty_database(server).await;
     let (owner, reader) = (server.uri("postgres", &name), server.uri(&name, &name));
     let defaults =
@@ -162,10 +157,9 @@ async fn migrate_also_revokes_what_default_privileges_granted_during_a_restore()
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_least_privileged_roles_of_0_2_0_need_no_new_grant() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let name = empty_database(server).await;
     let (game, reader) = (format!("{name}_game"), format!("{name}_reader"));
     let uri = |role: &str| server.uri(role, &name);

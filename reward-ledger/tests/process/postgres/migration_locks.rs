@@ -7,7 +7,7 @@ use reward_ledger::testing::server::execute;
 
 use super::migrate::{DUMP_0_2_0, sql_claim};
 use super::{
-    command, configure, empty_database, own_server, run, shared_server, sql, wait_for_value, wait_until,
+    PostgresServer, command, configure, empty_database, own_server, run, sql, wait_for_value, wait_until,
 };
 use crate::done;
 use crate::sql_files::read;
@@ -71,10 +71,9 @@ async fn migrate(owner: &str, schema: &str) {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_open_claim_does_not_delay_the_migration_of_another_schema() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let owner = server.uri("postgres", &empty_database(server).await);
     sql(&owner, &read(DUMP_0_2_0)).await;
     let at_migration_7 = Transaction::begin(&owner, &sql_claim(101));
@@ -90,10 +89,9 @@ async fn an_open_claim_does_not_delay_the_migration_of_another_schema() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn claims_and_other_migrations_continue_while_an_upgrade_waits() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     // Ledgers at migration 7 share a lock, so the open claim delays the upgrade of either.
     let (claim, reader) = (sql_claim(101), "SELECT count(*) FROM reward_claim");
     for (upgraded, statement) in [
@@ -140,10 +138,9 @@ async fn claims_and_other_migrations_continue_while_an_upgrade_waits() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_upgrade_fails_if_the_open_claim_waits_for_its_transaction() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let owner = server.uri("postgres", &empty_database(server).await);
     sql(&owner, &format!("CREATE TABLE wallet (); {}", read(DUMP_0_2_0))).await;
     let open = Transaction::begin(&owner, &sql_claim(101));
@@ -163,10 +160,9 @@ async fn an_upgrade_fails_if_the_open_claim_waits_for_its_transaction() {
 
 /// The call starts in the old definitions, and continues after they were replaced.
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_claim_that_waited_for_the_upgrade_succeeds() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let owner = server.uri("postgres", &empty_database(server).await);
     sql(&owner, &read(DUMP_0_2_0)).await;
     let upgrade = Transaction::begin(&owner, &(read("sql/schema.sql") + "SELECT 1"));
@@ -179,8 +175,9 @@ async fn a_claim_that_waited_for_the_upgrade_succeeds() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_upgrade_displaces_a_slow_autovacuum_without_blocking_claims() {
-    let Some(server) = own_server().await else { return };
+    let server = own_server().await;
     let owner = server.uri("postgres", "postgres");
     sql(&owner, &read(DUMP_0_2_0)).await;
     // Migration 8 alters this table. Its vacuum would take minutes.

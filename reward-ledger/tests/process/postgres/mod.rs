@@ -29,7 +29,7 @@ mod wallet_registration;
 use std::process::Command;
 use std::time::Duration;
 
-use reward_ledger::testing::server::{PostgresServer, execute, installed_or_skip};
+use reward_ledger::testing::server::{PostgresServer, execute};
 use tempfile::NamedTempFile;
 
 use crate::done;
@@ -38,18 +38,8 @@ use crate::program::{Exit, SOON, Serving, program};
 const ADVISORY_LOCKS: &str = "SELECT count(*) FROM pg_locks JOIN pg_database d ON d.oid = database \
      WHERE locktype = 'advisory' AND datname = current_database()";
 
-async fn shared_server() -> Option<&'static PostgresServer> {
-    match installed_or_skip() {
-        true => Some(PostgresServer::shared().await),
-        false => None,
-    }
-}
-
-async fn own_server() -> Option<PostgresServer> {
-    match installed_or_skip() {
-        true => Some(PostgresServer::start(&[]).await.unwrap()),
-        false => None,
-    }
+async fn own_server() -> PostgresServer {
+    PostgresServer::start(&[]).await.unwrap()
 }
 
 /// Creates an empty database and returns its name.

@@ -1,17 +1,16 @@
 //! Commands that only read leave an older ledger to the older service.
 
 use super::migrate::{DUMP_0_2_0, DUMP_0_3_0, DUMP_0_4_0};
-use super::{empty_database, fails, run, shared_server, sql};
+use super::{PostgresServer, empty_database, fails, run, sql};
 use crate::done;
 use crate::sql_files::read;
 
 const VERSION: &str = "SELECT max(version) FROM reward_migration";
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn reads_do_not_upgrade_a_ledger() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let sheet = tempfile::NamedTempFile::new().unwrap();
     let rows =
         "player_id,reward_event_id,item,amount\n42,s34:player-42:Rank-1,gold,500\n42,unpaid,gold,321\n";
@@ -45,10 +44,9 @@ async fn reads_do_not_upgrade_a_ledger() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_read_says_that_it_upgrades_a_ledger_older_than_0_2_0() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let owner = server.uri("postgres", &empty_database(server).await);
     sql(&owner, &read("tests/data/migration-5/postgres.sql")).await;
     let export = run(&owner, "export");

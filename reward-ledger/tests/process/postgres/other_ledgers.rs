@@ -1,6 +1,6 @@
 //! Commands with a mistyped `--schema`.
 
-use super::{claim, empty_database, fails, run, shared_server, sql};
+use super::{PostgresServer, claim, empty_database, fails, run, sql};
 use crate::done;
 use crate::sheets::pay;
 
@@ -9,10 +9,9 @@ const REFUSAL: [&str; 2] = ["schema \"ledger\" has already granted", "--separate
 const MISTYPED: &str = "SELECT count(*) FROM pg_namespace WHERE nspname = 'legder'";
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_paid_sheet_is_paid_in_another_schema_only_on_purpose() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let store = server.uri("postgres", &empty_database(server).await);
     done(&pay(&store, "--schema ledger", ROWS), "applied: 1000");
     fails(pay(&store, "--schema legder", ROWS), &REFUSAL);
@@ -37,10 +36,9 @@ async fn a_paid_sheet_is_paid_in_another_schema_only_on_purpose() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_claim_or_void_names_the_ledger_that_has_the_grant() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let store = server.uri("postgres", &empty_database(server).await);
     let in_schema = |schema: &str, line: &str| run(&store, &format!("{line} --schema {schema}"));
     let bundle = format!("{} --also gems=5 --source-key order-1", claim(1));
@@ -59,10 +57,9 @@ async fn a_claim_or_void_names_the_ledger_that_has_the_grant() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_unreadable_ledger_prevents_only_the_creation_of_another() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let name = empty_database(server).await;
     let (admin, tenant) = (server.uri("postgres", &name), server.uri(&name, &name));
     sql(

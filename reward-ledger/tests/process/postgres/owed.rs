@@ -16,11 +16,10 @@ fn refund() -> Reason {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_bulk_reversal_and_every_read_name_what_is_owed() {
     for through_service in [false, true] {
-        let Some(store) = shop(100).await else {
-            return;
-        };
+        let store = shop(100).await;
         sql(&store, SPEND).await;
         let service = Service::start(&store, "");
         let url = format!("http://{}", service.http.address);
@@ -59,10 +58,9 @@ async fn a_bulk_reversal_and_every_read_name_what_is_owed() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn each_refund_and_its_repeat_name_what_is_owed() {
-    let Some(store) = shop(10).await else {
-        return;
-    };
+    let store = shop(10).await;
     sql(&store, SPEND).await;
     let service = Service::start(&store, "");
     let url = format!("http://{}", service.http.address);
@@ -108,10 +106,9 @@ async fn each_refund_and_its_repeat_name_what_is_owed() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_broken_wallet_fails_a_refund_until_it_is_repaired() {
-    let Some(store) = shop(4).await else {
-        return;
-    };
+    let store = shop(4).await;
     let service = Service::start(&store, "");
     let url = format!("http://{}", service.http.address);
     let ledger = Ledger::open(PostgresStore::open(&store).await.unwrap());
@@ -151,10 +148,9 @@ async fn a_broken_wallet_fails_a_refund_until_it_is_repaired() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_repeated_refund_differs_from_a_mistyped_key() {
-    let Some(store) = shop(2).await else {
-        return;
-    };
+    let store = shop(2).await;
     let service = Service::start(&store, "");
     let url = format!("http://{}", service.http.address);
     for store in [&store, &url, &store] {
@@ -177,10 +173,9 @@ async fn a_repeated_refund_differs_from_a_mistyped_key() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn nothing_is_owed_for_a_grant_that_never_reached_the_wallet() {
-    let Some(store) = shop(0).await else {
-        return;
-    };
+    let store = shop(0).await;
     sql(
         &store,
         "SELECT ledger_set_wallet(NULL); ALTER TABLE wallet ADD CHECK (player <> 1)",

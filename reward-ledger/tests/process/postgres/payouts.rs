@@ -1,6 +1,6 @@
 //! What a payout learns from the wallet before it pays.
 
-use super::{Service, empty_database, run, shared_server, sql};
+use super::{PostgresServer, Service, empty_database, run, sql};
 use crate::program::Exit;
 use crate::{done, refused};
 
@@ -15,12 +15,12 @@ const BALANCES: &str = "SELECT player || ' ' || balance FROM wallet ORDER BY low
 const HEADER: &str = "player_id,reward_event_id,item,amount\n";
 const PAY: &str = "--resource season --fence-token 1";
 
-async fn ledger_with(statements: &str) -> Option<String> {
-    let server = shared_server().await?;
+async fn ledger_with(statements: &str) -> String {
+    let server = PostgresServer::shared().await;
     let store = server.uri("postgres", &empty_database(server).await);
     done(&run(&store, "migrate --schema ledger"), "up to date");
     sql(&store, &format!("{WALLET}; {statements}")).await;
-    Some(store)
+    store
 }
 
 pub(super) fn payout(store: &str, rows: &str, options: &str) -> Exit {
@@ -35,10 +35,9 @@ fn hundred_rows() -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_dry_run_finds_what_the_wallet_rejects_and_stores_nothing() {
-    let Some(store) = ledger_with(EVEN_PLAYERS).await else {
-        return;
-    };
+    let store = ledger_with(EVEN_PLAYERS).await;
     let service = Service::start(&store, "");
     // The last row exceeds the wallet's limit only together with that player's first.
     let rows = hundred_rows() + "50,bonus,gold,999\n";
@@ -85,10 +84,9 @@ async fn a_dry_run_finds_what_the_wallet_rejects_and_stores_nothing() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_dry_run_says_when_the_wallet_was_not_asked() {
-    let Some(store) = ledger_with(EVEN_PLAYERS).await else {
-        return;
-    };
+    let store = ledger_with(EVEN_PLAYERS).await;
     let roles = "CREATE ROLE sheet_reader LOGIN; GRANT USAGE ON SCHEMA ledger TO sheet_reader; \
          GRANT SELECT ON ALL TABLES IN SCHEMA ledger TO sheet_reader; \
          GRANT SELECT ON ALL SEQUENCES IN SCHEMA ledger TO sheet_reader; \
@@ -112,10 +110,9 @@ async fn a_dry_run_says_when_the_wallet_was_not_asked() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn another_spelling_of_a_uuid_opens_no_second_wallet() {
-    let Some(store) = ledger_with("").await else {
-        return;
-    };
+    let store = ledger_with("").await;
     let lower = |player: u8| format!("{player}f0c4a7e-8a44-4c0e-9a53-0d8f5c9b2a11");
     let upper = |player| lower(player).to_uppercase();
     let plain = |player| lower(player).replace('-', "");

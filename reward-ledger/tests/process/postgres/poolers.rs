@@ -2,7 +2,7 @@
 
 use reward_ledger::testing::server::{PgBouncer, PostgresServer};
 
-use super::{ADVISORY_LOCKS, Service, run, shared_server, sql};
+use super::{ADVISORY_LOCKS, Service, run, sql};
 use crate::done;
 
 const ADVICE: &str = "use PgBouncer 1.21 or later";
@@ -34,10 +34,9 @@ async fn serve_through(server: &PostgresServer, pooler: &PgBouncer) -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL and PgBouncer"]
 async fn a_current_pgbouncer_works_and_keeps_no_session_state() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let Some(pooler) = PgBouncer::start(server).await else {
         return;
     };
@@ -46,10 +45,9 @@ async fn a_current_pgbouncer_works_and_keeps_no_session_state() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL and PgBouncer"]
 async fn a_pgbouncer_without_prepared_statements_works_with_a_warning() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let Some(pooler) = PgBouncer::start_without_prepared_statements(server).await else {
         return;
     };

@@ -4,7 +4,7 @@ use reward_ledger::testing::server::{PostgresServer, execute};
 
 use super::migrate::{DUMP_0_2_0, DUMP_0_3_0, assert_problem, sql_claim};
 use super::restores::shell;
-use super::{claim, empty_database, fails, run, shared_server, sql};
+use super::{claim, empty_database, fails, run, sql};
 use crate::done;
 use crate::sql_files::read;
 
@@ -37,10 +37,9 @@ async fn assert_one_owner(owner: &str) {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_upgrade_by_a_superuser_gives_new_objects_to_the_owner() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     for dump in ["tests/data/0.1.0/postgres.sql", DUMP_0_2_0] {
         let (owner, admin) = owned_ledger(server, dump).await;
         done(&run(&admin, &claim(101)), "applied");
@@ -50,10 +49,9 @@ async fn an_upgrade_by_a_superuser_gives_new_objects_to_the_owner() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn objects_of_another_role_are_reported_until_a_superuser_migrates() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let (owner, admin) = owned_ledger(server, DUMP_0_3_0).await;
     let damage = "ALTER FUNCTION ledger_take_deliveries OWNER TO postgres; ALTER DOMAIN ledger_number OWNER TO postgres";
     for is_up_to_date in [false, true] {
@@ -79,10 +77,9 @@ async fn copy(server: &PostgresServer, source: &str, options: &str) -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_schema_only_copy_of_any_release_becomes_an_empty_ledger() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     for source in [
         "sql/schema.sql",
         DUMP_0_3_0,
@@ -103,10 +100,9 @@ async fn a_schema_only_copy_of_any_release_becomes_an_empty_ledger() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_partly_restored_ledger_is_not_taken_for_an_empty_one() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     for options in ["--exclude-table-data=reward_migration", "--section=pre-data"] {
         let store = copy(server, DUMP_0_3_0, options).await;
         fails(run(&store, "migrate"), &["partly restored"]);

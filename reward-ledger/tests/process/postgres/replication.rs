@@ -6,8 +6,8 @@ use reward_ledger::testing::server::PostgresServer;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::{
-    Service, can_be_read, claim, configure, empty_database, fails, own_server, run, shared_server, sql,
-    wait_for_value, wait_until,
+    Service, can_be_read, claim, configure, empty_database, fails, own_server, run, sql, wait_for_value,
+    wait_until,
 };
 use crate::done;
 
@@ -19,8 +19,9 @@ fn host_list(servers: [&PostgresServer; 2], database: &str) -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_commit_that_the_standby_never_confirmed_has_an_unknown_outcome() {
-    let Some(primary) = own_server().await else { return };
+    let primary = own_server().await;
     let admin = primary.uri("postgres", "postgres");
     done(&run(&admin, &claim(1)), "applied");
     let standby = primary.standby().await.unwrap();
@@ -65,8 +66,9 @@ async fn a_commit_that_the_standby_never_confirmed_has_an_unknown_outcome() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_payout_rerun_waits_for_the_standby() {
-    let Some(primary) = own_server().await else { return };
+    let primary = own_server().await;
     let admin = primary.uri("postgres", "postgres");
     done(&run(&admin, "migrate"), "up to date");
     let standby = primary.standby().await.unwrap();
@@ -99,8 +101,9 @@ async fn a_payout_rerun_waits_for_the_standby() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_standby_can_be_read_and_is_skipped_for_writes() {
-    let Some(primary) = own_server().await else { return };
+    let primary = own_server().await;
     done(&run(&primary.uri("postgres", "postgres"), &claim(1)), "applied");
     let standby = primary.standby().await.unwrap();
     let alone = standby.uri("postgres", "postgres");
@@ -129,11 +132,10 @@ async fn a_standby_can_be_read_and_is_skipped_for_writes() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_frozen_first_host_is_skipped() {
-    let Some(second) = shared_server().await else {
-        return;
-    };
-    let Some(first) = own_server().await else { return };
+    let second = PostgresServer::shared().await;
+    let first = own_server().await;
     let name = empty_database(second).await;
     let pid_file = std::fs::read_to_string(first.socket_dir().join("data/postmaster.pid")).unwrap();
     let postmaster = Pid::from_raw(pid_file.lines().next().unwrap().parse().unwrap()).unwrap();

@@ -7,7 +7,7 @@ use std::time::Duration;
 use reward_ledger::testing::server::PostgresServer;
 use reward_ledger::{Claim, Clock, Ledger, PostgresStore, RewardEventId, SystemClock, UnixMillis};
 
-use super::{Service, claim, empty_database, own_server, run, shared_server, sql, wait_for_value};
+use super::{Service, claim, empty_database, own_server, run, sql, wait_for_value};
 use crate::done;
 use crate::outside::{Mood, Outside};
 
@@ -88,10 +88,9 @@ async fn publish(store: &str) -> usize {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_runbook_restores_a_ledger_without_paying_again() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let (name, copy, dir) = (
         backlog(server).await,
         empty_database(server).await,
@@ -115,10 +114,9 @@ async fn the_runbook_restores_a_ledger_without_paying_again() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_restored_dump_is_detected_and_later_claims_are_not_doubted() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let (name, copy, dir) = (
         backlog(server).await,
         empty_database(server).await,
@@ -147,10 +145,9 @@ async fn a_restored_dump_is_detected_and_later_claims_are_not_doubted() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_restore_under_a_running_service_is_detected() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let (name, dir, target) = (
         backlog(server).await,
         tempfile::tempdir().unwrap(),
@@ -180,10 +177,9 @@ async fn a_restore_under_a_running_service_is_detected() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_dump_of_the_third_release_is_detected() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let store = server.uri("postgres", &empty_database(server).await);
     sql(&store, include_str!("../../data/0.2.0/postgres.sql")).await;
     let _service = publisher(&store, &Outside::start(Mood::Refuses));
@@ -193,8 +189,9 @@ async fn a_dump_of_the_third_release_is_detected() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_new_timeline_holds_old_rows_unless_a_publisher_was_just_working() {
-    let Some(primary) = own_server().await else { return };
+    let primary = own_server().await;
     let (recovered, failed_over) = (backlog(&primary).await, backlog(&primary).await);
     let store = primary.uri("postgres", &failed_over);
     sql(
@@ -219,10 +216,9 @@ async fn a_new_timeline_holds_old_rows_unless_a_publisher_was_just_working() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_application_still_takes_restored_rows() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let (name, copy, dir) = (
         backlog(server).await,
         empty_database(server).await,
@@ -240,10 +236,9 @@ async fn an_application_still_takes_restored_rows() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_command_marks_a_backlog_of_several_steps_without_any_sign_of_a_restore() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let store = server.uri("postgres", &backlog(server).await);
     let claims = "SELECT ledger_claim('lock', 7, n::text, 'launch', 'gold', 1, 'try-' || n) FROM generate_series(1, 2000) n";
     sql(&store, claims).await;
@@ -253,10 +248,9 @@ async fn the_command_marks_a_backlog_of_several_steps_without_any_sign_of_a_rest
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_role_that_cannot_detect_a_recovery_is_sent_to_the_runbook() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let name = server.restricted_database().await;
     let (admin, store) = (server.uri("postgres", &name), server.uri(&name, &name));
     sql(

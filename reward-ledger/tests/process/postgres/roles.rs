@@ -1,15 +1,15 @@
 //! Privileges and schemas.
 
 use super::{
-    ADVISORY_LOCKS, Service, apply_remedy, can_be_read, claim, empty_database, fails, run, shared_server, sql,
+    ADVISORY_LOCKS, PostgresServer, Service, apply_remedy, can_be_read, claim, empty_database, fails, run,
+    sql,
 };
 use crate::done;
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_role_with_only_dml_serves_concurrent_claims() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let name = server.restricted_database().await;
     let (owner, app) = (server.url(&name), server.uri(&name, &name));
     let append_only =
@@ -25,10 +25,9 @@ async fn a_role_with_only_dml_serves_concurrent_claims() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_grants_that_a_refusal_lists_are_sufficient() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let name = empty_database(server).await;
     let (owner, app) = (server.uri("postgres", &name), server.uri(&name, &name));
     sql(&owner, &format!("CREATE ROLE {name} LOGIN")).await;
@@ -49,10 +48,9 @@ async fn the_grants_that_a_refusal_lists_are_sufficient() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_role_with_only_select_runs_the_commands_that_read() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let name = empty_database(server).await;
     let (owner, reader) = (server.uri("postgres", &name), server.uri(&name, &name));
     done(&run(&owner, &claim(1)), "applied");
@@ -67,10 +65,9 @@ async fn a_role_with_only_select_runs_the_commands_that_read() {
 
 /// Without a policy, the role would see an empty ledger.
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn row_level_security_is_refused_with_the_policies_to_create() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let name = server.restricted_database().await;
     let (owner, app) = (server.uri("postgres", &name), server.uri(&name, &name));
     done(&run(&owner, &claim(1)), "applied");
@@ -87,10 +84,9 @@ async fn row_level_security_is_refused_with_the_policies_to_create() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_second_ledger_in_a_database_must_be_named() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let name = empty_database(server).await;
     let (admin, user) = (server.uri("postgres", &name), server.uri(&name, &name));
     let role = format!("CREATE ROLE {name} LOGIN; CREATE SCHEMA AUTHORIZATION {name}");
@@ -113,10 +109,9 @@ async fn a_second_ledger_in_a_database_must_be_named() {
 
 /// The role's own schema comes first in its search path.
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_role_with_its_own_schema_uses_the_ledger_in_public() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let name = server.restricted_database().await;
     let (admin, user) = (server.uri("postgres", &name), server.uri(&name, &name));
     sql(&admin, &format!("CREATE SCHEMA AUTHORIZATION {name}")).await;
@@ -125,10 +120,9 @@ async fn a_role_with_its_own_schema_uses_the_ledger_in_public() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn pruning_deletes_rows_and_needs_a_privilege_that_serving_does_not() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let name = server.restricted_database().await;
     let (owner, app) = (server.url(&name), server.uri(&name, &name));
     sql(&owner, &format!("REVOKE DELETE ON reward_outbox FROM {name}")).await;
@@ -151,10 +145,9 @@ async fn pruning_deletes_rows_and_needs_a_privilege_that_serving_does_not() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_renamed_schema_keeps_its_outbox_to_itself() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     for (created, old) in [("", "public"), ("--schema first", "first")] {
         let owner = server.uri("postgres", &empty_database(server).await);
         done(&run(&owner, &format!("{} {created}", claim(1))), "applied");
@@ -170,10 +163,9 @@ async fn a_renamed_schema_keeps_its_outbox_to_itself() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_role_with_a_ledger_of_its_own_writes_only_to_the_one_that_it_names() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let name = empty_database(server).await;
     let (owner, second) = (server.uri("postgres", &name), server.uri(&name, &name));
     done(&run(&owner, "migrate"), "up to date");

@@ -5,7 +5,7 @@ use std::fs;
 use reward_ledger::testing::server::execute;
 use serde_json::{Value, json};
 
-use super::{ADVISORY_LOCKS, empty_database, fails, run, shared_server, sql, wait_for_value};
+use super::{ADVISORY_LOCKS, PostgresServer, empty_database, fails, run, sql, wait_for_value};
 use crate::program::{Exit, Serving};
 use crate::{done, refused};
 
@@ -13,9 +13,9 @@ const UPPER: &str = "5F0C4A7E-8A44-4C0E-9A53-0D8F5C9B2A11";
 const FENCE: &str = "--resource lock --fence-token 7";
 
 /// The URL of an empty database, as its owner.
-async fn database() -> Option<String> {
-    let server = shared_server().await?;
-    Some(server.uri("postgres", &empty_database(server).await))
+async fn database() -> String {
+    let server = PostgresServer::shared().await;
+    server.uri("postgres", &empty_database(server).await)
 }
 
 fn claim(store: &str, player: &str, name: &str) -> Exit {
@@ -42,8 +42,9 @@ async fn sql_fails(url: &str, text: &str, message: &str) {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn every_entry_point_follows_a_change_of_type() {
-    let Some(store) = database().await else { return };
+    let store = database().await;
     let (service, dir) = (Serving::start(&store), tempfile::tempdir().unwrap());
     let (url, file) = (
         format!("http://{}", service.address),
@@ -104,10 +105,9 @@ async fn every_entry_point_follows_a_change_of_type() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn exact_ids_are_paid_once_and_move_between_stores() {
-    let Some((store, copy)) = database().await.zip(database().await) else {
-        return;
-    };
+    let (store, copy) = (database().await, database().await);
     let (service, dir) = (Serving::start(&store), tempfile::tempdir().unwrap());
     let (url, path) = (format!("http://{}", service.address), dir.path().display());
     done(&run(&store, "export"), r#""format":"4""#);
@@ -167,8 +167,9 @@ async fn exact_ids_are_paid_once_and_move_between_stores() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_import_keeps_ids_from_before_the_type_and_never_reinterprets_them() {
-    let Some(copy) = database().await else { return };
+    let copy = database().await;
     let dir = tempfile::tempdir().unwrap();
     let (store, file) = (
         format!("sled:{}/ledger", dir.path().display()),
@@ -187,10 +188,9 @@ async fn an_import_keeps_ids_from_before_the_type_and_never_reinterprets_them() 
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn only_the_owner_changes_a_setting() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let name = server.restricted_database().await;
     let (owner, app) = (server.url(&name), server.uri(&name, &name));
     for objects in ["TABLES", "FUNCTIONS"] {
@@ -214,8 +214,9 @@ async fn only_the_owner_changes_a_setting() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_claim_that_waited_for_a_change_uses_the_new_type() {
-    let Some(store) = database().await else { return };
+    let store = database().await;
     done(&run(&store, "migrate"), "up to date");
     // Commits once the claim is waiting.
     let change = format!(

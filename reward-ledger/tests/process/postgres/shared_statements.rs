@@ -43,10 +43,9 @@ async fn unpaid(ledgers: &[Ledger], players: i64) -> Vec<i64> {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn slow_wallet_writes_fail_only_their_own_claims() {
-    let Some(store) = shop(0).await else {
-        return;
-    };
+    let store = shop(0).await;
     // As many as the store has connections for claims.
     on_each_write(&store, "PERFORM pg_sleep(600) WHERE NEW.player IN (7, 8)").await;
     assert_eq!(unpaid(&[open(&store).await], 50).await, [7, 8]);
@@ -54,10 +53,9 @@ async fn slow_wallet_writes_fail_only_their_own_claims() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_batch_passes_over_a_slow_wallet_write() {
-    let Some(store) = shop(0).await else {
-        return;
-    };
+    let store = shop(0).await;
     on_each_write(&store, "PERFORM pg_sleep(600) WHERE NEW.player = 7").await;
     let result = open(&store).await.claim_each((1..=50).map(claim).collect()).await;
     assert!(result.unwrap_err().may_have_applied());
@@ -65,10 +63,9 @@ async fn a_batch_passes_over_a_slow_wallet_write() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_slow_wallet_write_within_the_timeout_is_paid() {
-    let Some(store) = shop(0).await else {
-        return;
-    };
+    let store = shop(0).await;
     on_each_write(&store, "PERFORM pg_sleep(1.1)").await;
     crate::done(&super::run(&store, &super::claim(7)), "applied");
     assert_eq!(sql(&store, GOLD).await, ["500"]);
@@ -76,10 +73,9 @@ async fn a_slow_wallet_write_within_the_timeout_is_paid() {
 
 /// The groups deadlock, and their claims then queue for longer than the timeout.
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn rows_that_players_share_fail_no_claim() {
-    let Some(store) = shop(0).await else {
-        return;
-    };
+    let store = shop(0).await;
     sql(
         &store,
         "CREATE TABLE guild AS SELECT id, 0 AS gold FROM generate_series(0, 199) id",

@@ -1,6 +1,6 @@
 //! A ledger with a wallet that cannot be overdrawn, for the tests of what reaches that wallet.
 
-use super::{empty_database, run, shared_server, sql};
+use super::{PostgresServer, empty_database, run, sql};
 use crate::done;
 
 /// An application's migration, for the schema that is first in the search path.
@@ -16,8 +16,8 @@ pub(super) const ALLOW_SPENDS: &str = "SELECT ledger_set_wallet('credit', spends
 pub(super) const GOLD: &str = "SELECT coalesce(sum(balance), 0) FROM wallet WHERE item = 'gold'";
 
 /// Players from 1 to `players` have 500 gold each, from the event `pack` with the source key `pi_PLAYER`.
-pub(super) async fn shop(players: u32) -> Option<String> {
-    let server = shared_server().await?;
+pub(super) async fn shop(players: u32) -> String {
+    let server = PostgresServer::shared().await;
     let store = server.uri("postgres", &empty_database(server).await);
     done(&run(&store, "migrate"), "up to date");
     sql(&store, WALLET).await;
@@ -26,5 +26,5 @@ pub(super) async fn shop(players: u32) -> Option<String> {
         FROM generate_series(1, {players}) p"#
     );
     sql(&store, &grants).await;
-    Some(store)
+    store
 }

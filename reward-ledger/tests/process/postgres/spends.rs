@@ -1,7 +1,7 @@
 //! The commands and the service on a ledger with spends.
 
 use super::payouts::payout;
-use super::{Service, empty_database, run, shared_server, sql};
+use super::{PostgresServer, Service, empty_database, run, sql};
 use crate::{done, refused};
 
 const WALLET: &str = "CREATE TABLE wallet (item text PRIMARY KEY, balance bigint CHECK (balance >= 0)); \
@@ -14,14 +14,14 @@ const BUY: &str = r#"SELECT outcome FROM ledger.ledger_spend('7', 'shop', '{"gol
 const MELT: &str = r#"SELECT ledger.ledger_spend('7', 'melt', '{"sword": 1}', unfenced => true)"#;
 const BALANCES: &str = "SELECT balance || ' ' || item FROM wallet ORDER BY item";
 
-async fn ledger_after(statements: &[&str]) -> Option<String> {
-    let server = shared_server().await?;
+async fn ledger_after(statements: &[&str]) -> String {
+    let server = PostgresServer::shared().await;
     let store = server.uri("postgres", &empty_database(server).await);
     done(&run(&store, "migrate --schema ledger"), "up to date");
     for statement in [WALLET].iter().chain(statements) {
         sql(&store, statement).await;
     }
-    Some(store)
+    store
 }
 
 /// The rows of an export, in an order that does not depend on the store.
@@ -67,10 +67,9 @@ fn cannot_be_taken_back(store: &str) {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_spend_is_voided_whole_or_not_at_all() {
-    let Some(store) = ledger_after(&[OPEN, BUY, MELT]).await else {
-        return;
-    };
+    let store = ledger_after(&[OPEN, BUY, MELT]).await;
     cannot_be_taken_back(&store);
     assert_eq!(sql(&store, BALANCES).await, ["400 gold", "0 sword"]);
 
@@ -87,10 +86,9 @@ async fn a_spend_is_voided_whole_or_not_at_all() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn spends_move_to_sled_and_back_and_never_enter_the_outbox() {
-    let (Some(store), Some(copy)) = (ledger_after(&[OPEN, BUY, MELT]).await, ledger_after(&[]).await) else {
-        return;
-    };
+    let (store, copy) = (ledger_after(&[OPEN, BUY, MELT]).await, ledger_after(&[]).await);
     done(&run(&store, "void 7 melt --reason mistake"), "reversed");
     let scratch = tempfile::tempdir().unwrap();
     let dir = scratch.path().display();
@@ -122,11 +120,10 @@ async fn spends_move_to_sled_and_back_and_never_enter_the_outbox() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_payout_takes_no_cost_for_a_payment() {
     let fees = r#"SELECT ledger.ledger_spend('7', event, '{"gold": 100}', unfenced => true) FROM unnest('{fee,0042}'::text[]) event"#;
-    let Some(store) = ledger_after(&[OPEN, fees]).await else {
-        return;
-    };
+    let store = ledger_after(&[OPEN, fees]).await;
     let service = Service::start(&store, "");
     for store in [&store, &format!("http://{}", service.http.address)] {
         refused(

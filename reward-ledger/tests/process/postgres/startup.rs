@@ -1,17 +1,19 @@
 //! The checks that run when a ledger opens.
 
-use super::{apply_remedy, claim, configure, empty_database, fails, own_server, run, shared_server, sql};
+use super::{PostgresServer, apply_remedy, claim, configure, empty_database, fails, own_server, run, sql};
 use crate::done;
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_jdbc_url_is_named_as_the_cause_before_the_options_that_need_postgres() {
     let exit = run("jdbc:postgresql://127.0.0.1/postgres", "migrate --schema ledger");
     crate::archive::fails(&exit, 2, "--store: expected");
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn fsync_off_needs_the_named_override() {
-    let Some(server) = own_server().await else { return };
+    let server = own_server().await;
     configure(&server, "fsync", "off").await;
     let store = server.uri("postgres", "postgres");
     fails(run(&store, &claim(1)), &["fsync", "--allow-fsync-off"]);
@@ -23,10 +25,9 @@ async fn fsync_off_needs_the_named_override() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn synchronous_commit_off_is_refused_and_local_is_a_warning() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let name = empty_database(server).await;
     let store = server.uri("postgres", &name);
     let set = |value| format!("ALTER DATABASE {name} SET synchronous_commit = {value}");
@@ -41,10 +42,9 @@ async fn synchronous_commit_off_is_refused_and_local_is_a_warning() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_unusable_sequence_is_refused_with_its_repair() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let store = server.uri("postgres", &empty_database(server).await);
     done(&run(&store, &claim(1)), "applied");
     for (player, change) in (2..).zip(["RESTART", "CACHE 20", "INCREMENT 2"]) {
@@ -62,10 +62,9 @@ async fn an_unusable_sequence_is_refused_with_its_repair() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_new_ledger_needs_an_encoding_that_stores_all_identifiers() {
-    let Some(server) = shared_server().await else {
-        return;
-    };
+    let server = PostgresServer::shared().await;
     let create = async |name: &str| {
         let statement = format!("CREATE DATABASE {name} TEMPLATE template0 ENCODING '{name}'");
         sql(&server.url("postgres"), &statement).await;

@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 
-use reward_ledger::testing::server::{PostgresServer, installed_or_skip, skip};
+use reward_ledger::testing::server::{PostgresServer, skip};
 use tempfile::TempDir;
 
 use super::{Service, claim, configure, fails, run, sql};
@@ -45,7 +45,6 @@ impl Site {
             skip("openssl is not installed");
             return None;
         }
-        installed_or_skip().then_some(())?;
         let dir = tempfile::tempdir().unwrap();
         let mut script = Command::new("sh");
         let made = script
@@ -95,6 +94,7 @@ impl Site {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL and OpenSSL"]
 async fn each_sslmode_verifies_what_it_promises() {
     let Some(site) = Site::start("named.crt").await else {
         return;
@@ -163,6 +163,7 @@ async fn each_sslmode_verifies_what_it_promises() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL and OpenSSL"]
 async fn certificates_without_extensions_work_unless_the_server_is_verified() {
     let Some(site) = Site::start("server.crt").await else {
         return;
@@ -191,6 +192,7 @@ async fn certificates_without_extensions_work_unless_the_server_is_verified() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL and OpenSSL"]
 async fn credentials_come_from_the_environment_and_the_home_directory() {
     let Some(site) = Site::start("named.crt").await else {
         return;

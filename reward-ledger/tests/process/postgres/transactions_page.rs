@@ -85,8 +85,9 @@ async fn set_up(server: &PostgresServer) -> Database {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_examples_with_a_wallet_function_apply_once() {
-    let Some(server) = own_server().await else { return };
+    let server = own_server().await;
     let db = set_up(&server).await;
     let [grant] = blocks(REWARDS, "Granting");
     let [purchase, refund] = blocks(REWARDS, "Purchases and refunds");
@@ -105,8 +106,9 @@ async fn the_examples_with_a_wallet_function_apply_once() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_examples_keep_the_wallet_the_order_and_the_outbox_consistent() {
-    let Some(server) = own_server().await else { return };
+    let server = own_server().await;
     let db = set_up(&server).await;
     sql(&db.owner, "SELECT ledger.ledger_set_wallet(NULL)").await;
     sql(

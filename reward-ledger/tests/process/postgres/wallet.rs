@@ -1,7 +1,7 @@
 //! The commands and the service on a ledger with a wallet function.
 
 use super::migration_locks::Transaction;
-use super::{Service, claim, empty_database, fails, run, shared_server, sql};
+use super::{PostgresServer, Service, claim, empty_database, fails, run, sql};
 use crate::{done, refused};
 
 const WALLET: &str = "CREATE TABLE wallet (player bigint PRIMARY KEY CONSTRAINT banned CHECK (player <> 1), balance bigint); \
@@ -11,19 +11,18 @@ const WALLET: &str = "CREATE TABLE wallet (player bigint PRIMARY KEY CONSTRAINT 
 const TOTAL: &str = "SELECT coalesce(sum(balance), 0) FROM wallet";
 
 /// A ledger in a schema of its own, next to a wallet that rejects player 1 and is not registered yet.
-async fn ledger_and_wallet() -> Option<String> {
-    let server = shared_server().await?;
+async fn ledger_and_wallet() -> String {
+    let server = PostgresServer::shared().await;
     let store = server.uri("postgres", &empty_database(server).await);
     done(&run(&store, "migrate --schema ledger"), "up to date");
     sql(&store, WALLET).await;
-    Some(store)
+    store
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_payout_passes_over_a_rejected_or_locked_player_and_a_rerun_completes_it() {
-    let Some(store) = ledger_and_wallet().await else {
-        return;
-    };
+    let store = ledger_and_wallet().await;
     sql(&store, "SELECT ledger.ledger_set_wallet('credit')").await;
     let scratch = tempfile::tempdir().unwrap();
     let payout = |store: &str, event: &str| {
@@ -59,10 +58,9 @@ async fn a_payout_passes_over_a_rejected_or_locked_player_and_a_rerun_completes_
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_import_credits_nothing_and_keeps_the_wallet() {
-    let (Some(store), Some(copy)) = (ledger_and_wallet().await, ledger_and_wallet().await) else {
-        return;
-    };
+    let (store, copy) = (ledger_and_wallet().await, ledger_and_wallet().await);
     let grant = r#"SELECT outcome FROM ledger.ledger_grant(7, 'pack', '{"gold": 500, "gems": 5}', 'lock:player-7', 1,
         source_key => 'pi_1', metadata => '{"store": "web"}')"#;
     sql(&store, "SELECT ledger.ledger_set_wallet('credit')").await;
@@ -82,10 +80,9 @@ async fn an_import_credits_nothing_and_keeps_the_wallet() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_imported_pending_row_waits_for_an_operator() {
-    let Some(store) = ledger_and_wallet().await else {
-        return;
-    };
+    let store = ledger_and_wallet().await;
     sql(&store, "SELECT ledger.ledger_set_wallet('credit')").await;
     let scratch = tempfile::tempdir().unwrap();
     let dir = scratch.path().display();

@@ -3,7 +3,7 @@
 use reward_ledger::{Ledger, PostgresStore};
 
 use super::shop::{ALLOW_SPENDS, GOLD, shop};
-use super::{Service, apply_remedy, fails, run, shared_server, sql, wait_for_value};
+use super::{PostgresServer, Service, apply_remedy, fails, run, sql, wait_for_value};
 use crate::program::Exit;
 use crate::{done, refused};
 
@@ -14,10 +14,9 @@ fn audit(store: &str, balances: &str) -> Exit {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn each_difference_is_named() {
-    let Some(store) = shop(5).await else {
-        return;
-    };
+    let store = shop(5).await;
     done(&audit(&store, "wallet"), CLEAN);
     done(
         &audit(&store, "SELECT player, 'gold', balance FROM wallet;"),
@@ -56,10 +55,9 @@ async fn each_difference_is_named() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_wallet_that_was_not_read_never_passes() {
-    let Some(store) = shop(1).await else {
-        return;
-    };
+    let store = shop(1).await;
     let service = Service::start(&store, "");
     let url = format!("http://{}", service.http.address);
     for store in [&store, &url] {
@@ -85,10 +83,9 @@ async fn a_wallet_that_was_not_read_never_passes() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_role_that_only_reads_can_audit_the_wallet() {
-    let (Some(server), Some(store)) = (shared_server().await, shop(1).await) else {
-        return;
-    };
+    let (server, store) = (PostgresServer::shared().await, shop(1).await);
     let name = sql(&store, "SELECT current_database()").await.remove(0);
     sql(&store, &format!("CREATE ROLE {name} LOGIN")).await;
     let reader = server.uri(&name, &name);
@@ -99,10 +96,9 @@ async fn a_role_that_only_reads_can_audit_the_wallet() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn writes_during_an_audit_are_no_difference() {
-    let Some(store) = shop(3).await else {
-        return;
-    };
+    let store = shop(3).await;
     // A sequence is not transactional, so it can pause and resume a snapshot's query.
     let gate = "CREATE SEQUENCE gate; CREATE FUNCTION wait_for_gate() RETURNS boolean LANGUAGE plpgsql AS $$ BEGIN \
          WHILE NOT (SELECT is_called FROM gate) LOOP PERFORM pg_sleep(0.1); END LOOP; RETURN true; END $$";
@@ -120,10 +116,9 @@ async fn writes_during_an_audit_are_no_difference() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn costs_are_shown_apart_from_grants() {
-    let Some(store) = shop(1).await else {
-        return;
-    };
+    let store = shop(1).await;
     sql(&store, ALLOW_SPENDS).await;
     let spends = r#"SELECT ledger_spend(1, 'kept', '{"gold": 100}', '{"sword": 1}', unfenced => true),
         ledger_spend(1, 'returned', '{"gold": 30}', '{"sword": 1}', unfenced => true),

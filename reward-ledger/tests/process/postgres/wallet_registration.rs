@@ -3,24 +3,22 @@
 use super::migrate::assert_problem;
 use super::restores::shell;
 use super::shop::{GOLD, WALLET, shop};
-use super::{claim, empty_database, run, shared_server, sql};
+use super::{PostgresServer, claim, empty_database, run, sql};
 use crate::done;
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_check_reports_a_missing_wallet_function() {
-    let Some(store) = shop(0).await else {
-        return;
-    };
+    let store = shop(0).await;
     done(&run(&store, "migrate --check"), "up to date");
     sql(&store, "DROP FUNCTION credit CASCADE").await;
     assert_problem(&store, "public.credit");
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_schema_only_copy_credits_its_wallet() {
-    let (Some(server), Some(store)) = (shared_server().await, shop(3).await) else {
-        return;
-    };
+    let (server, store) = (PostgresServer::shared().await, shop(3).await);
     let name = empty_database(server).await;
     let copy = server.uri("postgres", &name);
     let script = format!("pg_dump --schema-only '{store}' | psql -X1 -v ON_ERROR_STOP=1 -f - '{copy}'");
@@ -31,10 +29,9 @@ async fn a_schema_only_copy_credits_its_wallet() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn each_schemas_ledger_uses_its_own_wallet() {
-    let Some(store) = shop(3).await else {
-        return;
-    };
+    let store = shop(3).await;
     done(&run(&store, "migrate --schema world2"), "up to date");
     sql(&store, &format!("SET search_path = world2; {WALLET}")).await;
     let scratch = tempfile::tempdir().unwrap();

@@ -24,7 +24,7 @@ use crate::store::{
     AmendRequest, Amendment, ArchiveTable, LeaseRequest, OutboxQuery, PaymentQuery, PruneRequest, Query,
     SettleRequest, Share, SledStore,
 };
-use crate::testing::server::{PostgresServer, connect, installed_or_skip};
+use crate::testing::server::{PostgresServer, connect};
 use crate::types::{
     Amount, AttemptId, Claim, ClaimBuilder, ClaimId, Doubt, Item, Note, OrderId, Partition, PaymentResult,
     PaymentStart, PlayerId, PublisherId, Reason, Settlement, UnixMillis, Verdict,
@@ -373,10 +373,8 @@ async fn export(ledger: &Ledger) -> Result<BTreeSet<String>, crate::StoreError> 
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn sled_and_postgres_give_the_same_outcomes_and_receipt_bytes() {
-    if !installed_or_skip() {
-        return;
-    }
     let mut outcomes = BTreeSet::new();
     for seed in seeds() {
         let (url, dir) = (

@@ -12,7 +12,7 @@ use crate::core::spend::{self, Balances, Debt, Refusal};
 use crate::core::spend_tests::Shop;
 use crate::event_id::RewardEventId;
 use crate::ledger::Ledger;
-use crate::testing::server::{PostgresServer, connect, installed_or_skip};
+use crate::testing::server::{PostgresServer, connect};
 use crate::types::{Amount, Bundle, Claim, Item, Reason, Receipt};
 
 /// Their byte order differs from the order of jsonb keys and from most collations.
@@ -222,10 +222,8 @@ impl Run {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn rust_and_sql_decide_spends_alike() {
-    if !installed_or_skip() {
-        return;
-    }
     for seed in seeds() {
         let url = PostgresServer::shared().await.database().await;
         let mut run = Run {
