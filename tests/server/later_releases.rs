@@ -1,4 +1,5 @@
-//! Data written by releases 0.2.0 (`564680c`), 0.3.0 (`6750c7f8`) and 0.4.0 (`17620861`) opens whole.
+//! Data written by releases 0.2.0 (`564680c`), 0.3.0 (`6750c7f8`), 0.4.0 (`17620861`) and 0.5.0 (`71ea69cd`) opens
+//! whole.
 //!
 //! `tests/data/generate` wrote the same keys under the prefix `snapshot:` before the node's snapshot, and under
 //! `log:` after it. It then took the backup and killed the node.
@@ -15,7 +16,7 @@ struct Release {
     cluster_id: Option<&'static str>,
 }
 
-const RELEASES: [Release; 3] = [
+const RELEASES: [Release; 4] = [
     Release {
         version: "0.2.0",
         prefixes: [("snapshot", 128_428_640_301_065), ("log", 128_428_640_301_119)],
@@ -33,6 +34,12 @@ const RELEASES: [Release; 3] = [
         prefixes: [("snapshot", 129_173_277_085_705), ("log", 129_173_277_085_757)],
         last_token: 129_173_277_085_765,
         cluster_id: Some("81a6cde2b3083123"),
+    },
+    Release {
+        version: "0.5.0",
+        prefixes: [("snapshot", 129_597_507_575_817), ("log", 129_597_507_575_866)],
+        last_token: 129_597_507_575_874,
+        cluster_id: Some("b9e6ec997be07be6"),
     },
 ];
 const HLEN_SCRIPT: &str = "da38961b580e0e5aa23e73cbb854fa0163d43c2a";
