@@ -8,7 +8,7 @@ verify:      ## Check format, lints, features, documentation, dependencies. Writ
 fix:         ## Rewrite format and lints.
 	scripts/fix
 
-test:        ## Every suite, as in CI.
+test:        ## Every suite.
 	scripts/test --all
 
 quick:       ## Format, lints, tests.
@@ -20,8 +20,8 @@ soak:        ## Release builds, failover times, and long runs of the simulation,
 release:     ## The archive, the Debian package and the clients, in target/release-files.
 	scripts/release --out target/release-files
 
-bench:       ## Every benchmark; docs/operate/performance.md explains the figures.
-	cargo bench -p benches
+bench:       ## The criterion microbenchmarks; benches/README.md has the other benchmarks.
+	cargo bench
 
 advisories:  ## Ask the advisory database about the dependency tree. Needs the network.
 	scripts/deny check advisories

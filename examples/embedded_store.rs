@@ -1,6 +1,6 @@
 //! The lease store in a test: in memory, in this process, without a socket or a file.
 //!
-//! `cargo run --release --example embedded_store`
+//! `cargo run -p examples --example embedded_store`
 
 #![expect(clippy::print_stdout, reason = "an example speaks to whoever runs it")]
 

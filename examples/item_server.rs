@@ -1,6 +1,6 @@
 //! A mock item server with idempotency keys, a status route and fault injection.
 //!
-//! Run `cargo run --release --example item_server`, then `POST /items` with an `Idempotency-Key`. Each key is granted
+//! Run `cargo run -p examples --example item_server`, then `POST /items` with an `Idempotency-Key`. Each key is granted
 //! once. `GET /items/KEY` returns its status and `GET /effects` lists all effects. `PUT /switches` changes the faults
 //! of `--help` at run time, for example `{"slow_ms": 100, "lose_answers": 3, "busy": true}`.
 

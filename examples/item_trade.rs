@@ -1,6 +1,6 @@
 //! Two workers try to trade the same sword. The first pauses past its TTL, and the inventory refuses its late write.
 //!
-//! `cargo run --release --example item_trade`
+//! `cargo run -p examples --example item_trade`
 
 #![expect(clippy::print_stdout, reason = "the example prints its steps")]
 

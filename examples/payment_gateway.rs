@@ -1,6 +1,6 @@
 //! A mock payment gateway with idempotency keys, a status route and fault injection.
 //!
-//! Run `cargo run --release --example payment_gateway`, then `POST /charges` with an `Idempotency-Key`. Each key is charged
+//! Run `cargo run -p examples --example payment_gateway`, then `POST /charges` with an `Idempotency-Key`. Each key is charged
 //! once. `GET /charges/KEY` returns its status and `GET /effects` lists all effects. `PUT /switches` changes the faults
 //! of `--help` at run time, for example `{"slow_ms": 100, "lose_answers": 3, "busy": true}`.
 

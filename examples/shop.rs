@@ -1,6 +1,6 @@
 //! An axum shop that rewards, sells, refunds and shows balances, with sled as its only database.
 //!
-//! Start a lease store, then run `cargo run --release --example shop -- 127.0.0.1:7420 shop-data 127.0.0.1:3000`. Every
+//! Start a lease store, then run `cargo run -p examples --example shop -- 127.0.0.1:7420 shop-data 127.0.0.1:3000`. Every
 //! request can be repeated. A real shop must also authenticate its players and its payment provider.
 
 use axum::extract::{Path, State};

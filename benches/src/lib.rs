@@ -2,6 +2,7 @@
 //!
 //! Everything here measures real time on a real disk. The criterion benches follow one figure over time; `ratios` runs
 //! what is compared side by side and checks the limits in [`findings`]. `docs/operate/performance.md` has the figures.
+#![cfg(feature = "harness")]
 
 pub mod bare_disk;
 pub mod claims;

@@ -1,6 +1,6 @@
 //! One reward, two workers and a pause: paid twice under a plain expiring lock, paid once with a fencing token.
 //!
-//! `cargo run --release --example duplicate_reward`
+//! `cargo run -p examples --example duplicate_reward`
 //!
 //! The lease store, the client and the ledger run in this process. Worker A is a thread that pauses for longer than its
 //! TTL. Durations are scaled down; `--ttl-ms 5000 --pause-ms 5100` uses realistic ones.

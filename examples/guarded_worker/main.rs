@@ -1,6 +1,6 @@
 //! A worker as it would run in production: take a message, hold its player's lease, do the work, grant the reward.
 //!
-//! `cargo run --release --example guarded_worker` uses an embedded store. Add `-- --server` to use a running server.
+//! `cargo run -p examples --example guarded_worker` uses an embedded store. Add `-- --server` to use a running server.
 //! Processes cannot share a `--dir`.
 //!
 //! It shows how to wait for a lease, cancel work when the lease is lost, retry a claim under the same attempt id, handle

@@ -1,4 +1,4 @@
-//! The simulation of the whole system on a few seeds. Thousands: `cargo run --release -p tests --bin sim -- --seeds 0..2000`.
+//! The simulation of the whole system on a few seeds. Thousands: `cargo run --release -p tests -F harness --bin sim -- --seeds 0..2000`.
 
 mod model;
 
@@ -16,7 +16,7 @@ const TIMINGS: Range<u64> = 0..3;
 
 fn told(ended: &Run) -> String {
     format!(
-        "seed {}: {:#?}\nagain: cargo run --release -p tests --bin sim -- --seeds {}",
+        "seed {}: {:#?}\nagain: cargo run --release -p tests -F harness --bin sim -- --seeds {}",
         ended.seed, ended.wrong, ended.seed
     )
 }

@@ -52,7 +52,11 @@ static DIRECTORY: LazyLock<PathBuf> = LazyLock::new(|| match std::env::var_os("L
 
 /// Builds the programs together, in the profile of this test, and returns their directory.
 fn build() -> Result<PathBuf, String> {
-    const PACKAGES: [&str; 4] = ["lease-store", "fence-client", "reward-ledger", "faults"];
+    let selection: &[&str] = match cfg!(debug_assertions) {
+        // A test among the targets enables the features of `cargo test`, whose build is then reused.
+        true => &["--profile=test", "--lib", "--bins", "--test=tidy"],
+        false => &["--release"],
+    };
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut command = Command::new(cargo);
     command
@@ -62,9 +66,8 @@ fn build() -> Result<PathBuf, String> {
             "--locked",
             "--message-format=json-render-diagnostics",
         ])
-        .args(PACKAGES.map(|package| format!("--package={package}")))
-        .args((!cfg!(debug_assertions)).then_some("--release"))
-        .current_dir(env!("CARGO_MANIFEST_DIR"))
+        .args(selection)
+        .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))
         .stdin(Stdio::null());
     // What cargo told this test about its package: the build script of ring would take it for a change.
     for (name, _) in std::env::vars_os() {
@@ -80,6 +83,11 @@ fn build() -> Result<PathBuf, String> {
     String::from_utf8_lossy(&built.stdout)
         .lines()
         .filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok())
+        .filter(|message| {
+            message
+                .pointer("/target/name")
+                .is_some_and(|name| name == "lease-store")
+        })
         .find_map(|message| {
             Some(
                 Path::new(message.get("executable")?.as_str()?)

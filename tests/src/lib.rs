@@ -2,6 +2,7 @@
 //!
 //! A failure of the harness panics with a message that begins with `harness:`; one of the product fails an assertion
 //! of the test. Every wait here has a deadline.
+#![cfg(feature = "harness")]
 #![expect(
     clippy::missing_panics_doc,
     reason = "the harness panics whenever it cannot go on"

@@ -64,15 +64,30 @@ fn every_dependency_takes_its_version_from_the_workspace() {
     );
 }
 
+fn default_members() -> impl Iterator<Item = &'static Package> {
+    let packages = METADATA.packages.iter();
+    packages.filter(|package| METADATA.workspace_default_members.contains(&package.id))
+}
+
 #[test]
 fn cargo_run_starts_the_store() {
-    let is_default = |package: &Package| METADATA.workspace_default_members.contains(&package.id);
-    let binaries = METADATA.targets("bin").filter(|(package, _)| is_default(package));
-    let binaries: Vec<&str> = binaries.map(|(_, target)| target.name.as_str()).collect();
+    let defaults = default_members().filter_map(|package| package.default_run.as_deref());
     assert_eq!(
-        binaries,
+        Vec::from_iter(defaults),
         ["lease-store"],
-        "default-members must hold one binary, or `cargo run` does not know what to start: what examples/ has are `[[example]]` targets"
+        "With a second `default-run` among the default members, `cargo run` does not know what to start."
+    );
+}
+
+#[test]
+fn cargo_test_selects_every_package_with_tests() {
+    let has_tests = |package: &&Package| package.targets.iter().any(|target| target.test);
+    let is_left_out = |package: &&Package| default_members().all(|member| member.id != package.id);
+    let left_out = METADATA.packages.iter().filter(has_tests).filter(is_left_out);
+    let findings = left_out.map(|package| Finding::new(&package.manifest(), 0, "is not a default member"));
+    expect_none(
+        findings.collect(),
+        "Add it to `default-members`, or set `test = false`.",
     );
 }
 

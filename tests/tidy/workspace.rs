@@ -93,6 +93,7 @@ pub(crate) struct Package {
     pub(crate) dependencies: Vec<Dependency>,
     pub(crate) features: BTreeMap<String, Vec<String>>,
     pub(crate) targets: Vec<Target>,
+    pub(crate) default_run: Option<String>,
     /// `Some` of nothing: never published.
     pub(crate) publish: Option<Vec<String>>,
 }
@@ -110,6 +111,8 @@ pub(crate) struct Target {
     pub(crate) name: String,
     pub(crate) kind: Vec<String>,
     pub(crate) src_path: PathBuf,
+    /// Whether `cargo test` selects it.
+    pub(crate) test: bool,
 }
 
 #[derive(Debug, Deserialize)]

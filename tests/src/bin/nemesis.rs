@@ -179,7 +179,7 @@ fn replay(arguments: &Arguments) -> String {
     let profile = if cfg!(debug_assertions) { "" } else { " --release" };
     let Arguments { minutes, seed, .. } = arguments;
     let mut words = vec![format!(
-        "cargo run{profile} -p tests --bin nemesis -- --minutes {minutes} --seed {seed}"
+        "cargo run{profile} -p tests -F harness --bin nemesis -- --minutes {minutes} --seed {seed}"
     )];
     words.extend(arguments.fault.iter().map(|kind| format!("--fault {kind}")));
     let without = arguments

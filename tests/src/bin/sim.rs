@@ -269,7 +269,7 @@ fn tell_failed(ended: &Run, arguments: &Arguments) {
     println!("  trace: {path}");
     println!("  commit: {}", commit().as_deref().unwrap_or("unknown"));
     println!(
-        "  again: cargo run --release -p tests --bin sim -- --seeds {seed} {}",
+        "  again: cargo run --release -p tests -F harness --bin sim -- --seeds {seed} {}",
         arguments.plan_flags()
     );
 }

@@ -12,7 +12,6 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use tempfile::TempDir;
@@ -34,21 +33,24 @@ const KEEPER: &str = "dir=$1; shift; again=0; while [ $again = 0 ]; do \"$@\" >>
     read -r _; again=$?; kill -CONT $server 2>/dev/null; while kill -QUIT $server 2>/dev/null; do sleep 0.05; done; \
     wait $server; done; rm -rf \"$dir\"";
 
+/// Names the socket directory of a running server, which [`PostgresServer::shared`] then uses.
+pub const SHARED_SERVER_VARIABLE: &str = "LEASE_TEST_POSTGRES";
+
 static SHARED: OnceCell<PostgresServer> = OnceCell::const_new();
 
 /// A running server.
 #[derive(Debug)]
 pub struct PostgresServer {
     dir: PathBuf,
-    /// Its standard input is the leash.
-    keeper: Child,
+    /// Its standard input is the leash. `None` if another process started the server.
+    keeper: Option<Child>,
     /// Over TCP, where it listens there; its socket is named after it, too.
     port: Option<u16>,
-    databases: AtomicU32,
 }
 
 impl PostgresServer {
-    /// Returns the server that all tests in this process share.
+    /// Returns the server that all tests in this process share. It is started on first use, unless
+    /// [`SHARED_SERVER_VARIABLE`] names one.
     ///
     /// # Panics
     /// If it does not start.
@@ -57,9 +59,15 @@ impl PostgresServer {
     /// Safe.
     #[expect(clippy::expect_used, reason = "a test cannot go on without its server")]
     pub async fn shared() -> &'static Self {
-        SHARED
-            .get_or_init(async || Self::start(&[]).await.expect("a PostgreSQL server"))
-            .await
+        let find_or_start = async || match std::env::var_os(SHARED_SERVER_VARIABLE) {
+            Some(dir) => Self {
+                dir: dir.into(),
+                keeper: None,
+                port: None,
+            },
+            None => Self::start(&[]).await.expect("a PostgreSQL server"),
+        };
+        SHARED.get_or_init(find_or_start).await
     }
 
     /// Starts a server with these additional settings.
@@ -178,9 +186,8 @@ impl PostgresServer {
         let keeper = command.current_dir(&dir).stdin(Stdio::piped()).spawn()?;
         let server = Self {
             dir,
-            keeper,
+            keeper: Some(keeper),
             port,
-            databases: AtomicU32::new(0),
         };
         wait_until_it_answers(&server.url(USER), &server.dir).await?;
         Ok(server)
@@ -195,8 +202,10 @@ impl PostgresServer {
     /// Safe.
     #[expect(clippy::expect_used, reason = "a test cannot go on without its database")]
     pub async fn database(&self) -> String {
-        let name = format!("test_{}", self.databases.fetch_add(1, Ordering::Relaxed));
         let client = connect(&self.url(USER)).await.expect("the server answers");
+        // A transaction id is unique among all the processes that share the server.
+        let unique = client.query_one("SELECT txid_current()", &[]).await;
+        let name = format!("test_{}", unique.expect("the server answers").get::<_, i64>(0));
         let make = format!("CREATE DATABASE {name} TEMPLATE template0");
         client.batch_execute(&make).await.expect("a database can be made");
         self.url(&name)
@@ -205,10 +214,10 @@ impl PostgresServer {
     /// Triggers an immediate shutdown and a restart with crash recovery. Does not wait for either.
     ///
     /// # Errors
-    /// The server's supervisor has exited.
+    /// The server's supervisor has exited, or belongs to another process.
     pub fn crash(&self) -> io::Result<()> {
-        let mut leash = self.keeper.stdin.as_ref().ok_or(io::ErrorKind::BrokenPipe)?;
-        leash.write_all(b"\n")
+        let leash = self.keeper.as_ref().and_then(|keeper| keeper.stdin.as_ref());
+        leash.ok_or(io::ErrorKind::BrokenPipe)?.write_all(b"\n")
     }
 
     /// The server's log.
@@ -269,7 +278,7 @@ impl PostgresServer {
     }
 }
 
-/// Whether PostgreSQL is installed. If not, reports the calling test as skipped.
+/// Whether PostgreSQL is installed, for a test that also runs without it. If not, reports that part as skipped.
 ///
 /// # Panics
 /// If it is missing under `CI=true`.
@@ -335,9 +344,10 @@ async fn wait_until_it_answers(url: &str, dir: &Path) -> io::Result<()> {
 
 impl Drop for PostgresServer {
     fn drop(&mut self) {
-        drop(self.keeper.stdin.take());
-        // It is gone either way.
-        let _gone = self.keeper.wait();
+        if let Some(keeper) = &mut self.keeper {
+            // Waiting closes its standard input first.
+            let _gone = keeper.wait();
+        }
     }
 }
 

@@ -1,6 +1,6 @@
 //! A worker stalls past its lease, and its late reward is refused. It needs no server.
 //!
-//! `cargo run --release --example first_reward`
+//! `cargo run -p first_reward`
 
 #![expect(clippy::print_stdout, reason = "the example prints its result")]
 
