@@ -9,7 +9,7 @@
 #   need_python WHY       the same for Python 3.10 or later with venv and pip, which Debian has in a package of their own
 #   need_postgres WHY     the same for PostgreSQL's server and psql
 #
-# With LEASE_TEST_INSTALL=no, nothing is installed, even as root.
+# The closing line also names what the variable left_out lists. With LEASE_TEST_INSTALL=no, nothing is installed, even as root.
 
 export CARGO_TERM_COLOR="${CARGO_TERM_COLOR:-auto}"
 repository=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
@@ -142,12 +142,12 @@ close() {
         return
     fi
     printf '\n*** %s: all %d sections ok in %s' "$script" "$sections_done" "$(elapsed_since 0)"
-    printf '%s\n' "${skipped:+, SKIPPED: $skipped}"
+    printf '%s\n' "${skipped:+, SKIPPED: $skipped}${left_out:+. Left out: $left_out}"
 }
 
 # Sets LEASE_TEST_PROGRAMS to the directory of the programs under test, and builds them unless it was set already.
 build_programs() {
     [[ -z ${LEASE_TEST_PROGRAMS:-} ]] || return 0
-    (cd "$repository" && cargo build --quiet --locked --package={lease-store,fence-client,reward-ledger,faults,scenario-driver})
+    (cd "$repository" && cargo build --quiet --locked --profile test --package={lease-store,fence-client,reward-ledger,faults,scenario-driver})
     export LEASE_TEST_PROGRAMS=$(cd "$repository" && cd "${CARGO_TARGET_DIR:-target}/debug" && pwd)
 }

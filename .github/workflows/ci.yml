@@ -54,9 +54,8 @@ jobs:
             ~/.npm
           key: tools-${{ matrix.suite }}-${{ hashFiles('scripts/**', '**/pom.xml', '**/package-lock.json') }}
           restore-keys: tools-${{ matrix.suite }}-
-      # scripts/test gets Redis 8 and PostgreSQL 18 with it.
-      - if: matrix.suite == 'server' || matrix.suite == 'ledger' || matrix.suite == 'mysql' || matrix.suite == 'timed'
-        uses: mamba-org/setup-micromamba@v2
+      # scripts/test gets cargo-nextest, Redis 8, PostgreSQL 18 and MySQL with it.
+      - uses: mamba-org/setup-micromamba@v2
       # As root, to install packages and to mount a small disk. Maven ignores HOME, so it is told where its cache is.
       - run: >-
           sudo env "PATH=$PATH" "HOME=$HOME" "MAVEN_OPTS=-Dmaven.repo.local=$HOME/.m2/repository" CI=true

@@ -2,30 +2,24 @@
 # Runs the Rust examples, and checks the project's pages in a browser.
 
 # Each must finish within EXAMPLE_SECONDS_MAX. tests/tidy compares the lists with examples/.
-EXAMPLES=(duplicate_reward embedded_store first_reward guarded_worker item_trade protection_ladder)
+EXAMPLES=(duplicate_reward embedded_store guarded_worker item_trade)
+# The suite browser runs this one, and the suite timed checks its table.
+LADDER=protection_ladder
 # Examples that serve until they are stopped.
 SERVERS=(item_server payment_gateway shop)
 EXAMPLE_SECONDS_MAX=120
 PAGES=target/pages
 
 run_examples() {
-    local name arguments
-    doc_tests
-    cargo build "${WORKSPACE[@]}" --examples
-    mkdir -p "$PAGES"
+    local name
     for name in "${EXAMPLES[@]}"; do
-        printf '\n>>> cargo run --example %s\n' "$name"
-        if [[ $name == first_reward ]]; then
-            first_reward
-            continue
-        fi
-        arguments=()
-        [[ $name != protection_ladder ]] || arguments=(--html "$PAGES/ladder.html")
-        bounded "$LEASE_TEST_PROGRAMS/examples/$name" ${arguments[@]+"${arguments[@]}"}
+        printf '\n>>> cargo run -p examples --example %s\n' "$name"
+        bounded "$LEASE_TEST_PROGRAMS/examples/$name"
     done
+    printf '\n>>> cargo run -p first_reward\n'
+    first_reward
     shop
-    pages
-    printf '\n%d examples ran, and %d servers were built\n' "${#EXAMPLES[@]}" "${#SERVERS[@]}"
+    printf '\n%d examples ran, and %d servers were built\n' "$((${#EXAMPLES[@]} + 1))" "${#SERVERS[@]}"
 }
 
 # The second run finds the data of the first.
@@ -33,7 +27,7 @@ first_reward() (
     data=$(mktemp -d)
     trap 'rm -rf "$data"' EXIT
     for _ in 1 2; do
-        bounded env -C "$data" "$LEASE_TEST_PROGRAMS/examples/first_reward" >"$data/printed"
+        bounded env -C "$data" "$LEASE_TEST_PROGRAMS/first_reward" >"$data/printed"
         printf '%s\n' "refused: worker A's lease is stale" "balance: 500 gold" | diff - "$data/printed"
     done
 )
@@ -45,10 +39,14 @@ shop() {
 }
 
 # The page that protection_ladder writes and a node's dashboard, in a browser: narrow and wide, light and dark.
-pages() {
+run_browser() {
     need chromium chromium "the pages are tested in a browser" || return 0
     need python3 python3 "it drives the browser" || return 0
+    need_postgres "the protection ladder runs on it" || true
+    need redis-server redis-server "the protection ladder runs on it" || true
+    mkdir -p "$PAGES"
     printf '\n>>> the page of protection_ladder, in chromium\n'
+    bounded "$LEASE_TEST_PROGRAMS/examples/$LADDER" --html "$PAGES/ladder.html"
     bounded python3 tests/browser/ladder.py "$PAGES/ladder.html" "$PAGES"
     printf '\n>>> the dashboard of a node, in chromium\n'
     bounded python3 -B tests/browser/dashboard.py "$PAGES"

@@ -11,6 +11,7 @@ postgres_18_path=
 # Debian has only MariaDB.
 MYSQL_VERSION=8.4.2
 mysql_path=
+NEXTEST_VERSION=0.9.132
 
 # conda_programs HOME PACKAGE PROGRAM..: succeeds if HOME/path has the programs, now or after installing from conda-forge.
 conda_programs() {
@@ -24,14 +25,29 @@ conda_programs() {
     mkdir "$home/path" && ln -s "${programs[@]/#/../bin/}" "$home/path/"
 }
 
+# Puts cargo-nextest on the path. It comes from conda-forge if micromamba is there, and is otherwise built once.
+need_nextest() {
+    [[ $(cargo nextest --version 2>/dev/null) != "cargo-nextest $NEXTEST_VERSION"* ]] || return 0
+    local home="${XDG_CACHE_HOME:-$HOME/.cache}/lease-store/cargo-nextest-$NEXTEST_VERSION"
+    if ! conda_programs "$home" "cargo-nextest=$NEXTEST_VERSION" cargo-nextest; then
+        echo "building cargo-nextest $NEXTEST_VERSION, once for this machine"
+        env -u CARGO_TARGET_DIR cargo install --quiet --locked cargo-nextest --version "$NEXTEST_VERSION" --root "$home" \
+            --no-default-features --features default-no-update --profile dev --config profile.dev.debug=false
+        ln -sfn bin "$home/path"
+    fi
+    PATH=$home/path:$PATH
+}
+
 # Provides Redis 8 in the user's cache if micromamba is there. Otherwise the tests use the system's Redis.
 need_redis_8() {
     need redis-server redis-server "replies are compared with Redis's" || true
     local home="${XDG_CACHE_HOME:-$HOME/.cache}/lease-store/redis-$REDIS_VERSION"
     if conda_programs "$home" "redis-server=$REDIS_VERSION" redis-server; then redis_path=$home/path:; fi
-    [[ $(PATH=$redis_path$PATH redis-server --version 2>/dev/null) == *" v=8."* ]] ||
+    [[ $(with_redis_8 redis-server --version 2>/dev/null) == *" v=8."* ]] ||
         skip "the comparison with Redis 8" "it needs micromamba or Redis 8; with Redis 7, the commands that changed are left out"
 }
+
+with_redis_8() { PATH=$redis_path$PATH "$@"; }
 
 need_postgres_18() {
     local cache=${XDG_CACHE_HOME:-$HOME/.cache}

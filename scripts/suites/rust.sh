@@ -1,21 +1,34 @@
 # shellcheck shell=bash
-# Builds the Rust tests, assigns each to a suite by the rules in tests/suites.txt, and runs those of one suite.
+# Builds and runs the Rust tests.
 
-RULES=tests/suites.txt
 # The named suites build with these options, so that none recompiles a dependency with other features.
-WORKSPACE=(--locked --workspace --all-features)
-# The default run builds only the published packages, and omits the feature sqlx, whose tests are in the suite ledger.
+WORKSPACE=(--locked --profile test --workspace --all-features)
+# The default run builds only the published packages, and omits the feature sqlx.
 PRODUCTS=(
-    --locked
+    --locked --profile test
     --package={lease-core,lease-process,lease-tls,lease-store,fence-client,reward-ledger}
     --features={lease-store/test-util,reward-ledger/test-store,reward-ledger/test-util}
 )
-# The path of the inventory, once the tests are built.
-inventory=
+CORE_TARGETS=(--lib --bins --test={keepalive,panics,recorded})
+# The default run has the ledger's main job on PostgreSQL, and none of the modules below it.
+CORE_POSTGRES_MODULES=(store::postgres::{checkout,grant,rewards,spend,takeover,wallet}_tests::)
+NOT_CORE_MODULES=(
+    timed:: archive:: audit:: outbox:: payout:: store::postgres:: tests::{payment_orders,sql_kit}::
+    store::embedded::sled::{crash,growth,power}_tests::
+)
+# Most tests spend much of their time waiting for processes, leases or disks.
+TEST_THREADS=${RUST_TEST_THREADS:-$(($(getconf _NPROCESSORS_ONLN) * 3))}
+# The list of test binaries, once they are built.
+binaries=
 
 find_programs() {
     LEASE_TEST_PROGRAMS=$(cd "${CARGO_TARGET_DIR:-target}/debug" && pwd)
     export LEASE_TEST_PROGRAMS
+}
+
+choose_seed() {
+    export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-$(seed_of_the_code)}
+    printf 'PROPTEST_RNG_SEED=%s\n' "$PROPTEST_RNG_SEED"
 }
 
 # With a test among the targets, the dependencies get the same features as in build_core_tests.
@@ -24,79 +37,37 @@ build_products() {
     find_programs
 }
 
-build_core_tests() { cargo test --no-run "${PRODUCTS[@]}" --lib --bins --test={keepalive,panics,recorded} "$@"; }
+build_core_tests() { cargo test --no-run "${PRODUCTS[@]}" "${CORE_TARGETS[@]}"; }
 
-assign_core_tests() { write_inventory core-inventory.tsv core build_core_tests --quiet; }
+core_tests() {
+    local tests=(cargo test --quiet --no-fail-fast "${PRODUCTS[@]}")
+    choose_seed
+    export RUST_TEST_THREADS=$TEST_THREADS
+    "${tests[@]}" "${CORE_TARGETS[@]}" -- "${NOT_CORE_MODULES[@]/#/--skip=}"
+    need_postgres "the ledger is tested on it" || return 0
+    "${tests[@]}" --lib -- --include-ignored --skip=timed:: "${CORE_POSTGRES_MODULES[@]}"
+}
 
-build_rust_tests() { write_inventory test-inventory.tsv "${ALL_SUITES[*]}" cargo build "${WORKSPACE[@]}" --lib --bins --tests; }
-
-# write_inventory FILE SUITES COMMAND..: runs a Cargo command that builds all tests of the space-separated suites.
-# The file gets a line for each test, with tabs between its suite, package directory, binary and name.
-write_inventory() {
-    local messages
-    messages=$("${@:3}" --message-format json-render-diagnostics)
+build_rust_tests() {
+    cargo build "${WORKSPACE[@]}" --lib --bins --tests --examples
     find_programs
-    inventory=${LEASE_TEST_PROGRAMS%/*}/$1
-    test_binaries <<<"$messages" | sort | list_tests |
-        awk -v suites="${ALL_SUITES[*]}" -v built="$2" -f scripts/suites/assign.awk "$RULES" FS='\t' - >"$inventory.$$"
-    # Another run in this tree must never read a partial inventory.
-    mv "$inventory.$$" "$inventory"
-    printf 'each of the %d Rust tests belongs to a suite\n' "$(wc -l <"$inventory")"
+    need_nextest
+    # With this list, nextest does not wait for the lock of a build that runs in the background.
+    binaries=${LEASE_TEST_PROGRAMS%/*}/test-binaries.json
+    cargo nextest list --locked --workspace --all-features --list-type binaries-only --message-format json >"$binaries"
 }
 
-# Reads Cargo's messages, and prints the package directory and the path of each test binary.
-test_binaries() {
-    local package='"manifest_path":"([^"]*)/Cargo.toml"'
-    local is_test='"profile":\{[^}]*"test":true'
-    local binary='"executable":"([^"]*)"'
-    sed -n -E "s|.*$package.*$is_test.*$binary.*|\1\t\2|p"
-}
-
-list_tests() {
-    local package binary line
-    while IFS=$'\t' read -r package binary; do
-        "$binary" --list --format terse </dev/null | while read -r line; do
-            printf '%s\t%s\t%s\n' "$package" "$binary" "${line%: test}"
-        done
-    done
-}
-
-# rust_tests SUITE [OPTION..]: runs all of the suite's tests even if one fails. The options go to the test harness.
+# rust_tests PROFILE [OPTION..]: runs the tests of a profile in .config/nextest.toml.
 rust_tests() {
-    local suite=$1 log=${inventory%/*}/tests-$1.log package binary names code=0
-    shift
-    [[ -n $(tests_of "$suite") ]] || return 0
-    export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-$(seed_of_the_code)}
-    export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(($(getconf _NPROCESSORS_ONLN) * 2))}
-    printf 'PROPTEST_RNG_SEED=%s\n' "$PROPTEST_RNG_SEED" | tee "$log"
-    while IFS=$'\t' read -r package binary; do
-        mapfile -t names < <(tests_of "$suite" | grep -F "$binary"$'\t' | cut -f 3)
-        printf '\n>>> %s, in %s\n' "${binary##*/}" "${package##*/}"
-        (cd "$package" && "$binary" "$@" --exact "${names[@]}") </dev/null 2>&1 | tee -a "$log" || code=$?
-    done < <(tests_of "$suite" | cut -f 1,2 | uniq)
-    report_skipped_tests "$log"
-    if ((code != 0)); then
-        printf '\nFailures, from %s:\n' "$log"
-        grep '^test .* FAILED$' "$log" || echo "a test binary exited with $code"
+    local run=(cargo nextest run --binaries-metadata "$binaries" --profile "$@") code=0
+    choose_seed
+    if need_postgres "without it, the Rust tests that need any outside program are left out"; then
+        run=("$LEASE_TEST_PROGRAMS/with-postgres" "${run[@]}" --run-ignored all)
     fi
+    "${run[@]}" </dev/null || code=$?
+    report_skipped_tests "target/nextest/$1/junit.xml"
     return "$code"
 }
-
-# rerun_rust_tests NAME MODULE..: runs the modules' tests again, except the timed ones. NAME names the log.
-rerun_rust_tests() {
-    local name=$1 all=$inventory module code=0
-    local inventory=$all.$name.$$
-    for module in "${@:2}"; do
-        grep -F $'\t'"$module::" "$all" || { echo "error: $module has no tests" >&2; exit 1; }
-    done | awk -v name="$name" 'BEGIN { FS = OFS = "\t" } $1 != "timed" { $1 = name; print }' >"$inventory"
-    rust_tests "$name" || code=$?
-    rm "$inventory"
-    return "$code"
-}
-
-doc_tests() { cargo test "${WORKSPACE[@]}" --no-fail-fast --doc; }
-
-tests_of() { sed -n "s/^$1\t//p" "$inventory"; }
 
 # Tests report their own skips. The closing line names each reason once, because one reason can cover a hundred tests.
 report_skipped_tests() {

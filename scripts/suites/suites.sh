@@ -1,33 +1,63 @@
 # shellcheck shell=bash
-# Defines the suites. A suite NAME has up to three parts, which run in this order:
-#
-#   prepare_NAME       installs the outside programs that its Rust tests use
-#   its Rust tests     tests/suites.txt selects them
-#   run_NAME           its other checks, which install their own tools
+# Defines the suites. The function run_NAME runs the suite NAME, and installs the programs that it needs. A suite that
+# runs in the background installs them in prepare_NAME instead. examples.sh defines run_examples and run_browser.
+
+prepare_lint() {
+    need shellcheck shellcheck "it checks the shell scripts" || true
+}
 
 run_lint() {
-    need shellcheck shellcheck "it checks the shell scripts" || true
     scripts/suites/check-reachable
     scripts/verify --quick
+}
+
+# The suite clients lints the clients themselves, and their tests.
+run_tools() {
     need_targets lint
-    if [[ ${LEASE_TEST_INSTALL:-} != no ]] && need_node "it checks benches/whole-job"; then
-        benches/whole-job/build --lint
-    fi
+    scripts/clients --lint
+    need_node "it runs ESLint" && need_python "it runs mypy" || return 0
+    benches/whole-job/build --lint
+    tests/clients/lint
 }
 
-prepare_core() {
-    need_postgres "the ledger is tested on it" || true
+need_programs_of_rust_tests() {
+    need_redis_8
+    need promtool prometheus "it tests the alert rules" || true
+    need curl curl "the documented recipes use it" || true
+    need openssl openssl "the documented TLS procedures use it" || true
+    need mariadbd mariadb-server "the SQL kit is tested on MariaDB" || true
+    need_targets
+    need_pgbouncer
 }
 
-run_clients() {
-    scripts/fence-clients --only tests node java
-    workers
+run_rust() {
+    need_programs_of_rust_tests
+    with_redis_8 rust_tests rust --test-threads "$TEST_THREADS"
+}
+
+run_timed() {
+    need_programs_of_rust_tests
+    with_redis_8 rust_tests timed
+}
+
+run_doctests() {
+    cargo test "${WORKSPACE[@]}" --no-fail-fast --doc
 }
 
 # The part of the suite clients that the default run includes.
 main_job() {
     scripts/fence-clients --only main node java
     workers --main
+}
+
+run_clients() {
+    scripts/fence-clients --only library node java
+    workers --pg
+}
+
+run_drivers() {
+    scripts/fence-clients --only tests node java
+    workers
 }
 
 workers() {
@@ -37,37 +67,22 @@ workers() {
     examples/workers/run "$@"
 }
 
-prepare_server() {
-    need_redis_8
-    need promtool prometheus "it tests the alert rules" || true
-}
-
-prepare_ledger() {
-    prepare_cluster
-    need mariadbd mariadb-server "the SQL kit is tested on MariaDB" || true
+run_scenarios() {
+    scripts/fence-clients --only scenarios
 }
 
 run_ledger() {
     scripts/ledger
+}
+
+run_postgres-18() {
     need_postgres_18 || return 0
-    printf '\n>>> the SQL functions on PostgreSQL 18\n'
-    with_postgres_18 rerun_rust_tests postgres-18 store::postgres::{takeover,application,job,wallet,grant,spend,guard,checkout,differential}_tests
+    need_pgbouncer
+    with_postgres_18 rust_tests postgres-18 --test-threads "$TEST_THREADS"
 }
 
 run_mysql() {
     if need_mysql; then with_mysql tests/mysql/run; fi
-}
-
-prepare_cluster() {
-    prepare_core
-    need curl curl "the documented recipes use it" || true
-    need openssl openssl "the documented TLS procedures use it" || true
-    need_targets
-    need_pgbouncer
-}
-
-run_cluster() {
-    scripts/fence-clients --only scenarios
 }
 
 run_libraries() {
@@ -77,28 +92,27 @@ run_libraries() {
     fi
 }
 
-prepare_examples() {
-    prepare_core
-    need redis-server redis-server "the examples reproduce the race on it" || true
-}
-
-# examples.sh defines run_examples.
-
-# One round of every fault, then the negative controls.
-run_nemesis() {
+can_run_nemesis() {
     if [[ $(uname) != Linux ]]; then
         skip "the nemesis" "it needs Linux"
-        return
+        return 1
     fi
-    if ! need_postgres "the nemesis runs a ledger on it"; then
-        skip "the nemesis" "it needs PostgreSQL"
-        return
-    fi
-    local run=("$LEASE_TEST_PROGRAMS/nemesis" --minutes 0) control said
-    "${run[@]}"
+    need_postgres "the nemesis runs a ledger on it" && return
+    skip "the nemesis" "it needs PostgreSQL"
+    return 1
+}
+
+# One round of every fault.
+run_nemesis() {
+    if can_run_nemesis; then "$LEASE_TEST_PROGRAMS/nemesis" --minutes 0; fi
+}
+
+run_controls() {
+    can_run_nemesis || return 0
+    local control said
     for control in fencing:F1 sync:C2 idempotency:C5 token-floor:K8; do
         printf '\n>>> without %s, %s must be violated\n' "${control%:*}" "${control#*:}"
-        if said=$("${run[@]}" --without "${control%:*}" --logs target/nemesis/controls) ||
+        if said=$("$LEASE_TEST_PROGRAMS/nemesis" --minutes 0 --without "${control%:*}" --logs target/nemesis/controls) ||
             ! grep -m 1 "^violation of ${control#*:} " <<<"$said"; then
             printf '%s\n' "$said"
             return 1
@@ -112,7 +126,7 @@ run_simulation() {
     local count=13 first seeds
     first=$(($(seed_of_the_code) * count))
     seeds=${SIMULATED_SEEDS:-$first..$((first + count))}
-    printf '\n>>> cargo run -p tests --bin sim -- --seeds %s\n' "$seeds"
+    printf '\n>>> cargo run -p tests -F harness --bin sim -- --seeds %s\n' "$seeds"
     "$LEASE_TEST_PROGRAMS/sim" --seeds "$seeds"
 }
 
@@ -124,12 +138,8 @@ run_verify() {
     scripts/verify --slow
 }
 
-prepare_timed() {
-    prepare_examples
-}
-
 # Takeovers from paused worker processes, on the system's PostgreSQL and on 18.
-run_timed() {
+run_takeovers() {
     local why="the takeover tests need it" pgbouncer
     need setpriv util-linux "$why" && need_node "$why" && need_postgres "$why" || return 0
     need_pgbouncer

@@ -75,9 +75,11 @@ fn array<'a>(script: &'a str, name: &str) -> Vec<&'a str> {
 fn the_readme_leads_a_newcomer_in() {
     let text = must_read("README.md");
     let commands = [
+        "cargo run -p first_reward",
         "cargo run --release",
-        "cargo run --release --example duplicate_reward",
+        "cargo run -p examples --example duplicate_reward",
         "./scripts/test",
+        "./scripts/test --ci",
     ];
     let missing = commands.iter().filter(|command| !text.contains(**command));
     let findings = missing
@@ -91,9 +93,26 @@ fn the_readme_leads_a_newcomer_in() {
 
 #[test]
 fn the_readme_shows_the_example_that_it_runs() {
-    let example = must_read("examples/first_reward.rs");
+    let example = must_read("examples/first_reward/src/main.rs");
     let (_, program) = example.split_once("\nuse ").unwrap();
     assert!(must_read("README.md").contains(&format!("```rust\nuse {program}```")));
+}
+
+#[test]
+fn the_rust_guide_shows_the_dependencies_of_the_readmes_program() {
+    let features = |manifest: &str| {
+        let manifest: toml::Table = manifest.parse().unwrap();
+        let dependencies = manifest["dependencies"].as_table().unwrap().iter();
+        let features = dependencies.map(|(name, entry)| (name.clone(), entry.get("features").cloned()));
+        features.collect::<Vec<_>>()
+    };
+    let guide = must_read("docs/start/rust.md");
+    let (_, rest) = guide.split_once("```toml\n").unwrap();
+    let (shown, _) = rest.split_once("```").unwrap();
+    assert_eq!(
+        features(shown),
+        features(&must_read("examples/first_reward/Cargo.toml"))
+    );
 }
 
 #[test]
@@ -117,6 +136,7 @@ fn every_example_is_run_or_said_to_be_a_server() {
     let listed: BTreeSet<&str> = array(&script, "EXAMPLES")
         .into_iter()
         .chain(array(&script, "SERVERS"))
+        .chain(script.lines().filter_map(|line| line.strip_prefix("LADDER=")))
         .collect();
     let examples = METADATA
         .targets("example")
@@ -124,7 +144,7 @@ fn every_example_is_run_or_said_to_be_a_server() {
     let there: BTreeSet<&str> = examples.map(|(_, target)| target.name.as_str()).collect();
     assert_eq!(
         listed, there,
-        "left: EXAMPLES and SERVERS of scripts/suites/examples.sh; right: the targets of examples/"
+        "left: EXAMPLES, SERVERS and LADDER of scripts/suites/examples.sh; right: the targets of examples/"
     );
 }
 
@@ -144,7 +164,7 @@ mod samples {
     #[test]
     fn what_a_command_asks_for_is_seen() {
         let wanted =
-            asked("Run `cargo run --release --example no_such_example`, or `./scripts/no_such_script`.");
+            asked("Run `cargo run -p examples --example no_such_example`, or `./scripts/no_such_script`.");
         assert_eq!(
             wanted,
             [

@@ -1,26 +1,25 @@
 //! Free loopback ports for servers that restart on the same address.
 
+use std::fs::File;
+use std::io;
 use std::net::{SocketAddr, TcpListener};
-use std::sync::atomic::{AtomicU16, Ordering};
+use std::os::unix::fs::FileExt as _;
 
 /// Below the ephemeral range, so that no outgoing connection takes a node's port while the node is down.
 const PORT_MIN: u16 = 10_000;
 const PORTS: u16 = 22_000;
 
-/// An address of loopback that is free, and was given to nobody else in this process.
+/// A free loopback address that no other test was given.
 #[must_use]
 pub fn free_address() -> SocketAddr {
     SocketAddr::from(([127, 0, 0, 1], free_ports(1)))
 }
 
-/// The first of so many ports of loopback in a row that are free, and were given to nobody else in this process.
+/// The first of `count` consecutive free loopback ports that no other test was given.
+#[must_use]
 pub fn free_ports(count: u16) -> u16 {
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-    // Another run at the same time begins elsewhere.
-    let start = u16::try_from(u64::from(std::process::id()) * 97 % u64::from(PORTS)).unwrap_or_default();
     for _ in 0..PORTS {
-        // One modulus for all counts, or rows would overlap after the wrap. A row may reach a little past the end.
-        let offset = start.wrapping_add(NEXT.fetch_add(count, Ordering::Relaxed)) % PORTS;
+        let offset = advance(count).unwrap_or_else(|error| panic!("harness: the port counter: {error}"));
         let first = PORT_MIN + offset;
         let is_free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
         if (first..first + count).all(is_free) {
@@ -28,4 +27,19 @@ pub fn free_ports(count: u16) -> u16 {
         }
     }
     panic!("harness: no {count} ports in a row are free");
+}
+
+/// Advances the counter that all of this user's test processes share, and returns its previous value.
+fn advance(count: u16) -> io::Result<u16> {
+    let name = format!("lease-store-ports-{}", rustix::process::getuid().as_raw());
+    let mut options = File::options();
+    options.read(true).write(true).create(true).truncate(false);
+    let file = options.open(std::env::temp_dir().join(name))?;
+    file.lock()?;
+    // A new file is empty, which counts as zero.
+    let mut bytes = [0; 2];
+    file.read_at(&mut bytes, 0)?;
+    let offset = u16::from_le_bytes(bytes) % PORTS;
+    file.write_all_at(&(offset + count).to_le_bytes(), 0)?;
+    Ok(offset)
 }
