@@ -1,5 +1,5 @@
-//! Ledgers, exports and a PostgreSQL kit written by releases 0.2.0 (`564680c`), 0.3.0 (`6750c7f8`) and 0.4.0 (`17620861`)
-//! open whole.
+//! Ledgers, exports and a PostgreSQL kit written by releases 0.2.0 (`564680c`), 0.3.0 (`6750c7f8`), 0.4.0 (`17620861`)
+//! and 0.5.0 (`71ea69cd`) open whole.
 //!
 //! The `generate` scripts in `tests/data` list their contents. `scripts/compat sql` opens the MariaDB kit's dump.
 
@@ -7,17 +7,22 @@ use std::process::Command;
 
 use reward_ledger::testing::server::execute;
 use serde_json::{Value, json};
+use tempfile::TempDir;
 
 use crate::contradictions::{is_conflict, report};
 use crate::program::{Serving, run};
 use crate::spellings::{claim, is_refused_for, on_each_store, pay, post};
 use crate::{database, done, refused};
 
-const RELEASES: [&str; 3] = ["0.2.0", "0.3.0", "0.4.0"];
+const RELEASES: [&str; 4] = ["0.2.0", "0.3.0", "0.4.0", "0.5.0"];
 /// The export of the ledger that also has the rows of `calls.sql`.
 const WITH_SQL_CALLS: &str = "0.3.0/postgres.jsonl";
 /// The export of the ledger with a wallet function, settings, checkouts and a dead reversal.
 const WITH_WALLET: &str = "0.4.0/postgres.jsonl";
+/// The export of the ledger that also has spends, an opening balance and a guard.
+const WITH_SPENDS: &str = "0.5.0/postgres.jsonl";
+/// The export of the sled ledger that keeps the balances.
+const WITH_BALANCES: &str = "0.5.0/balances.jsonl";
 const KIT: [&str; 3] = [
     include_str!("../../sql/postgres.sql"),
     include_str!("../../sql/postgres_reward.sql"),
@@ -120,12 +125,13 @@ fn assert_rows_are_enforced(store: &str, export: &str) {
     let summary = match export {
         WITH_SQL_CALLS => "10 claims of 4 players, 3 reversals, 7 deliveries open",
         WITH_WALLET => "9 claims of 5 players, 4 reversals, 0 deliveries open, 1 dead",
+        WITH_SPENDS => "15 claims of 7 players, 6 reversals, 0 deliveries open, 1 dead",
         _ => "5 claims of 3 players, 2 reversals",
     };
     done(&run(store, &["audit"]), summary);
     let service = Serving::start(store);
     assert_claims_are_enforced(&service);
-    if export == WITH_WALLET {
+    if [WITH_WALLET, WITH_SPENDS].contains(&export) {
         assert_wallet_rows_are_kept(&format!("http://{}", service.address));
     } else {
         assert_eq!(claim(&service, 42, "new").0, 201);
@@ -133,17 +139,47 @@ fn assert_rows_are_enforced(store: &str, export: &str) {
     assert_payments_are_enforced(&service);
 }
 
+/// Returns the directory of a sled ledger, and its URL.
+fn unpack(archive: &str) -> (TempDir, String) {
+    let dir = tempfile::tempdir().unwrap();
+    let mut tar = Command::new("tar");
+    tar.arg("-xzf").arg(fixture(archive));
+    assert!(tar.current_dir(&dir).status().unwrap().success());
+    let store = format!("sled:{}", dir.path().display());
+    (dir, store)
+}
+
 #[test]
 fn a_sled_ledger_opens_whole() {
     for release in RELEASES {
-        let dir = tempfile::tempdir().unwrap();
-        let mut unpack = Command::new("tar");
-        unpack.arg("-xzf").arg(fixture(&format!("{release}/sled.tar.gz")));
-        assert!(unpack.current_dir(&dir).status().unwrap().success());
-        let store = format!("sled:{}", dir.path().display());
+        let (_dir, store) = unpack(&format!("{release}/sled.tar.gz"));
         let export = format!("{release}/sled.jsonl");
         assert_same_export(&store, &export);
         assert_rows_are_enforced(&store, &export);
+    }
+}
+
+#[test]
+fn a_sled_ledger_keeps_its_balances() {
+    let (dir, opened) = unpack("0.5.0/balances.tar.gz");
+    assert_same_export(&opened, WITH_BALANCES);
+    let imported = format!("sled:{}", dir.path().join("imported").display());
+    done(
+        &run(&imported, &["import", "--from", &fixture(WITH_BALANCES)]),
+        "rows imported",
+    );
+    for store in [opened, imported] {
+        done(&run(&store, &["audit"]), "the wallet was checked");
+        let service = Serving::start(&store);
+        let spend = |event: &str| {
+            let body = json!({
+                "resource": "lock:46", "fence_token": "7", "player_id": "46", "reward_event_id": event,
+                "cost": {"gold": 100}, "items": {"sword": 1},
+            });
+            post(&service, "/v1/spends", &body).1
+        };
+        assert_eq!(spend("shop:1")["outcome"], "replayed");
+        assert_eq!(spend("shop:3")["balances"], json!({"gold": "300", "sword": "2"}));
     }
 }
 
@@ -229,6 +265,25 @@ async fn a_database_with_a_wallet_opens_whole() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_database_with_spends_and_a_guard_opens_whole() {
+    let store = upgraded_database("0.5.0").await;
+    assert_rows_are_enforced(&store, WITH_SPENDS);
+    for (event, outcome) in [("shop:1", "replayed"), ("shop:3", "applied")] {
+        let spend = format!(
+            r#"SELECT outcome FROM ledger_spend(46, '{event}', '{{"gold": 100}}', '{{"sword": 1}}', 'lock:46', 7)"#
+        );
+        assert_eq!(execute(&store, &spend).await.unwrap(), [outcome]);
+    }
+    let stray = execute(&store, "UPDATE wallet SET balance = 9").await;
+    assert!(format!("{stray:?}").contains("only the ledger may write"));
+    let gold = "SELECT balance FROM wallet WHERE player IN ('46', '47') AND item = 'gold' ORDER BY player";
+    assert_eq!(execute(&store, gold).await.unwrap(), ["300", "70"]);
+    let differing = execute(&store, "SELECT player FROM ledger_audit_wallet('wallet')").await;
+    assert_eq!(differing.unwrap(), ["45"]);
+}
+
+#[tokio::test]
 async fn exports_import_into_each_store() {
     for export in [
         "0.2.0/sled.jsonl",
@@ -237,6 +292,8 @@ async fn exports_import_into_each_store() {
         WITH_SQL_CALLS,
         "0.4.0/sled.jsonl",
         WITH_WALLET,
+        "0.5.0/sled.jsonl",
+        WITH_SPENDS,
     ] {
         on_each_store(|store| {
             done(
