@@ -1,19 +1,8 @@
-# Prints every function of an up-to-date ledger: the sources, and the released definitions that have been removed from them.
-# An upgrade keeps those for the calls in flight, and a new ledger gets them so that both have the same catalog.
+# Prints the statements of the ledger's functions, and expands the macros that sql/functions/prologue.sql describes.
 #
-# Usage: awk -f ledger-functions.awk MIGRATION.. is_source=1 SOURCE..      with the migrations in their order
-#
-# It expands the macros that sql/functions/prologue.sql describes.
+# Usage: awk -f ledger-functions.awk SOURCE..
 
-FNR == 1 && FILENAME ~ /epilogue/ {
-    print_retired()
-}
-
-/^(CREATE (OR REPLACE )?FUNCTION|DO) / && statement == "" {
-    name = $0
-    sub(/^CREATE (OR REPLACE )?FUNCTION /, "", name)
-    sub(/\(.*/, "", name)
-    is_function = $1 == "CREATE"
+/^(CREATE OR REPLACE FUNCTION|DO) / {
     in_statement = 1
 }
 
@@ -25,12 +14,16 @@ in_statement && match($0, /@ENTER_SCHEMA_OF\([a-z_]+\)@/) {
 
 in_statement {
     statement = statement $0 "\n"
-    if (/\$\$;$/) finish_statement()
+    if (/\$\$;$/) {
+        print_overloads(statement)
+        statement = ""
+        in_statement = 0
+    }
     next
 }
 
-is_source && !/^(--|$)/ {
-    printf "%s:%d: expected a function or a DO block\n", FILENAME, FNR >"/dev/stderr"
+!/^(--|$)/ {
+    printf "%s:%d: expected CREATE OR REPLACE FUNCTION or a DO block\n", FILENAME, FNR >"/dev/stderr"
     exit 1
 }
 
@@ -45,25 +38,4 @@ function print_overloads(definition,    before, after, parts, types, count, i) {
     split(substr(definition, RSTART, RLENGTH), parts, /[()]/)
     count = split(parts[2], types, /, /)
     for (i = 1; i <= count; i++) print_overloads(before types[i] after)
-}
-
-function print_retired(    i) {
-    for (i = 1; i <= released_count; i++) {
-        if (released_names[i] in released) printf "%s", released[released_names[i]]
-    }
-}
-
-function finish_statement() {
-    if (is_source) {
-        print_overloads(statement)
-        delete released[name]
-    } else if (is_function) {
-        if (!(name in released)) released_names[++released_count] = name
-        # Only the latest migration that defines a name counts. It may define several overloads.
-        if (released_in[name] != FILENAME) released[name] = ""
-        released[name] = released[name] "\n" statement
-        released_in[name] = FILENAME
-    }
-    statement = ""
-    in_statement = 0
 }

@@ -1,18 +1,19 @@
 // Completes the compiler's output: embeds the ledger's SQL, and builds the entry point for bundlers.
-import { copyFileSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { execFileSync } from "node:child_process";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createRequire, isBuiltin } from "node:module";
 
 import { build } from "esbuild";
 
-const SQL = "../../reward-ledger/sql";
-
 /** Writes the module that src/ledger/sql.d.ts declares. */
 function embedSql() {
-    const lines = Object.entries({ INSTALLER: "schema.sql", FIND_LEDGER: "find_ledger.sql" }).map(
-        ([name, file]) => `exports.${name} = ${JSON.stringify(readFileSync(`${SQL}/${file}`, "utf8"))};\n`,
+    const installer = execFileSync("bash", ["../../scripts/ledger-schema"], { encoding: "utf8", maxBuffer: Infinity });
+    const findLedger = readFileSync("../../reward-ledger/sql/find_ledger.sql", "utf8");
+    const lines = Object.entries({ INSTALLER: installer, FIND_LEDGER: findLedger }).map(
+        ([name, sql]) => `exports.${name} = ${JSON.stringify(sql)};\n`,
     );
     writeFileSync("dist/src/ledger/sql.js", lines.join(""));
-    copyFileSync(`${SQL}/schema.sql`, "dist/src/ledger/schema.sql");
+    writeFileSync("dist/src/ledger/schema.sql", installer);
 }
 
 /**

@@ -407,7 +407,7 @@ CREATE TABLE reward_setting (
     value text NOT NULL
 );
 
--- The installer puts the newest migration of sql/functions here.
+-- The installer puts functions.sql here.
 @FUNCTIONS@
 
 CREATE UNIQUE INDEX reward_claim_spelled_once ON reward_claim (reward_claim_key(player_id, reward_event_id, event_key))

@@ -1,13 +1,20 @@
 -- Lists a ledger's own tables, sequences, types and functions, each with the migration that introduced it.
 --
--- The parameters are the schema, and the texts of all migrations in order. An application may share the schema and overload
--- a name, so a function must also have the parameter names of a definition.
-WITH definitions AS MATERIALIZED (
-    SELECT version::integer, header[1] AS kind, header[2] AS name,
+-- The parameters are the schema, the texts of all migrations in order, and functions.sql, whose objects the migrations only
+-- name. An application may share the schema and overload a name, so a function must also have the parameter names of a
+-- definition.
+WITH migrations AS (
+    SELECT source, version::integer FROM unnest($2::text[]) WITH ORDINALITY AS migration (source, version)
+), additions AS MATERIALIZED (
+    SELECT substr(line, length('-- Adds ') + 1) AS name, version
+    FROM migrations, unnest(string_to_array(source, E'\n')) line WHERE starts_with(line, '-- Adds ')
+), definitions AS MATERIALIZED (
+    SELECT coalesce(file.version, (SELECT version FROM additions WHERE name = header[2])) AS version,
+        header[1] AS kind, header[2] AS name,
         ARRAY(SELECT parameter[1]
             FROM regexp_matches(split_part(statement, 'LANGUAGE ', 1), '[(,]\s*(?:[A-Z]+ )?"?([a-z]\w*)"? ', 'g') parameter
             WHERE header[1] = 'FUNCTION') AS parameters
-    FROM unnest($2::text[]) WITH ORDINALITY AS migration (source, version),
+    FROM (TABLE migrations UNION ALL SELECT $3::text, NULL) file,
         unnest(string_to_array(E'\n' || source, E'\nCREATE ')) statement,
         regexp_match(left(statement, 100), '^(?:OR REPLACE )?([A-Z]+) (?:IF NOT EXISTS )?(\w+)') header
     UNION ALL

@@ -26,18 +26,29 @@ test_privileges() {
     diff <(dump new --schema-only) <(dump migrated --schema-only)
     expect "permission denied" sql new --username service --command "TABLE ledger_history"
 
-    createdb granted
-    sql granted --single-transaction --file "$DATA/0.4.0/postgres.sql" \
-        --command "REVOKE ALL ON ALL FUNCTIONS IN SCHEMA public FROM PUBLIC" \
-        --command "GRANT ALL ON public.wallet TO service" \
-        --command "GRANT ALL ON ALL FUNCTIONS IN SCHEMA public TO service" >/dev/null
-    local before
-    before=$(dump granted --schema-only | grep '^GRANT' | sort)
-    expect "is at migration" sql granted --file "$SCHEMA"
-    dump granted --schema-only | sort | comm -13 - <(echo "$before") | diff /dev/null -
-    expect applied sql granted --username service \
-        --command "SELECT outcome FROM ledger_grant(101, 'gift', '{\"gold\": 5}', 'lock:101', 7)"
+    for name in 0.2.0 0.3.0 0.4.0 0.5.0; do upgrade_with_grants "$name"; done
+    for name in 0.4.0 0.5.0; do
+        expect applied sql "granted-$name" --username service \
+            --command "SELECT outcome FROM ledger_grant(101, 'gift', '{\"gold\": 5}', 'lock:101', 7)"
+    done
+    # Version 0.3.0 has none of these functions.
+    sql granted-0.3.0 --command "SELECT DISTINCT has_function_privilege('service', oid, 'EXECUTE') FROM pg_proc
+        WHERE proname ~ '^ledger_(payment_step|payment_report_only|open_payments|due_payments|has_wallet|lock_player)$'" |
+        diff <(echo t) -
     echo "a new ledger has the privileges of a migrated one, and an upgrade keeps the application's"
+}
+
+# upgrade_with_grants RELEASE: upgrades a ledger that only the role `service` can use, and checks that no grant is lost.
+upgrade_with_grants() {
+    local database=granted-$1 before
+    createdb "$database"
+    sql "$database" --single-transaction --file "$DATA/$1/postgres.sql" \
+        --command "REVOKE ALL ON ALL FUNCTIONS IN SCHEMA public FROM PUBLIC" \
+        --command "GRANT ALL ON ALL FUNCTIONS IN SCHEMA public TO service" >/dev/null
+    [[ $1 < 0.4.0 ]] || sql "$database" --command "GRANT ALL ON wallet TO service"
+    before=$(dump "$database" --schema-only | grep '^GRANT' | sort)
+    expect "is at migration" sql "$database" --file "$SCHEMA"
+    dump "$database" --schema-only | sort | comm -13 - <(echo "$before") | diff /dev/null -
 }
 
 # sql_block PAGE HEADING NUMBER: prints that SQL block of the section.

@@ -13,7 +13,8 @@ PLAYER=42 EVENT=s34:rank-1
 build_clients() {
     local npm=(npm --loglevel=error --no-audit --no-fund --prefer-offline) pg
     pg=$(node --print 'const p = require("./tests/node-ledger/package.json"); ({...p.dependencies, ...p.devDependencies}).pg')
-    tar --create --exclude={target,node_modules,dist} clients reward-ledger/sql LICENSE-* | tar --extract --directory "$work"
+    tar --create --exclude={target,node_modules,dist} clients reward-ledger/{sql,migrations} scripts/ledger-schema LICENSE-* |
+        tar --extract --directory "$work"
     (cd "$work/clients/node" && "${npm[@]}" ci && "${npm[@]}" pack --pack-destination "$work") >/dev/null
     "${npm[@]}" install --prefix "$work" "$work"/fence-client-*.tgz "pg@$pg" >/dev/null
     maven -f "$work/clients/java/fence-client/pom.xml" package -Dmaven.{test,javadoc,source}.skip

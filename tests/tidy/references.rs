@@ -9,6 +9,7 @@ const API_PAGE: &str = "docs/reference/ledger-api.md";
 const SQL_PAGE: &str = "docs/reference/ledger-sql.md";
 const OWN_WALLET_PAGE: &str = "docs/ledger/own-wallet.md";
 const COMPATIBILITY_PAGE: &str = "docs/reference/compatibility.md";
+const FUNCTIONS: &str = "reward-ledger/sql/functions.sql";
 const MIGRATIONS: &str = "reward-ledger/migrations/";
 /// Creates the table that records the migrations.
 const MIGRATION_RUNNER: &str = "reward-ledger/sql/installer.sql.in";
@@ -101,7 +102,7 @@ fn the_sql_reference_lists_every_public_function() {
     current.extend(listed(&must_read(OWN_WALLET_PAGE), "## Functions", "###"));
     let older = listed(&must_read(COMPATIBILITY_PAGE), "## Older SQL functions", "###");
     let documented = &current | &older;
-    let mut functions = created(&source(MIGRATIONS), "FUNCTION");
+    let mut functions = created(&must_read(FUNCTIONS), "FUNCTION");
     functions.retain(|name| !name.starts_with("reward_") && !name.starts_with("ledger_internal_"));
     expect_same(SQL_PAGE, &documented, &functions);
 }

@@ -1,11 +1,13 @@
+import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
+import { fileURLToPath } from "node:url";
 
 import type { FencedTransaction, Ledger } from "fence-client";
 import type pg from "pg";
 
 import { CREDIT_WALLET, GOLD, type Reward } from "./reward.js";
 
-const SCHEMA = new URL("../../../../reward-ledger/sql/schema.sql", import.meta.url);
+const PRINT_SCHEMA = fileURLToPath(new URL("../../../../scripts/ledger-schema", import.meta.url));
 
 export const TAKE_OVER = "SELECT ledger.ledger_take_over($1, $2)";
 export const REGISTER_WALLET = `
@@ -14,11 +16,11 @@ export const REGISTER_WALLET = `
         ON CONFLICT (player) DO UPDATE SET gold = wallet.gold + excluded.gold RETURNING gold $$;
     SELECT ledger.ledger_set_wallet('credit')`;
 
-/** Reads the schema from the repository, so that a change to it needs no Rust build. */
-export function ledgerSchema(file: URL | string = SCHEMA): string {
+/** By default, takes the schema from the repository, so that a change to it needs no Rust build. */
+export function ledgerSchema(file?: string): string {
     return `
         SET reward.schema = ledger;
-        ${readFileSync(file, "utf8")}
+        ${file === undefined ? execFileSync(PRINT_SCHEMA, { encoding: "utf8" }) : readFileSync(file, "utf8")}
         GRANT USAGE ON SCHEMA ledger TO worker;
         GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA ledger TO worker`;
 }

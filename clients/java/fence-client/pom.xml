@@ -97,7 +97,7 @@
         <artifactId>maven-resources-plugin</artifactId>
         <executions>
           <execution>
-            <id>ledger-schema</id>
+            <id>find-ledger</id>
             <phase>process-resources</phase>
             <goals>
               <goal>copy-resources</goal>
@@ -109,10 +109,30 @@
                   <directory>../../../reward-ledger/sql</directory>
                   <includes>
                     <include>find_ledger.sql</include>
-                    <include>schema.sql</include>
                   </includes>
                 </resource>
               </resources>
+            </configuration>
+          </execution>
+        </executions>
+      </plugin>
+      <plugin>
+        <groupId>org.codehaus.mojo</groupId>
+        <artifactId>exec-maven-plugin</artifactId>
+        <version>3.5.1</version>
+        <executions>
+          <execution>
+            <id>ledger-schema</id>
+            <phase>process-resources</phase>
+            <goals>
+              <goal>exec</goal>
+            </goals>
+            <configuration>
+              <executable>bash</executable>
+              <arguments>
+                <argument>../../../scripts/ledger-schema</argument>
+              </arguments>
+              <outputFile>${project.build.outputDirectory}/leasestore/ledger/schema.sql</outputFile>
             </configuration>
           </execution>
         </executions>

@@ -1,5 +1,5 @@
 -- What processes of older versions need during a rolling upgrade. Never drop a released function: a call that has waited
--- for the migration would fail.
+-- for the migration would fail. One that nothing else needs goes to compat_retired.sql.
 
 -- 0.2.0 locks the result of this function before a void. The lock that counts now is the one taken here.
 CREATE OR REPLACE FUNCTION reward_void_lock(subject text) RETURNS bigint

@@ -10,6 +10,8 @@ $$;
 DO $$
 DECLARE
     existing oid[] := current_setting('reward.existing_functions');
+    bound    jsonb := current_setting('reward.bound_settings');
+    pair     text[];
     routine  regprocedure;
     grantee  text;
 BEGIN
@@ -34,22 +36,30 @@ BEGIN
         EXECUTE format('GRANT EXECUTE ON FUNCTION %s TO PUBLIC', routine);
     END LOOP;
 
-    -- A role that could call a function can also call the new ones that a client uses with it.
-    FOR routine, grantee IN
-        SELECT DISTINCT added.oid, CASE acl.grantee WHEN 0 THEN 'PUBLIC' ELSE acl.grantee::regrole::text END
-        FROM pg_proc added, pg_proc released, aclexplode(released.proacl) acl
-        WHERE ARRAY[added.oid, released.oid] <@ ARRAY(SELECT reward_public_functions()::oid) AND added.oid <> ALL (existing)
-            AND (added.proname, released.proname) IN (
-                ('ledger_has_wallet', 'ledger_void_source'),
-                ('ledger_due_payments', 'ledger_open_payments'),
-                ('ledger_lock_player', 'ledger_fence'),
-                ('ledger_internal_reversals', 'ledger_internal_void'),
-                ('ledger_owed', 'ledger_internal_void'),
-                ('ledger_owed', 'ledger_get'))
+    -- A role that could call a function can also call the new ones that a client uses with it. Each pair has a new function
+    -- and an older one. They are in the order of their releases, so that a grant carries over several.
+    FOREACH pair SLICE 1 IN ARRAY ARRAY[
+        ['ledger_payment_step', 'ledger_payment_report'],
+        ['ledger_open_payments', 'ledger_payment_report'],
+        ['ledger_payment_report_only', 'ledger_payment_report'],
+        ['ledger_has_wallet', 'ledger_void_source'],
+        ['ledger_due_payments', 'ledger_open_payments'],
+        ['ledger_lock_player', 'ledger_fence'],
+        ['ledger_internal_reversals', 'ledger_internal_void'],
+        ['ledger_owed', 'ledger_internal_void'],
+        ['ledger_owed', 'ledger_get']]
     LOOP
-        EXECUTE format('GRANT EXECUTE ON FUNCTION %s TO %s', routine, grantee);
+        FOR routine, grantee IN
+            SELECT DISTINCT added.oid, CASE acl.grantee WHEN 0 THEN 'PUBLIC' ELSE acl.grantee::regrole::text END
+            FROM pg_proc added, pg_proc released, aclexplode(released.proacl) acl
+            WHERE added.proname = pair[1] AND released.proname = pair[2] AND added.oid <> ALL (existing)
+                AND ARRAY[added.oid, released.oid] <@ ARRAY(SELECT reward_public_functions()::oid)
+        LOOP
+            EXECUTE format('GRANT EXECUTE ON FUNCTION %s TO %s', routine, grantee);
+        END LOOP;
     END LOOP;
 
-    PERFORM reward_bind_wallet(reward_wallet(), reward_wallet_setting('wallet_spends'));
+    PERFORM reward_bind_wallet(
+        coalesce(reward_wallet(), bound ->> 'wallet'), coalesce(reward_wallet_setting('wallet_spends'), bound ->> 'wallet_spends'));
 END
 $$;

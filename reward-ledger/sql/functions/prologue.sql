@@ -19,5 +19,10 @@ BEGIN
     -- Existing functions keep their privileges.
     PERFORM set_config('reward.existing_functions', ARRAY(
         SELECT oid FROM pg_proc WHERE pronamespace = quote_ident(current_schema())::regnamespace)::text, true);
+    -- The definitions unbind the wallet function. In a schema-only copy, no table has its name.
+    PERFORM set_config('reward.bound_settings', '{}', true);
+    IF to_regprocedure('reward_bound_settings()') IS NOT NULL THEN
+        PERFORM set_config('reward.bound_settings', reward_bound_settings()::text, true);
+    END IF;
 END
 $$;

@@ -12,6 +12,8 @@ mod golden_tests;
 #[cfg(any(feature = "sled", feature = "postgres"))]
 mod hook;
 mod inspection;
+#[cfg(any(feature = "postgres", feature = "sqlx"))]
+pub(crate) mod installer;
 mod keys;
 pub(crate) mod outbox_records;
 pub(crate) mod payment_records;

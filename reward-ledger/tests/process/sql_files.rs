@@ -13,6 +13,13 @@ pub(crate) fn read(name: &str) -> String {
     std::fs::read_to_string(path(name)).unwrap()
 }
 
+/// The text of `schema.sql`.
+pub(crate) fn installer() -> String {
+    let output = Command::new(path("../scripts/ledger-schema")).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
 #[test]
 fn released_migrations_and_kits_keep_their_checksums() {
     let frozen = read("sql/frozen.sha256");
@@ -40,9 +47,6 @@ fn migrate_prints_the_schema_file_without_a_store() {
     assert_eq!(command.output().unwrap().status.code(), Some(2));
     let output = command.arg("--print").output().unwrap();
     assert!(output.status.success(), "{output:?}");
-    let is_same = output.stdout == read("sql/schema.sql").as_bytes();
-    assert!(
-        is_same,
-        "run scripts/ledger-sql, and list every migration in migrations.rs"
-    );
+    let is_same = output.stdout == installer().as_bytes();
+    assert!(is_same, "store/installer.rs must list every migration");
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use sqlx::pool::PoolConnection;
-use sqlx::{Executor as _, PgConnection, PgPool, Postgres};
+use sqlx::{AssertSqlSafe, Executor as _, PgConnection, PgPool, Postgres};
 use tokio::sync::{OnceCell, Semaphore};
 
 use super::statements::{classify, fetch, find_schema, not_applied, not_installed};
@@ -12,12 +12,12 @@ use crate::error::Certainty;
 use crate::event_id::RewardEventId;
 use crate::reward_error::RewardError;
 use crate::rewards::backend::{Backend, Call};
+use crate::store::installer::{self, MIGRATIONS};
 use crate::store::sql_calls::{
     self, Arguments, DEFAULT_SCHEMA, Driver, RowsFuture, Subject, failure, retry_blocked,
 };
 use crate::types::{Authority, Bundle, PlayerId, Reason, RewardRecord, RewardResult, VoidResult};
 
-const INSTALLER: &str = include_str!("../../../sql/schema.sql");
 const SELECT_SCHEMA: &str =
     "SELECT set_config('reward.schema', $1, true), set_config('reward.default_schema', $2, true)";
 /// Bounds the wait for a server that has stopped responding.
@@ -84,7 +84,7 @@ impl SqlxLedger {
             .bind(DEFAULT_SCHEMA);
         transaction.execute(select).await.map_err(not_applied)?;
         transaction
-            .execute(sqlx::raw_sql(INSTALLER))
+            .execute(sqlx::raw_sql(AssertSqlSafe(installer::statement(MIGRATIONS))))
             .await
             .map_err(not_installed)?;
         transaction

@@ -6,6 +6,7 @@ use tokio_postgres::Client;
 
 use super::application_tests::{opened, refund, run};
 use super::job_tests::expect;
+use super::migrations::{MIGRATIONS, installer};
 use crate::core::{Judgement, PaymentReport, ReportOutcome};
 use crate::ledger::Ledger;
 use crate::testing::server::connect;
@@ -252,10 +253,7 @@ async fn the_same_order_in_another_schema_does_not_wait() {
     let (url, _, session) = opened().await;
     let other = connect(&url).await.unwrap();
     run(&other, "SET reward.schema = 'other'").await;
-    other
-        .batch_execute(include_str!("../../../sql/schema.sql"))
-        .await
-        .unwrap();
+    other.batch_execute(&installer(MIGRATIONS, None)).await.unwrap();
     run(&other, "SET search_path = other; SET lock_timeout = '5s'").await;
     for connection in [&session, &other] {
         expect(connection, &[("BEGIN", ""), (OLD_START, "started")]).await;

@@ -2,11 +2,12 @@
 
 use super::config::check_schema_name;
 use super::link::{BEGIN_READING, Link};
-use super::migrations::{self, LEDGER_OBJECTS, MIGRATIONS, Migration};
+use super::migrations::{self, MIGRATIONS, Migration};
 use super::objects::{self, RELATIONS};
 use super::trouble::Trouble;
 use super::{OpenPostgresError, PostgresConfig, PostgresStore, grants, origin, schema};
 use crate::error::{Cause, InvalidConfig};
+use crate::store::installer::{FUNCTIONS, LEDGER_OBJECTS};
 
 /// Returns those of the relations `$2` and the functions `$3` that schema `$1` lacks.
 const ABSENT: &str = "SELECT name FROM pg_namespace n, LATERAL ( \
@@ -97,7 +98,9 @@ async fn privilege_defects(link: &Link, schema: &str) -> Result<Vec<String>, Tro
     );
     let sources = Vec::from_iter(MIGRATIONS.iter().map(|migration| migration.text));
     let mut defects = link
-        .select(&misowned, &[&schema, &sources], |row| row.get::<String>())
+        .select(&misowned, &[&schema, &sources, &FUNCTIONS], |row| {
+            row.get::<String>()
+        })
         .await?;
     defects.extend(grants::exposure(link, schema).await?);
     Ok(defects)

@@ -10,60 +10,16 @@ use super::open_error::OpenPostgresError;
 use super::trouble::{Trouble, describe, sql_state};
 use super::{PostgresConfig, schema};
 use crate::error::{Cause, StorageFailure};
+pub(super) use crate::store::installer::{MIGRATIONS, Migration};
 
-/// A step from one shape of the tables to the next. Numbers are never used again, and what was released never changes.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Migration {
-    pub(super) version: i32,
-    pub(super) name: &'static str,
-    pub(super) text: &'static str,
-}
-
-macro_rules! migration {
-    ($version:literal, $name:literal, $file:literal) => {
-        Migration {
-            version: $version,
-            name: $name,
-            text: include_str!(concat!("../../../migrations/", $file)),
-        }
-    };
-}
-
-pub(super) const MIGRATIONS: &[Migration] = &[
-    migration!(1, "claims", "0001_claims.sql"),
-    migration!(2, "outbox heads", "0002_outbox_heads.sql"),
-    migration!(3, "canonical ids", "0003_canonical_ids.sql"),
-    migration!(4, "players and purchases", "0004_players_and_purchases.sql"),
-    migration!(5, "pruned outbox", "0005_pruned_outbox.sql"),
-    migration!(6, "outbox trigger schema", "0006_outbox_trigger_schema.sql"),
-    migration!(7, "claim functions", "0007_claim_functions.sql"),
-    migration!(8, "subject locks", "0008_subject_locks.sql"),
-    migration!(9, "functions", "0009_functions.sql"),
-    migration!(10, "settings", "0010_settings.sql"),
-    migration!(11, "wallet and checkout", "0011_wallet_and_checkout.sql"),
-    migration!(12, "functions", "0012_functions.sql"),
-    migration!(13, "result types", "0013_result_types.sql"),
-    migration!(14, "functions", "0014_functions.sql"),
-];
-
-/// Locks, applies and records the migrations. Other migration tools run the same statement.
-const INSTALLER: &str = include_str!("../../../sql/installer.sql.in");
-/// The expression in [`INSTALLER`] that names the schema.
+/// The expression in the installer that names the schema.
 const NAMED_SCHEMA: &str = "nullif(current_setting('reward.schema', true), '')";
-pub(super) const LEDGER_OBJECTS: &str = include_str!("../../../sql/ledger_objects.sql");
 /// The last migration of 0.2.0. A ledger that has it can be read without an upgrade.
 pub(super) const OLDEST_READABLE: i32 = 7;
 
-/// The statement that applies those of `migrations` that a ledger lacks.
+/// The statement that applies those of `migrations` that the ledger in `schema` lacks.
 pub(super) fn installer(migrations: &[Migration], schema: Option<&str>) -> String {
-    let rows = migrations.iter().map(|Migration { version, name, text }| {
-        format!("['{version}', '{name}', $migration$\n{text}$migration$]")
-    });
-    let statement = INSTALLER
-        .replace("@FIND_LEDGER@\n", schema::FIND_LEDGER)
-        .replace("@LEDGER_OBJECTS@\n", LEDGER_OBJECTS)
-        .replace("@BASELINE@\n", include_str!("../../../sql/baseline.sql"))
-        .replace("@MIGRATIONS@", &Vec::from_iter(rows).join(",\n"));
+    let statement = crate::store::installer::statement(migrations);
     match schema {
         Some(name) => statement.replacen(NAMED_SCHEMA, &schema::literal(name), 1),
         None => statement,

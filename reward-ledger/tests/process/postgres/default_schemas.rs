@@ -6,12 +6,12 @@ use reward_ledger::{Ledger, PostgresStore};
 use super::migration_locks::Transaction;
 use super::{ADVISORY_LOCKS, PostgresServer, claim, command, empty_database, run, sql, wait_for_value};
 use crate::done;
-use crate::sql_files::read;
+use crate::sql_files::{installer, read};
 
 const LEDGERS: &str = "SELECT schemaname FROM pg_tables WHERE tablename = 'reward_claim' ORDER BY 1";
 
 fn client_installer() -> String {
-    format!("SET reward.default_schema = ledger; {}", read("sql/schema.sql"))
+    format!("SET reward.default_schema = ledger; {}", installer())
 }
 
 #[tokio::test]
@@ -80,10 +80,7 @@ async fn simultaneous_first_starts_create_one_ledger() {
     let store = server.uri("postgres", &empty_database(server).await);
     let client = Transaction::begin(&store, &(client_installer() + "SELECT 1"));
     let mut command_line = command(&store, &claim(1)).spawn().unwrap();
-    let with_snapshot = format!(
-        "BEGIN ISOLATION LEVEL REPEATABLE READ; {} COMMIT",
-        read("sql/schema.sql")
-    );
+    let with_snapshot = format!("BEGIN ISOLATION LEVEL REPEATABLE READ; {} COMMIT", installer());
     let (refusal, ()) = tokio::join!(execute(&store, &with_snapshot), async {
         wait_for_value(&store, &format!("{ADVISORY_LOCKS} AND NOT granted"), "2").await;
         client.send("COMMIT");

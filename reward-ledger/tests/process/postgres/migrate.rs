@@ -4,12 +4,13 @@ use reward_ledger::testing::server::execute;
 
 use super::{PostgresServer, Service, claim, empty_database, fails, run, sql};
 use crate::done;
-use crate::sql_files::read;
+use crate::sql_files::{installer, read};
 
 /// A dump without privileges, as `pg_restore --no-acl` loads it.
 pub(super) const DUMP_0_2_0: &str = "tests/data/0.2.0/postgres.sql";
 pub(super) const DUMP_0_3_0: &str = "tests/data/0.3.0/postgres.sql";
 pub(super) const DUMP_0_4_0: &str = "tests/data/0.4.0/postgres.sql";
+pub(super) const DUMP_0_5_0: &str = "tests/data/0.5.0/postgres.sql";
 
 pub(super) fn sql_claim(player: u32) -> String {
     format!(
@@ -82,7 +83,7 @@ async fn printed_sql_creates_the_named_schema_and_leaves_the_session_unchanged()
             "up to date",
         );
     }
-    let unnamed = format!("{:?}", execute(&owner, &read("sql/schema.sql")).await);
+    let unnamed = format!("{:?}", execute(&owner, &installer()).await);
     assert!(unnamed.contains("a second ledger"), "{unnamed}");
     fails(
         run(&owner, "migrate --print --schema pg_ledger"),

@@ -10,7 +10,7 @@ use super::{
     PostgresServer, command, configure, empty_database, own_server, run, sql, wait_for_value, wait_until,
 };
 use crate::done;
-use crate::sql_files::read;
+use crate::sql_files::{installer, read};
 
 const SLEEPING: &str =
     "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'PgSleep'";
@@ -58,7 +58,7 @@ impl Drop for Transaction {
 
 /// Fails instead of hanging if the migration is blocked.
 async fn migrate(owner: &str, schema: &str) {
-    let installer = read("sql/schema.sql");
+    let installer = installer();
     sql(
         owner,
         &format!("SET statement_timeout = '30s'; SET reward.schema = {schema}; {installer}"),
@@ -144,10 +144,7 @@ async fn an_upgrade_fails_if_the_open_claim_waits_for_its_transaction() {
     let owner = server.uri("postgres", &empty_database(server).await);
     sql(&owner, &format!("CREATE TABLE wallet (); {}", read(DUMP_0_2_0))).await;
     let open = Transaction::begin(&owner, &sql_claim(101));
-    let upgrade = format!(
-        "SET statement_timeout = '30s'; LOCK wallet; {}",
-        read("sql/schema.sql")
-    );
+    let upgrade = format!("SET statement_timeout = '30s'; LOCK wallet; {}", installer());
     let (result, ()) = tokio::join!(execute(&owner, &upgrade), async {
         wait_for_value(&owner, SLEEPING, "1").await;
         open.send("TABLE wallet; COMMIT");
@@ -165,7 +162,7 @@ async fn a_claim_that_waited_for_the_upgrade_succeeds() {
     let server = PostgresServer::shared().await;
     let owner = server.uri("postgres", &empty_database(server).await);
     sql(&owner, &read(DUMP_0_2_0)).await;
-    let upgrade = Transaction::begin(&owner, &(read("sql/schema.sql") + "SELECT 1"));
+    let upgrade = Transaction::begin(&owner, &(installer() + "SELECT 1"));
     let claim = sql_claim(101);
     let (outcome, ()) = tokio::join!(sql(&owner, &claim), async {
         wait_for_value(&owner, &SLEEPING.replace("PgSleep", "advisory"), "1").await;
@@ -189,7 +186,7 @@ async fn an_upgrade_displaces_a_slow_autovacuum_without_blocking_claims() {
     let locks = "FROM pg_locks WHERE relation = 'reward_outbox_pruned'::regclass";
     wait_for_value(&owner, &format!("SELECT count(*) {locks}"), "1").await;
 
-    let prolonged = format!("SET deadlock_timeout = '5min'; {}", read("sql/schema.sql"));
+    let prolonged = format!("SET deadlock_timeout = '5min'; {}", installer());
     let (canceled, ()) = tokio::join!(execute(&owner, &prolonged), async {
         wait_for_value(&owner, &format!("SELECT count(*) {locks} AND NOT granted"), "1").await;
         let without_waiting = format!("SET lock_timeout = '10s'; {}", sql_claim(101));

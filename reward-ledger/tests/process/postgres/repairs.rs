@@ -2,15 +2,16 @@
 
 use reward_ledger::testing::server::{PostgresServer, execute};
 
-use super::migrate::{DUMP_0_2_0, DUMP_0_3_0, assert_problem, sql_claim};
+use super::migrate::{DUMP_0_2_0, DUMP_0_3_0, DUMP_0_5_0, assert_problem, sql_claim};
 use super::restores::shell;
 use super::{claim, empty_database, fails, run, sql};
 use crate::done;
-use crate::sql_files::read;
+use crate::sql_files::{installer, read};
 
 /// An application's objects, with names like the ledger's.
 const APPLICATION: &str = "CREATE TABLE reward_catalog (); \
      CREATE FUNCTION ledger_claim(coupon text) RETURNS int LANGUAGE sql SECURITY DEFINER AS 'SELECT 1'";
+const GRANT: &str = r#"SELECT delivery FROM ledger_grant(1, 'gift', '{"gold": 5}', unfenced => true)"#;
 const OF_SUPERUSER: &str = "SELECT name FROM ( \
        SELECT oid::regprocedure::text, pronamespace, proowner FROM pg_proc \
        UNION SELECT relname::text, relnamespace, relowner FROM pg_class \
@@ -58,17 +59,17 @@ async fn objects_of_another_role_are_reported_until_a_superuser_migrates() {
         sql(&admin, damage).await;
         assert_problem(&owner, "postgres owns 2 of the ledger's objects");
         fails(run(&owner, "migrate"), &["as a superuser"]);
-        let at_startup = execute(&owner, &read("sql/schema.sql")).await;
+        let at_startup = execute(&owner, &installer()).await;
         assert_eq!(at_startup.is_ok(), is_up_to_date, "{at_startup:?}");
         done(&run(&admin, "migrate"), "up to date");
         assert_one_owner(&owner).await;
     }
 }
 
-/// Copies a ledger with these options of `pg_dump`, and returns the copy's URI.
-async fn copy(server: &PostgresServer, source: &str, options: &str) -> String {
+/// Runs `script`, copies its ledger with these options of `pg_dump`, and returns the copy's URI.
+async fn copy(server: &PostgresServer, script: &str, options: &str) -> String {
     let (original, copy) = (empty_database(server).await, empty_database(server).await);
-    sql(&server.url(&original), &read(source)).await;
+    sql(&server.url(&original), script).await;
     let uri = server.uri("postgres", &copy);
     let script =
         format!(r#"pg_dump {options} "$REWARD_LEDGER_STORE" | psql -X1 -v ON_ERROR_STOP=1 -f - '{uri}'"#);
@@ -80,19 +81,26 @@ async fn copy(server: &PostgresServer, source: &str, options: &str) -> String {
 #[ignore = "needs PostgreSQL"]
 async fn a_schema_only_copy_of_any_release_becomes_an_empty_ledger() {
     let server = PostgresServer::shared().await;
-    for source in [
-        "sql/schema.sql",
+    let dumps = [
+        DUMP_0_5_0,
         DUMP_0_3_0,
         DUMP_0_2_0,
         "tests/data/migration-5/postgres.sql",
         "tests/data/0.1.0/postgres.sql",
-    ] {
-        let store = copy(server, source, "--schema-only").await;
+    ];
+    let releases = dumps.map(|dump| (dump, read(dump)));
+    for (source, script) in [("current", installer())].into_iter().chain(releases) {
+        let store = copy(server, &script, "--schema-only").await;
         assert_problem(&store, "--schema-only");
         fails(run(&store, &claim(1)), &["reward-ledger migrate"]);
         done(&run(&store, "migrate"), "up to date");
         done(&run(&store, "migrate --check"), "up to date");
-        assert_eq!(sql(&store, &sql_claim(1)).await, ["applied"]);
+        // That release's wallet function is still registered, and refuses the older call.
+        let (call, expected) = match source {
+            DUMP_0_5_0 => (GRANT.to_owned(), "wallet"),
+            _ => (sql_claim(1), "applied"),
+        };
+        assert_eq!(sql(&store, &call).await, [expected]);
         let audit = run(&store, "audit");
         done(&audit, "no violation");
         assert!(!audit.stderr.contains("restored"), "{source}: {audit:#?}");
@@ -104,7 +112,7 @@ async fn a_schema_only_copy_of_any_release_becomes_an_empty_ledger() {
 async fn a_partly_restored_ledger_is_not_taken_for_an_empty_one() {
     let server = PostgresServer::shared().await;
     for options in ["--exclude-table-data=reward_migration", "--section=pre-data"] {
-        let store = copy(server, DUMP_0_3_0, options).await;
+        let store = copy(server, &read(DUMP_0_3_0), options).await;
         fails(run(&store, "migrate"), &["partly restored"]);
         assert_eq!(sql(&store, "SELECT count(*) FROM reward_migration").await, ["0"]);
     }

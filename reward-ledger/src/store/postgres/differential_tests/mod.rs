@@ -44,7 +44,7 @@ const PLAYERS: [&str; 6] = [
 /// Two fixed seeds, and one that changes whenever the rules do. `LEASE_LEDGER_SEEDS=FROM..TO` adds more.
 pub(super) fn seeds() -> Vec<u64> {
     let rules = [
-        super::migrations::MIGRATIONS.last().unwrap().text,
+        crate::store::installer::FUNCTIONS,
         include_str!("../../../core/decide.rs"),
         include_str!("../../../core/payment.rs"),
         include_str!("../../../core/payment_reply.rs"),

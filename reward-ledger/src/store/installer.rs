@@ -1,0 +1,56 @@
+//! The statement that installs or upgrades a ledger in PostgreSQL, for any driver. `scripts/ledger-schema` prints the same.
+
+use super::sql_calls::FIND_LEDGER;
+
+/// A step from one version of the schema to the next. A number is never reused, and a released migration never changes.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Migration {
+    pub(crate) version: i32,
+    pub(crate) name: &'static str,
+    pub(crate) text: &'static str,
+}
+
+macro_rules! migration {
+    ($version:literal, $name:literal, $file:literal) => {
+        Migration {
+            version: $version,
+            name: $name,
+            text: include_str!(concat!("../../migrations/", $file)),
+        }
+    };
+}
+
+pub(crate) const MIGRATIONS: &[Migration] = &[
+    migration!(1, "claims", "0001_claims.sql"),
+    migration!(2, "outbox heads", "0002_outbox_heads.sql"),
+    migration!(3, "canonical ids", "0003_canonical_ids.sql"),
+    migration!(4, "players and purchases", "0004_players_and_purchases.sql"),
+    migration!(5, "pruned outbox", "0005_pruned_outbox.sql"),
+    migration!(6, "outbox trigger schema", "0006_outbox_trigger_schema.sql"),
+    migration!(7, "claim functions", "0007_claim_functions.sql"),
+    migration!(8, "subject locks", "0008_subject_locks.sql"),
+    migration!(9, "functions", "0009_functions.sql"),
+    migration!(10, "settings", "0010_settings.sql"),
+    migration!(11, "wallet and checkout", "0011_wallet_and_checkout.sql"),
+    migration!(12, "functions", "0012_functions.sql"),
+    migration!(13, "result types", "0013_result_types.sql"),
+    migration!(14, "functions", "0014_functions.sql"),
+];
+
+pub(crate) const FUNCTIONS: &str = include_str!("../../sql/functions.sql");
+pub(crate) const LEDGER_OBJECTS: &str = include_str!("../../sql/ledger_objects.sql");
+const BASELINE: &str = include_str!("../../sql/baseline.sql");
+const TEMPLATE: &str = include_str!("../../sql/installer.sql.in");
+
+/// The statement that applies those of `migrations` that a ledger lacks.
+pub(crate) fn statement(migrations: &[Migration]) -> String {
+    let rows = migrations.iter().map(|Migration { version, name, text }| {
+        format!("['{version}', '{name}', $migration$\n{text}$migration$]")
+    });
+    TEMPLATE
+        .replace("@FIND_LEDGER@\n", FIND_LEDGER)
+        .replace("@LEDGER_OBJECTS@\n", LEDGER_OBJECTS)
+        .replace("@BASELINE@\n", BASELINE)
+        .replace("@CURRENT_FUNCTIONS@\n", FUNCTIONS)
+        .replace("@MIGRATIONS@", &Vec::from_iter(rows).join(",\n"))
+}
