@@ -1,6 +1,7 @@
 package leasestore.spring;
 
 import java.lang.reflect.Method;
+import java.time.Duration;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Supplier;
@@ -8,6 +9,7 @@ import leasestore.client.FenceClient;
 import leasestore.client.Lease;
 import leasestore.client.LeaseException;
 import leasestore.client.LeaseHeldException;
+import leasestore.ledger.PendingLease;
 import org.aopalliance.intercept.MethodInterceptor;
 import org.aopalliance.intercept.MethodInvocation;
 import org.springframework.aop.support.AopUtils;
@@ -17,6 +19,9 @@ import org.springframework.core.env.Environment;
 
 /** Implements {@link WithLease}. */
 final class LeaseInterceptor implements MethodInterceptor, SmartInitializingSingleton {
+    /** The advice inside the method's transaction. It checks that commit even if {@link CommitCheck} cannot reach the manager. */
+    static final MethodInterceptor GUARD_COMMIT = LeaseInterceptor::guardCommit;
+
     private final Supplier<FenceClient> client;
     private final ObjectProvider<LeaseMeters> meterBeans;
     private final Environment environment;
@@ -52,7 +57,10 @@ final class LeaseInterceptor implements MethodInterceptor, SmartInitializingSing
         if (Libraries.JPA) {
             PersistenceContexts.warnIfOpen(method);
         }
-        HeldLease held = acquire(method, key);
+        if (Libraries.TRANSACTIONS && method.canAcquireAgain() && TransactionalCall.applies(call)) {
+            return new TransactionalCall(method, key, wait -> acquire(method, key, wait)).run(call);
+        }
+        HeldLease held = acquire(method, key, method.wait);
         if (held == null) {
             return Results.skipped(call.getMethod().getReturnType());
         }
@@ -70,20 +78,21 @@ final class LeaseInterceptor implements MethodInterceptor, SmartInitializingSing
         }
     }
 
-    /** The advice inside the method's transaction. It checks that commit even if {@link CommitCheck} cannot reach the manager. */
-    static Object guardCommit(MethodInvocation call) throws Throwable {
+    private static Object guardCommit(MethodInvocation call) throws Throwable {
         if (Libraries.TRANSACTIONS) {
+            TransactionalCall.transactionBegan(call);
             Transactions.checkBeforeCommit(Leases.CURRENT.get());
         }
         return call.proceed();
     }
 
     /** Returns null if the call is to be skipped. */
-    private HeldLease acquire(LeaseMethod method, HeldLease.Key key) {
+    private HeldLease acquire(LeaseMethod method, HeldLease.Key key, Duration wait) {
+        Supplier<Lease> acquire = () -> method.request(key.client(), key.name(), wait).acquire();
         long start = System.nanoTime();
         Lease lease;
         try {
-            lease = method.request(key.client(), key.name()).acquire();
+            lease = Libraries.TRANSACTIONS && Transactions.mayHoldConnection() ? PendingLease.acquireWithConnection(acquire) : acquire.get();
         } catch (LeaseHeldException held) {
             meters.acquireEnded(method, method.skipIfHeld ? "skipped" : "held", start);
             if (method.skipIfHeld) {

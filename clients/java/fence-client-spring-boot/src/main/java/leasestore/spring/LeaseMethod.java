@@ -2,6 +2,7 @@ package leasestore.spring;
 
 import java.lang.reflect.Method;
 import java.time.Duration;
+import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import leasestore.client.FenceClient;
@@ -20,10 +21,10 @@ final class LeaseMethod {
     private static final Duration MIN_TTL = Duration.ofMillis(21);
 
     final boolean skipIfHeld;
+    final Duration wait;
     private final String label;
     private final NameTemplate name;
     private final Duration ttl;
-    private final Duration wait;
     private final Duration minHold;
     private final Duration maxHold;
     private final Set<String> warnings = ConcurrentHashMap.newKeySet();
@@ -36,7 +37,7 @@ final class LeaseMethod {
             Results.checkSignature(method, this);
             name = new NameTemplate(environment.resolveRequiredPlaceholders(annotation.name()), method, this::warn);
             ttl = duration("ttl", annotation.ttl(), MIN_TTL, environment);
-            wait = duration("waitUpTo", annotation.waitUpTo(), Duration.ZERO, environment);
+            wait = Objects.requireNonNullElse(duration("waitUpTo", annotation.waitUpTo(), Duration.ZERO, environment), Duration.ZERO);
             minHold = duration("minHold", annotation.minHold(), Duration.ZERO, environment);
             maxHold = duration("maxHold", annotation.maxHold(), MIN_TTL, environment);
         } catch (RuntimeException error) {
@@ -58,10 +59,14 @@ final class LeaseMethod {
         }
     }
 
-    LeaseRequest request(FenceClient client, String name) {
-        LeaseRequest request = client.lease(name).scoped();
+    /** Returns whether releasing an unused lease and acquiring it again equals a later call. */
+    boolean canAcquireAgain() {
+        return !skipIfHeld && (minHold == null || minHold.isZero());
+    }
+
+    LeaseRequest request(FenceClient client, String name, Duration maxWait) {
+        LeaseRequest request = client.lease(name).scoped().waitUpTo(maxWait);
         request = ttl == null ? request : request.ttl(ttl);
-        request = wait == null ? request : request.waitUpTo(wait);
         request = minHold == null ? request : request.minHold(minHold);
         return maxHold == null ? request : request.maxHold(maxHold);
     }

@@ -8,7 +8,6 @@ import leasestore.client.FenceClient;
 import leasestore.client.FenceClientBuilder;
 import leasestore.client.LeaseException;
 import leasestore.client.LeaseListener;
-import org.aopalliance.intercept.MethodInterceptor;
 import org.springframework.aop.Advisor;
 import org.springframework.aop.config.AopConfigUtils;
 import org.springframework.aop.support.DefaultPointcutAdvisor;
@@ -85,8 +84,7 @@ public class LeaseStoreAutoConfiguration {
     @Bean
     @Role(BeanDefinition.ROLE_INFRASTRUCTURE)
     static Advisor withLeaseCommitAdvisor() {
-        MethodInterceptor advice = LeaseInterceptor::guardCommit;
-        return new DefaultPointcutAdvisor(new AnnotationMatchingPointcut(null, WithLease.class, true), advice);
+        return new DefaultPointcutAdvisor(new AnnotationMatchingPointcut(null, WithLease.class, true), LeaseInterceptor.GUARD_COMMIT);
     }
 
     @Bean

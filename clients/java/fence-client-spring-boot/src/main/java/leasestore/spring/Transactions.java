@@ -4,9 +4,14 @@ import leasestore.client.Lease;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
-/** Callbacks on the thread's current transaction. */
+/** The thread's current transaction. */
 final class Transactions {
     private Transactions() {}
+
+    /** Open-in-view also keeps a connection, once it has used one. */
+    static boolean mayHoldConnection() {
+        return !TransactionSynchronizationManager.getResourceMap().isEmpty();
+    }
 
     static boolean runAfterCurrent(Runnable action) {
         if (!TransactionSynchronizationManager.isSynchronizationActive()) {

@@ -26,7 +26,16 @@ final class Autocommit implements Call.Runner<SQLException>, AutoCloseable {
             borrowed = idle.isEmpty();
             connection = borrowed ? database.transactions.dataSource().getConnection() : idle.get();
         } catch (SQLException error) {
-            throw new LedgerException("cannot get a database connection: " + error.getMessage(), error);
+            throw noConnection(error);
+        }
+    }
+
+    /** Returns whether this thread has an idle connection, as in a callback after a commit. */
+    static boolean isConnected(Database database) {
+        try {
+            return database.transactions.idleConnection().isPresent();
+        } catch (SQLException error) {
+            throw noConnection(error);
         }
     }
 
@@ -75,6 +84,10 @@ final class Autocommit implements Call.Runner<SQLException>, AutoCloseable {
         } catch (SQLException error) {
             LOG.debug("cannot return the connection", error);
         }
+    }
+
+    private static LedgerException noConnection(SQLException error) {
+        return new LedgerException("cannot get a database connection: " + error.getMessage(), error);
     }
 
     private <T> List<T> send(Call<T> call) throws SQLException {

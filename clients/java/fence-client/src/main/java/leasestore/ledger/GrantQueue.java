@@ -11,11 +11,9 @@ import java.util.Optional;
 import java.util.Queue;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
-import java.util.concurrent.Executor;
-import java.util.concurrent.SynchronousQueue;
-import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
+import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.BooleanSupplier;
 import leasestore.client.Lease;
 import leasestore.client.UnknownOutcomeException;
@@ -27,17 +25,13 @@ import leasestore.ledger.RewardCalls.Reply;
  */
 final class GrantQueue {
     private static final Duration MAX_STALL = Duration.ofMillis(500);
-    private static final Duration USUAL_DELAY = Duration.ofMillis(20);
     /** A collision costs far more than a statement, so a halved group takes 35 statements to grow back. */
     private static final double GROWTH = 1.02;
-    private static final Executor SENDERS =
-        new ThreadPoolExecutor(0, Integer.MAX_VALUE, 5, TimeUnit.SECONDS, new SynchronousQueue<>(), GrantQueue::daemon);
 
     static final class Request {
         final String json;
         final boolean fenced;
         private final CompletableFuture<Reply> reply = new CompletableFuture<>();
-        private final long createdAt = System.nanoTime();
         private volatile int groupSize = 1;
         /** Null while it is queued. */
         private volatile Long sentAt;
@@ -55,8 +49,8 @@ final class GrantQueue {
             json = fields.toString();
         }
 
-        boolean isDelayed() {
-            return sentAt == null && System.nanoTime() - createdAt > USUAL_DELAY.toNanos();
+        boolean isSent() {
+            return sentAt != null;
         }
 
         /** Returns when its statement began, as a value of {@link System#nanoTime}. */
@@ -79,6 +73,7 @@ final class GrantQueue {
     private final int maxSenders;
     private final int maxGroup;
     private final Queue<Request> queued = new ArrayDeque<>();
+    private final AtomicInteger connectingSenders = new AtomicInteger();
     private int senders;
     private double groupLimit;
     private volatile long movedAt = System.nanoTime();
@@ -116,12 +111,19 @@ final class GrantQueue {
         }
     }
 
+    /** Returns whether the queue has stalled for lack of a connection. */
+    boolean isStarved() {
+        return connectingSenders.get() > 0 && isStalled();
+    }
+
     /** Sends a request on the caller's thread. */
-    static Reply sendAlone(Database database, Request request) {
-        try (var connection = new Autocommit(database)) {
-            request.sentAt = System.nanoTime();
-            return execute(connection, List.of(request)).get(0);
-        }
+    static Reply sendAlone(Autocommit connection, Request request) {
+        request.sentAt = System.nanoTime();
+        return execute(connection, List.of(request)).get(0);
+    }
+
+    private boolean isStalled() {
+        return System.nanoTime() - movedAt >= MAX_STALL.toNanos();
     }
 
     private Optional<Reply> await(Request request, BooleanSupplier expired) throws InterruptedException, ExecutionException {
@@ -129,8 +131,7 @@ final class GrantQueue {
             try {
                 return Optional.of(request.reply.get(MAX_STALL.toNanos(), TimeUnit.NANOSECONDS));
             } catch (TimeoutException slow) {
-                boolean stalled = System.nanoTime() - movedAt >= MAX_STALL.toNanos();
-                if ((stalled || expired.getAsBoolean()) && withdraw(request)) {
+                if ((isStalled() || expired.getAsBoolean()) && withdraw(request)) {
                     return Optional.empty();
                 }
                 // The network timeout does not cover a write to a silent server.
@@ -142,8 +143,11 @@ final class GrantQueue {
     }
 
     private synchronized void add(Request request) {
+        if (senders == 0) {
+            movedAt = System.nanoTime();
+        }
         if (senders < maxSenders) {
-            SENDERS.execute(this::sendAll);
+            LedgerThreads.POOL.execute(this::sendAll);
             senders++;
         }
         queued.add(request);
@@ -187,7 +191,7 @@ final class GrantQueue {
         List<Request> group = null;
         try {
             List<Reply> replies;
-            try (var connection = new Autocommit(database)) {
+            try (Autocommit connection = connect()) {
                 group = takeGroup();
                 replies = group.isEmpty() ? List.of() : execute(connection, group);
             }
@@ -199,18 +203,20 @@ final class GrantQueue {
         }
     }
 
+    private Autocommit connect() {
+        connectingSenders.incrementAndGet();
+        try {
+            return new Autocommit(database);
+        } finally {
+            connectingSenders.decrementAndGet();
+        }
+    }
+
     private static List<Reply> execute(Autocommit connection, List<Request> group) {
         try {
             return connection.run(RewardCalls.grantMany(group));
         } catch (SQLException error) {
             return Collections.nCopies(group.size(), new Reply(null, error, 0));
         }
-    }
-
-    private static Thread daemon(Runnable task) {
-        var thread = new Thread(null, task, "fence-client-ledger", 0, false);
-        thread.setDaemon(true);
-        thread.setContextClassLoader(GrantQueue.class.getClassLoader());
-        return thread;
     }
 }

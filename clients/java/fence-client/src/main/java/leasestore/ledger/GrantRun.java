@@ -1,26 +1,31 @@
 package leasestore.ledger;
 
 import java.sql.SQLException;
+import java.time.Duration;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.TimeUnit;
-import leasestore.client.Lease;
+import java.util.function.Supplier;
 import leasestore.ledger.RewardCalls.Reply;
+import leasestore.ledger.ThreadLeases.Use;
 
 /** One grant or spend outside a transaction: its lease, its statement, and the retries of both. */
 final class GrantRun {
     private static final int MAX_STALE_LEASES = 3;
+    private static final Duration USUAL_DELAY = Duration.ofMillis(20);
 
     private final Database database;
     private final Lanes lanes;
     private final ThreadLeases leases;
     private final LeaseOptions options;
     private final RewardRequest request;
-    private final boolean sharing;
     private final long startedAt = System.nanoTime();
+    private boolean sharing;
     private boolean admitted;
     private int staleLeases;
-    /** The latest try, or null. */
+    /** When the latest try began, or null. */
+    private volatile Long triedAt;
+    /** The request of the latest try, or null if it has none yet. */
     private volatile GrantQueue.Request latest;
     /** The first try that did not settle the request, or null. A takeover counts from its start. */
     private GrantQueue.Request unsettled;
@@ -74,8 +79,7 @@ final class GrantRun {
             admit();
         }
         boolean ownsLease = !leases.holds(Ledger.playerLease(request.player()));
-        try (ThreadLeases.Use use = leases.takeForAutocommit(request.player(), options, this::leaveAdmission, this::lacksConnection)) {
-            Lease lease = use.lease();
+        try (var lease = new PendingLease<>(options.maxWait(), this::acquire, Use::close)) {
             Reply reply = sendUntilSettled(lease).orElse(null);
             // The lease is given up meanwhile: the pool's connections may belong to transactions that wait for it.
             if (reply == null) {
@@ -94,16 +98,19 @@ final class GrantRun {
         }
     }
 
+    private Use acquire(Duration wait) {
+        Supplier<Use> acquire = () -> leases.takeForAutocommit(request.player(), options.waiting(wait), this::leaveAdmission, this::lacksConnection);
+        return !sharing && Autocommit.isConnected(database) ? PoolStalls.awaitLease(acquire) : acquire.get();
+    }
+
     /** Returns nothing if there was no connection in time. */
-    private Optional<Reply> sendUntilSettled(Lease lease) throws InterruptedException {
+    private Optional<Reply> sendUntilSettled(PendingLease<Use> lease) throws InterruptedException {
         while (true) {
-            long blockedMs = unsettled == null ? 0 : TimeUnit.NANOSECONDS.toMillis(System.nanoTime() - unsettled.sentAt());
-            var sent = new GrantQueue.Request(request, lease, blockedMs);
-            latest = sent;
-            Reply reply = send(sent).orElse(null);
+            Reply reply = send(lease).orElse(null);
             if (reply == null) {
                 return Optional.empty();
             }
+            GrantQueue.Request sent = latest;
             if (reply.error() == null || !SqlErrors.isConnectionFailure(reply.error())) {
                 lanes.repliedAt = System.nanoTime();
             }
@@ -136,18 +143,39 @@ final class GrantRun {
         Thread.sleep(Lanes.RETRY_PAUSE_MS);
     }
 
-    private Optional<Reply> send(GrantQueue.Request sent) throws InterruptedException {
+    private Optional<Reply> send(PendingLease<Use> lease) throws InterruptedException {
+        lease.hold();
+        latest = null;
+        triedAt = System.nanoTime();
+        // A queued request needs its token, so only a call that is sent alone can wait for the pool without its lease.
+        if (sharing && queue().isStarved() && PoolStalls.hasLeaseWaiter()) {
+            sharing = false;
+            leaveAdmission();
+        }
         if (sharing) {
-            return queue().send(sent, this::isBlockedTooLong);
+            return queue().send(newRequest(lease), this::isBlockedTooLong);
         }
         if (blockedDeadline == null) {
-            return Optional.of(GrantQueue.sendAlone(database, sent));
+            return Optional.of(sendAlone(lease));
         }
-        return Optional.of(lanes.retryAlone(request, blockedDeadline, () -> GrantQueue.sendAlone(database, sent)));
+        return Optional.of(lanes.retryAlone(request, blockedDeadline, () -> sendAlone(lease)));
+    }
+
+    private Reply sendAlone(PendingLease<Use> lease) {
+        try (Autocommit connection = lease.connect(() -> new Autocommit(database), Autocommit::close)) {
+            return GrantQueue.sendAlone(connection, newRequest(lease));
+        }
+    }
+
+    private GrantQueue.Request newRequest(PendingLease<Use> lease) {
+        long blockedMs = unsettled == null ? 0 : TimeUnit.NANOSECONDS.toMillis(System.nanoTime() - unsettled.sentAt());
+        latest = new GrantQueue.Request(request, lease.get().lease(), blockedMs);
+        return latest;
     }
 
     private boolean lacksConnection() {
-        return latest != null && latest.isDelayed();
+        GrantQueue.Request current = latest;
+        return triedAt != null && (current == null || !current.isSent()) && System.nanoTime() - triedAt > USUAL_DELAY.toNanos();
     }
 
     private GrantQueue queue() {

@@ -12,7 +12,11 @@ record LeaseOptions(Duration ttl, Duration maxWait, WhenStoreUnavailable whenUna
     }
 
     LeaseOptions waitingAtMost(Duration limit) {
-        return limit.compareTo(maxWait) < 0 ? new LeaseOptions(ttl, limit, whenUnavailable, maxHold) : this;
+        return limit.compareTo(maxWait) < 0 ? waiting(limit) : this;
+    }
+
+    LeaseOptions waiting(Duration wait) {
+        return new LeaseOptions(ttl, wait, whenUnavailable, maxHold);
     }
 
     LeaseOptions holdingAtMost(Duration limit) {

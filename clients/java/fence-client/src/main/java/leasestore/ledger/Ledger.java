@@ -7,6 +7,7 @@ import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.UUID;
+import java.util.function.Consumer;
 import javax.sql.DataSource;
 import leasestore.client.FenceClient;
 import leasestore.client.Lease;
@@ -222,7 +223,7 @@ public final class Ledger {
 
     /** Like {@link #transaction(String, LedgerWork)}, and fences all names. Claims are recorded under the first. */
     public <T, E extends Exception> T transaction(List<String> names, LedgerWork<T, E> work) throws E {
-        return database.metrics.measureTransaction(() -> acquireAndRun(names, work));
+        return database.metrics.measureTransaction(() -> acquireAndRun(names, tx -> {}, work));
     }
 
     /** Like {@link #transaction(String, LedgerWork)}, under a lease that the caller holds and releases. */
@@ -247,10 +248,7 @@ public final class Ledger {
 
     /** Like {@link #playerTransaction(String, LedgerWork)}, under a lease with the application's own name. */
     public <T, E extends Exception> T playerTransaction(String player, String leaseName, LedgerWork<T, E> work) throws E {
-        return transaction(leaseName, tx -> {
-            tx.lockPlayer(player);
-            return work.run(tx);
-        });
+        return database.metrics.measureTransaction(() -> acquireAndRun(Collections.singletonList(leaseName), tx -> tx.lockPlayer(player), work));
     }
 
     /** Like {@link #playerTransaction(String, String, LedgerWork)}. */
@@ -350,15 +348,18 @@ public final class Ledger {
         return new Ledger(database, rewards, leases, changed);
     }
 
-    private <T, E extends Exception> T acquireAndRun(List<String> names, LedgerWork<T, E> work) throws E {
+    private <T, E extends Exception> T acquireAndRun(List<String> names, Consumer<LedgerTransaction> locks, LedgerWork<T, E> work) throws E {
         if (isInTransaction()) {
             Transactions.Joined open = joinCurrent(names);
-            ThreadLeases.Use use = leases.take(names, options.within(database.transactions));
+            ThreadLeases.Use use = PoolStalls.awaitLease(() -> leases.take(names, options.within(database.transactions)));
             open.afterCompletion(use::close);
-            return under(use.lease()).inJoined(open, work);
+            return under(use.lease()).inJoined(open, tx -> {
+                locks.accept(tx);
+                return work.run(tx);
+            });
         }
-        try (ThreadLeases.Use use = take(names)) {
-            return under(use.lease()).inNew(false, work);
+        try (PendingLease<ThreadLeases.Use> pending = leases.pending(names, options)) {
+            return under(null).inNew(pending, locks, work);
         }
     }
 

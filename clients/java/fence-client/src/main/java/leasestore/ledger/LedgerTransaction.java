@@ -13,6 +13,7 @@ import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.UUID;
+import java.util.function.Consumer;
 import java.util.function.Supplier;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
@@ -30,6 +31,9 @@ public final class LedgerTransaction {
     private static final Pattern MISSING_VALUE = Pattern.compile("(^|:|^[A-Za-z]+[-_])(undefined|null)(:|$)");
     /** The transaction's count so far. It is null, which JDBC reads as zero, before the first takeover. */
     private static final String TAKEOVERS = "nullif(current_setting('reward.takeovers', true), '')::integer";
+    /** A select list that shortens the lock waits of the call in the middle, without another round trip. */
+    private static final String BRIEFLY = "set_config('reward.own_lock_timeout', current_setting('lock_timeout'), true), "
+        + "set_config('lock_timeout', '10ms', true), %s, set_config('lock_timeout', current_setting('reward.own_lock_timeout'), true)";
 
     private final Connection connection;
     private final Database database;
@@ -37,6 +41,7 @@ public final class LedgerTransaction {
     /** Null until the first call. */
     private Schema schema;
     private boolean fenced;
+    private boolean waitsBriefly;
     /** The latest refusal of a spend, or null. */
     private LedgerException refusal;
     private volatile boolean ended;
@@ -59,7 +64,12 @@ public final class LedgerTransaction {
 
     /** Makes the player's grants, spends and voids wait for this transaction. Call it before reading the player's balance. */
     public void lockPlayer(String player) {
-        call("ledger_lock_player(?::text)", row -> null, Text.checked("the player id", player));
+        Text.checked("the player id", player);
+        try {
+            rows("SELECT " + lockCall("ledger_lock_player(?::text)"), null, row -> null, player);
+        } catch (SQLException error) {
+            throw database.translate(error, lease);
+        }
         database.openFences.lockedPlayers(connection).putIfAbsent(player, lease);
     }
 
@@ -235,6 +245,16 @@ public final class LedgerTransaction {
         return this;
     }
 
+    /** Runs calls of {@link #takeOver} and {@link #lockPlayer} that fail soon if they are blocked. Takeovers still happen. */
+    void withBriefWaits(Consumer<LedgerTransaction> locks) {
+        waitsBriefly = true;
+        try {
+            locks.accept(this);
+        } finally {
+            waitsBriefly = false;
+        }
+    }
+
     void end() {
         ended = true;
     }
@@ -297,16 +317,22 @@ public final class LedgerTransaction {
         if (lease == null || fenced) {
             return;
         }
-        String sql = "SELECT " + TAKEOVERS + ", " + findSchema().quoted() + ".ledger_take_over(?, ?, allow_stale => ?), " + TAKEOVERS;
+        String takeOver = lockCall("ledger_take_over(?, ?, allow_stale => ?" + (waitsBriefly ? ", wait => '0')" : ")"));
+        String sql = "SELECT " + TAKEOVERS + " AS earlier, " + takeOver + ", " + TAKEOVERS + " AS total";
         try {
             for (String name : lease.names().stream().sorted().toList()) {
-                int takeovers = rows(sql, timeout, row -> row.getInt(3) - row.getInt(1), name, lease.token(name), allowStale).get(0);
+                int takeovers = rows(sql, timeout, row -> row.getInt("total") - row.getInt("earlier"), name, lease.token(name), allowStale).get(0);
                 database.metrics.tookOver(takeovers);
             }
         } catch (SQLException error) {
             throw database.translate(error, lease);
         }
         fenced = true;
+    }
+
+    private String lockCall(String function) {
+        String call = findSchema().quoted() + "." + function;
+        return waitsBriefly ? BRIEFLY.formatted(call) : call;
     }
 
     private <T> T callWallet(Object name, Supplier<T> statement) {

@@ -1,9 +1,9 @@
 package leasestore.ledger;
 
-import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 import java.util.function.Function;
@@ -30,7 +30,8 @@ final class ThreadLeases {
     /** Null in a ledger without a store. */
     private final FenceClient client;
     private final Transactions transactions;
-    private final ThreadLocal<Map<String, Lease>> held = ThreadLocal.withInitial(HashMap::new);
+    /** Another thread can release a {@link PendingLease}. */
+    private final ThreadLocal<Map<String, Lease>> held = ThreadLocal.withInitial(ConcurrentHashMap::new);
     private final LeaseLoans loans = new LeaseLoans();
 
     ThreadLeases(FenceClient client, Transactions transactions) {
@@ -40,7 +41,7 @@ final class ThreadLeases {
 
     /** Returns whether the ledger or the framework holds this name for this thread. */
     boolean holds(String name) {
-        return held.get().containsKey(name) || transactions.heldLease(name).isPresent();
+        return name != null && held.get().containsKey(name) || transactions.heldLease(name).isPresent();
     }
 
     Use take(List<String> names, LeaseOptions options) {
@@ -54,6 +55,11 @@ final class ThreadLeases {
         });
     }
 
+    /** Like {@link #take}, for a call that needs a connection next. */
+    PendingLease<Use> pending(List<String> names, LeaseOptions options) {
+        return new PendingLease<>(options.maxWait(), wait -> take(names, options.waiting(wait)), Use::close);
+    }
+
     /** Takes the player's lease, unless the grant is to be unfenced. It calls {@code onContention} before it waits for a holder. */
     Use takeForAutocommit(String player, LeaseOptions options, Runnable onContention, BooleanSupplier lacksConnection) {
         return takeForPlayer(player, options,
@@ -62,7 +68,8 @@ final class ThreadLeases {
 
     /** The same for a caller that holds a connection. */
     Use takeForTransaction(String player, LeaseOptions options) {
-        return takeForPlayer(player, options, names -> loans.forTransaction(player, options, rest -> acquireForGrant(names, rest, () -> {})));
+        return takeForPlayer(player, options,
+            names -> PoolStalls.awaitLease(() -> loans.forTransaction(player, options, rest -> acquireForGrant(names, rest, () -> {}))));
     }
 
     private Use takeForPlayer(String player, LeaseOptions options, Function<List<String>, Use> acquire) {

@@ -2,6 +2,8 @@ package leasestore.ledger;
 
 import java.sql.Connection;
 import java.sql.SQLException;
+import java.util.function.Consumer;
+import java.util.function.Supplier;
 import leasestore.client.Lease;
 import leasestore.client.UnknownOutcomeException;
 import org.slf4j.Logger;
@@ -12,8 +14,8 @@ final class TransactionRun {
     private static final Logger LOG = LoggerFactory.getLogger(TransactionRun.class);
 
     private final Database database;
-    /** Null in a transaction without a lease. */
-    private final Lease lease;
+    /** Null in a transaction without a lease, and while its lease is pending. */
+    private Lease lease;
     /** PostgreSQL's id of the transaction. It is null until the commit may have been sent. */
     private Long committingId;
     private Exception closeFailure;
@@ -25,18 +27,17 @@ final class TransactionRun {
 
     /** Runs the work in a new transaction. With allowStale, the work must check the token itself. */
     <T, E extends Exception> T inNew(boolean allowStale, LedgerWork<T, E> work) throws E {
-        try {
-            Transactions.Owned transaction = database.transactions.begin();
-            try {
-                return runAndCommit(transaction, allowStale, work);
-            } finally {
-                close(transaction);
-            }
-        } catch (SQLException error) {
-            throw translate(SqlErrors.translate(error, lease));
-        } catch (RuntimeException error) {
-            throw translate(error);
-        }
+        return runOwned(this::begin, new LockWait(database, tx -> tx.takeOver(allowStale)), allowStale, work);
+    }
+
+    /** Runs the work in a new transaction, under a lease that is yet to be acquired. {@code locks} follows the fence, and may be repeated. */
+    <T, E extends Exception> T inNew(PendingLease<ThreadLeases.Use> pending, Consumer<LedgerTransaction> locks, LedgerWork<T, E> work) throws E {
+        Supplier<Transactions.Owned> begin = () -> {
+            Transactions.Owned transaction = pending.connect(this::begin, this::close);
+            lease = pending.get().lease();
+            return transaction;
+        };
+        return runOwned(begin, new LockWait(database, tx -> locks.accept(tx.takeOver(false))), false, work);
     }
 
     /** Runs the work in the caller's transaction. */
@@ -47,6 +48,46 @@ final class TransactionRun {
     /** Like {@link #inJoined}, for a call that fences the transaction itself, within its own time limit. */
     <T, E extends Exception> T callInJoined(Transactions.Joined transaction, LedgerWork<T, E> work) throws E {
         return runJoined(transaction, true, work);
+    }
+
+    private <T, E extends Exception> T runOwned(Supplier<Transactions.Owned> begin, LockWait locks, boolean allowStale, LedgerWork<T, E> work) throws E {
+        while (true) {
+            closeFailure = null;
+            try {
+                Transactions.Owned transaction = begin.get();
+                try {
+                    return runAndCommit(transaction, locks, allowStale, work);
+                } finally {
+                    close(transaction);
+                }
+            } catch (LockWait.TryAgain blocked) {
+                locks.pause(blocked);
+            } catch (SQLException error) {
+                throw translate(SqlErrors.translate(error, lease));
+            } catch (RuntimeException error) {
+                throw translate(error);
+            }
+        }
+    }
+
+    /** Includes the first statement, until which a lazy data source takes no connection. */
+    private Transactions.Owned begin() {
+        Transactions.Owned transaction = null;
+        boolean isReady = false;
+        try {
+            transaction = database.transactions.begin();
+            Connection connection = transaction.connection();
+            ServerPreparation.disableUnlessDirect(transaction, connection);
+            database.useReadCommitted(connection);
+            isReady = true;
+            return transaction;
+        } catch (SQLException error) {
+            throw SqlErrors.translate(error, lease);
+        } finally {
+            if (transaction != null && !isReady) {
+                close(transaction);
+            }
+        }
     }
 
     /** A single call that is refused has changed nothing, whereas the application's work may have failed halfway. */
@@ -108,15 +149,15 @@ final class TransactionRun {
         }
     }
 
-    private <T, E extends Exception> T runAndCommit(Transactions.Owned transaction, boolean allowStale, LedgerWork<T, E> work) throws E, SQLException {
+    private <T, E extends Exception> T runAndCommit(Transactions.Owned transaction, LockWait locks, boolean allowStale, LedgerWork<T, E> work)
+        throws E, SQLException {
         Connection connection = transaction.connection();
         var tx = new LedgerTransaction(connection, database, lease);
         Runnable forgetFences = database.openFences.add(lease, connection);
         T result;
         try {
-            ServerPreparation.disableUnlessDirect(transaction, connection);
-            database.useReadCommitted(connection);
-            result = runWork(tx.takeOver(allowStale), work);
+            locks.enter(tx);
+            result = runWork(tx, work);
         } catch (SQLException | RuntimeException error) {
             if (SqlErrors.isReadOnly(error)) {
                 Jdbc.discardIfDemoted(connection);

@@ -1,0 +1,111 @@
+package leasestore.spring;
+
+import java.time.Duration;
+import java.util.Map;
+import java.util.function.Function;
+import leasestore.client.Lease;
+import leasestore.ledger.PendingLease;
+import org.aopalliance.aop.Advice;
+import org.aopalliance.intercept.MethodInvocation;
+import org.springframework.aop.Advisor;
+import org.springframework.aop.PointcutAdvisor;
+import org.springframework.aop.ProxyMethodInvocation;
+import org.springframework.aop.framework.Advised;
+import org.springframework.aop.support.AopUtils;
+import org.springframework.transaction.interceptor.TransactionInterceptor;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+
+/** One call of a {@link WithLease} method that begins a transaction. Its lease is {@linkplain PendingLease pending} until then. */
+final class TransactionalCall {
+    private static final String ATTRIBUTE = TransactionalCall.class.getName();
+
+    /** Rolls the empty transaction back, so that the call waits for its lease without a connection. */
+    private static final class Restart extends RuntimeException {
+        private static final long serialVersionUID = 1;
+    }
+
+    private final LeaseMethod method;
+    private final HeldLease.Key key;
+    private final Function<Duration, HeldLease> acquire;
+    private final Map<HeldLease.Key, HeldLease> leases = HeldLease.BY_THREAD.get();
+
+    TransactionalCall(LeaseMethod method, HeldLease.Key key, Function<Duration, HeldLease> acquire) {
+        this.method = method;
+        this.key = key;
+        this.acquire = acquire;
+    }
+
+    /** Returns whether the transaction directly follows the lease. The application's own advice between them might use the lease. */
+    static boolean applies(MethodInvocation call) {
+        if (TransactionSynchronizationManager.isSynchronizationActive()
+            || !(call instanceof ProxyMethodInvocation invocation && invocation.getProxy() instanceof Advised proxy)) {
+            return false;
+        }
+        boolean isUnderLease = false;
+        boolean isTransactional = false;
+        for (Advisor advisor : proxy.getAdvisors()) {
+            Advice advice = advisor.getAdvice();
+            if (advisor instanceof LeaseAdvisor) {
+                isUnderLease |= matches(advisor, call);
+            } else if (advice == LeaseInterceptor.GUARD_COMMIT) {
+                return isTransactional;
+            } else if (isUnderLease && !isOfThisModule(advice) && matches(advisor, call)) {
+                if (!(advice instanceof TransactionInterceptor)) {
+                    return false;
+                }
+                isTransactional = true;
+            }
+        }
+        return false;
+    }
+
+    /** Called inside the transaction, before the method. */
+    static void transactionBegan(MethodInvocation call) {
+        if (call instanceof ProxyMethodInvocation invocation && invocation.getUserAttribute(ATTRIBUTE) instanceof Runnable afterConnect) {
+            afterConnect.run();
+        }
+    }
+
+    Object run(MethodInvocation call) throws Throwable {
+        // Under open-in-view, a rollback would keep the connection, and detach the request's entities.
+        boolean canDisconnect = !Transactions.mayHoldConnection();
+        Lease outer = Leases.CURRENT.get();
+        try (var pending = new PendingLease<>(method.wait, this::hold, HeldLease::leave)) {
+            var invocation = (ProxyMethodInvocation) call;
+            invocation.setUserAttribute(ATTRIBUTE, (Runnable) () -> {
+                if (!pending.afterConnect(canDisconnect)) {
+                    throw new Restart();
+                }
+            });
+            while (true) {
+                pending.beforeConnect();
+                try {
+                    Object result = invocation.invocableClone().proceed();
+                    return Results.holdDuring(result, call.getMethod().getReturnType(), method, pending.get());
+                } catch (Restart restart) {
+                    continue;
+                }
+            }
+        } finally {
+            leases.remove(key);
+            Leases.CURRENT.set(outer);
+        }
+    }
+
+    private HeldLease hold(Duration wait) {
+        leases.remove(key);
+        HeldLease held = acquire.apply(wait);
+        leases.put(key, held);
+        Leases.CURRENT.set(held.lease);
+        return held;
+    }
+
+    private static boolean isOfThisModule(Advice advice) {
+        return advice.getClass().getName().startsWith("leasestore.spring.ledger.");
+    }
+
+    private static boolean matches(Advisor advisor, MethodInvocation call) {
+        return !(advisor instanceof PointcutAdvisor selective)
+            || selective.getPointcut().getMethodMatcher().matches(call.getMethod(), AopUtils.getTargetClass(call.getThis()));
+    }
+}

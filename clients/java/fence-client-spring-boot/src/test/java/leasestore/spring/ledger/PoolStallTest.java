@@ -1,0 +1,152 @@
+package leasestore.spring.ledger;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import com.zaxxer.hikari.HikariDataSource;
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.time.Duration;
+import java.util.List;
+import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CopyOnWriteArrayList;
+import leasestore.client.Lease;
+import leasestore.client.LeaseHeldException;
+import leasestore.junit.LeaseStoreExtension;
+import leasestore.ledger.Ledger;
+import leasestore.ledger.PendingLease;
+import leasestore.spring.Fixtures;
+import leasestore.spring.Leases;
+import leasestore.spring.WithLease;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
+import org.junit.jupiter.api.extension.RegisterExtension;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
+import org.springframework.aop.Advisor;
+import org.springframework.aop.interceptor.SimpleTraceInterceptor;
+import org.springframework.aop.support.NameMatchMethodPointcutAdvisor;
+import org.springframework.beans.factory.config.BeanDefinition;
+import org.springframework.boot.builder.SpringApplicationBuilder;
+import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.context.annotation.Bean;
+import org.springframework.context.annotation.Role;
+import org.springframework.transaction.annotation.Transactional;
+
+/** A call has its lease and waits for the pool's only connection, whose holder waits for that lease. */
+@EnabledIfEnvironmentVariable(named = "JDBC_URL", matches = ".+")
+class PoolStallTest {
+    static class Methods {
+        @WithLease(name = "#{#name}", waitUpTo = "60s")
+        @Transactional
+        public void plain(String name, List<Long> tokens) {
+            tokens.add(Leases.current().token());
+        }
+
+        @WithLease(name = "#{#name}", minHold = "1m")
+        @Transactional
+        public void withMinHold(String name, List<Long> tokens) {
+            tokens.add(Leases.current().token());
+        }
+
+        @WithLease(name = "#{#name}", skipIfHeld = true)
+        @Transactional
+        public void skippable(String name, List<Long> tokens) {
+            tokens.add(Leases.current().token());
+        }
+
+        @WithLease(name = "#{#name}")
+        @Transactional
+        public void advised(String name, List<Long> tokens) {
+            tokens.add(Leases.current().token());
+        }
+
+        @Bean
+        @Role(BeanDefinition.ROLE_INFRASTRUCTURE)
+        static Advisor betweenLeaseAndTransaction() {
+            var advisor = new NameMatchMethodPointcutAdvisor(new SimpleTraceInterceptor());
+            advisor.setMappedName("advised");
+            advisor.setOrder(0);
+            return advisor;
+        }
+    }
+
+    @RegisterExtension
+    static final LeaseStoreExtension STORE = new LeaseStoreExtension();
+
+    private static final String SCHEMA = "test_" + UUID.randomUUID().toString().replace("-", "");
+    private static ConfigurableApplicationContext context;
+    private static HikariDataSource pool;
+    private static Ledger ledger;
+
+    /** The token of each run of the work. */
+    private final List<Long> tokens = new CopyOnWriteArrayList<>();
+
+    @BeforeAll
+    static void start() {
+        context = new SpringApplicationBuilder(SpringLedgerContract.Application.class, Methods.class).properties(
+            "lease-store.addresses=" + STORE.address(), "lease-store.ledger.schema=" + SCHEMA,
+            "spring.datasource.url=" + System.getenv("JDBC_URL"), "spring.datasource.hikari.maximum-pool-size=1").run();
+        pool = context.getBean(HikariDataSource.class);
+        ledger = context.getBean(Ledger.class);
+        ledger.installSchema();
+    }
+
+    @AfterAll
+    static void stop() {
+        ledger.withoutLease(tx -> tx.update("DROP SCHEMA " + SCHEMA + " CASCADE"));
+        context.close();
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"transaction", "plain"})
+    void theCallGivesUpItsLeaseAndThenItsConnection(String form) throws SQLException {
+        Connection taken = pool.getConnection();
+        CompletableFuture<Void> call = startWaiting(form);
+        Lease rival = acquireWithConnection(form, Duration.ofSeconds(20));
+        taken.close();
+        Fixtures.await(() -> pool.getHikariPoolMXBean().getThreadsAwaitingConnection() == 0);
+        ledger.transaction(rival, tx -> null);
+        assertFalse(call.isDone());
+        rival.release();
+        call.join();
+        assertEquals(1, tokens.size());
+        assertTrue(tokens.get(0) > rival.token());
+        STORE.client().lease(form).acquire().release();
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"withMinHold", "skippable", "advised"})
+    void aLeaseThatCannotBeAcquiredAgainIsKept(String form) throws SQLException {
+        Connection taken = pool.getConnection();
+        CompletableFuture<Void> call = startWaiting(form);
+        assertThrows(LeaseHeldException.class, () -> acquireWithConnection(form, Duration.ofMillis(300)));
+        taken.close();
+        call.join();
+        assertEquals(1, tokens.size());
+    }
+
+    private static Lease acquireWithConnection(String name, Duration wait) {
+        return PendingLease.acquireWithConnection(STORE.client().lease(name).waitUpTo(wait)::acquire);
+    }
+
+    /** The lease has the name of the form. */
+    private CompletableFuture<Void> startWaiting(String form) {
+        Methods methods = context.getBean(Methods.class);
+        var call = CompletableFuture.runAsync(() -> {
+            switch (form) {
+                case "plain" -> methods.plain(form, tokens);
+                case "withMinHold" -> methods.withMinHold(form, tokens);
+                case "skippable" -> methods.skippable(form, tokens);
+                case "advised" -> methods.advised(form, tokens);
+                default -> ledger.transaction(form, tx -> tokens.add(tx.lease().token()));
+            }
+        }, task -> new Thread(task).start());
+        Fixtures.await(() -> pool.getHikariPoolMXBean().getThreadsAwaitingConnection() == 1);
+        return call;
+    }
+}

@@ -1,0 +1,109 @@
+package leasestore.ledger;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.util.List;
+import java.util.Objects;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Phaser;
+import java.util.stream.LongStream;
+import leasestore.client.Lease;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
+import org.junit.jupiter.params.provider.ValueSource;
+
+/** Transactions that wait for the locks of other transactions. */
+@EnabledIfEnvironmentVariable(named = "JDBC_URL", matches = ".+")
+class LockWaitsTest extends WalletFixture {
+    /** The frozen transaction holds the buyers' locks under another lease, as a paused record callback does. */
+    @ParameterizedTest
+    @CsvSource({"10, lock:player-", "100, lock:player-", "10, lock:user-"})
+    void transactionsOfFrozenPlayersLeaveThePoolToOthers(int buyers, String leasePrefix) throws SQLException {
+        try (var ten = newPool(10); Connection frozen = pool.getConnection(); var order = client.lease("lock:order-" + player).acquire()) {
+            Ledger tested = Ledger.create(client, ten).schema(schema.name());
+            frozen.setAutoCommit(false);
+            LedgerTransaction record = ledger.fence(frozen, order);
+            for (long buyer = player; buyer < player + buyers; buyer++) {
+                record.grant(gold(buyer, "pack-1"));
+            }
+            var waiting = startEach(buyers, id -> tested.playerTransaction(id, leasePrefix + id, tx -> tx.grant(gold(id, "quest-1"))));
+            await(() -> LongStream.range(player, player + buyers).allMatch(id -> isHeld(leasePrefix + id)) && hasLockWaiter());
+            for (int round = 0; round < 10; round++) {
+                Grant grant = gold(player + buyers, "quest-" + round);
+                assertTrue((round % 2 == 0 ? tested.grant(grant) : tested.playerTransaction(player + buyers, tx -> tx.grant(grant))).applied());
+            }
+            assertFalse(waiting.stream().anyMatch(CompletableFuture::isDone));
+            frozen.commit();
+            waiting.forEach(call -> assertEquals(1_000, call.join().balances().get("gold")));
+        }
+        assertEquals(1_000 * buyers + 5_000, totalGold());
+    }
+
+    @Test
+    void aBriefTryTakesOverAndKeepsTheSessionsLockTimeout() throws SQLException {
+        try (var patient = newPool(4)) {
+            patient.setConnectionInitSql("SET lock_timeout = '70s'");
+            Ledger tested = Ledger.create(client, patient).schema(schema.name());
+            try (Connection frozen = patient.getConnection()) {
+                frozen.setAutoCommit(false);
+                tested.join(frozen).lockPlayer(player);
+                var waiting = start(() -> tested.playerTransaction(player, tx -> tx.grant(gold(player, "quest-1"))));
+                await(LockWaitsTest::hasLockWaiter);
+                assertThrows(StaleTokenException.class, () -> tested.playerTransaction(player + 1, paused -> {
+                    assertEquals(List.of("70s"), paused.query("SHOW lock_timeout", row -> row.getString(1)));
+                    paused.grant(gold(player + 1, "quest-1"));
+                    paused.lease().close();
+                    return start(() -> tested.playerTransaction(player + 1, tx -> tx.grant(gold(player + 1, "quest-2")))).join();
+                }));
+                assertFalse(waiting.isDone());
+                frozen.rollback();
+                waiting.join();
+            }
+        }
+        assertEquals(1_000, totalGold());
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {false, true})
+    void aDeadlockFailsOneTransactionAndIsRetryable(boolean fenced) {
+        var both = new Phaser(2);
+        List<LedgerException> errors = startEach(2, id -> {
+            try {
+                grantToBoth(id, fenced, both);
+                return null;
+            } catch (LedgerException error) {
+                grantToBoth(id, fenced, new Phaser(1));
+                return error;
+            }
+        }).stream().map(CompletableFuture::join).filter(Objects::nonNull).toList();
+        assertEquals(List.of("40P01"), errors.stream().map(LedgerException::sqlState).toList());
+        assertTrue(errors.get(0).isRetryable());
+        assertEquals(2_000, totalGold());
+    }
+
+    private void grantToBoth(long first, boolean fenced, Phaser halfway) {
+        LedgerWork<GrantResult, RuntimeException> work = tx -> {
+            tx.grant(gold(first, "gift-" + first));
+            halfway.arriveAndAwaitAdvance();
+            return tx.grant(gold(2 * player + 1 - first, "gift-" + first));
+        };
+        assertTrue((fenced ? ledger.playerTransaction(first, work) : ledger.withoutLease(work)).applied());
+    }
+
+    private static boolean isHeld(String name) {
+        try (Lease lease = client.lease(name).tryAcquire().orElse(null)) {
+            return lease == null;
+        }
+    }
+
+    private static boolean hasLockWaiter() {
+        return value("SELECT EXISTS (SELECT FROM pg_locks WHERE NOT granted)").equals("t");
+    }
+}
