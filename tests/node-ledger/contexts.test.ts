@@ -179,11 +179,8 @@ test("each tenant's search path finds its own ledger", async () => {
 test("a call does not join a transaction that may be another tenant's", async () => {
     const ledger = new Ledger(client, new TenantPool({ connectionString: game.url }));
     const reward = quest();
-    await assert.rejects(
-        ledger.transaction(newId(), () => tenant.run(1, () => ledger.grant(reward))),
-        /call it on tx/,
-    );
-    assert.equal(await goldOf(game, reward.player), 0);
+    await ledger.transaction(newId(), () => tenant.run(1, () => ledger.grant(reward)));
+    assert.deepEqual(await Promise.all(games.map((each) => goldOf(each, reward.player))), [0, 500]);
 });
 
 test("a pool that is patched later, or opted out, shares no statement", async (t) => {

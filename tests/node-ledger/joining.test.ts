@@ -111,23 +111,37 @@ test("calls that the work does not wait for are paid after it, even if it rolls 
     assert.equal(await goldOf(game, player), 1000);
 });
 
+test("a call with only a handler is paid whatever the transaction does", async () => {
+    for (const waits of [false, true]) {
+        const player = newId();
+        let outcome: Promise<string> | undefined;
+        const undone = ledger.playerTransaction(player, async (tx) => {
+            outcome = outcomeOf(ledger.grant(quest(player)));
+            if (waits) await tx.query("SELECT pg_sleep(0.05)");
+            throw new Error("undo");
+        });
+        await assert.rejects(undone, /undo/);
+        assert.deepEqual([await outcome, await goldOf(game, player)], ["applied", 500]);
+    }
+});
+
 test("a joined call that outlasts the work reports what its transaction did", async () => {
-    for (const hasStarted of [false, true]) {
-        for (const commits of [false, true]) {
-            const player = newId();
-            let outcome: Promise<string> | undefined;
-            const transaction = ledger.withoutLease(async () => {
-                outcome = outcomeOf(ledger.grant(quest(player)));
-                await Promise.resolve();
-                if (hasStarted) await new Promise(setImmediate);
-                assert(commits);
-            });
-            await (commits ? transaction : assert.rejects(transaction));
-            assert.deepEqual(
-                [await outcome, await goldOf(game, player)],
-                commits ? ["applied", 500] : ["RolledBackError", 0],
-            );
-        }
+    for (const commits of [false, true]) {
+        const player = newId();
+        let outcome: Promise<string> | undefined;
+        const blocker = await game.pool.connect();
+        await blocker.query("BEGIN; LOCK wallet");
+        const transaction = ledger.withoutLease(async () => {
+            outcome = outcomeOf(ledger.grant(quest(player)));
+            await Promise.race([outcome, untilOneWaits()]);
+            void blocker.query("COMMIT").finally(() => blocker.release());
+            assert(commits);
+        });
+        await (commits ? transaction : assert.rejects(transaction));
+        assert.deepEqual(
+            [await outcome, await goldOf(game, player)],
+            commits ? ["applied", 500] : ["RolledBackError", 0],
+        );
     }
 });
 

@@ -1,5 +1,6 @@
 import { now, startTimeout } from "../clock.js";
 import { OutcomeUnknownError } from "../errors.js";
+import { USE_TX } from "./errors.js";
 
 /** Tells a driver that nobody waits for its statement any more. */
 export interface Expiry {
@@ -10,9 +11,8 @@ export interface Expiry {
 }
 
 export function timeoutError(timeoutMs: number): OutcomeUnknownError {
-    return new OutcomeUnknownError(
-        `the database did not answer within callTimeoutMs (${timeoutMs} ms); a ledger call is safe to repeat`,
-    );
+    const problem = `the database did not answer within callTimeoutMs (${timeoutMs} ms), or the pool was full`;
+    return new OutcomeUnknownError(`${problem}; a ledger call is safe to repeat. ${USE_TX}`);
 }
 
 /** Limits the time that one call spends in the driver, over all of its statements. */

@@ -1,5 +1,8 @@
 import { FenceError } from "../errors.js";
 
+/** Ends the message of a wait that a transaction of this process may have caused. */
+export const USE_TX = "If a ledger transaction is waiting for this call, make the call on tx";
+
 /** The base class of the ledger's errors. `cause` is the driver's error, if there was one. */
 export class LedgerError extends FenceError {
     override readonly name: string = "LedgerError";

@@ -92,6 +92,12 @@ export function isBlocked(error: unknown): boolean {
     return /^(55P03|40P01|57014)$/.test(serverErrorOf(error)?.state ?? "");
 }
 
+/** Whether a statement gave up its wait for a fence or a player. A takeover that was not permitted has the same code. */
+export function isStillLocked(error: unknown): boolean {
+    const { state, message = "" } = serverErrorOf(error) ?? {};
+    return state === "55P03" || (state === "FN007" && !message.includes("may not end it"));
+}
+
 export function isReadOnly(error: unknown): boolean {
     return serverErrorOf(error)?.state === "25006";
 }
@@ -142,6 +148,9 @@ export function statementFailure(cause: unknown): unknown {
             return new WalletRejectedError(error.message, error.constraint || undefined, { cause });
         case "FN010":
             return insufficientBalance(error, cause);
+        case "40P01":
+            // Programs test the driver's own error for a deadlock.
+            return Object.assign(cause as object, { retryable: true });
         default:
             return cause;
     }

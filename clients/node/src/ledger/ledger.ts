@@ -68,7 +68,11 @@ const SHARED_ORDERS =
 
 const committed = (): string => "committed";
 
-/** The reward ledger in your PostgreSQL database. It opens no connection of its own, and needs no closing. */
+/**
+ * The reward ledger in your PostgreSQL database. It opens no connection of its own, and needs no closing.
+ *
+ * Inside a transaction, make reward calls on `tx`, not on the ledger.
+ */
 export class Ledger<D extends Database | QueryFunction = Database> {
     readonly #transact: Transact | undefined;
     readonly #telemetry: Telemetry;
@@ -101,8 +105,9 @@ export class Ledger<D extends Database | QueryFunction = Database> {
         this.#schema = new Schema(driver.autocommit, isShared, this.#telemetry, options);
         this.#runner = new Runner(client, driver, this.#schema, this.#telemetry, { ttlMs, waitMs });
         const pool = new PoolTargets(client, this.#schema, options, waitMs);
-        this.#dispatcher = new Dispatcher(driver, this.#schema, pool, shareStatements === true);
-        this.#calls = new Calls((name, call) => this.#dispatcher.run(name, call), this.#telemetry);
+        const settings = { trustsPool: shareStatements === true, waitMs };
+        this.#dispatcher = new Dispatcher(client, driver, this.#schema, pool, this.#telemetry, settings);
+        this.#calls = new Calls((name, call, lease) => this.#dispatcher.reward(name, call, lease), this.#telemetry);
     }
 
     /** Installs or upgrades the ledger's tables and functions. It is safe to repeat, also from several processes. */
@@ -156,20 +161,12 @@ export class Ledger<D extends Database | QueryFunction = Database> {
         const [options = {}, work] = third === undefined ? [undefined, second] : [second, third];
         checkPlayerOptions(options as object);
         callback(work, "the last argument of ledger.playerTransaction");
-        if (this.#runner.isNested()) {
-            throw new TypeError("playerTransaction cannot run inside a ledger transaction; call tx.lockPlayer there");
-        }
         const ownLease = this.playerLease(player);
-        const { lease, ...leaseOptions } = options as PlayerTransactionOptions;
-        const locked: PlayerWork<D, T> = async (tx) => {
-            await tx.lockPlayer(player);
-            return (work as PlayerWork<D, T>)(tx);
-        };
-        if (lease === undefined && !this.#hasClient) return this.withoutLease(locked);
-        return this.#transaction(
-            lease ?? ownLease,
-            Object.keys(leaseOptions).length > 0 ? leaseOptions : undefined,
-            locked,
+        const { lease, ...rest } = options as PlayerTransactionOptions;
+        const target = lease ?? (this.#hasClient ? ownLease : undefined);
+        const leaseOptions = target !== undefined && Object.keys(rest).length > 0 ? rest : undefined;
+        return this.#dispatcher.playerTransaction(typeof target === "string" ? target : undefined, rest.waitMs, () =>
+            this.#transaction(target, leaseOptions, (tx) => (work as PlayerWork<D, T>)(tx), player),
         );
     }
 
@@ -185,23 +182,29 @@ export class Ledger<D extends Database | QueryFunction = Database> {
         const [options, work] = third === undefined ? [undefined, second] : [second as LeaseOptions | undefined, third];
         type("string", "object")(target, "the lease or its name");
         callback(work, "the last argument of ledger.transaction");
-        return this.#transaction(target, options, work as Work<D, Held, T>);
+        return this.#transaction(target, options, work as Work<D, Held | undefined, T>);
     }
 
-    #transaction<T>(target: Names | Held, options: LeaseOptions | undefined, work: Work<D, Held, T>): Promise<T> {
+    #transaction<T>(
+        target: Names | Held | undefined,
+        options: LeaseOptions | undefined,
+        work: Work<D, Held | undefined, T>,
+        player?: Id,
+    ): Promise<T> {
         return this.#telemetry.measure("transaction", committed, (trace) => {
-            const run = (lease: Held): Promise<T> => this.#runner.fenced(lease, (tx) => work(tx, lease), { trace });
+            const run = (lease: Held | undefined): Promise<T> =>
+                this.#runner.transaction(lease, (tx) => work(tx, lease), { trace, player });
             if (typeof target === "string" || Array.isArray(target))
                 return this.#runner.leased(target, options ?? {}, run);
             if (options) throw new TypeError("lease options do not apply to a lease that is already held");
-            return run(target as Held);
+            return run(target as Held | undefined);
         });
     }
 
     /** Runs `work` in a transaction that is not fenced. */
     async withoutLease<T>(work: (tx: RewardCalls & LedgerTransaction<TransactionOf<D>>) => T | Promise<T>): Promise<T> {
         callback(work, "the argument of ledger.withoutLease");
-        return this.#telemetry.measure("transaction", committed, () => this.#runner.unfenced(work));
+        return this.#transaction(undefined, undefined, (tx) => work(tx));
     }
 
     /** Fences a transaction that you have begun. Call it first, and keep the lease until you have committed. */

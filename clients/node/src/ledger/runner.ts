@@ -7,11 +7,14 @@ import type { Driver, Statement, Transact } from "./drivers/driver.js";
 import { LedgerError, NoTransactionError } from "./errors.js";
 import { failureAfterLoss, ISOLATION_REMEDY } from "./failures.js";
 import { OpenTransactions } from "./open-transactions.js";
+import { PoolShare, type Seat } from "./pool-share.js";
+import { Restarts } from "./restarts.js";
+import { isPlayerLease } from "./rewards/encoding.js";
 import { RunningWork } from "./running-work.js";
 import type { Schema } from "./schema.js";
-import { type Held, NO_TRANSACTION, Scope } from "./scope.js";
+import { type Entry, type Held, NO_TRANSACTION, Scope } from "./scope.js";
 import { columnsOf } from "./statements.js";
-import type { Telemetry, Trace } from "./telemetry.js";
+import type { Telemetry } from "./telemetry.js";
 import { Transaction } from "./transaction.js";
 
 type Work<Db, T> = (tx: Transaction<Db>) => T | Promise<T>;
@@ -29,6 +32,7 @@ const NESTED =
 /** Runs work under leases and in transactions, for `Ledger` and its payments. */
 export class Runner<Db> {
     readonly #open: OpenTransactions;
+    readonly #restarts: Restarts;
     #hasCheckedIsolation = false;
     #hasWarnedOfNesting = false;
 
@@ -40,10 +44,7 @@ export class Runner<Db> {
         private readonly defaults: Pick<LeaseOptions, "ttlMs" | "waitMs">,
     ) {
         this.#open = new OpenTransactions(driver.connection !== undefined);
-    }
-
-    isNested(): boolean {
-        return RunningWork.onPoolOf(this.driver) !== undefined;
+        this.#restarts = new Restarts(schema.timeoutMs);
     }
 
     /** Like `withLease`, but the work's result stands even if the lease was lost: the database has decided. */
@@ -67,17 +68,32 @@ export class Runner<Db> {
         }
     }
 
-    async fenced<T>(lease: Held, work: Work<Db, T>, options: { allowStale?: boolean; trace?: Trace } = {}): Promise<T> {
-        const { allowStale, trace = { fenced: true, takeovers: 0 } } = options;
+    /** Runs `work` in a transaction, which is fenced if there is a lease. */
+    async transaction<T>(lease: Held | undefined, work: Work<Db, T>, entry: Entry): Promise<T> {
         const transact = await this.#transact();
-        const scope = new Scope(await this.schema.statements(), this.schema.timeoutMs, lease);
-        return await this.#run(transact, scope, work, () => scope.takeOver(trace, allowStale));
-    }
-
-    async unfenced<T>(work: Work<Db, T>): Promise<T> {
-        const transact = await this.#transact();
-        const scope = new Scope(await this.schema.statements(), this.schema.timeoutMs);
-        return await this.#run(transact, scope, work);
+        const statements = await this.schema.statements();
+        const outer = RunningWork.onPoolOf(this.driver);
+        const isNested = outer !== undefined && (await outer.awaitsCaller());
+        if (isNested && !this.#hasWarnedOfNesting) {
+            this.#hasWarnedOfNesting = true;
+            this.telemetry.warn(new LedgerError(NESTED));
+        }
+        const fences = lease ? fencesOf(lease) : [];
+        const locksPlayer = entry.player !== undefined || fences.some(({ name }) => isPlayerLease(name));
+        const endWait = this.#open.watchWait(fences, (warning) => this.telemetry.warn(warning));
+        try {
+            return await this.#restarts.untilEntered((waitMs, onEntered) => {
+                const scope = new Scope(statements, this.schema.timeoutMs, lease);
+                const enter = async (): Promise<void> => {
+                    await scope.enter(entry, waitMs);
+                    onEntered();
+                    endWait?.();
+                };
+                return this.#attempt(transact, { scope, locksPlayer, isNested }, enter, work);
+            });
+        } finally {
+            endWait?.();
+        }
     }
 
     /** Uses a transaction that the caller has begun. */
@@ -92,32 +108,29 @@ export class Runner<Db> {
             await this.telemetry.measure(
                 "fence",
                 () => "accepted",
-                (trace) => scope.takeOver(trace),
+                (trace) => scope.fence(trace),
             );
         return new Transaction(scope, this.telemetry);
     }
 
-    async #run<T>(transact: Transact, scope: Scope, work: Work<Db, T>, fence?: () => Promise<unknown>): Promise<T> {
-        if (this.isNested() && !this.#hasWarnedOfNesting) {
-            this.#hasWarnedOfNesting = true;
-            this.telemetry.warn(new LedgerError(NESTED));
-        }
-        const endWait = this.#open.watchWait(scope.fences, (warning) => this.telemetry.warn(warning));
+    async #attempt<T>(transact: Transact, seat: Seat, enter: () => Promise<void>, work: Work<Db, T>): Promise<T> {
+        const { scope } = seat;
         const place = this.#open.arrive();
-        const running = new RunningWork(this.driver.source?.(), scope, () => result);
-        const plan = { startsWithCall: fence !== undefined };
+        const running = new RunningWork(this.client, this.driver.source?.(), scope, () => result);
+        const plan = { startsWithCall: scope.fences.length > 0 || seat.locksPlayer };
         // The transactions ahead of a nested one may all be waiting for their own nested ones.
-        const isQueued = this.isNested() ? (): boolean => false : this.#open.watchQueue(place);
-        const result: Promise<T> = scope.run(transact, plan, isQueued, async () => {
-            await fence?.();
-            endWait?.();
+        const isQueued = RunningWork.onPoolOf(this.driver) ? (): boolean => false : this.#open.watchQueue(place);
+        const { admitted, leave } = PoolShare.of(this.driver)?.enter(seat) ?? {};
+        const inTurn: Transact = admitted ? (...call) => admitted.then(() => transact(...call)) : transact;
+        const result: Promise<T> = scope.run(inTurn, plan, isQueued, async () => {
+            await enter();
             const tx = new Transaction<Db>(scope, this.telemetry);
             return this.#open.run(place, scope.fences, () => running.run(() => work(tx)));
         });
         try {
             return await result;
         } finally {
-            endWait?.();
+            leave?.();
         }
     }
 

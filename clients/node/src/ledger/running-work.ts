@@ -1,9 +1,10 @@
-// Lets a call on a ledger find and join the transaction in whose work it is made.
+// Lets a call on a ledger find the transactions that may be waiting for it.
 
 import { AsyncLocalStorage } from "node:async_hooks";
 
+import { AwaitMarker } from "../await-marker.js";
+import type { FenceClient } from "../client.js";
 import { OutcomeUnknownError } from "../errors.js";
-import { nextTurn } from "../timers.js";
 import type { Driver, Source } from "./drivers/driver.js";
 import { RolledBackError } from "./errors.js";
 import type { Scope } from "./scope.js";
@@ -12,40 +13,62 @@ import { WatchedPromise } from "./watched-promise.js";
 const storage = new AsyncLocalStorage<readonly RunningWork[]>();
 let running = 0;
 
-/** The application's function in one transaction. */
+/**
+ * The application's function in one transaction.
+ *
+ * An async context only narrows down whose call it may be: a queue, an emitter or a socket runs other requests in the
+ * context of whichever came first. Only `awaitsCaller` shows that a call belongs to the work.
+ */
 export class RunningWork {
     #isRunning = false;
-    /** Wakes the calls that nothing has awaited yet. */
+    readonly #marker = new AwaitMarker();
+    /** Wakes the calls whose promise is still unused. */
     readonly #onReturn: (() => void)[] = [];
     readonly #joined: Promise<unknown>[] = [];
 
     /** @param transaction Returns the promise of the whole transaction. */
     constructor(
+        private readonly client: FenceClient | null,
         readonly source: Source | undefined,
         readonly scope: Scope,
         private readonly transaction: () => Promise<unknown>,
     ) {}
 
-    /** Innermost first. Timers and sockets keep their context after the work has returned, so that is checked. */
-    static aroundCaller(): RunningWork[] | undefined {
-        return running === 0 ? undefined : storage.getStore()?.filter((work) => work.#isRunning);
+    static existsAnywhere(): boolean {
+        return running > 0;
     }
 
-    /** The innermost work around the caller that holds a connection of this driver's pool. */
+    /** Innermost first. Timers and sockets keep their context after the work has returned, so that is checked. */
+    static inContext(): RunningWork[] {
+        return storage.getStore()?.filter((work) => work.#isRunning) ?? [];
+    }
+
+    /** The innermost work in the caller's context that holds a connection of this driver's pool. */
     static onPoolOf(driver: Driver): RunningWork | undefined {
-        const around = RunningWork.aroundCaller();
-        const source = around && driver.source?.();
-        return source && around.find((work) => work.source?.pool === source.pool);
+        return RunningWork.inContext().find(({ source }) => source && source.pool === driver.source?.().pool);
+    }
+
+    get isRunning(): boolean {
+        return this.#isRunning;
+    }
+
+    /** Whether the work, and nothing else, is known to await the caller. */
+    awaitsCaller(): Promise<boolean> {
+        return this.#marker.awaitsCaller();
+    }
+
+    holds(client: FenceClient | null, lease: string | undefined): boolean {
+        const isFenced = this.scope.fences.some(({ name }) => name === lease);
+        return this.#isRunning && client !== null && client === this.client && isFenced && !this.scope.isLeaseLost();
     }
 
     /** Runs `work`, and waits for the calls that have joined it. */
     async run<T>(work: () => T | Promise<T>): Promise<T> {
-        const context = [this, ...(RunningWork.aroundCaller() ?? [])];
+        const context = [this, ...RunningWork.inContext()];
         this.#isRunning = true;
         running++;
         try {
-            // A query builder's result starts only when it is awaited.
-            return await storage.run(context, async () => await work());
+            return await storage.run(context, this.#marker.run, work);
         } finally {
             this.#isRunning = false;
             // On Node.js 20, an enabled storage slows down every promise of the process.
@@ -55,18 +78,14 @@ export class RunningWork {
         }
     }
 
-    /** Runs `inside` once the result is awaited. If the work returns first, `after` runs after the transaction. */
-    join<T>(inside: () => Promise<T>, after: () => Promise<T>): Promise<T> {
+    /** Starts `call` once its promise is used, since the work may await it later, or else after the transaction. */
+    whenUsed<T>(call: () => Promise<T>): Promise<T> {
         let wake!: () => void;
         const woken = new Promise<void>((resolve) => (wake = resolve));
         const start = async (): Promise<T> => {
             await woken;
-            const wasAwaited = this.#isRunning;
-            // Work that only attaches a handler and returns does not wait for the call.
-            await nextTurn();
-            if (this.#isRunning) return this.#runInside(inside);
-            await (wasAwaited ? this.#committed() : this.transaction().catch(() => undefined));
-            return after();
+            if (!this.#isRunning) await this.transaction().catch(() => undefined);
+            return call();
         };
         const result = new WatchedPromise<T>((resolve) => resolve(start()));
         result.onAwait = wake;
@@ -74,8 +93,8 @@ export class RunningWork {
         return result;
     }
 
-    async #runInside<T>(inside: () => Promise<T>): Promise<T> {
-        const call = inside();
+    /** Makes the transaction wait for a call in it. If the work has stopped waiting, as after a race, the commit decides. */
+    async include<T>(call: Promise<T>): Promise<T> {
         this.#joined.push(call);
         const result = await call;
         if (!this.#isRunning) await this.#committed();

@@ -17,12 +17,22 @@ import {
 } from "./failures.js";
 import { columnsOf, type FunctionName, type Statements } from "./statements.js";
 import type { Trace } from "./telemetry.js";
+import type { Id } from "./types.js";
 import { WatchedPromise } from "./watched-promise.js";
 
 export type Held = Fence | MultiLease;
 type Argument = string | number | bigint | boolean | null | undefined;
+type Lock = (name: FunctionName, values: Argument[]) => Promise<Parameter[][]>;
 
-const TAKEOVER_WAIT = "5 seconds";
+/** What a transaction needs before its work starts. */
+export interface Entry {
+    readonly trace: Trace;
+    readonly allowStale?: boolean;
+    readonly player?: Id | undefined;
+}
+
+/** Lets the server end a wait before the deadline, at which the outcome would be unknown. */
+const REPLY_MS = 1000;
 export const NO_TRANSACTION =
     "no transaction is open; pass the driver's transaction object, or a connection after its BEGIN";
 
@@ -79,6 +89,14 @@ export class Scope {
         return this.#connection;
     }
 
+    isLeaseLost(): boolean {
+        return this.#lease !== undefined && "isValid" in this.#lease && !this.#lease.isValid;
+    }
+
+    isInStatement(): boolean {
+        return this.#running > 0;
+    }
+
     /**
      * Runs `work` in a new transaction.
      *
@@ -130,18 +148,18 @@ export class Scope {
         this.#transactionId = await this.#inTime(this.send(transactionIdOf));
     }
 
-    async takeOver(trace: Trace, allowStale = false): Promise<void> {
-        trace.fenced = true;
-        for (const { name, token } of this.fences) {
-            const [row] = await this.call<[string, string | null]>("take_over", [
-                name,
-                token,
-                TAKEOVER_WAIT,
-                allowStale,
-            ]);
-            this.#fencedId = row?.[0];
-            trace.takeovers = Number(row?.[1]);
-        }
+    /** Locks the fences, and then the player. It waits `waitMs` for a player, and for a fence until a takeover. */
+    async enter(entry: Entry, waitMs: number): Promise<void> {
+        const lock: Lock = (name, values) =>
+            this.#call(this.statements.withLockTimeout(name), [...values, `${waitMs} ms`], this.statements);
+        await this.#takeOver(entry, waitMs, lock);
+        if (entry.player !== undefined) await lock("lock_player", [entry.player]);
+    }
+
+    /** For a caller's own transaction. That cannot begin again, so it has one attempt, with the whole wait. */
+    fence(trace: Trace): Promise<void> {
+        const waitMs = Math.max(this.timeoutMs - REPLY_MS, 0);
+        return this.#takeOver({ trace }, waitMs, (name, values) => this.call(name, values));
     }
 
     /** Under several names, the ledger records the first. */
@@ -152,14 +170,12 @@ export class Scope {
     }
 
     /** Calls a ledger function. */
-    async call<Columns extends Parameter[]>(
+    call<Columns extends Parameter[]>(
         name: FunctionName,
         values: Argument[],
         statements = this.statements,
     ): Promise<Columns[]> {
-        const parameters = values.map((value) => value?.toString() ?? null);
-        const translate = (error: unknown): unknown => functionFailure(error, statements.quotedSchema);
-        return columnsOf<Columns>(await this.execute(statements.get(name), parameters, translate));
+        return this.#call(statements.get(name), values, statements);
     }
 
     /** Runs one of the ledger's own statements. */
@@ -189,6 +205,25 @@ export class Scope {
         } finally {
             this.#running--;
         }
+    }
+
+    async #takeOver({ trace, allowStale = false }: Entry, waitMs: number, lock: Lock): Promise<void> {
+        for (const { name, token } of this.fences) {
+            trace.fenced = true;
+            const [row] = await lock("take_over", [name, token, `${waitMs} ms`, allowStale]);
+            this.#fencedId = row?.[0] ?? undefined;
+            trace.takeovers = Number(row?.[1]);
+        }
+    }
+
+    async #call<Columns extends Parameter[]>(
+        statement: Statement,
+        values: Argument[],
+        { quotedSchema }: Statements,
+    ): Promise<Columns[]> {
+        const parameters = values.map((value) => value?.toString() ?? null);
+        const translate = (error: unknown): unknown => functionFailure(error, quotedSchema);
+        return columnsOf<Columns>(await this.execute(statement, parameters, translate));
     }
 
     #inTime<T>(statement: Promise<T>): Promise<T> {
@@ -222,7 +257,7 @@ export class Scope {
             const check = connection.checkBeforeCommit?.();
             if (check) await this.#inTime(check);
             // A takeover is likely now. If COMMIT discovered it, the outcome could be unknown.
-            if (this.#isLeaseLost()) await this.#inTime(connection.query("SELECT 1", []));
+            if (this.isLeaseLost()) await this.#inTime(connection.query("SELECT 1", []));
         } catch (error) {
             throw isAbortedTransaction(error) ? rolledBack(this.#firstFailure) : error;
         }
@@ -236,11 +271,7 @@ export class Scope {
         return isUndone ? error : commitFailure(error);
     }
 
-    #isLeaseLost(): boolean {
-        return this.#lease !== undefined && "isValid" in this.#lease && !this.#lease.isValid;
-    }
-
     #translate(error: unknown): unknown {
-        return statementFailure(this.#isLeaseLost() ? failureAfterLoss(error, this.fences) : error);
+        return statementFailure(this.isLeaseLost() ? failureAfterLoss(error, this.fences) : error);
     }
 }

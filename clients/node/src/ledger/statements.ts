@@ -55,11 +55,19 @@ export function columnsOf<Columns extends Parameter[]>(rows: readonly Row[]): Co
     return rows.map((row) => Object.values(row) as Columns);
 }
 
+/** The nesting orders the steps: PostgreSQL neither merges nor omits a subquery's volatile functions. */
+function underLockTimeout(list: string, call: string, timeout: string): string {
+    const set = `SELECT saved, set_config('lock_timeout', ${timeout}, true) FROM current_setting('lock_timeout') saved`;
+    const called = `SELECT saved, ${call} FROM (${set}) limited`;
+    return `SELECT ${list}, set_config('lock_timeout', saved, true) FROM (${called}) called`;
+}
+
 /** The calls of the SQL functions in one schema. */
 export class Statements {
     readonly quotedSchema: string;
     readonly #prepare: boolean | undefined;
     readonly #built: Partial<Record<FunctionName, Statement>> = {};
+    readonly #builtWithTimeout: Partial<Record<FunctionName, Statement>> = {};
 
     constructor(
         readonly schema: string,
@@ -70,7 +78,12 @@ export class Statements {
     }
 
     get(name: FunctionName): Statement {
-        return (this.#built[name] ??= this.#build(name));
+        return (this.#built[name] ??= this.#build(name, false));
+    }
+
+    /** Like `get`, with a `lock_timeout` for this statement alone as one more parameter. */
+    withLockTimeout(name: FunctionName): Statement {
+        return (this.#builtWithTimeout[name] ??= this.#build(name, true));
     }
 
     #from(name: FunctionName, parameters: string): string {
@@ -80,12 +93,15 @@ export class Statements {
             AND pronamespace = to_regnamespace(${encodedText(this.quotedSchema)})`;
     }
 
-    #build(name: FunctionName): Statement {
+    #build(name: FunctionName, hasLockTimeout: boolean): Statement {
         const [types, results] = FUNCTIONS[name];
         const parameters = (types.match(/\w+/g) ?? []).map((type, index) => `$${index + 1}::text::${type}`);
         const columns = results.split(" ");
         const list = columns.map((column) => `${column}::text`).join(", ");
-        const text = `SELECT ${list} FROM ${this.#from(name, parameters.join(", "))}`;
+        const from = this.#from(name, parameters.join(", "));
+        const text = hasLockTimeout
+            ? underLockTimeout(list, from, `$${parameters.length + 1}::text`)
+            : `SELECT ${list} FROM ${from}`;
         // Ledgers in different schemas may share a connection.
         const hash = createHash("sha256").update(text).digest("hex").slice(0, 16);
         return { text, columns, name: this.#prepare ? `ledger_${name}_${hash}` : undefined };

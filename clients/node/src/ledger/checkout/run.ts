@@ -93,8 +93,9 @@ export class PaymentRun<Db> {
     /** A stale reply is committed too, and an interrupted one is repeated: an approval is evidence of the charge. */
     async #commit(request: Request): Promise<Step> {
         const allowStale = request.result !== undefined;
+        const entry = { allowStale, trace: { fenced: true, takeovers: 0 } };
         const transact = (sent: Request): Promise<Step> =>
-            this.runner.fenced(this.held.lease, (tx) => this.#step(tx, sent), { allowStale });
+            this.runner.transaction(this.held.lease, (tx) => this.#step(tx, sent), entry);
         try {
             return await transact(request).catch((error: unknown) => {
                 const wasInterrupted = error instanceof OutcomeUnknownError || isSessionEnd(error);

@@ -43,12 +43,14 @@ export interface TransactionPlan {
 /** Runs `work` in a new READ COMMITTED transaction, and commits unless it rejects. */
 export type Transact = (work: (connection: Connection) => Promise<void>, plan: TransactionPlan) => Promise<unknown>;
 
-/** Where the caller's statements go. Both values are only compared. */
+/** Where the caller's statements go. The objects are only compared. */
 export interface Source {
     /** The same for all objects that are known to draw on one pool. */
     readonly pool: object;
     /** The same for objects that can use each other's connections. Absent if a wrapper may choose the connection. */
     readonly route: object | undefined;
+    /** The pool's limit on connections, if that is known. */
+    readonly size?: number | undefined;
 }
 
 /** Adapts one of a driver's objects. */

@@ -37,7 +37,8 @@ export interface PgPool extends Emitter {
     connect(): Promise<PgClient & { release(destroy: boolean): void }>;
     query(text: string, values: unknown[]): Promise<Result>;
     listenerCount(event: string): number;
-    readonly options?: object;
+    readonly totalCount: number;
+    readonly options?: { readonly max?: number };
     readonly Client?: { readonly prototype: object };
     readonly _clients?: readonly object[];
 }
@@ -149,9 +150,10 @@ export function isPlainPool(pool: PgPool): boolean {
     return hasPgQuery(pool.Client?.prototype ?? {}) && pool._clients?.every(hasPgQuery) === true;
 }
 
-/** A proxy returns the options of the pool behind it. */
+/** A proxy returns the options of the pool behind it. A wrapper that has no connections may be using other pools. */
 export function poolSource(pool: PgPool): Source {
-    return { pool: pool.options ?? pool, route: isWrapped(pool) ? undefined : pool };
+    const route = isWrapped(pool) ? undefined : pool;
+    return { pool: pool.options ?? pool, route, size: route || pool.totalCount > 0 ? pool.options?.max : undefined };
 }
 
 export function pgPool(pool: PgPool): Driver {
@@ -212,7 +214,7 @@ export function pgClient(client: PgClient): Driver {
     const isOwn = (): boolean => !replaces(client, "query", "_pulseQueryQueue");
     return {
         isPlain: () => isOwn() && hasPgQuery(client),
-        source: () => ({ pool: client, route: isOwn() ? client : undefined }),
+        source: () => ({ pool: client, route: isOwn() ? client : undefined, size: 1 }),
         connection: new PgConnection(client),
         transact: (work, plan) => borrow(plan.expiry, (connection) => connection.transact(work, plan)),
         autocommit: (statement, values, expiry) => borrow(expiry, (connection) => connection.call(statement, values)),

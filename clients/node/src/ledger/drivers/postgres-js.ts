@@ -109,7 +109,7 @@ export function postgresJs(sql: PostgresJs): Driver {
         !types.isProxy(sql) && isOwnUnsafe(Object.getOwnPropertyDescriptor(sql, "unsafe")?.value);
     return {
         isPlain,
-        source: () => ({ pool: sql.options ?? sql, route: isPlain() ? sql : undefined }),
+        source: () => ({ pool: sql.options ?? sql, route: isPlain() ? sql : undefined, size: sql.options?.max }),
         ...endingReadOnly(call, (work, plan) => transact(sql, work, plan), sql.options?.max ?? 1),
     };
 }

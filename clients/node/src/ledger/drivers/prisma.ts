@@ -14,7 +14,7 @@ export interface Prisma {
     readonly _engineConfig?: {
         activeProvider?: string;
         transactionOptions?: { isolationLevel?: string };
-        adapter?: { externalPool?: PgPool | null };
+        adapter?: { externalPool?: PgPool | null; config?: { max?: number } };
     };
     /** The object behind Prisma's own proxy, and that proxy. */
     readonly _originalClient?: object;
@@ -22,6 +22,9 @@ export interface Prisma {
     readonly _extensions?: object;
     readonly _middlewares?: { query?: { length(): number } };
 }
+
+/** The default of pg, with which the adapter creates its pool. */
+const PG_POOL_SIZE = 10;
 
 /** Whether it is the object that the constructor returned, without extensions, middleware or a replaced method. */
 function isUnchanged(client: Prisma): boolean {
@@ -38,10 +41,11 @@ function isPlain(client: Prisma): boolean {
 
 /** A transaction keeps its client's extensions, so a call with the same ones can join it. */
 function sourceOf(client: Prisma): Source {
-    const external = client._engineConfig?.adapter?.externalPool;
+    const { externalPool, config } = client._engineConfig?.adapter ?? {};
     const original = client._originalClient ?? client;
-    const { pool, route } = external ? poolSource(external) : { pool: original, route: original };
-    return { pool, route: route && (isUnchanged(client) ? route : client._extensions) };
+    const ownSize = externalPool === null ? config?.max || PG_POOL_SIZE : undefined;
+    const source = externalPool ? poolSource(externalPool) : { pool: original, route: original, size: ownSize };
+    return { ...source, route: source.route && (isUnchanged(client) ? source.route : client._extensions) };
 }
 
 function connectionOf(tx: Prisma): Connection {

@@ -1,6 +1,6 @@
 import { now } from "../../clock.js";
 import { sleep } from "../../timers.js";
-import { BlockedError } from "../errors.js";
+import { BlockedError, USE_TX } from "../errors.js";
 import { isBlocked } from "../failures.js";
 import type { Gate } from "./gate.js";
 
@@ -17,13 +17,13 @@ interface Schedule {
     readonly retries?: Gate;
     /** When another call last got the same locks. Until then, this one was only waiting for its turn. */
     readonly progressAt?: () => number;
+    readonly blockedMsMax?: number;
 }
 
 function blockedError(action: string, cause?: unknown): BlockedError {
     const problem = "another transaction has blocked it, or its statement timed out";
-    return new BlockedError(`cannot ${action}: ${problem}; nothing was stored, and the call can be repeated`, {
-        cause,
-    });
+    const message = `cannot ${action}: ${problem}; nothing was stored, and the call can be repeated. ${USE_TX}`;
+    return new BlockedError(message, { cause });
 }
 
 /** For a statement that may be part of a transaction. Its error has aborted that, so it is not retried. */
@@ -31,8 +31,14 @@ export function failureInTransaction(action: string, error: unknown): unknown {
     return isBlocked(error) ? blockedError(action, error) : error;
 }
 
+/** How long one attempt may wait for a lock, and so keep a connection from other calls. */
+export function shortWaitMs(blockedMs: number): number {
+    return blockedMs === 0 ? 20 : 100;
+}
+
 /** Repeats a blocked attempt. */
 export async function untilUnblocked<T>(action: string, schedule: Schedule, attempt: Attempt<T>): Promise<T> {
+    const { blockedMsMax = BLOCKED_MS_MAX } = schedule;
     let firstSentAt: number | undefined;
     const send = async (leaveGate: () => void): Promise<T | undefined> => {
         // Measured at the send, so that a call gets another attempt after a queue or a pause of this process.
@@ -40,7 +46,7 @@ export async function untilUnblocked<T>(action: string, schedule: Schedule, atte
         const blockedMs = sentAt - (firstSentAt ??= sentAt);
         const result = await attempt(blockedMs, leaveGate);
         const stuckSince = Math.max(firstSentAt, schedule.progressAt?.() ?? 0);
-        if (result === undefined && sentAt - stuckSince >= BLOCKED_MS_MAX) throw blockedError(action);
+        if (result === undefined && sentAt - stuckSince >= blockedMsMax) throw blockedError(action);
         return result;
     };
     for (let gate = schedule.first; ; gate = schedule.retries) {

@@ -25,8 +25,8 @@ export interface Target {
     void(request: encoding.VoidRequest, trace: Trace): Promise<encoding.VoidRow>;
 }
 
-/** Chooses the target of a call, and runs the call there. */
-type Dispatch = <T>(name: string, call: (target: Target) => Promise<T>) => Promise<T>;
+/** Chooses the target of a call, and runs the call there. `lease` is the one that it takes outside a transaction. */
+type Dispatch = <T>(name: string, call: (target: Target) => Promise<T>, lease?: string) => Promise<T>;
 
 const voidOutcome = ({ outcome, delivery }: VoidReport): string => (delivery === "dead_letter" ? delivery : outcome);
 
@@ -83,10 +83,15 @@ export class Calls {
     }
 
     #write(name: string, encode: () => encoding.WriteRequest): Promise<GrantResult> {
-        const request = captured(encode);
-        return this.dispatch(name, (target) =>
-            this.telemetry.measure(this.prefix + name, outcomeOf, (trace) => target.write(request(), trace)),
-        );
+        let lease: string | undefined;
+        const request = captured(() => {
+            const encoded = encode();
+            lease = encoding.playerLease(encoded.player);
+            return encoded;
+        });
+        const write = (target: Target): Promise<GrantResult> =>
+            this.telemetry.measure(this.prefix + name, outcomeOf, (trace) => target.write(request(), trace));
+        return this.dispatch(name, write, lease);
     }
 
     #void(name: string, encode: () => encoding.VoidRequest): Promise<VoidReport> {

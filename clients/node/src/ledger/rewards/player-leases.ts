@@ -1,8 +1,15 @@
 import { heldError } from "../../acquire.js";
 import type { FenceClient, ScopedLease } from "../../client.js";
-import { LeaseLostError, OutcomeUnknownError, RequestRefusedError, StoreUnavailableError } from "../../errors.js";
+import {
+    LeaseHeldError,
+    LeaseLostError,
+    OutcomeUnknownError,
+    RequestRefusedError,
+    StoreUnavailableError,
+} from "../../errors.js";
 import { type LeaseRequest, leaseRequest } from "../../options.js";
 import { Task } from "../../task.js";
+import { USE_TX } from "../errors.js";
 import type { LedgerOptions } from "../types.js";
 
 const PROBE_PAUSE_MS = 100;
@@ -42,7 +49,9 @@ export class PlayerLeases {
             const waiting = { ...request, waitMs: onHeld() };
             const result = await this.client.acquireScoped(waiting, signal);
             if ("lease" in result) return result;
-            throw heldError(waiting, result, this.client.owner);
+            const { owner } = this.client;
+            const held = heldError(waiting, result, owner);
+            throw result.owner === owner ? new LeaseHeldError(`${held.message}. ${USE_TX}`, result) : held;
         } catch (error) {
             if (!isOutage(error)) throw error;
             if (!signal.aborted) this.#beginOutage(error, request);

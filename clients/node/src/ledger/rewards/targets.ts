@@ -4,7 +4,7 @@ import { isBlocked } from "../failures.js";
 import type { Schema } from "../schema.js";
 import { hasFunction, type Sql } from "../statements.js";
 import type { LedgerOptions } from "../types.js";
-import { BLOCKED_MS_MAX, failureInTransaction, untilUnblocked } from "./blocked.js";
+import { BLOCKED_MS_MAX, failureInTransaction, shortWaitMs, untilUnblocked } from "./blocked.js";
 import type { Target } from "./calls.js";
 import type { VoidRequest, VoidRow } from "./encoding.js";
 import { Gate } from "./gate.js";
@@ -84,7 +84,7 @@ export class PoolTargets {
     #voidInShortWaits(sql: Sql, request: VoidRequest): Promise<VoidRow> {
         return untilUnblocked(request.action, { first: this.#voids, retries: this.#retries }, async (blockedMs) => {
             try {
-                return await sendVoid(sql, request, blockedMs === 0 ? 20 : 100);
+                return await sendVoid(sql, request, shortWaitMs(blockedMs));
             } catch (error) {
                 if (isBlocked(error)) return undefined;
                 throw error;

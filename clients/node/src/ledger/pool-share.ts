@@ -1,0 +1,109 @@
+import { now, startTimeout } from "../clock.js";
+import { type Link, Queue } from "../queue.js";
+import type { Driver } from "./drivers/driver.js";
+import type { Scope } from "./scope.js";
+
+const STALLED_AFTER_MS = 500;
+const RECHECK_MS = 100;
+
+/** A transaction's claim on one connection. */
+export interface Seat {
+    readonly scope: Scope;
+    /** Whether its player is locked before its work starts, so that the work is unlikely to wait for a lock. */
+    readonly locksPlayer: boolean;
+    /** Whether another transaction of the pool is known to await this one. */
+    readonly isNested: boolean;
+}
+
+interface Waiter {
+    readonly seat: Seat;
+    readonly admit: () => void;
+}
+
+const shares = new WeakMap<object, PoolShare>();
+
+/**
+ * Keeps a pool's last connection from the ledger's transactions, for the calls outside them. The transactions may be
+ * awaiting such a call, or may all be waiting for locks.
+ *
+ * The others may also be waiting for the next transaction, so that one gets the last connection once they have stalled.
+ */
+export class PoolShare {
+    /** When each took its connection. */
+    readonly #holders = new Map<Seat, number>();
+    readonly #waiting = new Queue<Waiter>();
+    #size = Infinity;
+    #calledAt = -Infinity;
+    #stopTimeout: (() => void) | undefined;
+
+    /** All ledgers on a pool have the same share. */
+    static of(driver: Driver): PoolShare | undefined {
+        const source = driver.source?.();
+        if (!source) return undefined;
+        let share = shares.get(source.pool);
+        if (!share) shares.set(source.pool, (share = new PoolShare()));
+        // pg also accepts the text of an environment variable.
+        share.#size = Number(source.size) || share.#size;
+        return share;
+    }
+
+    isFull(): boolean {
+        return this.#holders.size >= this.#size;
+    }
+
+    /** Records that a call outside a transaction wants a connection. */
+    noteCall(): void {
+        this.#calledAt = now();
+    }
+
+    /** `admitted` is absent if there is no need to wait. Call `leave` in either case. */
+    enter(seat: Seat): { admitted?: Promise<void>; leave: () => void } {
+        const leave = (): void => {
+            this.#holders.delete(seat);
+            this.#admit();
+        };
+        if (seat.isNested || this.#size === 1 || this.#holders.size < this.#size - 1) {
+            this.#holders.set(seat, now());
+            return { leave };
+        }
+        let admit!: () => void;
+        const admitted = new Promise<void>((resolve) => (admit = resolve));
+        const link = this.#waiting.add({ seat, admit });
+        this.#admit();
+        return {
+            admitted,
+            leave: () => {
+                this.#waiting.remove(link);
+                leave();
+            },
+        };
+    }
+
+    #admit(): void {
+        for (let link = this.#next(); link; link = this.#next()) {
+            this.#waiting.remove(link);
+            this.#holders.set(link.value.seat, now());
+            link.value.admit();
+        }
+        if (this.#waiting.size === 0) {
+            this.#stopTimeout?.();
+            this.#stopTimeout = undefined;
+            return;
+        }
+        this.#stopTimeout ??= startTimeout(RECHECK_MS, () => {
+            this.#stopTimeout = undefined;
+            this.#admit();
+        });
+    }
+
+    #next(): Link<Waiter> | undefined {
+        let link = this.#waiting.first;
+        if (!link || this.#holders.size < this.#size - 1) return link;
+        const stalledSince = now() - STALLED_AFTER_MS;
+        if (this.isFull() || [...this.#holders.values()].some((since) => since > stalledSince)) return undefined;
+        const isBlocked = [...this.#holders.keys()].some(({ scope }) => scope.isInStatement());
+        if (!isBlocked) return this.#calledAt < stalledSince ? link : undefined;
+        while (link && !link.value.seat.locksPlayer) link = link.next;
+        return link;
+    }
+}

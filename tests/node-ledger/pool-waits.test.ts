@@ -1,0 +1,152 @@
+// Transactions that wait for locks leave the pool to other players.
+
+import assert from "node:assert/strict";
+import { test, type TestContext } from "node:test";
+
+import { type Database, Ledger } from "fence-client";
+import pg from "pg";
+
+import { DRIVERS } from "./drivers.js";
+import { client } from "./fixture.js";
+import { createGame, goldOf, newPlayers, quest, tally, until } from "./game.js";
+
+type Call = (ledger: Ledger, player: string) => Promise<{ outcome: string }>;
+
+const LOCK_WAITS = "SELECT FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND datname = current_database()";
+const game = await createGame();
+const approve = () => ({ result: "approved" as const, amount: 1 });
+const gateway = { name: "frozen", keyLifetimeMs: 3_600_000, charge: approve, status: approve };
+const price = () => ({ amount: 1, currency: "USD" });
+
+/** These lock their player before their work starts. */
+const AT_START: Record<string, Call> = {
+    playerTransaction: (ledger, player) => ledger.playerTransaction(player, (tx) => tx.grant(quest(player))),
+    "playerTransaction under another lease": (ledger, player) =>
+        ledger.playerTransaction(player, { lease: `lock:user-${player}` }, (tx) => tx.grant(quest(player))),
+    "transaction under the player's lease": (ledger, player) =>
+        ledger.transaction(ledger.playerLease(player), (tx) => tx.grant(quest(player))),
+};
+const inWork: Call = (ledger, player) => ledger.withoutLease((tx) => tx.grant(quest(player)));
+const grant: Call = (ledger, player) => ledger.grant(quest(player));
+
+/** Runs `during` while another worker's orders are stopped in `record`, with their buyers locked. */
+async function whileFrozen(buyers: string[], during: () => Promise<void>): Promise<void> {
+    const pool = new pg.Pool({ connectionString: game.url, max: 20 });
+    let frozen = 0;
+    let isResumed = false;
+    const checkout = new Ledger(client, pool).checkout({
+        gateway,
+        price,
+        async record(tx, { order }) {
+            await tx.grant(quest(order, "purchase"));
+            frozen++;
+            await until(() => isResumed);
+        },
+    });
+    const payments = Promise.all(buyers.map((order) => checkout.pay({ order })));
+    await until(() => frozen === buyers.length);
+    try {
+        await during();
+    } finally {
+        isResumed = true;
+        await payments.finally(() => pool.end());
+    }
+}
+
+/** The orders stay frozen until the bystanders have been served. */
+async function assertServed(db: Database, waiter: Call, bystanders: Call[]): Promise<void> {
+    const ledger = new Ledger(client, db);
+    const [buyers, others] = [newPlayers(10), newPlayers(bystanders.length)];
+    let waiting: Promise<unknown> | undefined;
+    await whileFrozen(buyers, async () => {
+        waiting = tally(buyers.map((buyer) => waiter(ledger, buyer)));
+        await until(async () => (await game.pool.query(LOCK_WAITS)).rows.length > 0);
+        for (const [index, call] of bystanders.entries()) await call(ledger, others[index]);
+        assert.deepEqual([await goldOf(game, ...others), await goldOf(game, ...buyers)], [others.length * 500, 0]);
+    });
+    assert.deepEqual(await waiting, { applied: 10 });
+    assert.equal(await goldOf(game, ...buyers), 10 * 1000);
+}
+
+function poolOf(t: TestContext, max: number): pg.Pool {
+    const pool = new pg.Pool({ connectionString: game.url, max });
+    t.after(() => pool.end());
+    return pool;
+}
+
+for (const [name, connect] of Object.entries(DRIVERS)) {
+    test(`${name}: ten buyers wait for frozen orders, and other players are served`, async (t) => {
+        const driver = await connect(game.url);
+        t.after(() => driver.close());
+        await assertServed(driver.db, AT_START.playerTransaction, [grant, AT_START.playerTransaction, inWork]);
+        if (name !== "pg Client") await assertServed(driver.db, inWork, [grant, AT_START.playerTransaction]);
+    });
+}
+
+for (const [name, waiter] of Object.entries(AT_START)) {
+    test(`a waiting ${name} leaves a pool of two to others`, (t) =>
+        assertServed(poolOf(t, 2), waiter, [grant, waiter, inWork]));
+}
+
+test("a transaction's wait for its player ends after callTimeoutMs", async () => {
+    const ledger = new Ledger(client, game.pool, { callTimeoutMs: 2000 });
+    const buyers = newPlayers(3);
+    await whileFrozen(buyers, async () => {
+        const calls = Object.values(AT_START).map((call, index) => call(ledger, buyers[index]));
+        const refusal = { name: /^(Blocked|TakeoverFailed)Error$/, retryable: true };
+        await Promise.all(calls.map((call) => assert.rejects(call, refusal)));
+    });
+    assert.equal(await goldOf(game, ...buyers), 3 * 500);
+});
+
+test("the work runs once, with the session's own lock_timeout", async () => {
+    const pool = new pg.Pool({ connectionString: game.url, lock_timeout: 30, allowExitOnIdle: true });
+    const [locked, player] = newPlayers(2);
+    let runs = 0;
+    await new Ledger(client, game.pool).playerTransaction(locked, async () => {
+        const call = new Ledger(client, pool).playerTransaction(player, async (tx) => {
+            runs++;
+            assert.deepEqual(await tx.query("SHOW lock_timeout"), [{ lock_timeout: "30ms" }]);
+            await tx.grant(quest(player));
+            await tx.query("SELECT ledger.ledger_lock_player($1::text)", [locked]);
+        });
+        await assert.rejects(call, { code: "55P03" });
+    });
+    assert.deepEqual([runs, await goldOf(game, player)], [1, 0]);
+});
+
+test("transactions that wait for each other get the whole pool", async (t) => {
+    const ledger = new Ledger(client, poolOf(t, 3));
+    const players = newPlayers(3);
+    let begun = 0;
+    const meet = (player: string): Promise<{ outcome: string }> =>
+        ledger.withoutLease(async (tx) => {
+            begun++;
+            await until(() => begun === players.length);
+            return tx.grant(quest(player));
+        });
+    assert.deepEqual(await tally(players.map(meet)), { applied: 3 });
+    assert.equal(await goldOf(game, ...players), 3 * 500);
+});
+
+test("the loser of a deadlock can be retried", async () => {
+    const ledger = new Ledger(client, game.pool);
+    const players = newPlayers(2);
+    let granted = 0;
+    const grantBoth = (index: number): Promise<void> =>
+        ledger.withoutLease(async (tx) => {
+            await tx.grant(quest(players[index], `quest-${index}`));
+            granted++;
+            await until(() => granted >= 2);
+            await tx.grant(quest(players[1 - index], `quest-${index}`));
+        });
+    const failures: unknown[] = [];
+    const withRetry = (index: number): Promise<void> =>
+        grantBoth(index).catch((error: unknown) => {
+            const { code, retryable } = error as { code: string; retryable: boolean };
+            failures.push([code, retryable]);
+            return grantBoth(index);
+        });
+    await Promise.all([0, 1].map(withRetry));
+    assert.deepEqual([failures, await goldOf(game, ...players)], [[["40P01", true]], 2000]);
+});
