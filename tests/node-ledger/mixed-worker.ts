@@ -7,9 +7,11 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { execFile } from "node:child_process";
 import { mkdtempSync, writeFileSync } from "node:fs";
 import { createInterface } from "node:readline";
+import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 
 import { type Fence, FenceClient, Ledger, type LedgerOptions } from "fence-client";
+import PQueue from "p-queue";
 import pg from "pg";
 
 import type { Job } from "./mixed-plan.js";
@@ -27,9 +29,11 @@ const LEASE = { ttlMs: 1000, waitMs: 2000 };
 const reason = "refunded";
 const [store, url, choice] = process.argv.slice(2);
 const client = FenceClient.create(store, { operationTimeoutMs: 500, onWarning: () => undefined });
-const pool = new pg.Pool({ connectionString: url });
+/** It has fewer connections than this worker has concurrent jobs. */
+const pool = new pg.Pool({ connectionString: url, max: 2 });
 const options = { ...LEASE, whenStoreUnavailable: choice as LedgerOptions["whenStoreUnavailable"] };
 const ledger = new Ledger(client, pool, options);
+const queue = new PQueue({ concurrency: 1 });
 
 /** Like an ORM with ambient transactions, this ledger's query function uses its caller's transaction if there is one. */
 const ambient = new AsyncLocalStorage<pg.PoolClient>();
@@ -124,9 +128,25 @@ async function inAmbientTransaction(job: Job, end: "COMMIT" | "ROLLBACK"): Promi
     }
 }
 
+/** Queues the job behind the call of another request, whose transaction awaits that call and later fails. */
+async function behindRollback(job: Job): Promise<Reply> {
+    let enqueue!: () => void;
+    const reply = new Promise<void>((resolve) => (enqueue = resolve)).then(() => queue.add(() => call(ledger, job)));
+    const otherRequest = ledger.withoutLease(async () => {
+        const own = queue.add(() => ledger.get({ player: job.player, event: job.event }));
+        enqueue();
+        await own;
+        await sleep(100);
+        throw new Error("undo");
+    });
+    await Promise.allSettled([reply, otherRequest.finally(enqueue)]);
+    return reply;
+}
+
 async function run(message: Message): Promise<Reply> {
     const { job } = message;
     if (job.via === "client") return call(ledger, job);
+    if (job.via === "queue") return behindRollback(job);
     if (job.via === "function") return call(functionLedger, job);
     if (job.via === "ambient") {
         await inAmbientTransaction(job, "ROLLBACK");
@@ -150,7 +170,7 @@ function outcomeOf({ action }: Job, { outcome, delivery, owed, totals }: Reply):
 }
 
 function print(result: object): void {
-    console.log(JSON.stringify(result, (_, value: unknown) => (typeof value === "bigint" ? String(value) : value)));
+    console.log(JSON.stringify(result));
 }
 
 for await (const line of createInterface(process.stdin)) {

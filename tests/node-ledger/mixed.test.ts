@@ -1,5 +1,5 @@
-// Grants, spends and voids through both clients, SQL, HTTP and the command line, with pauses, kills, rejections, a stray
-// write and a store outage. Every result is compared with the wallet.
+// Grants, spends and voids through both clients on small pools, a shared queue, SQL, HTTP and the command line, with
+// pauses, kills, rejections, a stray write and a store outage. Every result is compared with the wallet.
 // A seed fixes the jobs and the order of the faults. LEASE_TEST_MIXED_SEEDS lists other seeds, separated by spaces.
 
 import assert from "node:assert/strict";
