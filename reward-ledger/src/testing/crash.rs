@@ -31,7 +31,13 @@ pub(crate) fn child(crash: Option<&str>) -> Command {
     let test = thread.name().unwrap();
     let mut command = Command::new(std::env::current_exe().unwrap());
     command
-        .args(["--exact", test, "--nocapture", "--test-threads=1"])
+        .args([
+            "--exact",
+            test,
+            "--include-ignored",
+            "--nocapture",
+            "--test-threads=1",
+        ])
         .env(IS_CHILD, "yes")
         .envs(crash.map(|crash| (CRASH, crash)))
         .stdin(Stdio::null())
