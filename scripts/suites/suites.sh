@@ -121,14 +121,17 @@ run_controls() {
     rm -r target/nemesis/controls
 }
 
-# The seeds follow from the committed code.
-run_simulation() {
-    local count=13 first seeds
-    first=$(($(seed_of_the_code) * count))
-    seeds=${SIMULATED_SEEDS:-$first..$((first + count))}
+# simulate FROM TO: runs that part of the 13 seeds that follow from the committed code.
+simulate() {
+    local first=$(($(seed_of_the_code) * 13))
+    local seeds=${SIMULATED_SEEDS:-$((first + $1))..$((first + $2))}
     printf '\n>>> cargo run -p tests -F harness --bin sim -- --seeds %s\n' "$seeds"
     "$LEASE_TEST_PROGRAMS/sim" --seeds "$seeds"
 }
+
+run_simulation() { simulate 0 4; }
+
+run_seeds() { simulate 4 13; }
 
 prepare_verify() {
     need_python "it installs the link checker" || true

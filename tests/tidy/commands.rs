@@ -164,7 +164,7 @@ mod samples {
     #[test]
     fn what_a_command_asks_for_is_seen() {
         let wanted =
-            asked("Run `cargo run -p examples --example no_such_example`, or `./scripts/no_such_script`.");
+            asked("Run `cargo run --release --example no_such_example`, or `./scripts/no_such_script`.");
         assert_eq!(
             wanted,
             [

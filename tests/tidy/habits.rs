@@ -62,7 +62,7 @@ fn ignored_tests(files: &[RustFile]) -> Vec<Finding> {
             .attributes
             .iter()
             .filter(|attribute| attribute.text == "ignore" || attribute.text.starts_with("ignore="))
-            .filter(|attribute| !attribute.text.starts_with("ignore=\"needs "));
+            .filter(|attribute| !attribute.text.starts_with("ignore=\"needs"));
         marks
             .map(|mark| Finding::new(&file.path, mark.line, "#[ignore]"))
             .collect()
