@@ -10,11 +10,15 @@ PRODUCTS=(
     --features={lease-store/test-util,reward-ledger/test-store,reward-ledger/test-util}
 )
 CORE_TARGETS=(--lib --bins --test={keepalive,panics,recorded})
-# The default run has the ledger's main job on PostgreSQL, and none of the modules below it.
-CORE_POSTGRES_MODULES=(store::postgres::{checkout,grant,rewards,spend,takeover,wallet}_tests::)
+# The default run leaves out the tests whose names contain one of these.
 NOT_CORE_MODULES=(
     timed:: archive:: audit:: outbox:: payout:: store::postgres:: tests::{payment_orders,sql_kit}::
     store::embedded::sled::{crash,growth,power}_tests::
+)
+# It then runs these: the ledger's main job on PostgreSQL, and the store's tests that `audit::` matches too.
+CORE_ADDITIONS=(
+    store::postgres::{checkout,grant,rewards,spend,takeover,wallet}_tests::
+    rewards::wallet_tests:: the_cases_hold_over_http_on_postgres server::access::audit::
 )
 # Most tests spend much of their time waiting for processes, leases or disks.
 TEST_THREADS=${RUST_TEST_THREADS:-$(($(getconf _NPROCESSORS_ONLN) * 3))}
@@ -45,7 +49,7 @@ core_tests() {
     export RUST_TEST_THREADS=$TEST_THREADS
     "${tests[@]}" "${CORE_TARGETS[@]}" -- "${NOT_CORE_MODULES[@]/#/--skip=}"
     need_postgres "the ledger is tested on it" || return 0
-    "${tests[@]}" --lib -- --include-ignored --skip=timed:: "${CORE_POSTGRES_MODULES[@]}"
+    "${tests[@]}" --lib -- --include-ignored --skip=timed:: "${CORE_ADDITIONS[@]}"
 }
 
 build_rust_tests() {
@@ -61,8 +65,10 @@ build_rust_tests() {
 rust_tests() {
     local run=(cargo nextest run --binaries-metadata "$binaries" --profile "$@") code=0
     choose_seed
-    if need_postgres "without it, the Rust tests that need any outside program are left out"; then
+    if need_postgres "the ledger is tested on it"; then
         run=("$LEASE_TEST_PROGRAMS/with-postgres" "${run[@]}" --run-ignored all)
+    else
+        skip "the ignored Rust tests" "most of them need PostgreSQL"
     fi
     "${run[@]}" </dev/null || code=$?
     report_skipped_tests "target/nextest/$1/junit.xml"
@@ -71,5 +77,8 @@ rust_tests() {
 
 # Tests report their own skips. The closing line names each reason once, because one reason can cover a hundred tests.
 report_skipped_tests() {
-    sed -n 's/.*!!! SKIPPED: //p' "$1" | sed -E 's/^[a-z0-9_:]+ \(/Rust tests (/' >>"$LEASE_TEST_SKIPS"
+    local skipped
+    while read -r skipped; do
+        skip "$skipped" "see $1"
+    done < <(sed -n 's/.*!!! SKIPPED: //p' "$1" | sed -E 's/^[a-z0-9_:]+ \(/Rust tests (/' | sort -u)
 }

@@ -279,25 +279,15 @@ impl PostgresServer {
 }
 
 /// Whether PostgreSQL is installed, for a test that also runs without it. If not, reports that part as skipped.
-///
-/// # Panics
-/// If it is missing under `CI=true`.
 #[must_use]
 pub fn installed_or_skip() -> bool {
     programs().inspect_err(|error| skip(&error.to_string())).is_ok()
 }
 
 /// Reports the calling test as skipped, bypassing the test harness's output capture.
-///
-/// # Panics
-/// Under `CI=true`.
 pub fn skip(reason: &str) {
     let thread = std::thread::current();
     let test = thread.name().unwrap_or("a test");
-    assert!(
-        std::env::var("CI").as_deref() != Ok("true"),
-        "CI skips nothing: {reason}"
-    );
     let _closed = io::stderr().write_all(format!("\n!!! SKIPPED: {test} ({reason})\n").as_bytes());
 }
 

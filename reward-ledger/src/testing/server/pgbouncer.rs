@@ -26,7 +26,7 @@ impl PgBouncer {
     /// `None`.
     ///
     /// # Panics
-    /// If it does not start, or is missing under `CI=true`.
+    /// If it does not start.
     ///
     /// # Cancel safety
     /// Safe.
