@@ -91,6 +91,7 @@ jobs:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0
+      - run: sudo scripts/install-packages postgresql
       - run: scripts/mutants
 
   # A user with Rust and nothing else: the tests pass, and name what they skip.

@@ -1,6 +1,6 @@
 //! Runs ten ways to protect a reward, from a plain Redis lock to a ledger with an outbox, against twelve faults.
 //!
-//! `cargo run -p examples --example protection_ladder -- --html ladder.html`
+//! `cargo run --release -p examples --example protection_ladder -- --html ladder.html`
 //!
 //! The example starts private instances of the installed Redis and PostgreSQL. The lease store and a sled ledger run in
 //! this process. Worker A is a thread with its own runtime, so it can be paused as a whole. Rungs 1 to 5 write to an

@@ -125,7 +125,7 @@ run_controls() {
 simulate() {
     local first=$(($(seed_of_the_code) * 13))
     local seeds=${SIMULATED_SEEDS:-$((first + $1))..$((first + $2))}
-    printf '\n>>> cargo run -p tests -F harness --bin sim -- --seeds %s\n' "$seeds"
+    printf '\n>>> cargo run --profile test -p tests -F harness --bin sim -- --seeds %s\n' "$seeds"
     "$LEASE_TEST_PROGRAMS/sim" --seeds "$seeds"
 }
 

@@ -176,10 +176,14 @@ fn commit() -> String {
 }
 
 fn replay(arguments: &Arguments) -> String {
-    let profile = if cfg!(debug_assertions) { "" } else { " --release" };
+    let profile = if cfg!(debug_assertions) {
+        "--profile test"
+    } else {
+        "--release"
+    };
     let Arguments { minutes, seed, .. } = arguments;
     let mut words = vec![format!(
-        "cargo run{profile} -p tests -F harness --bin nemesis -- --minutes {minutes} --seed {seed}"
+        "cargo run {profile} -p tests -F harness --bin nemesis -- --minutes {minutes} --seed {seed}"
     )];
     words.extend(arguments.fault.iter().map(|kind| format!("--fault {kind}")));
     let without = arguments
