@@ -9,7 +9,6 @@ import java.util.Objects;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.Semaphore;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.regex.Pattern;
 import leasestore.client.Lease;
@@ -27,8 +26,7 @@ final class Database {
     final Metrics metrics;
     final Duration callTimeout;
     final OpenFences openFences = new OpenFences();
-    /** Held by the one new transaction that may {@linkplain LockWait wait for its locks} on a connection. */
-    final Semaphore lockWaiter = new Semaphore(1);
+    final LockWait.Permits lockWaits = new LockWait.Permits();
     /** The classes of the pricers that have been used with each gateway name and kind. */
     final Map<List<String>, Set<Class<?>>> pricers = new ConcurrentHashMap<>();
     /** Null unless the user has opted in or out. */

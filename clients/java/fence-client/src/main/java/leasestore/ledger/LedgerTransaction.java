@@ -31,7 +31,7 @@ public final class LedgerTransaction {
     private static final Pattern MISSING_VALUE = Pattern.compile("(^|:|^[A-Za-z]+[-_])(undefined|null)(:|$)");
     /** The transaction's count so far. It is null, which JDBC reads as zero, before the first takeover. */
     private static final String TAKEOVERS = "nullif(current_setting('reward.takeovers', true), '')::integer";
-    /** A select list that shortens the lock waits of the call in the middle, without another round trip. */
+    /** A select list that shortens the lock waits of the calls in the middle, without another round trip. */
     private static final String BRIEFLY = "set_config('reward.own_lock_timeout', current_setting('lock_timeout'), true), "
         + "set_config('lock_timeout', '10ms', true), %s, set_config('lock_timeout', current_setting('reward.own_lock_timeout'), true)";
 
@@ -41,7 +41,7 @@ public final class LedgerTransaction {
     /** Null until the first call. */
     private Schema schema;
     private boolean fenced;
-    private boolean waitsBriefly;
+    private LockWait.Limit lockLimit = LockWait.Limit.FULL;
     /** The latest refusal of a spend, or null. */
     private LedgerException refusal;
     private volatile boolean ended;
@@ -66,7 +66,7 @@ public final class LedgerTransaction {
     public void lockPlayer(String player) {
         Text.checked("the player id", player);
         try {
-            rows("SELECT " + lockCall("ledger_lock_player(?::text)"), null, row -> null, player);
+            rows("SELECT " + limited(findSchema().quoted() + ".ledger_lock_player(?::text)"), null, row -> null, player);
         } catch (SQLException error) {
             throw database.translate(error, lease);
         }
@@ -245,13 +245,13 @@ public final class LedgerTransaction {
         return this;
     }
 
-    /** Runs calls of {@link #takeOver} and {@link #lockPlayer} that fail soon if they are blocked. Takeovers still happen. */
-    void withBriefWaits(Consumer<LedgerTransaction> locks) {
-        waitsBriefly = true;
+    /** Runs calls of {@link #takeOver} and {@link #lockPlayer} that fail if they are blocked for longer than the limit. */
+    void lockWithin(LockWait.Limit limit, Consumer<LedgerTransaction> locks) {
+        lockLimit = limit;
         try {
             locks.accept(this);
         } finally {
-            waitsBriefly = false;
+            lockLimit = LockWait.Limit.FULL;
         }
     }
 
@@ -317,8 +317,8 @@ public final class LedgerTransaction {
         if (lease == null || fenced) {
             return;
         }
-        String takeOver = lockCall("ledger_take_over(?, ?, allow_stale => ?" + (waitsBriefly ? ", wait => '0')" : ")"));
-        String sql = "SELECT " + TAKEOVERS + " AS earlier, " + takeOver + ", " + TAKEOVERS + " AS total";
+        String sql = "SELECT " + TAKEOVERS + " AS earlier, " + limited(fenceCalls(allowStale)) + ", " + TAKEOVERS + " AS total "
+            + "FROM (SELECT ?::text AS name, ?::bigint AS token, ?::boolean AS allow_stale) lease";
         try {
             for (String name : lease.names().stream().sorted().toList()) {
                 int takeovers = rows(sql, timeout, row -> row.getInt("total") - row.getInt("earlier"), name, lease.token(name), allowStale).get(0);
@@ -330,9 +330,16 @@ public final class LedgerTransaction {
         fenced = true;
     }
 
-    private String lockCall(String function) {
-        String call = findSchema().quoted() + "." + function;
-        return waitsBriefly ? BRIEFLY.formatted(call) : call;
+    /** ledger_take_over ignores a short lock_timeout. ledger_fence obeys it, but neither marks the transaction nor accepts a stale token. */
+    private String fenceCalls(boolean allowStale) {
+        String prefix = findSchema().quoted() + ".";
+        String wait = lockLimit == LockWait.Limit.FULL ? "" : ", wait => '0'";
+        String takeOver = prefix + "ledger_take_over(name, token, allow_stale => allow_stale" + wait + ")";
+        return lockLimit == LockWait.Limit.BRIEF && !allowStale ? prefix + "ledger_fence(name, token), " + takeOver : takeOver;
+    }
+
+    private String limited(String calls) {
+        return lockLimit == LockWait.Limit.FULL ? calls : BRIEFLY.formatted(calls);
     }
 
     private <T> T callWallet(Object name, Supplier<T> statement) {

@@ -47,7 +47,7 @@ class LockWaitsTest extends WalletFixture {
     }
 
     @Test
-    void aBriefTryTakesOverAndKeepsTheSessionsLockTimeout() throws SQLException {
+    void aSecondWaiterTakesOverAndKeepsTheSessionsLockTimeout() throws SQLException {
         try (var patient = newPool(4)) {
             patient.setConnectionInitSql("SET lock_timeout = '70s'");
             Ledger tested = Ledger.create(client, patient).schema(schema.name());
@@ -68,6 +68,22 @@ class LockWaitsTest extends WalletFixture {
             }
         }
         assertEquals(1_000, totalGold());
+    }
+
+    @Test
+    void everyTransactionOfAPausedProcessIsTakenOver() {
+        try (var ofPaused = newPool(10); var ten = newPool(10)) {
+            Ledger paused = Ledger.create(client, ofPaused).schema(schema.name());
+            Ledger successor = Ledger.create(client, ten).schema(schema.name());
+            var all = new Phaser(10);
+            startEach(10, id -> paused.playerTransaction(id, stale -> {
+                stale.grant(gold(id, "quest-1"));
+                all.arriveAndAwaitAdvance();
+                stale.lease().close();
+                return start(() -> successor.playerTransaction(id, tx -> tx.grant(gold(id, "quest-2")))).join();
+            })).forEach(call -> assertFails(StaleTokenException.class, call));
+        }
+        assertEquals(5_000, totalGold());
     }
 
     @ParameterizedTest
