@@ -13,6 +13,25 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_default_lock_wait() RETURNS interval
+LANGUAGE sql STABLE AS $$ SELECT interval '90 seconds' $$;
+
+CREATE OR REPLACE FUNCTION reward_deadlock_wait() RETURNS interval
+LANGUAGE sql STABLE AS $$ SELECT least(current_setting('deadlock_timeout')::interval + '250 ms', '5 seconds') $$;
+
+CREATE OR REPLACE FUNCTION reward_set_lock_timeout(wait interval) RETURNS text
+LANGUAGE sql AS $$
+    SELECT set_config('lock_timeout', least(greatest(1, 1000 * date_part('epoch', wait)), 2147483647)::integer::text, true)
+$$;
+
+CREATE OR REPLACE FUNCTION reward_limit_lock_waits() RETURNS boolean
+LANGUAGE sql AS $$
+    SELECT CASE current_setting('lock_timeout') WHEN '0' THEN reward_set_lock_timeout(reward_default_lock_wait()) END IS NOT NULL
+$$;
+
+CREATE OR REPLACE FUNCTION reward_lift_lock_limit(limited boolean) RETURNS text
+LANGUAGE sql AS $$ SELECT CASE WHEN limited THEN set_config('lock_timeout', '0', true) END $$;
+
 CREATE OR REPLACE FUNCTION reward_ledger_lock() RETURNS bigint
 LANGUAGE sql STABLE AS $$ SELECT x'7265776c00000000'::bigint + 'reward_migration'::regclass::oid::bigint $$;
 
@@ -792,7 +811,8 @@ DECLARE
     unused  pg_catalog.text;
     place   integer := strpos(':' || translate(resource, '-_/.', '::::'), ':player:');
     player  bigint;
-    timeout pg_catalog.text := nullif(current_setting('reward.callers_lock_timeout', true), '');
+    -- In ledger_take_over, when the wait ends, and how long it lasts at least.
+    wait_ms bigint[] := nullif(current_setting('reward.player_wait_ms', true), '');
 BEGIN
     IF place = 0 THEN
         RETURN;
@@ -803,8 +823,8 @@ BEGIN
         RETURN;
     END;
     -- The short waits of ledger_take_over are for the fence. No takeover can free a player who is locked under another lease.
-    IF timeout IS NOT NULL THEN
-        unused := set_config('lock_timeout', timeout, true);
+    IF wait_ms IS NOT NULL THEN
+        unused := reward_set_lock_timeout(greatest(wait_ms[1] - reward_now_ms(), wait_ms[2]) * interval '1 millisecond');
     END IF;
     unused := reward_lock_subject(player::text);
 END
@@ -813,33 +833,39 @@ $$;
 CREATE OR REPLACE FUNCTION ledger_lock_player(player text, OUT player_key ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(player_key), 0)).schema || ', pg_temp', true);
+    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(player_key), 0)).schema || ', pg_temp', true);
+    limited boolean := reward_limit_lock_waits();
 BEGIN
     unused := reward_begin(true);
     player_key := (reward_player(player::text)).key;
     unused := reward_lock_subject(player_key::text);
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 
 CREATE OR REPLACE FUNCTION ledger_lock_player(player bigint, OUT player_key ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(player_key), 0)).schema || ', pg_temp', true);
+    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(player_key), 0)).schema || ', pg_temp', true);
+    limited boolean := reward_limit_lock_waits();
 BEGIN
     unused := reward_begin(true);
     player_key := (reward_player(player::text)).key;
     unused := reward_lock_subject(player_key::text);
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 
 CREATE OR REPLACE FUNCTION ledger_lock_player(player uuid, OUT player_key ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(player_key), 0)).schema || ', pg_temp', true);
+    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(player_key), 0)).schema || ', pg_temp', true);
+    limited boolean := reward_limit_lock_waits();
 BEGIN
     unused := reward_begin(true);
     player_key := (reward_player(player::text)).key;
     unused := reward_lock_subject(player_key::text);
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 
@@ -863,10 +889,12 @@ $$;
 CREATE OR REPLACE FUNCTION ledger_fence(resource text, token bigint, OUT highest ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(highest), 0)).schema || ', pg_temp', true);
+    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(highest), 0)).schema || ', pg_temp', true);
+    limited boolean := reward_limit_lock_waits();
 BEGIN
     highest := reward_fence_enter(resource, token);
     unused := reward_check_token(resource, token, highest);
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 
@@ -928,6 +956,7 @@ BEGIN
         BEGIN
             IF waited THEN
                 PERFORM reward_end_earlier_holders(resource, token, hash);
+                PERFORM reward_set_lock_timeout(greatest(least(began + coalesce(wait, '0') - clock_timestamp(), reward_deadlock_wait()), '500 ms'));
             END IF;
             highest := ledger_fence(resource, token);
             RETURN;
@@ -943,7 +972,7 @@ BEGIN
         END;
     END LOOP;
     RAISE 'the fence of % is still locked: by a transaction with the same token, one that did not call ledger_take_over, '
-        'one that locked its player for longer than lock_timeout, or a migration; retry, or end that transaction', resource USING ERRCODE = 'FN007';
+        'one that locked its player, or a migration; retry, or end that transaction', resource USING ERRCODE = 'FN007';
 END
 $$;
 
@@ -951,12 +980,16 @@ CREATE OR REPLACE FUNCTION ledger_take_over(resource text, token bigint, wait in
     allow_stale boolean DEFAULT false, OUT highest ledger_number)
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(highest), 0)).schema || ', pg_temp', true);
+    unused      text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(highest), 0)).schema || ', pg_temp', true);
+    lock_wait   interval := coalesce(nullif(current_setting('lock_timeout'), '0')::interval, reward_default_lock_wait());
+    -- By default, a player is awaited as in every other function. Released clients pass the default explicitly.
+    player_wait interval := CASE wait WHEN '5 seconds' THEN lock_wait ELSE coalesce(wait, '0') END;
 BEGIN
     -- For reward_lock_named_player.
-    unused := set_config('reward.callers_lock_timeout', current_setting('lock_timeout'), true);
+    unused := set_config('reward.player_wait_ms', ARRAY[reward_now_ms() + 1000 * date_part('epoch', player_wait),
+        least(500, 1000 * date_part('epoch', lock_wait))]::bigint[]::text, true);
     highest := reward_take_over(resource, token, wait, allow_stale);
-    unused := set_config('reward.callers_lock_timeout', '', true);
+    unused := set_config('reward.player_wait_ms', '', true);
 END
 $$;
 
@@ -1504,10 +1537,12 @@ $$;
 CREATE OR REPLACE FUNCTION ledger_has_wallet(OUT registered ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(registered), 0)).schema || ', pg_temp', true);
+    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(registered), 0)).schema || ', pg_temp', true);
+    limited boolean := reward_limit_lock_waits();
 BEGIN
     unused := pg_advisory_xact_lock_shared(reward_ledger_lock());
     registered := num_nonnulls(reward_wallet());
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 
@@ -2272,6 +2307,7 @@ CREATE OR REPLACE FUNCTION reward_grant_one(request jsonb, path text) RETURNS re
 LANGUAGE plpgsql AS $$
 DECLARE
     unused  pg_catalog.text;
+    limited boolean := reward_limit_lock_waits();
     granted pg_catalog.record;
 BEGIN
     IF request ->> 'token' IS NOT NULL THEN
@@ -2279,6 +2315,7 @@ BEGIN
     END IF;
     granted := reward_grant_together(jsonb_build_array(request), path, NULL);
     unused := reward_check_applied(granted.applied);
+    unused := reward_lift_lock_limit(limited);
     RETURN granted.results[1];
 END
 $$;
@@ -2402,6 +2439,7 @@ CREATE OR REPLACE FUNCTION ledger_record_paid(player text, event text, items jso
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    limited boolean := reward_limit_lock_waits();
     request jsonb := jsonb_build_object('player', player, 'event', event, 'items', items, 'source_key', source_key,
         'unfenced', true, 'allow_random_look', true);
     granted record;
@@ -2416,6 +2454,7 @@ BEGIN
     END IF;
     outcome := granted.outcomes[1];
     claim_id := granted.claim_ids[1];
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 
@@ -2424,6 +2463,7 @@ CREATE OR REPLACE FUNCTION ledger_record_paid(player bigint, event text, items j
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    limited boolean := reward_limit_lock_waits();
     request jsonb := jsonb_build_object('player', player, 'event', event, 'items', items, 'source_key', source_key,
         'unfenced', true, 'allow_random_look', true);
     granted record;
@@ -2438,6 +2478,7 @@ BEGIN
     END IF;
     outcome := granted.outcomes[1];
     claim_id := granted.claim_ids[1];
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 
@@ -2446,6 +2487,7 @@ CREATE OR REPLACE FUNCTION ledger_record_paid(player uuid, event text, items jso
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    limited boolean := reward_limit_lock_waits();
     request jsonb := jsonb_build_object('player', player, 'event', event, 'items', items, 'source_key', source_key,
         'unfenced', true, 'allow_random_look', true);
     granted record;
@@ -2460,6 +2502,7 @@ BEGIN
     END IF;
     outcome := granted.outcomes[1];
     claim_id := granted.claim_ids[1];
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 
@@ -2520,6 +2563,10 @@ BEGIN
         unused := reward_check_applied(granted.applied);
     EXCEPTION
         WHEN lock_not_available OR deadlock_detected THEN
+            -- The caller's transaction keeps its earlier locks, so repeating only the request would deadlock again.
+            IF SQLSTATE = '40P01' AND deferred IS NULL THEN
+                RAISE;
+            END IF;
             -- From now on the statement collects locks one request at a time, so it must not wait for more. 0 would mean no limit.
             unused := set_config('lock_timeout', '1ms', true);
             IF size = 1 THEN
@@ -2558,6 +2605,22 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_grant_after_writes(requests jsonb, path text, OUT results reward_grant_result[])
+LANGUAGE plpgsql AS $$
+BEGIN
+    results := reward_grant_group(requests, path, NULL);
+    IF (results[1]).outcome <> 'blocked' OR (results[1]).takeovers > 0 THEN
+        RETURN;
+    END IF;
+    PERFORM FROM reward_marked_transactions(reward_mark_hash(requests -> 0 ->> 'resource'))
+    WHERE highest < reward_bigint(requests -> 0 ->> 'token');
+    IF NOT FOUND THEN
+        PERFORM reward_set_lock_timeout(reward_deadlock_wait());
+        results := reward_grant_group(requests, path, NULL);
+    END IF;
+END
+$$;
+
 CREATE OR REPLACE FUNCTION ledger_grant_many(requests jsonb)
 RETURNS TABLE (outcome text, claim_id ledger_number, delivery text, balances jsonb,
     error_code text, error_message text, error_constraint text, takeovers integer)
@@ -2573,7 +2636,7 @@ BEGIN
         RAISE 'requests must be a JSON array of 1 to 1000 grants' USING ERRCODE = '23514';
     END IF;
     FOREACH outcome, claim_id, delivery, balances, error_code, error_message, error_constraint, takeovers
-        IN ARRAY reward_grant_group(requests, path, checks)
+        IN ARRAY CASE WHEN checks IS NULL THEN reward_grant_after_writes(requests, path) ELSE reward_grant_group(requests, path, checks) END
     LOOP
         RETURN NEXT;
     END LOOP;
@@ -2760,7 +2823,7 @@ CREATE OR REPLACE FUNCTION reward_refund(by_source boolean, subject text, event 
     OUT outcome text, OUT reversals bigint, OUT delivery text, OUT balances jsonb, OUT problem text)
 LANGUAGE plpgsql SET lock_timeout = 0 AS $$
 DECLARE
-    unused pg_catalog.text := set_config('lock_timeout', greatest(1, 1000 * date_part('epoch', wait))::integer::text, true);
+    unused pg_catalog.text := reward_set_lock_timeout(wait);
     -- The caller's own earlier writes may not satisfy their deferred constraints yet.
     checks pg_catalog.text := CASE WHEN txid_current_if_assigned() IS NULL THEN 'probe' END;
     voided pg_catalog.record := ledger_internal_void(by_source, subject, event, reason);
@@ -3177,6 +3240,7 @@ CREATE OR REPLACE FUNCTION ledger_clear_for_test(database text, OUT cleared ledg
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     unused   text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(cleared), 0)).schema || ', pg_temp', true);
+    limited  boolean := reward_limit_lock_waits();
     relation regclass;
 BEGIN
     IF database IS DISTINCT FROM current_database() THEN
@@ -3196,6 +3260,7 @@ BEGIN
     LOOP
         EXECUTE format('DELETE FROM %s WHERE true', relation);
     END LOOP;
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 
@@ -3205,13 +3270,15 @@ CREATE OR REPLACE FUNCTION ledger_claim_items(resource text, token bigint, playe
     OUT outcome text, OUT claim_id ledger_number, OUT reversed boolean)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
-    claim  record := reward_claim_items(resource, token, player::text, event, items, attempt,
+    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    limited boolean := reward_limit_lock_waits();
+    claim   record := reward_claim_items(resource, token, player::text, event, items, attempt,
         source_key, source_once, allow_random_look, credited);
 BEGIN
     outcome := claim.outcome;
     claim_id := claim.claim_id;
     reversed := claim.reversed;
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 
@@ -3221,13 +3288,15 @@ CREATE OR REPLACE FUNCTION ledger_claim_items(resource text, token bigint, playe
     OUT outcome text, OUT claim_id ledger_number, OUT reversed boolean)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
-    claim  record := reward_claim_items(resource, token, player::text, event, items, attempt,
+    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    limited boolean := reward_limit_lock_waits();
+    claim   record := reward_claim_items(resource, token, player::text, event, items, attempt,
         source_key, source_once, allow_random_look, credited);
 BEGIN
     outcome := claim.outcome;
     claim_id := claim.claim_id;
     reversed := claim.reversed;
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 
@@ -3237,13 +3306,15 @@ CREATE OR REPLACE FUNCTION ledger_claim_items(resource text, token bigint, playe
     OUT outcome text, OUT claim_id ledger_number, OUT reversed boolean)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
-    claim  record := reward_claim_items(resource, token, player::text, event, items, attempt,
+    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    limited boolean := reward_limit_lock_waits();
+    claim   record := reward_claim_items(resource, token, player::text, event, items, attempt,
         source_key, source_once, allow_random_look, credited);
 BEGIN
     outcome := claim.outcome;
     claim_id := claim.claim_id;
     reversed := claim.reversed;
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 
@@ -3251,10 +3322,12 @@ CREATE OR REPLACE FUNCTION ledger_void(player text, event text, reason text, cre
 RETURNS TABLE (id ledger_number, player_id text, event_id text, item text, amount bigint)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(id), 0)).schema || ', pg_temp', true);
-    ids    bigint[] := ARRAY(SELECT reward_void_event(player::text, event, reason, credited));
+    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(id), 0)).schema || ', pg_temp', true);
+    limited boolean := reward_limit_lock_waits();
+    ids     bigint[] := ARRAY(SELECT reward_void_event(player::text, event, reason, credited));
 BEGIN
     RETURN QUERY SELECT * FROM reward_entries(ids);
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 
@@ -3262,10 +3335,12 @@ CREATE OR REPLACE FUNCTION ledger_void(player bigint, event text, reason text, c
 RETURNS TABLE (id ledger_number, player_id text, event_id text, item text, amount bigint)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(id), 0)).schema || ', pg_temp', true);
-    ids    bigint[] := ARRAY(SELECT reward_void_event(player::text, event, reason, credited));
+    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(id), 0)).schema || ', pg_temp', true);
+    limited boolean := reward_limit_lock_waits();
+    ids     bigint[] := ARRAY(SELECT reward_void_event(player::text, event, reason, credited));
 BEGIN
     RETURN QUERY SELECT * FROM reward_entries(ids);
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 
@@ -3273,10 +3348,12 @@ CREATE OR REPLACE FUNCTION ledger_void(player uuid, event text, reason text, cre
 RETURNS TABLE (id ledger_number, player_id text, event_id text, item text, amount bigint)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(id), 0)).schema || ', pg_temp', true);
-    ids    bigint[] := ARRAY(SELECT reward_void_event(player::text, event, reason, credited));
+    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(id), 0)).schema || ', pg_temp', true);
+    limited boolean := reward_limit_lock_waits();
+    ids     bigint[] := ARRAY(SELECT reward_void_event(player::text, event, reason, credited));
 BEGIN
     RETURN QUERY SELECT * FROM reward_entries(ids);
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 
@@ -3284,10 +3361,12 @@ CREATE OR REPLACE FUNCTION ledger_void_source(source_key text, reason text, cred
 RETURNS TABLE (id ledger_number, player_id text, event_id text, item text, amount bigint)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(id), 0)).schema || ', pg_temp', true);
-    ids    bigint[] := ARRAY(SELECT reward_void_source(source_key, reason, credited));
+    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(id), 0)).schema || ', pg_temp', true);
+    limited boolean := reward_limit_lock_waits();
+    ids     bigint[] := ARRAY(SELECT reward_void_source(source_key, reason, credited));
 BEGIN
     RETURN QUERY SELECT * FROM reward_entries(ids);
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 
@@ -3305,9 +3384,11 @@ $$;
 CREATE OR REPLACE FUNCTION ledger_mark_credited(ids bigint[], OUT marked ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(marked), 0)).schema || ', pg_temp', true);
+    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(marked), 0)).schema || ', pg_temp', true);
+    limited boolean := reward_limit_lock_waits();
 BEGIN
     marked := reward_outbox_mark_credited(ids);
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 
@@ -3961,12 +4042,14 @@ CREATE OR REPLACE FUNCTION ledger_payment_step(resource text, token bigint, requ
     OUT step text, OUT outcome text, OUT payment jsonb, OUT started_at_ms ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+    limited boolean := reward_limit_lock_waits();
 BEGIN
     SELECT s.step, s.outcome, (p).started_at_ms,
         CASE WHEN is_blocked THEN reward_payment_json(p) || '{"blocked": true}' WHEN (p).attempt_id IS NOT NULL THEN reward_payment_json(p) END
     INTO step, outcome, started_at_ms, payment
     FROM reward_payment_run(resource, token, reward_payment_parse(request)) s;
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 
@@ -4169,14 +4252,16 @@ CREATE OR REPLACE FUNCTION ledger_payment_start(resource text, token bigint, ord
     OUT started_at_ms ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
-    event  jsonb := jsonb_build_object('intent', 'start', 'older_call', 'start', 'token', token,
+    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+    limited boolean := reward_limit_lock_waits();
+    event   jsonb := jsonb_build_object('intent', 'start', 'older_call', 'start', 'token', token,
         'order_id', order_id::text, 'currency', currency, 'amount', amount, 'attempt_id', attempt);
 BEGIN
     SELECT s.outcome, (p).attempt_id, reward_payment_older_status(p), (p).note, reward_payment_is_contradicted(p), (p).started_at_ms,
         CASE WHEN reward_payment_is_open(p) THEN (p).contradiction_note WHEN reward_payment_older_status(p) = 'unknown' THEN (p).note END
     INTO outcome, attempt_id, status, note, contradicted, started_at_ms, stale_approval
     FROM reward_payment_older_start(resource, reward_payment_event_of(event)) s;
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 
@@ -4186,14 +4271,16 @@ CREATE OR REPLACE FUNCTION ledger_payment_start(resource text, token bigint, ord
     OUT started_at_ms ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
-    event  jsonb := jsonb_build_object('intent', 'start', 'older_call', 'start', 'token', token,
+    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+    limited boolean := reward_limit_lock_waits();
+    event   jsonb := jsonb_build_object('intent', 'start', 'older_call', 'start', 'token', token,
         'order_id', order_id::text, 'currency', currency, 'amount', amount, 'attempt_id', attempt);
 BEGIN
     SELECT s.outcome, (p).attempt_id, reward_payment_older_status(p), (p).note, reward_payment_is_contradicted(p), (p).started_at_ms,
         CASE WHEN reward_payment_is_open(p) THEN (p).contradiction_note WHEN reward_payment_older_status(p) = 'unknown' THEN (p).note END
     INTO outcome, attempt_id, status, note, contradicted, started_at_ms, stale_approval
     FROM reward_payment_older_start(resource, reward_payment_event_of(event)) s;
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 
@@ -4203,14 +4290,16 @@ CREATE OR REPLACE FUNCTION ledger_payment_start(resource text, token bigint, ord
     OUT started_at_ms ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
-    event  jsonb := jsonb_build_object('intent', 'start', 'older_call', 'start', 'token', token,
+    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+    limited boolean := reward_limit_lock_waits();
+    event   jsonb := jsonb_build_object('intent', 'start', 'older_call', 'start', 'token', token,
         'order_id', order_id::text, 'currency', currency, 'amount', amount, 'attempt_id', attempt);
 BEGIN
     SELECT s.outcome, (p).attempt_id, reward_payment_older_status(p), (p).note, reward_payment_is_contradicted(p), (p).started_at_ms,
         CASE WHEN reward_payment_is_open(p) THEN (p).contradiction_note WHEN reward_payment_older_status(p) = 'unknown' THEN (p).note END
     INTO outcome, attempt_id, status, note, contradicted, started_at_ms, stale_approval
     FROM reward_payment_older_start(resource, reward_payment_event_of(event)) s;
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 
@@ -4246,11 +4335,13 @@ CREATE OR REPLACE FUNCTION ledger_payment_report(resource text, token bigint, at
     OUT outcome text, OUT status text, OUT changed boolean, OUT contradicted boolean, OUT started_at_ms ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+    limited boolean := reward_limit_lock_waits();
 BEGIN
     SELECT s.outcome, reward_payment_older_status(p), s.changed, reward_payment_is_contradicted(p), (p).started_at_ms
     INTO outcome, status, changed, contradicted, started_at_ms
     FROM reward_payment_older_report('report', resource, token, attempt::text, result, note) s;
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 
@@ -4258,11 +4349,13 @@ CREATE OR REPLACE FUNCTION ledger_payment_report(resource text, token bigint, at
     OUT outcome text, OUT status text, OUT changed boolean, OUT contradicted boolean, OUT started_at_ms ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+    limited boolean := reward_limit_lock_waits();
 BEGIN
     SELECT s.outcome, reward_payment_older_status(p), s.changed, reward_payment_is_contradicted(p), (p).started_at_ms
     INTO outcome, status, changed, contradicted, started_at_ms
     FROM reward_payment_older_report('report', resource, token, attempt::text, result, note) s;
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 
@@ -4270,11 +4363,13 @@ CREATE OR REPLACE FUNCTION ledger_payment_report_only(resource text, token bigin
     OUT outcome text, OUT status text, OUT changed boolean, OUT contradicted boolean, OUT started_at_ms ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+    limited boolean := reward_limit_lock_waits();
 BEGIN
     SELECT s.outcome, reward_payment_older_status(p), s.changed, reward_payment_is_contradicted(p), (p).started_at_ms
     INTO outcome, status, changed, contradicted, started_at_ms
     FROM reward_payment_older_report('report_only', resource, token, attempt::text, result, note) s;
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 
@@ -4282,11 +4377,13 @@ CREATE OR REPLACE FUNCTION ledger_payment_report_only(resource text, token bigin
     OUT outcome text, OUT status text, OUT changed boolean, OUT contradicted boolean, OUT started_at_ms ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+    limited boolean := reward_limit_lock_waits();
 BEGIN
     SELECT s.outcome, reward_payment_older_status(p), s.changed, reward_payment_is_contradicted(p), (p).started_at_ms
     INTO outcome, status, changed, contradicted, started_at_ms
     FROM reward_payment_older_report('report_only', resource, token, attempt::text, result, note) s;
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 
@@ -4325,14 +4422,16 @@ CREATE OR REPLACE FUNCTION ledger_claim(resource text, token bigint, player text
     OUT outcome text, OUT claim_id ledger_number, OUT receipt bytea, OUT reversed boolean)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
-    claim  record := reward_claim_item(resource, token, player::text, event, item, amount, attempt::text,
+    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    limited boolean := reward_limit_lock_waits();
+    claim   record := reward_claim_item(resource, token, player::text, event, item, amount, attempt::text,
         source_key, source_once, allow_random_look, NULL, false);
 BEGIN
     outcome := claim.outcome;
     claim_id := claim.claim_id;
     receipt := claim.receipt;
     reversed := claim.reversed;
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 
@@ -4341,14 +4440,16 @@ CREATE OR REPLACE FUNCTION ledger_claim(resource text, token bigint, player text
     OUT outcome text, OUT claim_id ledger_number, OUT receipt bytea, OUT reversed boolean)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
-    claim  record := reward_claim_item(resource, token, player::text, event, item, amount, attempt::text,
+    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    limited boolean := reward_limit_lock_waits();
+    claim   record := reward_claim_item(resource, token, player::text, event, item, amount, attempt::text,
         source_key, source_once, allow_random_look, NULL, false);
 BEGIN
     outcome := claim.outcome;
     claim_id := claim.claim_id;
     receipt := claim.receipt;
     reversed := claim.reversed;
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 
@@ -4357,14 +4458,16 @@ CREATE OR REPLACE FUNCTION ledger_claim(resource text, token bigint, player bigi
     OUT outcome text, OUT claim_id ledger_number, OUT receipt bytea, OUT reversed boolean)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
-    claim  record := reward_claim_item(resource, token, player::text, event, item, amount, attempt::text,
+    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    limited boolean := reward_limit_lock_waits();
+    claim   record := reward_claim_item(resource, token, player::text, event, item, amount, attempt::text,
         source_key, source_once, allow_random_look, NULL, false);
 BEGIN
     outcome := claim.outcome;
     claim_id := claim.claim_id;
     receipt := claim.receipt;
     reversed := claim.reversed;
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 
@@ -4373,14 +4476,16 @@ CREATE OR REPLACE FUNCTION ledger_claim(resource text, token bigint, player bigi
     OUT outcome text, OUT claim_id ledger_number, OUT receipt bytea, OUT reversed boolean)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
-    claim  record := reward_claim_item(resource, token, player::text, event, item, amount, attempt::text,
+    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    limited boolean := reward_limit_lock_waits();
+    claim   record := reward_claim_item(resource, token, player::text, event, item, amount, attempt::text,
         source_key, source_once, allow_random_look, NULL, false);
 BEGIN
     outcome := claim.outcome;
     claim_id := claim.claim_id;
     receipt := claim.receipt;
     reversed := claim.reversed;
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 
@@ -4389,14 +4494,16 @@ CREATE OR REPLACE FUNCTION ledger_claim(resource text, token bigint, player uuid
     OUT outcome text, OUT claim_id ledger_number, OUT receipt bytea, OUT reversed boolean)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
-    claim  record := reward_claim_item(resource, token, player::text, event, item, amount, attempt::text,
+    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    limited boolean := reward_limit_lock_waits();
+    claim   record := reward_claim_item(resource, token, player::text, event, item, amount, attempt::text,
         source_key, source_once, allow_random_look, NULL, false);
 BEGIN
     outcome := claim.outcome;
     claim_id := claim.claim_id;
     receipt := claim.receipt;
     reversed := claim.reversed;
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 
@@ -4405,14 +4512,16 @@ CREATE OR REPLACE FUNCTION ledger_claim(resource text, token bigint, player uuid
     OUT outcome text, OUT claim_id ledger_number, OUT receipt bytea, OUT reversed boolean)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
-    claim  record := reward_claim_item(resource, token, player::text, event, item, amount, attempt::text,
+    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    limited boolean := reward_limit_lock_waits();
+    claim   record := reward_claim_item(resource, token, player::text, event, item, amount, attempt::text,
         source_key, source_once, allow_random_look, NULL, false);
 BEGIN
     outcome := claim.outcome;
     claim_id := claim.claim_id;
     receipt := claim.receipt;
     reversed := claim.reversed;
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 

@@ -135,12 +135,14 @@ CREATE OR REPLACE FUNCTION ledger_payment_step(resource text, token bigint, requ
     OUT step text, OUT outcome text, OUT payment jsonb, OUT started_at_ms ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := @ENTER_SCHEMA_OF(started_at_ms)@;
+    unused  text := @ENTER_SCHEMA_OF(started_at_ms)@;
+    limited boolean := reward_limit_lock_waits();
 BEGIN
     SELECT s.step, s.outcome, (p).started_at_ms,
         CASE WHEN is_blocked THEN reward_payment_json(p) || '{"blocked": true}' WHEN (p).attempt_id IS NOT NULL THEN reward_payment_json(p) END
     INTO step, outcome, started_at_ms, payment
     FROM reward_payment_run(resource, token, reward_payment_parse(request)) s;
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 

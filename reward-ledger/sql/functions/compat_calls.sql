@@ -5,14 +5,16 @@ CREATE OR REPLACE FUNCTION ledger_claim(resource text, token bigint, player @ANY
     OUT outcome text, OUT claim_id ledger_number, OUT receipt bytea, OUT reversed boolean)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := @ENTER_SCHEMA_OF(claim_id)@;
-    claim  record := reward_claim_item(resource, token, player::text, event, item, amount, attempt::text,
+    unused  text := @ENTER_SCHEMA_OF(claim_id)@;
+    limited boolean := reward_limit_lock_waits();
+    claim   record := reward_claim_item(resource, token, player::text, event, item, amount, attempt::text,
         source_key, source_once, allow_random_look, NULL, false);
 BEGIN
     outcome := claim.outcome;
     claim_id := claim.claim_id;
     receipt := claim.receipt;
     reversed := claim.reversed;
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 

@@ -45,14 +45,16 @@ CREATE OR REPLACE FUNCTION ledger_payment_start(resource text, token bigint, ord
     OUT started_at_ms ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := @ENTER_SCHEMA_OF(started_at_ms)@;
-    event  jsonb := jsonb_build_object('intent', 'start', 'older_call', 'start', 'token', token,
+    unused  text := @ENTER_SCHEMA_OF(started_at_ms)@;
+    limited boolean := reward_limit_lock_waits();
+    event   jsonb := jsonb_build_object('intent', 'start', 'older_call', 'start', 'token', token,
         'order_id', order_id::text, 'currency', currency, 'amount', amount, 'attempt_id', attempt);
 BEGIN
     SELECT s.outcome, (p).attempt_id, reward_payment_older_status(p), (p).note, reward_payment_is_contradicted(p), (p).started_at_ms,
         CASE WHEN reward_payment_is_open(p) THEN (p).contradiction_note WHEN reward_payment_older_status(p) = 'unknown' THEN (p).note END
     INTO outcome, attempt_id, status, note, contradicted, started_at_ms, stale_approval
     FROM reward_payment_older_start(resource, reward_payment_event_of(event)) s;
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 
@@ -88,11 +90,13 @@ CREATE OR REPLACE FUNCTION ledger_payment_report(resource text, token bigint, at
     OUT outcome text, OUT status text, OUT changed boolean, OUT contradicted boolean, OUT started_at_ms ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := @ENTER_SCHEMA_OF(started_at_ms)@;
+    unused  text := @ENTER_SCHEMA_OF(started_at_ms)@;
+    limited boolean := reward_limit_lock_waits();
 BEGIN
     SELECT s.outcome, reward_payment_older_status(p), s.changed, reward_payment_is_contradicted(p), (p).started_at_ms
     INTO outcome, status, changed, contradicted, started_at_ms
     FROM reward_payment_older_report('report', resource, token, attempt::text, result, note) s;
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 
@@ -101,11 +105,13 @@ CREATE OR REPLACE FUNCTION ledger_payment_report_only(resource text, token bigin
     OUT outcome text, OUT status text, OUT changed boolean, OUT contradicted boolean, OUT started_at_ms ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := @ENTER_SCHEMA_OF(started_at_ms)@;
+    unused  text := @ENTER_SCHEMA_OF(started_at_ms)@;
+    limited boolean := reward_limit_lock_waits();
 BEGIN
     SELECT s.outcome, reward_payment_older_status(p), s.changed, reward_payment_is_contradicted(p), (p).started_at_ms
     INTO outcome, status, changed, contradicted, started_at_ms
     FROM reward_payment_older_report('report_only', resource, token, attempt::text, result, note) s;
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 

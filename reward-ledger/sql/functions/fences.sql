@@ -42,7 +42,8 @@ DECLARE
     unused  pg_catalog.text;
     place   integer := strpos(':' || translate(resource, '-_/.', '::::'), ':player:');
     player  bigint;
-    timeout pg_catalog.text := nullif(current_setting('reward.callers_lock_timeout', true), '');
+    -- In ledger_take_over, when the wait ends, and how long it lasts at least.
+    wait_ms bigint[] := nullif(current_setting('reward.player_wait_ms', true), '');
 BEGIN
     IF place = 0 THEN
         RETURN;
@@ -53,8 +54,8 @@ BEGIN
         RETURN;
     END;
     -- The short waits of ledger_take_over are for the fence. No takeover can free a player who is locked under another lease.
-    IF timeout IS NOT NULL THEN
-        unused := set_config('lock_timeout', timeout, true);
+    IF wait_ms IS NOT NULL THEN
+        unused := reward_set_lock_timeout(greatest(wait_ms[1] - reward_now_ms(), wait_ms[2]) * interval '1 millisecond');
     END IF;
     unused := reward_lock_subject(player::text);
 END
@@ -64,11 +65,13 @@ $$;
 CREATE OR REPLACE FUNCTION ledger_lock_player(player @ANY_OF(text, bigint, uuid)@, OUT player_key ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := @ENTER_SCHEMA_OF(player_key)@;
+    unused  text := @ENTER_SCHEMA_OF(player_key)@;
+    limited boolean := reward_limit_lock_waits();
 BEGIN
     unused := reward_begin(true);
     player_key := (reward_player(player::text)).key;
     unused := reward_lock_subject(player_key::text);
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 
@@ -93,9 +96,11 @@ $$;
 CREATE OR REPLACE FUNCTION ledger_fence(resource text, token bigint, OUT highest ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := @ENTER_SCHEMA_OF(highest)@;
+    unused  text := @ENTER_SCHEMA_OF(highest)@;
+    limited boolean := reward_limit_lock_waits();
 BEGIN
     highest := reward_fence_enter(resource, token);
     unused := reward_check_token(resource, token, highest);
+    unused := reward_lift_lock_limit(limited);
 END
 $$;

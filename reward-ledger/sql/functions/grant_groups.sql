@@ -62,6 +62,10 @@ BEGIN
         unused := reward_check_applied(granted.applied);
     EXCEPTION
         WHEN lock_not_available OR deadlock_detected THEN
+            -- The caller's transaction keeps its earlier locks, so repeating only the request would deadlock again.
+            IF SQLSTATE = '40P01' AND deferred IS NULL THEN
+                RAISE;
+            END IF;
             -- From now on the statement collects locks one request at a time, so it must not wait for more. 0 would mean no limit.
             unused := set_config('lock_timeout', '1ms', true);
             IF size = 1 THEN
@@ -100,6 +104,24 @@ BEGIN
 END
 $$;
 
+-- Like reward_grant_group, for one request in a transaction that has written, and so may hold a lock that its blocker needs.
+-- Unless a takeover can help, a blocked request waits again, long enough for the server to detect a deadlock.
+CREATE OR REPLACE FUNCTION reward_grant_after_writes(requests jsonb, path text, OUT results reward_grant_result[])
+LANGUAGE plpgsql AS $$
+BEGIN
+    results := reward_grant_group(requests, path, NULL);
+    IF (results[1]).outcome <> 'blocked' OR (results[1]).takeovers > 0 THEN
+        RETURN;
+    END IF;
+    PERFORM FROM reward_marked_transactions(reward_mark_hash(requests -> 0 ->> 'resource'))
+    WHERE highest < reward_bigint(requests -> 0 ->> 'token');
+    IF NOT FOUND THEN
+        PERFORM reward_set_lock_timeout(reward_deadlock_wait());
+        results := reward_grant_group(requests, path, NULL);
+    END IF;
+END
+$$;
+
 CREATE OR REPLACE FUNCTION ledger_grant_many(requests jsonb)
 RETURNS TABLE (outcome text, claim_id ledger_number, delivery text, balances jsonb,
     error_code text, error_message text, error_constraint text, takeovers integer)
@@ -115,7 +137,7 @@ BEGIN
         RAISE 'requests must be a JSON array of 1 to 1000 grants' USING ERRCODE = '23514';
     END IF;
     FOREACH outcome, claim_id, delivery, balances, error_code, error_message, error_constraint, takeovers
-        IN ARRAY reward_grant_group(requests, path, checks)
+        IN ARRAY CASE WHEN checks IS NULL THEN reward_grant_after_writes(requests, path) ELSE reward_grant_group(requests, path, checks) END
     LOOP
         RETURN NEXT;
     END LOOP;

@@ -138,6 +138,7 @@ CREATE OR REPLACE FUNCTION reward_grant_one(request jsonb, path text) RETURNS re
 LANGUAGE plpgsql AS $$
 DECLARE
     unused  pg_catalog.text;
+    limited boolean := reward_limit_lock_waits();
     granted pg_catalog.record;
 BEGIN
     IF request ->> 'token' IS NOT NULL THEN
@@ -145,6 +146,7 @@ BEGIN
     END IF;
     granted := reward_grant_together(jsonb_build_array(request), path, NULL);
     unused := reward_check_applied(granted.applied);
+    unused := reward_lift_lock_limit(limited);
     RETURN granted.results[1];
 END
 $$;
@@ -193,6 +195,7 @@ CREATE OR REPLACE FUNCTION ledger_record_paid(player @ANY_OF(text, bigint, uuid)
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     unused  text := @ENTER_SCHEMA_OF(claim_id)@;
+    limited boolean := reward_limit_lock_waits();
     request jsonb := jsonb_build_object('player', player, 'event', event, 'items', items, 'source_key', source_key,
         'unfenced', true, 'allow_random_look', true);
     granted record;
@@ -207,5 +210,6 @@ BEGIN
     END IF;
     outcome := granted.outcomes[1];
     claim_id := granted.claim_ids[1];
+    unused := reward_lift_lock_limit(limited);
 END
 $$;

@@ -6,13 +6,15 @@ CREATE OR REPLACE FUNCTION ledger_claim_items(resource text, token bigint, playe
     OUT outcome text, OUT claim_id ledger_number, OUT reversed boolean)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := @ENTER_SCHEMA_OF(claim_id)@;
-    claim  record := reward_claim_items(resource, token, player::text, event, items, attempt,
+    unused  text := @ENTER_SCHEMA_OF(claim_id)@;
+    limited boolean := reward_limit_lock_waits();
+    claim   record := reward_claim_items(resource, token, player::text, event, items, attempt,
         source_key, source_once, allow_random_look, credited);
 BEGIN
     outcome := claim.outcome;
     claim_id := claim.claim_id;
     reversed := claim.reversed;
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 
@@ -20,10 +22,12 @@ CREATE OR REPLACE FUNCTION ledger_void(player @ANY_OF(text, bigint, uuid)@, even
 RETURNS TABLE (id ledger_number, player_id text, event_id text, item text, amount bigint)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := @ENTER_SCHEMA_OF(id)@;
-    ids    bigint[] := ARRAY(SELECT reward_void_event(player::text, event, reason, credited));
+    unused  text := @ENTER_SCHEMA_OF(id)@;
+    limited boolean := reward_limit_lock_waits();
+    ids     bigint[] := ARRAY(SELECT reward_void_event(player::text, event, reason, credited));
 BEGIN
     RETURN QUERY SELECT * FROM reward_entries(ids);
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 
@@ -31,10 +35,12 @@ CREATE OR REPLACE FUNCTION ledger_void_source(source_key text, reason text, cred
 RETURNS TABLE (id ledger_number, player_id text, event_id text, item text, amount bigint)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := @ENTER_SCHEMA_OF(id)@;
-    ids    bigint[] := ARRAY(SELECT reward_void_source(source_key, reason, credited));
+    unused  text := @ENTER_SCHEMA_OF(id)@;
+    limited boolean := reward_limit_lock_waits();
+    ids     bigint[] := ARRAY(SELECT reward_void_source(source_key, reason, credited));
 BEGIN
     RETURN QUERY SELECT * FROM reward_entries(ids);
+    unused := reward_lift_lock_limit(limited);
 END
 $$;
 
@@ -52,8 +58,10 @@ $$;
 CREATE OR REPLACE FUNCTION ledger_mark_credited(ids bigint[], OUT marked ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := @ENTER_SCHEMA_OF(marked)@;
+    unused  text := @ENTER_SCHEMA_OF(marked)@;
+    limited boolean := reward_limit_lock_waits();
 BEGIN
     marked := reward_outbox_mark_credited(ids);
+    unused := reward_lift_lock_limit(limited);
 END
 $$;

@@ -71,7 +71,7 @@ CREATE OR REPLACE FUNCTION reward_refund(by_source boolean, subject text, event 
     OUT outcome text, OUT reversals bigint, OUT delivery text, OUT balances jsonb, OUT problem text)
 LANGUAGE plpgsql SET lock_timeout = 0 AS $$
 DECLARE
-    unused pg_catalog.text := set_config('lock_timeout', greatest(1, 1000 * date_part('epoch', wait))::integer::text, true);
+    unused pg_catalog.text := reward_set_lock_timeout(wait);
     -- The caller's own earlier writes may not satisfy their deferred constraints yet.
     checks pg_catalog.text := CASE WHEN txid_current_if_assigned() IS NULL THEN 'probe' END;
     voided pg_catalog.record := ledger_internal_void(by_source, subject, event, reason);

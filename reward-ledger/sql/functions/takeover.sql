@@ -51,7 +51,7 @@ BEGIN
 END
 $$;
 
--- Like ledger_fence, but ends the transactions with lower tokens whenever it has waited for 500 ms.
+-- Like ledger_fence, but ends the transactions with lower tokens after it has waited for 500 ms, and after each further wait.
 -- With allow_stale, a stale token returns null and leaves the transaction usable.
 CREATE OR REPLACE FUNCTION reward_take_over(resource text, token bigint, wait interval, allow_stale boolean, OUT highest bigint)
 LANGUAGE plpgsql SET lock_timeout = '500ms' AS $$
@@ -67,6 +67,7 @@ BEGIN
         BEGIN
             IF waited THEN
                 PERFORM reward_end_earlier_holders(resource, token, hash);
+                PERFORM reward_set_lock_timeout(greatest(least(began + coalesce(wait, '0') - clock_timestamp(), reward_deadlock_wait()), '500 ms'));
             END IF;
             highest := ledger_fence(resource, token);
             RETURN;
@@ -82,7 +83,7 @@ BEGIN
         END;
     END LOOP;
     RAISE 'the fence of % is still locked: by a transaction with the same token, one that did not call ledger_take_over, '
-        'one that locked its player for longer than lock_timeout, or a migration; retry, or end that transaction', resource USING ERRCODE = 'FN007';
+        'one that locked its player, or a migration; retry, or end that transaction', resource USING ERRCODE = 'FN007';
 END
 $$;
 
@@ -90,11 +91,15 @@ CREATE OR REPLACE FUNCTION ledger_take_over(resource text, token bigint, wait in
     allow_stale boolean DEFAULT false, OUT highest ledger_number)
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := @ENTER_SCHEMA_OF(highest)@;
+    unused      text := @ENTER_SCHEMA_OF(highest)@;
+    lock_wait   interval := coalesce(nullif(current_setting('lock_timeout'), '0')::interval, reward_default_lock_wait());
+    -- By default, a player is awaited as in every other function. Released clients pass the default explicitly.
+    player_wait interval := CASE wait WHEN '5 seconds' THEN lock_wait ELSE coalesce(wait, '0') END;
 BEGIN
     -- For reward_lock_named_player.
-    unused := set_config('reward.callers_lock_timeout', current_setting('lock_timeout'), true);
+    unused := set_config('reward.player_wait_ms', ARRAY[reward_now_ms() + 1000 * date_part('epoch', player_wait),
+        least(500, 1000 * date_part('epoch', lock_wait))]::bigint[]::text, true);
     highest := reward_take_over(resource, token, wait, allow_stale);
-    unused := set_config('reward.callers_lock_timeout', '', true);
+    unused := set_config('reward.player_wait_ms', '', true);
 END
 $$;

@@ -6,6 +6,7 @@ CREATE OR REPLACE FUNCTION ledger_clear_for_test(database text, OUT cleared ledg
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     unused   text := @ENTER_SCHEMA_OF(cleared)@;
+    limited  boolean := reward_limit_lock_waits();
     relation regclass;
 BEGIN
     IF database IS DISTINCT FROM current_database() THEN
@@ -25,5 +26,6 @@ BEGIN
     LOOP
         EXECUTE format('DELETE FROM %s WHERE true', relation);
     END LOOP;
+    unused := reward_lift_lock_limit(limited);
 END
 $$;

@@ -193,9 +193,11 @@ $$;
 CREATE OR REPLACE FUNCTION ledger_has_wallet(OUT registered ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    unused text := @ENTER_SCHEMA_OF(registered)@;
+    unused  text := @ENTER_SCHEMA_OF(registered)@;
+    limited boolean := reward_limit_lock_waits();
 BEGIN
     unused := pg_advisory_xact_lock_shared(reward_ledger_lock());
     registered := num_nonnulls(reward_wallet());
+    unused := reward_lift_lock_limit(limited);
 END
 $$;

@@ -35,6 +35,7 @@ pub(crate) const MIGRATIONS: &[Migration] = &[
     migration!(12, "functions", "0012_functions.sql"),
     migration!(13, "result types", "0013_result_types.sql"),
     migration!(14, "functions", "0014_functions.sql"),
+    migration!(15, "functions", "0015_functions.sql"),
 ];
 
 pub(crate) const FUNCTIONS: &str = include_str!("../../sql/functions.sql");

@@ -127,7 +127,7 @@ where
     result
 }
 
-/// Tries a grant or a spend once, waiting 100 ms for each lock. A refusal leaves the transaction usable.
+/// Tries a grant or a spend once, with the short waits of `ledger_grant_many`. A refusal leaves the transaction usable.
 pub(crate) async fn apply<E: From<RewardError>>(
     driver: &mut dyn Driver<E>,
     claims: &[Claim],

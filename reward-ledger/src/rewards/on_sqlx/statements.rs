@@ -13,6 +13,9 @@ use crate::store::sql_calls::{self, Arguments, DEFAULT_SCHEMA, FIND_LEDGER, fail
 const SCHEMA_STATES: [&str; 3] = ["3F000", "42501", "42883"];
 /// The SQLSTATE with which the installer refuses a database that needs an operator.
 const INSTALLER_STATE: &str = "55000";
+/// The problem of a call that the server chose as the victim of a deadlock.
+pub(super) const DEADLOCK: &str =
+    "a deadlock (SQLSTATE 40P01) ended the call; nothing was stored, so roll back and repeat the transaction";
 
 pub(super) async fn fetch(
     connection: &mut PgConnection,
@@ -87,8 +90,10 @@ pub(super) fn classify(error: sqlx::Error, earlier: Certainty) -> RewardError {
         return failure(Certainty::Unknown, error);
     };
     let refusal = match raised.code() {
-        // A lock timeout or a deadlock.
-        "55P03" | "40P01" => Some(sql_calls::blocked_error()),
+        "55P03" => Some(sql_calls::blocked_error()),
+        "40P01" => Some(RewardError::Blocked {
+            problem: DEADLOCK.to_owned(),
+        }),
         code => sql_calls::refusal(code, raised.constraint(), raised.message()),
     };
     refusal.unwrap_or_else(|| failed(earlier, error))

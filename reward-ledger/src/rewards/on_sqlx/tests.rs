@@ -5,6 +5,7 @@ use std::time::Duration;
 use fence_client::testing::TestStore;
 use sqlx::PgPool;
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
+use tokio::sync::Barrier;
 use tokio::task::JoinSet;
 
 use crate::rewards::tests::{Case, fence};
@@ -178,4 +179,38 @@ async fn a_named_schema_is_quoted_and_a_blocked_void_is_retried() {
     let (voided, ()) =
         tokio::try_join!(rewards.void_event(42, "pack", "refunded"), commit_after_two_tries).unwrap();
     assert_eq!(voided.reversals, 1);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn one_of_two_transactions_in_a_deadlock_can_retry_and_the_other_commits() {
+    let (url, pool, rewards) = shop().await;
+    let both_have_one = Barrier::new(2);
+    let pay_both = async |event: &str, [first, second]: [i64; 2], barrier: Option<&Barrier>| {
+        let mut tx = pool.begin().await.unwrap();
+        rewards.join(&mut tx).grant(first, event, GOLD).await?;
+        if let Some(barrier) = barrier {
+            barrier.wait().await;
+        }
+        rewards.join(&mut tx).grant(second, event, GOLD).await?;
+        tx.commit().await.unwrap();
+        Ok::<_, RewardError>(())
+    };
+    let results = tokio::join!(
+        pay_both("a", [1, 2], Some(&both_have_one)),
+        pay_both("b", [2, 1], Some(&both_have_one))
+    );
+    let (event, error) = match results {
+        (Err(error), Ok(())) => ("a", error),
+        (Ok(()), Err(error)) => ("b", error),
+        other => panic!("{other:?}"),
+    };
+    assert!(
+        error.is_retryable() && error.to_string().contains("40P01"),
+        "{error}"
+    );
+    let balances = "SELECT balance FROM wallet";
+    assert_eq!(execute(&url, balances).await.unwrap(), ["500", "500"]);
+    pay_both(event, [1, 2], None).await.unwrap();
+    assert_eq!(execute(&url, balances).await.unwrap(), ["1000", "1000"]);
 }

@@ -4,16 +4,15 @@ use std::sync::Arc;
 
 use lease_core::Fence;
 use sqlx::{Executor as _, PgConnection};
-use tokio::sync::{Mutex, Semaphore};
+use tokio::sync::Mutex;
 
-use super::statements::{classify, fetch, find_schema, not_applied};
+use super::statements::{DEADLOCK, classify, fetch, find_schema, not_applied};
+use crate::clock::monotonic_now;
 use crate::error::Certainty;
 use crate::event_id::RewardEventId;
 use crate::reward_error::RewardError;
 use crate::rewards::backend::{Backend, Call};
-use crate::store::sql_calls::{
-    self, Arguments, BLOCKED_MAX, Driver, RowsFuture, Subject, failure, retry_blocked,
-};
+use crate::store::sql_calls::{self, Arguments, BLOCKED_MAX, Driver, RowsFuture, Subject, failure};
 use crate::types::{Authority, Bundle, PlayerId, Reason, RewardRecord, RewardResult, VoidResult};
 
 const TAKE_OVER: &str = "ledger_take_over($1, $2::bigint)";
@@ -67,15 +66,20 @@ impl<'a> SqlxTransaction<'a> {
 impl Backend for SqlxTransaction<'_> {
     fn apply<'a>(&'a self, bundle: &'a Bundle, authority: Authority) -> Call<'a, RewardResult> {
         Box::pin(async move {
-            let authority = &authority;
-            if let Authority::Fenced(fence) = authority {
+            if let Authority::Fenced(fence) = &authority {
                 self.take_over(fence).await?;
             }
-            let send = |blocked| async move {
-                sql_calls::apply(&mut self.clone(), bundle.claims(), authority, blocked).await
-            };
-            // The pool's blocked calls may be waiting for this transaction, so it does not queue behind them.
-            retry_blocked(&Semaphore::new(1), send).await
+            let since = monotonic_now();
+            loop {
+                let blocked = monotonic_now() - since;
+                let result = sql_calls::apply(&mut self.clone(), bundle.claims(), &authority, blocked).await;
+                // After a deadlock, the other transaction waits until this one ends.
+                let can_pass =
+                    matches!(&result, Err(RewardError::Blocked { problem }) if problem != DEADLOCK);
+                if !can_pass || monotonic_now() - since >= BLOCKED_MAX {
+                    return result;
+                }
+            }
         })
     }
 

@@ -98,6 +98,8 @@ mod tests;
 mod tls_tests;
 mod trouble;
 mod turns;
+#[cfg(test)]
+mod wait_tests;
 #[cfg(feature = "server")]
 mod wallet_check;
 mod wallet_players;

@@ -347,16 +347,16 @@ async fn a_refund_waits_for_a_transaction_that_names_its_player() {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
-async fn the_wait_for_a_player_outlasts_the_wait_for_a_fence() {
+async fn the_default_wait_for_a_player_outlasts_the_wait_for_a_fence() {
     let (url, _ledger, session) = with_wallet().await;
     let frozen = connect(&url).await.unwrap();
     run(
         &frozen,
-        &format!("SET idle_in_transaction_session_timeout = '2s'; BEGIN; {PURCHASE}"),
+        &format!("SET idle_in_transaction_session_timeout = '7s'; BEGIN; {PURCHASE}"),
     )
     .await;
     let steps = [
-        ("SELECT ledger_take_over('lock:player-7', 1, wait => '0')", "1"),
+        ("SELECT ledger_take_over('lock:player-7', 1, '5 seconds')", "1"),
         (PURCHASE, APPLIED),
     ];
     expect(&session, &steps).await;
