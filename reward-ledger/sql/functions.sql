@@ -869,6 +869,45 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION ledger_lock_player(player text, source_key text, OUT player_key ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(player_key), 0)).schema || ', pg_temp', true);
+    limited boolean := reward_limit_lock_waits();
+BEGIN
+    unused := reward_begin(true);
+    unused := reward_lock_subject(source_key);
+    player_key := ledger_lock_player(player);
+    unused := reward_lift_lock_limit(limited);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_lock_player(player bigint, source_key text, OUT player_key ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(player_key), 0)).schema || ', pg_temp', true);
+    limited boolean := reward_limit_lock_waits();
+BEGIN
+    unused := reward_begin(true);
+    unused := reward_lock_subject(source_key);
+    player_key := ledger_lock_player(player);
+    unused := reward_lift_lock_limit(limited);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_lock_player(player uuid, source_key text, OUT player_key ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(player_key), 0)).schema || ', pg_temp', true);
+    limited boolean := reward_limit_lock_waits();
+BEGIN
+    unused := reward_begin(true);
+    unused := reward_lock_subject(source_key);
+    player_key := ledger_lock_player(player);
+    unused := reward_lift_lock_limit(limited);
+END
+$$;
+
 CREATE OR REPLACE FUNCTION reward_fence_enter(resource text, token bigint) RETURNS bigint
 LANGUAGE plpgsql AS $$
 DECLARE
@@ -3055,6 +3094,26 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_wallet_names(identifier name) RETURNS boolean
+LANGUAGE sql STABLE AS $$
+    SELECT EXISTS (
+        SELECT FROM pg_proc WHERE CASE WHEN proargtypes[0] = 'ledger_entry'::regtype AND prokind = 'f' THEN
+            regexp_replace(pg_get_functiondef(oid), '--[^\n]*|INSERT\s+INTO\s+[^\s(]+(\s+AS\s+\w+)?\s*\([^)]*\)', '', 'gi')
+                ~* format('(?<!\w)%s(?!\w)', regexp_replace(identifier, '\W', '\\\&', 'g')) END)
+$$;
+
+CREATE OR REPLACE FUNCTION reward_guard_keys(relation regclass) RETURNS smallint[]
+LANGUAGE sql STABLE AS $$
+    SELECT array_agg(DISTINCT attnum ORDER BY attnum)
+    FROM pg_index JOIN pg_attribute ON attrelid = indrelid AND attnum > 0
+    WHERE indrelid = relation AND indisunique
+        -- Only the dependencies list the columns of an expression.
+        AND (attnum = ANY (indkey[:indnkeyatts - 1]) OR (indexprs IS NOT NULL AND EXISTS (
+            SELECT FROM pg_depend WHERE (classid, objid, refclassid, refobjid, refobjsubid)
+                = ('pg_class'::regclass, indexrelid, 'pg_class'::regclass, indrelid, attnum))))
+        AND (indisprimary OR reward_wallet_names(attname) OR reward_wallet_names((SELECT relname FROM pg_class WHERE oid = indexrelid)))
+$$;
+
 CREATE OR REPLACE FUNCTION reward_create_guard(relation regclass, column_name text) RETURNS void
 LANGUAGE plpgsql AS $$
 DECLARE
@@ -3070,9 +3129,9 @@ BEGIN
         RAISE 'the guard would refuse every new row, because % has the default %; set it to 0, and grant the starting balance',
             quote_ident(column_name), initial USING ERRCODE = 'FN011';
     END IF;
-    SELECT string_agg(quote_ident(attname), ', '), string_agg(format('OLD.%1$I::text <> NEW.%1$I::text', attname), ' OR ')
+    SELECT string_agg(quote_ident(attname), ', '), string_agg(format('OLD.%1$I::text IS DISTINCT FROM NEW.%1$I::text', attname), ' OR ')
     INTO keys, is_moved
-    FROM pg_constraint JOIN pg_attribute ON attrelid = conrelid AND attnum = ANY (conkey) WHERE conrelid = relation AND contype = 'p';
+    FROM pg_attribute WHERE attrelid = relation AND attnum = ANY (reward_guard_keys(relation));
     FOR rule IN
         SELECT * FROM (VALUES
             ('insert', 'INSERT', format('NEW.%I <> 0', column_name)),
@@ -3080,7 +3139,7 @@ BEGIN
             ('set', format('UPDATE OF %I', column_name), 'true'),
             -- Another trigger can change a column that the statement does not list.
             ('change', 'UPDATE', format('OLD.%1$I IS DISTINCT FROM NEW.%1$I', column_name)),
-            -- A new primary key would move the balance to another player or item.
+            -- A new key would move the balance to another player or item.
             ('move', 'UPDATE OF ' || keys, format('OLD.%I <> 0 AND (%s)', column_name, is_moved))
         ) rules (name, event, condition) WHERE event IS NOT NULL
     LOOP
@@ -3096,6 +3155,13 @@ LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN coalesce(current_setting('reward.entry_kind', true), '') = '';
 END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_guard_has_keys(relation regclass, column_name text) RETURNS boolean
+LANGUAGE sql STABLE AS $$
+    SELECT coalesce(reward_guard_keys($1), '{}') <@ ARRAY(
+        SELECT unnest(tgattr) FROM reward_guard_triggers() t JOIN pg_trigger ON (tgrelid, tgname) = (t.relation, t.trigger_name)
+        WHERE (t.relation, t.column_name) = ($1, $2))
 $$;
 
 CREATE OR REPLACE FUNCTION ledger_guard_balance(relation regclass, column_name text, enabled boolean DEFAULT true,
@@ -3115,7 +3181,8 @@ BEGIN
     -- Several processes may run this as they start.
     PERFORM pg_advisory_xact_lock(x'7265776700000000'::bigint + relation::oid::bigint);
     changed := 0;
-    IF enabled AND (relation, column_name) IN (SELECT g.relation, g.column_name FROM ledger_guarded_balances() g) THEN
+    IF enabled AND (relation, column_name) IN (SELECT g.relation, g.column_name FROM ledger_guarded_balances() g)
+        AND reward_guard_has_keys(relation, column_name) THEN
         RETURN;
     END IF;
     FOR earlier IN SELECT t.trigger_name FROM reward_guard_triggers() t WHERE t.relation = $1 AND t.column_name = $2 LOOP
@@ -3126,6 +3193,22 @@ BEGIN
         PERFORM reward_create_guard(relation, column_name);
         changed := 1;
     END IF;
+END
+$$;
+
+DO $$
+DECLARE
+    guard record;
+BEGIN
+    FOR guard IN SELECT * FROM ledger_guarded_balances() ORDER BY pg_partition_root(relation) <> relation IS true LOOP
+        CONTINUE WHEN reward_guard_has_keys(guard.relation, guard.column_name);
+        BEGIN
+            PERFORM ledger_guard_balance(guard.relation, guard.column_name);
+        EXCEPTION WHEN insufficient_privilege OR dependent_objects_still_exist OR SQLSTATE 'FN011' THEN
+            RAISE WARNING 'the guard of % does not cover all of its keys: %; run ledger_guard_balance again as the table''s owner',
+                guard.relation, SQLERRM USING ERRCODE = '01FN0';
+        END;
+    END LOOP;
 END
 $$;
 
@@ -3142,25 +3225,37 @@ BEGIN
     -- The union refuses a fourth column. The line break ends a comment in the query.
     RETURN QUERY EXECUTE format(
         E'SELECT p::text, i::text, b::numeric FROM ((%s\n) UNION ALL SELECT NULL, NULL, NULL WHERE false) wallet (p, i, b)', source);
-EXCEPTION WHEN syntax_error_or_access_rule_violation OR invalid_schema_name OR data_exception THEN
-    RAISE 'cannot read the wallet: %; pass a query, table or view with the three columns player, item and balance', SQLERRM
-        USING ERRCODE = SQLSTATE;
+EXCEPTION
+    WHEN insufficient_privilege THEN
+        RAISE 'cannot read the wallet: %', SQLERRM USING ERRCODE = SQLSTATE;
+    WHEN syntax_error_or_access_rule_violation OR invalid_schema_name OR data_exception THEN
+        RAISE 'cannot read the wallet: %; pass a query, table or view with the three columns player, item and balance', SQLERRM
+            USING ERRCODE = SQLSTATE;
 END
 $$;
 
-CREATE OR REPLACE FUNCTION reward_applied_amounts() RETURNS TABLE (player text, item text, amount bigint)
+CREATE OR REPLACE FUNCTION reward_applied_entries()
+RETURNS TABLE (id bigint, player_key bigint, player text, item text, amount bigint, is_refund boolean)
 LANGUAGE sql STABLE AS $$
-    SELECT coalesce(player_text, player_id::text), reward_item_name(item), reward_wallet_amount(item, amount)
+    SELECT id, player_id, coalesce(player_text, player_id::text), reward_item_name(item), reward_wallet_amount(item, amount), is_refund
     FROM (
-        SELECT claim_id AS id, player_id, player_text, item, amount FROM reward_claim
+        SELECT claim_id AS id, player_id, player_text, item, amount, false AS is_refund FROM reward_claim
         UNION ALL
-        SELECT reversal_id, c.player_id, player_text, item, -amount FROM reward_reversal JOIN reward_claim c USING (claim_id)
+        SELECT reversal_id, c.player_id, player_text, item, -amount, NOT reward_is_of_spend(receipt)
+        FROM reward_reversal JOIN reward_claim c USING (claim_id)
     ) entries
-    WHERE NOT EXISTS (SELECT FROM reward_outbox o WHERE o.claim_id = id AND o.state <> 'delivered')
+    WHERE NOT EXISTS (SELECT FROM reward_outbox o WHERE o.claim_id = entries.id AND o.state <> 'delivered')
 $$;
 
-CREATE OR REPLACE FUNCTION reward_wallet_differences(balances text, path text)
-RETURNS TABLE (player text, item text, wallet numeric, ledger numeric, wallet_rows ledger_number)
+CREATE OR REPLACE FUNCTION reward_forgiven_debt(player_key bigint, item text) RETURNS numeric
+LANGUAGE sql STABLE AS $$
+    SELECT greatest(0, -min(balance) FILTER (WHERE is_refund)) FROM (
+        SELECT e.is_refund, sum(e.amount) OVER (ORDER BY e.id) AS balance FROM reward_applied_entries() e
+        WHERE e.player_key = $1 AND e.item = $2) history
+$$;
+
+CREATE OR REPLACE FUNCTION reward_compare_wallet(balances text, path text)
+RETURNS TABLE (player text, item text, wallet numeric, ledger numeric, wallet_rows ledger_number, is_forgiven boolean, is_missing boolean)
 LANGUAGE plpgsql STABLE
 SET enable_seqscan = on SET enable_hashjoin = on SET enable_mergejoin = on SET enable_hashagg = off SET jit = off AS $$
 DECLARE
@@ -3169,18 +3264,48 @@ DECLARE
 BEGIN
     path := reward_wallet_path(reward_wallet(), path);
     RETURN QUERY
-        WITH amounts (id, name, held, recorded) AS (
-            SELECT w.player COLLATE "C", w.item COLLATE "C", coalesce(w.balance, 0), 0 FROM reward_wallet_rows(balances, path) w
+        WITH amounts (id, name, held, recorded, key) AS (
+            SELECT w.player COLLATE "C", w.item COLLATE "C", coalesce(w.balance, 0), 0, NULL FROM reward_wallet_rows(balances, path) w
             UNION ALL
-            SELECT a.player COLLATE "C", a.item COLLATE "C", 0, a.amount FROM reward_applied_amounts() a
+            SELECT e.player COLLATE "C", e.item COLLATE "C", 0, e.amount, e.player_key FROM reward_applied_entries() e
         )
         SELECT coalesce(min(id) FILTER (WHERE held <> 0), min(id)), name, sum(held), sum(recorded),
-            (count(*) FILTER (WHERE held <> 0))::ledger_number
+            (count(*) FILTER (WHERE held <> 0))::ledger_number,
+            CASE WHEN count(key) > 0 AND sum(held) > sum(recorded) AND count(*) FILTER (WHERE held <> 0) <= 1
+                THEN sum(held) - sum(recorded) = reward_forgiven_debt(min(key), name) ELSE false END,
+            count(key) = count(*)
         FROM amounts
         GROUP BY CASE WHEN (id ~ '^[1-9][0-9]*$' AND octet_length(id) < 19) OR reward_is_canonical_uuid(id) THEN id
             ELSE coalesce(reward_player_of_type(id, id_type), id) END, name
         HAVING sum(held) <> sum(recorded) OR count(*) FILTER (WHERE held <> 0) > 1;
 END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_wallet_findings(balances text, path text)
+RETURNS TABLE (player text, item text, wallet numeric, ledger numeric, wallet_rows ledger_number, is_forgiven boolean)
+LANGUAGE plpgsql STABLE SET row_security = off AS $$
+DECLARE
+    is_missing boolean;
+BEGIN
+    RETURN QUERY SELECT c.player, c.item, c.wallet, c.ledger, c.wallet_rows, c.is_forgiven FROM reward_compare_wallet(balances, path) c;
+EXCEPTION WHEN insufficient_privilege THEN
+    -- If a privilege is missing, this fails again.
+    PERFORM set_config('row_security', 'on', true);
+    FOR player, item, wallet, ledger, wallet_rows, is_forgiven, is_missing IN SELECT * FROM reward_compare_wallet(balances, path) LOOP
+        IF is_missing OR row_security_active('reward_claim') OR row_security_active('reward_reversal')
+            OR row_security_active('reward_outbox') THEN
+            RAISE 'row-level security may hide rows of player % from role %; run the audit as a role that bypasses it (%)',
+                player, current_user, SQLERRM USING ERRCODE = 'insufficient_privilege';
+        END IF;
+        RETURN NEXT;
+    END LOOP;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_wallet_differences(balances text, path text)
+RETURNS TABLE (player text, item text, wallet numeric, ledger numeric, wallet_rows ledger_number)
+LANGUAGE sql STABLE AS $$
+    SELECT player, item, wallet, ledger, wallet_rows FROM reward_wallet_findings(balances, path) WHERE NOT is_forgiven
 $$;
 
 CREATE OR REPLACE FUNCTION ledger_audit_wallet(balances text)
@@ -5057,6 +5182,17 @@ BEGIN
         p.reference := coalesce(c.reference, p.reference);
     END IF;
 END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_applied_amounts() RETURNS TABLE (player text, item text, amount bigint)
+LANGUAGE sql STABLE AS $$
+    SELECT coalesce(player_text, player_id::text), reward_item_name(item), reward_wallet_amount(item, amount)
+    FROM (
+        SELECT claim_id AS id, player_id, player_text, item, amount FROM reward_claim
+        UNION ALL
+        SELECT reversal_id, c.player_id, player_text, item, -amount FROM reward_reversal JOIN reward_claim c USING (claim_id)
+    ) entries
+    WHERE NOT EXISTS (SELECT FROM reward_outbox o WHERE o.claim_id = id AND o.state <> 'delivered')
 $$;
 
 CREATE OR REPLACE FUNCTION reward_public_functions() RETURNS SETOF regprocedure

@@ -450,3 +450,14 @@ BEGIN
     END IF;
 END
 $$;
+
+CREATE OR REPLACE FUNCTION reward_applied_amounts() RETURNS TABLE (player text, item text, amount bigint)
+LANGUAGE sql STABLE AS $$
+    SELECT coalesce(player_text, player_id::text), reward_item_name(item), reward_wallet_amount(item, amount)
+    FROM (
+        SELECT claim_id AS id, player_id, player_text, item, amount FROM reward_claim
+        UNION ALL
+        SELECT reversal_id, c.player_id, player_text, item, -amount FROM reward_reversal JOIN reward_claim c USING (claim_id)
+    ) entries
+    WHERE NOT EXISTS (SELECT FROM reward_outbox o WHERE o.claim_id = id AND o.state <> 'delivered')
+$$;

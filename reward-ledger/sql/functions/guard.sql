@@ -34,6 +34,29 @@ BEGIN
 END
 $$;
 
+-- Whether a function that takes an entry has this identifier, outside its comments and the column lists of its inserts.
+CREATE OR REPLACE FUNCTION reward_wallet_names(identifier name) RETURNS boolean
+LANGUAGE sql STABLE AS $$
+    SELECT EXISTS (
+        SELECT FROM pg_proc WHERE CASE WHEN proargtypes[0] = 'ledger_entry'::regtype AND prokind = 'f' THEN
+            regexp_replace(pg_get_functiondef(oid), '--[^\n]*|INSERT\s+INTO\s+[^\s(]+(\s+AS\s+\w+)?\s*\([^)]*\)', '', 'gi')
+                ~* format('(?<!\w)%s(?!\w)', regexp_replace(identifier, '\W', '\\\&', 'g')) END)
+$$;
+
+-- The numbers of the columns that say whose a balance is: the primary key, and the unique keys by which a wallet function
+-- finds the row. Other unique columns, such as an email address, may change.
+CREATE OR REPLACE FUNCTION reward_guard_keys(relation regclass) RETURNS smallint[]
+LANGUAGE sql STABLE AS $$
+    SELECT array_agg(DISTINCT attnum ORDER BY attnum)
+    FROM pg_index JOIN pg_attribute ON attrelid = indrelid AND attnum > 0
+    WHERE indrelid = relation AND indisunique
+        -- Only the dependencies list the columns of an expression.
+        AND (attnum = ANY (indkey[:indnkeyatts - 1]) OR (indexprs IS NOT NULL AND EXISTS (
+            SELECT FROM pg_depend WHERE (classid, objid, refclassid, refobjid, refobjsubid)
+                = ('pg_class'::regclass, indexrelid, 'pg_class'::regclass, indrelid, attnum))))
+        AND (indisprimary OR reward_wallet_names(attname) OR reward_wallet_names((SELECT relname FROM pg_class WHERE oid = indexrelid)))
+$$;
+
 CREATE OR REPLACE FUNCTION reward_create_guard(relation regclass, column_name text) RETURNS void
 LANGUAGE plpgsql AS $$
 DECLARE
@@ -49,9 +72,9 @@ BEGIN
         RAISE 'the guard would refuse every new row, because % has the default %; set it to 0, and grant the starting balance',
             quote_ident(column_name), initial USING ERRCODE = 'FN011';
     END IF;
-    SELECT string_agg(quote_ident(attname), ', '), string_agg(format('OLD.%1$I::text <> NEW.%1$I::text', attname), ' OR ')
+    SELECT string_agg(quote_ident(attname), ', '), string_agg(format('OLD.%1$I::text IS DISTINCT FROM NEW.%1$I::text', attname), ' OR ')
     INTO keys, is_moved
-    FROM pg_constraint JOIN pg_attribute ON attrelid = conrelid AND attnum = ANY (conkey) WHERE conrelid = relation AND contype = 'p';
+    FROM pg_attribute WHERE attrelid = relation AND attnum = ANY (reward_guard_keys(relation));
     FOR rule IN
         SELECT * FROM (VALUES
             ('insert', 'INSERT', format('NEW.%I <> 0', column_name)),
@@ -59,7 +82,7 @@ BEGIN
             ('set', format('UPDATE OF %I', column_name), 'true'),
             -- Another trigger can change a column that the statement does not list.
             ('change', 'UPDATE', format('OLD.%1$I IS DISTINCT FROM NEW.%1$I', column_name)),
-            -- A new primary key would move the balance to another player or item.
+            -- A new key would move the balance to another player or item.
             ('move', 'UPDATE OF ' || keys, format('OLD.%I <> 0 AND (%s)', column_name, is_moved))
         ) rules (name, event, condition) WHERE event IS NOT NULL
     LOOP
@@ -78,7 +101,15 @@ BEGIN
 END
 $$;
 
--- Adds or removes the guard. `changed` is 1, or 0 if there was nothing to do, in which case the table is not locked.
+-- Whether a guard covers all of its table's keys, which may have changed since it was created.
+CREATE OR REPLACE FUNCTION reward_guard_has_keys(relation regclass, column_name text) RETURNS boolean
+LANGUAGE sql STABLE AS $$
+    SELECT coalesce(reward_guard_keys($1), '{}') <@ ARRAY(
+        SELECT unnest(tgattr) FROM reward_guard_triggers() t JOIN pg_trigger ON (tgrelid, tgname) = (t.relation, t.trigger_name)
+        WHERE (t.relation, t.column_name) = ($1, $2))
+$$;
+
+-- Adds, completes or removes the guard. `changed` is 1, or 0 if there was nothing to do, in which case the table is not locked.
 CREATE OR REPLACE FUNCTION ledger_guard_balance(relation regclass, column_name text, enabled boolean DEFAULT true,
     OUT changed ledger_number)
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -96,7 +127,8 @@ BEGIN
     -- Several processes may run this as they start.
     PERFORM pg_advisory_xact_lock(x'7265776700000000'::bigint + relation::oid::bigint);
     changed := 0;
-    IF enabled AND (relation, column_name) IN (SELECT g.relation, g.column_name FROM ledger_guarded_balances() g) THEN
+    IF enabled AND (relation, column_name) IN (SELECT g.relation, g.column_name FROM ledger_guarded_balances() g)
+        AND reward_guard_has_keys(relation, column_name) THEN
         RETURN;
     END IF;
     FOR earlier IN SELECT t.trigger_name FROM reward_guard_triggers() t WHERE t.relation = $1 AND t.column_name = $2 LOOP
@@ -107,5 +139,22 @@ BEGIN
         PERFORM reward_create_guard(relation, column_name);
         changed := 1;
     END IF;
+END
+$$;
+
+-- An upgrade completes the guards that an earlier version created. A partition has the triggers of its table.
+DO $$
+DECLARE
+    guard record;
+BEGIN
+    FOR guard IN SELECT * FROM ledger_guarded_balances() ORDER BY pg_partition_root(relation) <> relation IS true LOOP
+        CONTINUE WHEN reward_guard_has_keys(guard.relation, guard.column_name);
+        BEGIN
+            PERFORM ledger_guard_balance(guard.relation, guard.column_name);
+        EXCEPTION WHEN insufficient_privilege OR dependent_objects_still_exist OR SQLSTATE 'FN011' THEN
+            RAISE WARNING 'the guard of % does not cover all of its keys: %; run ledger_guard_balance again as the table''s owner',
+                guard.relation, SQLERRM USING ERRCODE = '01FN0';
+        END;
+    END LOOP;
 END
 $$;

@@ -14,29 +14,43 @@ BEGIN
     -- The union refuses a fourth column. The line break ends a comment in the query.
     RETURN QUERY EXECUTE format(
         E'SELECT p::text, i::text, b::numeric FROM ((%s\n) UNION ALL SELECT NULL, NULL, NULL WHERE false) wallet (p, i, b)', source);
-EXCEPTION WHEN syntax_error_or_access_rule_violation OR invalid_schema_name OR data_exception THEN
-    RAISE 'cannot read the wallet: %; pass a query, table or view with the three columns player, item and balance', SQLERRM
-        USING ERRCODE = SQLSTATE;
+EXCEPTION
+    WHEN insufficient_privilege THEN
+        RAISE 'cannot read the wallet: %', SQLERRM USING ERRCODE = SQLSTATE;
+    WHEN syntax_error_or_access_rule_violation OR invalid_schema_name OR data_exception THEN
+        RAISE 'cannot read the wallet: %; pass a query, table or view with the three columns player, item and balance', SQLERRM
+            USING ERRCODE = SQLSTATE;
 END
 $$;
 
--- What the applied entries add to each balance, with players as they were spelled. A missing outbox row was delivered.
-CREATE OR REPLACE FUNCTION reward_applied_amounts() RETURNS TABLE (player text, item text, amount bigint)
+-- The entries that have been applied, with players as they were spelled. A missing outbox row was delivered.
+-- A refund is what ledger_entry_kind calls a reversal.
+CREATE OR REPLACE FUNCTION reward_applied_entries()
+RETURNS TABLE (id bigint, player_key bigint, player text, item text, amount bigint, is_refund boolean)
 LANGUAGE sql STABLE AS $$
-    SELECT coalesce(player_text, player_id::text), reward_item_name(item), reward_wallet_amount(item, amount)
+    SELECT id, player_id, coalesce(player_text, player_id::text), reward_item_name(item), reward_wallet_amount(item, amount), is_refund
     FROM (
-        SELECT claim_id AS id, player_id, player_text, item, amount FROM reward_claim
+        SELECT claim_id AS id, player_id, player_text, item, amount, false AS is_refund FROM reward_claim
         UNION ALL
-        SELECT reversal_id, c.player_id, player_text, item, -amount FROM reward_reversal JOIN reward_claim c USING (claim_id)
+        SELECT reversal_id, c.player_id, player_text, item, -amount, NOT reward_is_of_spend(receipt)
+        FROM reward_reversal JOIN reward_claim c USING (claim_id)
     ) entries
-    WHERE NOT EXISTS (SELECT FROM reward_outbox o WHERE o.claim_id = id AND o.state <> 'delivered')
+    WHERE NOT EXISTS (SELECT FROM reward_outbox o WHERE o.claim_id = entries.id AND o.state <> 'delivered')
 $$;
 
--- The balances that differ from the ledger, or are spread over several rows. A missing row counts as 0.
+-- What a wallet that stops refunds at zero has forgiven a player: the deepest debt that a refund leaves in the ledger.
+CREATE OR REPLACE FUNCTION reward_forgiven_debt(player_key bigint, item text) RETURNS numeric
+LANGUAGE sql STABLE AS $$
+    SELECT greatest(0, -min(balance) FILTER (WHERE is_refund)) FROM (
+        SELECT e.is_refund, sum(e.amount) OVER (ORDER BY e.id) AS balance FROM reward_applied_entries() e
+        WHERE e.player_key = $1 AND e.item = $2) history
+$$;
+
+-- The balances that differ from the sum of their entries, or are spread over several rows. A missing row counts as 0.
 --
 -- The settings undo those of the service. It sorts, because a hash aggregate cannot spill to disk in PostgreSQL 12.
-CREATE OR REPLACE FUNCTION reward_wallet_differences(balances text, path text)
-RETURNS TABLE (player text, item text, wallet numeric, ledger numeric, wallet_rows ledger_number)
+CREATE OR REPLACE FUNCTION reward_compare_wallet(balances text, path text)
+RETURNS TABLE (player text, item text, wallet numeric, ledger numeric, wallet_rows ledger_number, is_forgiven boolean, is_missing boolean)
 LANGUAGE plpgsql STABLE
 SET enable_seqscan = on SET enable_hashjoin = on SET enable_mergejoin = on SET enable_hashagg = off SET jit = off AS $$
 DECLARE
@@ -45,18 +59,49 @@ DECLARE
 BEGIN
     path := reward_wallet_path(reward_wallet(), path);
     RETURN QUERY
-        WITH amounts (id, name, held, recorded) AS (
-            SELECT w.player COLLATE "C", w.item COLLATE "C", coalesce(w.balance, 0), 0 FROM reward_wallet_rows(balances, path) w
+        WITH amounts (id, name, held, recorded, key) AS (
+            SELECT w.player COLLATE "C", w.item COLLATE "C", coalesce(w.balance, 0), 0, NULL FROM reward_wallet_rows(balances, path) w
             UNION ALL
-            SELECT a.player COLLATE "C", a.item COLLATE "C", 0, a.amount FROM reward_applied_amounts() a
+            SELECT e.player COLLATE "C", e.item COLLATE "C", 0, e.amount, e.player_key FROM reward_applied_entries() e
         )
         SELECT coalesce(min(id) FILTER (WHERE held <> 0), min(id)), name, sum(held), sum(recorded),
-            (count(*) FILTER (WHERE held <> 0))::ledger_number
+            (count(*) FILTER (WHERE held <> 0))::ledger_number,
+            CASE WHEN count(key) > 0 AND sum(held) > sum(recorded) AND count(*) FILTER (WHERE held <> 0) <= 1
+                THEN sum(held) - sum(recorded) = reward_forgiven_debt(min(key), name) ELSE false END,
+            count(key) = count(*)
         FROM amounts
         GROUP BY CASE WHEN (id ~ '^[1-9][0-9]*$' AND octet_length(id) < 19) OR reward_is_canonical_uuid(id) THEN id
             ELSE coalesce(reward_player_of_type(id, id_type), id) END, name
         HAVING sum(held) <> sum(recorded) OR count(*) FILTER (WHERE held <> 0) > 1;
 END
+$$;
+
+-- The same, but fails if row security may have caused a difference. A policy that shows every row is no reason to fail.
+CREATE OR REPLACE FUNCTION reward_wallet_findings(balances text, path text)
+RETURNS TABLE (player text, item text, wallet numeric, ledger numeric, wallet_rows ledger_number, is_forgiven boolean)
+LANGUAGE plpgsql STABLE SET row_security = off AS $$
+DECLARE
+    is_missing boolean;
+BEGIN
+    RETURN QUERY SELECT c.player, c.item, c.wallet, c.ledger, c.wallet_rows, c.is_forgiven FROM reward_compare_wallet(balances, path) c;
+EXCEPTION WHEN insufficient_privilege THEN
+    -- If a privilege is missing, this fails again.
+    PERFORM set_config('row_security', 'on', true);
+    FOR player, item, wallet, ledger, wallet_rows, is_forgiven, is_missing IN SELECT * FROM reward_compare_wallet(balances, path) LOOP
+        IF is_missing OR row_security_active('reward_claim') OR row_security_active('reward_reversal')
+            OR row_security_active('reward_outbox') THEN
+            RAISE 'row-level security may hide rows of player % from role %; run the audit as a role that bypasses it (%)',
+                player, current_user, SQLERRM USING ERRCODE = 'insufficient_privilege';
+        END IF;
+        RETURN NEXT;
+    END LOOP;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_wallet_differences(balances text, path text)
+RETURNS TABLE (player text, item text, wallet numeric, ledger numeric, wallet_rows ledger_number)
+LANGUAGE sql STABLE AS $$
+    SELECT player, item, wallet, ledger, wallet_rows FROM reward_wallet_findings(balances, path) WHERE NOT is_forgiven
 $$;
 
 CREATE OR REPLACE FUNCTION ledger_audit_wallet(balances text)

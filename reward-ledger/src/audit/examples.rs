@@ -7,13 +7,13 @@ const NAMED_MAX: usize = 10;
 
 /// The number of rows that have something in common, and the first few.
 #[derive(Debug, Default)]
-pub(super) struct Examples {
+pub(crate) struct Examples {
     count: u64,
     named: Vec<String>,
 }
 
 impl Examples {
-    pub(super) fn note(&mut self, row: impl Display) {
+    pub(crate) fn note(&mut self, row: impl Display) {
         self.count += 1;
         if self.named.len() < NAMED_MAX {
             self.named.push(row.to_string());
@@ -21,7 +21,7 @@ impl Examples {
     }
 
     /// `None` if there is no such row.
-    pub(super) fn warning(&self, what: &str) -> Option<String> {
+    pub(crate) fn warning(&self, what: &str) -> Option<String> {
         let more = if self.count > NAMED_MAX as u64 {
             ", ..."
         } else {

@@ -5,7 +5,7 @@
 mod check;
 mod debts;
 mod details;
-mod examples;
+pub(crate) mod examples;
 mod expectations;
 mod outside;
 mod period;

@@ -128,7 +128,8 @@ async fn audit_here(
     }
     books.limit_to(period);
     let mut report = books.audit(ledger, say, progress_every(PROGRESS_ROWS)).await?;
-    // Violations are printed as they are found, so only the counts are carried over.
+    // Violations are printed as they are found, so only the counts and warnings are carried over.
+    report.warnings.append(&mut early.warnings);
     report.wallet_checked |= early.wallet_checked;
     report.receipts += early.receipts;
     report.violations_found += early.violations_found;

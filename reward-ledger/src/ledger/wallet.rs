@@ -1,12 +1,16 @@
 //! Compares the application's balances with the ledger.
 
 use super::Ledger;
+use crate::audit::examples::Examples;
 use crate::audit::{AuditReport, Violation};
 use crate::error::StoreError;
 
+const FORGIVEN: &str = "forgiven debts, where refunds stopped at zero";
+
 impl Ledger {
     /// Compares a wallet with the ledger in one snapshot, and adds each difference to an audit report. Every difference is
-    /// also passed to `found`. Writers continue meanwhile.
+    /// also passed to `found`. Writers continue meanwhile. A debt that the wallet has forgiven, by stopping a refund at zero,
+    /// is only a warning.
     ///
     /// `balances` is a query whose columns are the player, the item and the balance, or the name of such a table or view. It
     /// runs in a read-only transaction, with the privileges of the store's role, so it must not come from an untrusted source.
@@ -33,13 +37,20 @@ impl Ledger {
         mut found: impl FnMut(&Violation),
     ) -> Result<(), StoreError> {
         let mut differences = self.store.wallet_differences(balances.to_owned()).await?;
+        let mut forgiven = Examples::default();
         loop {
             let (page, is_last) = differences.0.next().await?;
-            for violation in page.into_iter().map(Violation::WalletDiffers) {
+            for difference in page {
+                if difference.is_forgiven {
+                    forgiven.note(difference);
+                    continue;
+                }
+                let violation = Violation::WalletDiffers(difference);
                 found(&violation);
                 report.note(violation);
             }
             if is_last {
+                report.warnings.extend(forgiven.warning(FORGIVEN));
                 report.wallet_checked = true;
                 return Ok(());
             }

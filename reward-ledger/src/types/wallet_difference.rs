@@ -14,6 +14,8 @@ pub struct WalletDifference {
     pub ledger: String,
     /// The number of nonzero wallet rows for this player and item. More than one is a difference in itself.
     pub wallet_rows: u64,
+    /// Whether the difference is exactly the debt that a wallet forgives if it stops refunds at zero.
+    pub(crate) is_forgiven: bool,
 }
 
 impl fmt::Display for WalletDifference {
@@ -24,6 +26,7 @@ impl fmt::Display for WalletDifference {
             wallet,
             ledger,
             wallet_rows,
+            ..
         } = self;
         match wallet_rows {
             0 | 1 => write!(f, "player {player} has {wallet} {item:?} in the wallet")?,

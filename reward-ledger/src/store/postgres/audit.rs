@@ -24,7 +24,11 @@ const SET_KEYS: &str = "SELECT set_config('reward.order_ids', $1::text[]::text, 
 const WALLET_AUDIT_MIGRATION: i32 = 13;
 /// A cursor's query has no parameters, so the user's text is passed in a setting.
 const SET_BALANCES: &str = "SELECT set_config('reward.balances', $1, true)";
-const DIFFERENCES: &str = "SELECT player, item, wallet::text, ledger::text, wallet_rows::bigint \
+const FINDINGS: &str = "SELECT player, item, wallet::text, ledger::text, wallet_rows::bigint, is_forgiven \
+     FROM reward_wallet_findings(current_setting('reward.balances'), NULL)";
+/// The migration that adds the function of [`FINDINGS`]. An audit does not upgrade the ledger.
+const FINDINGS_MIGRATION: i32 = 15;
+const OLDER_FINDINGS: &str = "SELECT player, item, wallet::text, ledger::text, wallet_rows::bigint, false \
      FROM reward_wallet_differences(current_setting('reward.balances'), NULL)";
 
 /// Opens the snapshot. Payments of 0.1.0 have no order key, SQL cannot compute it, and an audit cannot write it, so it is
@@ -103,7 +107,11 @@ pub(super) async fn wallet_differences(
         .watch(link.rows("read the wallet", SET_BALANCES, &[&balances]))
         .await
         .map_err(logged)?;
-    let pages = scan.pages(vec![(DIFFERENCES.into(), difference)]);
+    let query = match link.has_migration(FINDINGS_MIGRATION) {
+        true => FINDINGS,
+        false => OLDER_FINDINGS,
+    };
+    let pages = scan.pages(vec![(query.into(), difference)]);
     Ok(WalletDifferences(Box::new(pages)))
 }
 
@@ -118,6 +126,7 @@ fn difference(row: &mut Fields<'_>) -> Decoded<WalletDifference> {
         wallet: text()?,
         ledger: text()?,
         wallet_rows: row.count()?,
+        is_forgiven: row.get()?,
     })
 }
 

@@ -49,6 +49,34 @@ async fn the_guard_refuses_every_other_write_of_the_balance() {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
+async fn the_guard_covers_each_key_by_which_the_wallet_finds_a_balance() {
+    for key in [
+        "ALTER TABLE wallet ADD id serial PRIMARY KEY, ADD UNIQUE (player, item)",
+        "CREATE UNIQUE INDEX ON wallet (item, player)",
+        "CREATE UNIQUE INDEX ON wallet (lower(player), item) WHERE player IS NOT NULL",
+    ] {
+        let (_, _ledger, session) = shop().await;
+        let without_key = r#"ALTER TABLE wallet DROP CONSTRAINT wallet_pkey, ALTER player DROP NOT NULL, ADD "e-mail" text UNIQUE"#;
+        let steps = [
+            (without_key, ""),
+            (GUARD, "1"),
+            (key, ""),
+            (GUARD, "1"),
+            (GUARD, "0"),
+            ("UPDATE wallet SET player = '43'", "FN011"),
+            ("UPDATE wallet SET player = NULL", "FN011"),
+            ("UPDATE wallet SET item = 'gems'", "FN011"),
+            (r#"UPDATE wallet SET player = player, "e-mail" = 'new'"#, ""),
+            (BUY, "applied"),
+            (BALANCES, "axe 1, gold 400"),
+            (AUDIT, ""),
+        ];
+        expect(&session, &steps).await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_wallet_audit_names_each_difference() {
     let (_, _ledger, session) = shop().await;
     let steps = [

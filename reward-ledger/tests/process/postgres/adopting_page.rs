@@ -12,22 +12,24 @@ use crate::done;
 const PAGE: &str = include_str!("../../../../docs/ledger/adopting.md");
 const POINTS: &str = "SELECT string_agg(points::text, ' ' ORDER BY id) FROM member";
 const AUDIT: &str = "SELECT * FROM ledger.ledger_audit_wallet($$ SELECT id, 'points', points FROM member $$)";
-const GRANT: &str =
-    r#"SELECT outcome FROM ledger.ledger_grant(42, 'quest-1', '{"points": 500}', unfenced => true)"#;
+const GRANT: &str = r#"SELECT outcome
+    FROM ledger.ledger_grant(42, 'quest-1', '{"points": 500}', unfenced => true, source_key => NULL)"#;
 
 async fn step(db: &str, heading: &str) {
     let [block] = blocks(PAGE, heading);
     sql(db, block).await;
 }
 
-/// Each of 200 events reaches both kinds of code, from several connections.
+/// Each of 200 events, most of which have a receipt, reaches both kinds of code, from several connections.
 async fn race(db: &str, old_code: &str) {
     let mut workers = JoinSet::new();
     for code in [old_code, GRANT] {
         for first in 0..4 {
-            let events = (first..200)
-                .step_by(4)
-                .map(|n| code.replace("quest-1", &format!("race-{n}")));
+            let events = (first..200).step_by(4).map(|n| {
+                let receipt = if n % 3 == 0 { "NULL" } else { "'of-quest-1'" };
+                let code = code.replace("NULL", receipt);
+                code.replace("quest-1", &format!("race-{n}"))
+            });
             let script = String::from_iter(events.map(|event| format!("BEGIN; {event}; COMMIT;")));
             let db = db.to_owned();
             workers.spawn(async move { sql(&db, &script).await });
@@ -50,6 +52,14 @@ async fn a_live_application_moves_without_paying_twice() {
     done(&run(&db, "migrate --schema ledger"), "");
 
     step(&db, "1. Connect the old key to the ledger").await;
+    // The old code drops a repeat with another amount, and a second event with the same receipt.
+    sql(&db, &old_code.replace("500", "900")).await;
+    sql(&db, "CREATE UNIQUE INDEX ON paid_reward (receipt)").await;
+    sql(
+        &db,
+        &old_code.replace("'quest-1', 500, NULL", "'again', 900, 'pi_1'"),
+    )
+    .await;
     step(&db, "2. Record the earlier events").await;
     assert_eq!(sql(&db, GRANT).await, ["replayed"]);
     assert_eq!(sql(&db, POINTS).await, ["200 70 0"]);

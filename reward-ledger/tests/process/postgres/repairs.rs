@@ -109,6 +109,28 @@ async fn a_schema_only_copy_of_any_release_becomes_an_empty_ledger() {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
+async fn an_upgrade_extends_a_guard_to_the_unique_key() {
+    let server = PostgresServer::shared().await;
+    let store = server.uri("postgres", &empty_database(server).await);
+    sql(&store, &read(DUMP_0_5_0)).await;
+    let generated_id = "SELECT ledger_guard_balance('wallet', 'balance', false);
+        ALTER TABLE wallet DROP CONSTRAINT wallet_pkey, ADD id serial PRIMARY KEY, ADD UNIQUE (player, item);
+        SELECT ledger_guard_balance('wallet', 'balance')";
+    sql(&store, generated_id).await;
+    done(&run(&store, "migrate"), "up to date");
+    let moved = execute(&store, "UPDATE wallet SET player = '48' WHERE player = '47'").await;
+    assert!(
+        format!("{moved:?}").contains("only the ledger may write"),
+        "{moved:?}"
+    );
+    assert_eq!(
+        sql(&store, "SELECT balance FROM wallet WHERE player = '47'").await,
+        ["70"]
+    );
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_partly_restored_ledger_is_not_taken_for_an_empty_one() {
     let server = PostgresServer::shared().await;
     for options in ["--exclude-table-data=reward_migration", "--section=pre-data"] {

@@ -1,10 +1,13 @@
 //! `audit --wallet`, and the reports on a ledger with spends.
 
+use reward_ledger::testing::server::execute;
 use reward_ledger::{Ledger, PostgresStore};
 
+use super::migrate::DUMP_0_5_0;
 use super::shop::{ALLOW_SPENDS, GOLD, shop};
-use super::{PostgresServer, Service, apply_remedy, fails, run, sql, wait_for_value};
+use super::{PostgresServer, Service, apply_remedy, empty_database, fails, run, sql, wait_for_value};
 use crate::program::Exit;
+use crate::sql_files::read;
 use crate::{done, refused};
 
 const CLEAN: &str = "the wallet was checked";
@@ -149,4 +152,84 @@ async fn costs_are_shown_apart_from_grants() {
     );
     assert_eq!(sql(&store, GOLD).await, ["395"]);
     done(&audit(&store, "wallet"), CLEAN);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_debt_that_the_wallet_forgave_is_a_warning() {
+    let store = shop(2).await;
+    let stop_at_zero = "ALTER TABLE wallet DROP CONSTRAINT wallet_balance_check;
+        CREATE OR REPLACE FUNCTION credit(entry ledger_entry) RETURNS bigint LANGUAGE sql AS $$
+            UPDATE wallet SET balance = CASE ledger_entry_kind()
+                WHEN 'reversal' THEN greatest(0, balance + entry.amount) ELSE balance + entry.amount END
+            WHERE player = entry.player_id::bigint RETURNING balance $$";
+    sql(&store, &format!("{stop_at_zero}; {ALLOW_SPENDS}")).await;
+    for (call, gold) in [
+        (
+            r#"ledger_spend(1, 'a', '{"gold": 400}', unfenced => true)"#,
+            "600",
+        ),
+        ("ledger_void_event(1, 'pack', 'refund')", "500"),
+        (r#"ledger_grant(1, 'b', '{"gold": 70}', unfenced => true)"#, "570"),
+        (r#"ledger_spend(1, 'c', '{"gold": 30}', unfenced => true)"#, "540"),
+        ("ledger_void_event(1, 'b', 'refund')", "500"),
+        ("ledger_void_event(1, 'a', 'mistake')", "900"),
+    ] {
+        sql(&store, &format!("SELECT {call}")).await;
+        assert_eq!(sql(&store, GOLD).await, [gold]);
+        done(&audit(&store, "wallet"), CLEAN);
+    }
+    let warning = r#"stopped at zero: 1 (player 1 has 400 "gold" in the wallet; the ledger has -30)"#;
+    let exit = audit(&store, "wallet");
+    assert!(exit.stderr.contains(warning), "{exit:#?}");
+
+    let differing = "SELECT player FROM ledger_audit_wallet('wallet') ORDER BY 1";
+    assert!(sql(&store, differing).await.is_empty());
+    for change in ["balance + 1", "balance - 2", "0"] {
+        sql(&store, &format!("UPDATE wallet SET balance = {change}")).await;
+        assert_eq!(sql(&store, differing).await, ["1", "2"], "{change}");
+        assert_eq!(audit(&store, "wallet").code, Some(4));
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn rows_that_a_policy_hides_are_an_error_and_no_difference() {
+    let (server, store) = (PostgresServer::shared().await, shop(3).await);
+    let name = sql(&store, "SELECT current_database()").await.remove(0);
+    let role = format!(
+        "CREATE ROLE {name} LOGIN; GRANT SELECT ON ALL TABLES IN SCHEMA public TO {name}; \
+         GRANT SELECT ON reward_claim_number TO {name}; ALTER TABLE wallet ENABLE ROW LEVEL SECURITY"
+    );
+    sql(&store, &role).await;
+    let reader = server.uri(&name, &name);
+    for balances in [
+        "wallet",
+        "SELECT player, item, sum(balance) FROM wallet GROUP BY 1, 2",
+    ] {
+        fails(audit(&reader, balances), &["row-level security", "\"wallet\""]);
+    }
+
+    sql(&store, "CREATE POLICY all_rows ON wallet USING (true)").await;
+    done(&audit(&reader, "wallet"), CLEAN);
+    sql(&store, "UPDATE wallet SET balance = 0 WHERE player = 1").await;
+    assert_eq!(audit(&reader, "wallet").code, Some(4));
+
+    sql(&store, "ALTER TABLE reward_claim ENABLE ROW LEVEL SECURITY").await;
+    let in_sql = execute(&reader, "SELECT ledger_audit_wallet('wallet')").await;
+    assert!(format!("{in_sql:?}").contains("row-level security"), "{in_sql:?}");
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn the_wallet_of_0_5_0_is_audited_without_an_upgrade() {
+    let server = PostgresServer::shared().await;
+    let store = server.uri("postgres", &empty_database(server).await);
+    sql(&store, &read(DUMP_0_5_0)).await;
+    let exit = audit(&store, "wallet");
+    assert!(exit.stderr.contains("player 45 has 100"), "{exit:#?}");
+    assert_eq!(
+        sql(&store, "SELECT max(version) FROM reward_migration").await,
+        ["14"]
+    );
 }
