@@ -7,7 +7,7 @@ import { type Database, Ledger } from "fence-client";
 import pg from "pg";
 
 import { DRIVERS } from "./drivers.js";
-import { client } from "./fixture.js";
+import { client, newId } from "./fixture.js";
 import { createGame, goldOf, newPlayers, quest, tally, until } from "./game.js";
 
 type Call = (ledger: Ledger, player: string) => Promise<{ outcome: string }>;
@@ -61,7 +61,7 @@ async function assertServed(db: Database, waiter: Call, bystanders: Call[]): Pro
     await whileFrozen(buyers, async () => {
         waiting = tally(buyers.map((buyer) => waiter(ledger, buyer)));
         await until(async () => (await game.pool.query(LOCK_WAITS)).rows.length > 0);
-        for (const [index, call] of bystanders.entries()) await call(ledger, others[index]);
+        await Promise.all(bystanders.map((call, index) => call(ledger, others[index])));
         assert.deepEqual([await goldOf(game, ...others), await goldOf(game, ...buyers)], [others.length * 500, 0]);
     });
     assert.deepEqual(await waiting, { applied: 10 });
@@ -127,6 +127,26 @@ test("transactions that wait for each other get the whole pool", async (t) => {
         });
     assert.deepEqual(await tally(players.map(meet)), { applied: 3 });
     assert.equal(await goldOf(game, ...players), 3 * 500);
+});
+
+test("a stream of slow player transactions does not starve another transaction", async (t) => {
+    const ledger = new Ledger(client, poolOf(t, 2));
+    const player = newId();
+    let begun = 0;
+    let isServed = false;
+    const stream = async (): Promise<void> => {
+        while (!isServed) {
+            await ledger.playerTransaction(newId(), async (tx) => {
+                begun++;
+                if (!isServed) await tx.query("SELECT pg_sleep(1.2)");
+            });
+        }
+    };
+    const streams = Promise.all([stream(), stream(), stream()]);
+    await until(() => begun >= 2);
+    await inWork(ledger, player).finally(() => (isServed = true));
+    await streams;
+    assert.equal(await goldOf(game, player), 500);
 });
 
 test("the loser of a deadlock can be retried", async () => {

@@ -32,6 +32,8 @@ export class PoolShare {
     /** When each took its connection. */
     readonly #holders = new Map<Seat, number>();
     readonly #waiting = new Queue<Waiter>();
+    /** The last one to pass the queue. None follows while it has its connection, so the queue's first is not starved. */
+    #overtaker: Seat | undefined;
     #size = Infinity;
     #calledAt = -Infinity;
     #stopTimeout: (() => void) | undefined;
@@ -60,6 +62,7 @@ export class PoolShare {
     enter(seat: Seat): { admitted?: Promise<void>; leave: () => void } {
         const leave = (): void => {
             this.#holders.delete(seat);
+            if (seat === this.#overtaker) this.#overtaker = undefined;
             this.#admit();
         };
         if (seat.isNested || this.#size === 1 || this.#holders.size < this.#size - 1) {
@@ -81,6 +84,7 @@ export class PoolShare {
 
     #admit(): void {
         for (let link = this.#next(); link; link = this.#next()) {
+            if (link !== this.#waiting.first) this.#overtaker = link.value.seat;
             this.#waiting.remove(link);
             this.#holders.set(link.value.seat, now());
             link.value.admit();
@@ -103,7 +107,7 @@ export class PoolShare {
         if (this.isFull() || [...this.#holders.values()].some((since) => since > stalledSince)) return undefined;
         const isBlocked = [...this.#holders.keys()].some(({ scope }) => scope.isInStatement());
         if (!isBlocked) return this.#calledAt < stalledSince ? link : undefined;
-        while (link && !link.value.seat.locksPlayer) link = link.next;
+        while (link && !link.value.seat.locksPlayer) link = this.#overtaker ? undefined : link.next;
         return link;
     }
 }

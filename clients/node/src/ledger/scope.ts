@@ -31,8 +31,7 @@ export interface Entry {
     readonly player?: Id | undefined;
 }
 
-/** Lets the server end a wait before the deadline, at which the outcome would be unknown. */
-const REPLY_MS = 1000;
+const TAKEOVER_WAIT = "5 seconds";
 export const NO_TRANSACTION =
     "no transaction is open; pass the driver's transaction object, or a connection after its BEGIN";
 
@@ -148,18 +147,18 @@ export class Scope {
         this.#transactionId = await this.#inTime(this.send(transactionIdOf));
     }
 
-    /** Locks the fences, and then the player. It waits `waitMs` for a player, and for a fence until a takeover. */
+    /** Locks the fences, and then the player. It asks to wait only `waitMs`, but a takeover still happens. */
     async enter(entry: Entry, waitMs: number): Promise<void> {
+        const wait = `${waitMs} ms`;
         const lock: Lock = (name, values) =>
-            this.#call(this.statements.withLockTimeout(name), [...values, `${waitMs} ms`], this.statements);
-        await this.#takeOver(entry, waitMs, lock);
+            this.#call(this.statements.withLockTimeout(name), [...values, wait], this.statements);
+        await this.#takeOver(entry, wait, lock);
         if (entry.player !== undefined) await lock("lock_player", [entry.player]);
     }
 
     /** For a caller's own transaction. That cannot begin again, so it has one attempt, with the whole wait. */
     fence(trace: Trace): Promise<void> {
-        const waitMs = Math.max(this.timeoutMs - REPLY_MS, 0);
-        return this.#takeOver({ trace }, waitMs, (name, values) => this.call(name, values));
+        return this.#takeOver({ trace }, TAKEOVER_WAIT, (name, values) => this.call(name, values));
     }
 
     /** Under several names, the ledger records the first. */
@@ -207,10 +206,10 @@ export class Scope {
         }
     }
 
-    async #takeOver({ trace, allowStale = false }: Entry, waitMs: number, lock: Lock): Promise<void> {
+    async #takeOver({ trace, allowStale = false }: Entry, wait: string, lock: Lock): Promise<void> {
         for (const { name, token } of this.fences) {
             trace.fenced = true;
-            const [row] = await lock("take_over", [name, token, `${waitMs} ms`, allowStale]);
+            const [row] = await lock("take_over", [name, token, wait, allowStale]);
             this.#fencedId = row?.[0] ?? undefined;
             trace.takeovers = Number(row?.[1]);
         }
