@@ -109,10 +109,10 @@ async fn locks_in_opposite_order_are_a_deadlock() {
         let finish = async |session: &Client, call: String| {
             let mut result = run(session, &call).await;
             // As a client does. A try that the server has delayed can miss the other one.
-            for _ in 0..5 {
-                if result == "blocked" {
-                    result = run(session, &call).await;
-                }
+            let mut retries = 0;
+            while result == "blocked" && retries < 5 {
+                result = run(session, &call).await;
+                retries += 1;
             }
             session.batch_execute("ROLLBACK").await.unwrap();
             result
