@@ -8,6 +8,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.List;
+import java.util.Map;
 import java.util.Objects;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Phaser;
@@ -90,17 +91,19 @@ class LockWaitsTest extends WalletFixture {
     @ValueSource(booleans = {false, true})
     void aDeadlockFailsOneTransactionAndIsRetryable(boolean fenced) {
         var both = new Phaser(2);
-        List<LedgerException> errors = startEach(2, id -> {
+        var calls = startEach(2, id -> {
             try {
                 grantToBoth(id, fenced, both);
                 return null;
             } catch (LedgerException error) {
-                grantToBoth(id, fenced, new Phaser(1));
-                return error;
+                return Map.entry(id, error);
             }
-        }).stream().map(CompletableFuture::join).filter(Objects::nonNull).toList();
-        assertEquals(List.of("40P01"), errors.stream().map(LedgerException::sqlState).toList());
-        assertTrue(errors.get(0).isRetryable());
+        });
+        var failed = calls.stream().map(CompletableFuture::join).filter(Objects::nonNull).toList();
+        assertEquals(List.of("40P01"), failed.stream().map(call -> call.getValue().sqlState()).toList());
+        assertTrue(failed.get(0).getValue().isRetryable());
+        // An earlier retry could lock its first player before the other transaction wakes up, and deadlock again.
+        grantToBoth(failed.get(0).getKey(), fenced, new Phaser(1));
         assertEquals(2_000, totalGold());
     }
 
