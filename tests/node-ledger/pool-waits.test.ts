@@ -160,13 +160,15 @@ test("the loser of a deadlock can be retried", async () => {
             await until(() => granted >= 2);
             await tx.grant(quest(players[1 - index], `quest-${index}`));
         });
-    const failures: unknown[] = [];
-    const withRetry = (index: number): Promise<void> =>
-        grantBoth(index).catch((error: unknown) => {
-            const { code, retryable } = error as { code: string; retryable: boolean };
-            failures.push([code, retryable]);
-            return grantBoth(index);
-        });
-    await Promise.all([0, 1].map(withRetry));
-    assert.deepEqual([failures, await goldOf(game, ...players)], [[["40P01", true]], 2000]);
+    const results = await Promise.allSettled([0, 1].map(grantBoth));
+    const errors = results.flatMap((result) =>
+        result.status === "rejected" ? [result.reason as { code: string; retryable: boolean }] : [],
+    );
+    assert.deepEqual(
+        errors.map(({ code, retryable }) => [code, retryable]),
+        [["40P01", true]],
+    );
+    // An earlier retry could lock its first player before the other transaction wakes up, and deadlock again.
+    await grantBoth(results.findIndex(({ status }) => status === "rejected"));
+    assert.equal(await goldOf(game, ...players), 2000);
 });
