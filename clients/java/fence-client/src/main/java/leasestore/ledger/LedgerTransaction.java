@@ -32,8 +32,8 @@ public final class LedgerTransaction {
     /** The transaction's count so far. It is null, which JDBC reads as zero, before the first takeover. */
     private static final String TAKEOVERS = "nullif(current_setting('reward.takeovers', true), '')::integer";
     /** A select list that shortens the lock waits of the calls in the middle, without another round trip. */
-    private static final String BRIEFLY = "set_config('reward.own_lock_timeout', current_setting('lock_timeout'), true), "
-        + "set_config('lock_timeout', '10ms', true), %s, set_config('lock_timeout', current_setting('reward.own_lock_timeout'), true)";
+    private static final String WITH_LOCK_TIMEOUT = "set_config('reward.own_lock_timeout', current_setting('lock_timeout'), true), "
+        + "set_config('lock_timeout', '%sms', true), %s, set_config('lock_timeout', current_setting('reward.own_lock_timeout'), true)";
 
     private final Connection connection;
     private final Database database;
@@ -42,6 +42,8 @@ public final class LedgerTransaction {
     private Schema schema;
     private boolean fenced;
     private LockWait.Limit lockLimit = LockWait.Limit.FULL;
+    /** Null while the session's own setting applies. */
+    private Duration lockTimeout;
     /** The latest refusal of a spend, or null. */
     private LedgerException refusal;
     private volatile boolean ended;
@@ -245,14 +247,23 @@ public final class LedgerTransaction {
         return this;
     }
 
-    /** Runs calls of {@link #takeOver} and {@link #lockPlayer} that fail if they are blocked for longer than the limit. */
-    void lockWithin(LockWait.Limit limit, Consumer<LedgerTransaction> locks) {
+    /** Runs calls of {@link #takeOver} and {@link #lockPlayer} within the limit. A timeout that is not null replaces lock_timeout. */
+    void lockWithin(LockWait.Limit limit, Duration timeout, Consumer<LedgerTransaction> locks) {
         lockLimit = limit;
+        lockTimeout = timeout;
         try {
             locks.accept(this);
         } finally {
             lockLimit = LockWait.Limit.FULL;
+            lockTimeout = null;
         }
+    }
+
+    /** Returns the session's lock_timeout, if it has one. */
+    Optional<Duration> sessionLockTimeout() {
+        String sql = "SELECT (1000 * date_part('epoch', current_setting('lock_timeout')::interval))::bigint";
+        long millis = withCallTimeout(() -> rows(sql, null, row -> row.getLong(1))).get(0);
+        return millis == 0 ? Optional.empty() : Optional.of(Duration.ofMillis(millis));
     }
 
     void end() {
@@ -339,7 +350,7 @@ public final class LedgerTransaction {
     }
 
     private String limited(String calls) {
-        return lockLimit == LockWait.Limit.FULL ? calls : BRIEFLY.formatted(calls);
+        return lockTimeout == null ? calls : WITH_LOCK_TIMEOUT.formatted(lockTimeout.toMillis(), calls);
     }
 
     private <T> T callWallet(Object name, Supplier<T> statement) {

@@ -1,21 +1,28 @@
 package leasestore.ledger;
 
 import java.time.Duration;
+import java.util.Collections;
+import java.util.List;
 import java.util.concurrent.Semaphore;
 import java.util.function.Consumer;
 
 /**
  * A new transaction's wait for its fences and its player. Only a few transactions of a ledger wait in PostgreSQL. The others try
  * briefly and return their connections between tries, so that blocked players cannot fill the pool.
+ *
+ * <p>The session's lock_timeout, counted from the first try, is the deadline. Only a full try can fail the call, because a brief
+ * one never reaches the front of a busy player's queue. So a call that is near its deadline makes that try without a permit.
  */
 final class LockWait {
     /** The default of the SQL functions. */
-    private static final Duration MAX_WAIT = Duration.ofSeconds(90);
+    private static final Duration DEFAULT_TIMEOUT = Duration.ofSeconds(90);
+    private static final Duration MIN_FULL_WAIT = Duration.ofSeconds(5);
+    private static final Duration BRIEF_WAIT = Duration.ofMillis(10);
     private static final long MAX_PAUSE_MS = 1_000;
 
     /** How long one try waits. */
     enum Limit {
-        /** As long as the SQL functions wait by default. */
+        /** Until the deadline, and for at least MIN_FULL_WAIT or the whole lock_timeout. It is the last try. */
         FULL,
         /** Long enough to end the transaction of an earlier holder, which is at most a second. */
         TAKEOVER,
@@ -32,15 +39,14 @@ final class LockWait {
     /** The transaction must be rolled back, and begun again after {@link #pause}. */
     static final class TryAgain extends RuntimeException {
         private static final long serialVersionUID = 1;
-
-        private TryAgain(LedgerException cause) {
-            super(cause);
-        }
     }
 
     private final Permits permits;
     private final Consumer<LedgerTransaction> locks;
-    private final long startedAt = System.nanoTime();
+    /** Null until the first try, because the wait for the lease does not count. */
+    private Long startedAt;
+    /** Null until the second try, so that a call that is not blocked needs no query for it. */
+    private Duration timeout;
     private long pauseMs = Lanes.RETRY_PAUSE_MS;
     private boolean triedTakeover;
 
@@ -51,7 +57,14 @@ final class LockWait {
 
     /** Takes the locks, or throws {@link TryAgain}. */
     void enter(LedgerTransaction tx) {
-        if (permits.full.tryAcquire()) {
+        if (startedAt == null) {
+            startedAt = System.nanoTime();
+        } else if (timeout == null) {
+            timeout = tx.sessionLockTimeout().orElse(DEFAULT_TIMEOUT);
+        }
+        if (timeout != null && timeLeft().compareTo(MIN_FULL_WAIT) <= 0) {
+            tryOnce(tx, Limit.FULL);
+        } else if (permits.full.tryAcquire()) {
             tryAndRelease(tx, Limit.FULL, permits.full);
         } else if (!triedTakeover && permits.takeovers.tryAcquire()) {
             triedTakeover = true;
@@ -61,16 +74,26 @@ final class LockWait {
         }
     }
 
-    void pause(TryAgain blocked) {
-        if (System.nanoTime() - startedAt >= MAX_WAIT.toNanos()) {
-            throw new BlockedException("the transaction gave up waiting for another transaction's locks", blocked.getCause());
-        }
+    void pause() {
         try {
             Thread.sleep(pauseMs);
         } catch (InterruptedException error) {
             throw Lanes.interrupted("the transaction", error);
         }
         pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS);
+    }
+
+    private Duration timeLeft() {
+        return timeout.minusNanos(System.nanoTime() - startedAt);
+    }
+
+    /** Returns null on the first try, for which the session's own setting is right. */
+    private Duration fullWait() {
+        if (timeout == null) {
+            return null;
+        }
+        Duration atLeast = Collections.min(List.of(timeout, MIN_FULL_WAIT));
+        return Collections.max(List.of(timeLeft(), atLeast));
     }
 
     private void tryAndRelease(LedgerTransaction tx, Limit limit, Semaphore permit) {
@@ -83,10 +106,10 @@ final class LockWait {
 
     private void tryOnce(LedgerTransaction tx, Limit limit) {
         try {
-            tx.lockWithin(limit, locks);
+            tx.lockWithin(limit, limit == Limit.FULL ? fullWait() : BRIEF_WAIT, locks);
         } catch (LedgerException error) {
             boolean wasBlocked = error instanceof TakeoverFailedException || "55P03".equals(error.sqlState());
-            throw wasBlocked && limit != Limit.FULL ? new TryAgain(error) : error;
+            throw wasBlocked && limit != Limit.FULL ? new TryAgain() : error;
         }
     }
 }

@@ -61,7 +61,7 @@ final class TransactionRun {
                     close(transaction);
                 }
             } catch (LockWait.TryAgain blocked) {
-                locks.pause(blocked);
+                locks.pause();
             } catch (SQLException error) {
                 throw translate(SqlErrors.translate(error, lease));
             } catch (RuntimeException error) {

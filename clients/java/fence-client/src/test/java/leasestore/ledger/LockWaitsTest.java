@@ -5,6 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import com.zaxxer.hikari.HikariDataSource;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.List;
@@ -12,6 +13,9 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Phaser;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.atomic.AtomicInteger;
 import java.util.stream.LongStream;
 import leasestore.client.Lease;
 import org.junit.jupiter.api.Test;
@@ -72,6 +76,74 @@ class LockWaitsTest extends WalletFixture {
     }
 
     @Test
+    void everyWaiterGivesUpAtTheSessionsLockTimeout() throws SQLException {
+        try (var waiters = new BehindAWaiter("200ms"); Connection frozen = pool.getConnection()) {
+            frozen.setAutoCommit(false);
+            LongStream.range(player, player + 20).forEach(ledger.join(frozen)::lockPlayer);
+            for (var call : startEach(20, waiters::grant)) {
+                assertEquals("55P03", assertFails(LedgerException.class, call.orTimeout(20, TimeUnit.SECONDS)).sqlState());
+            }
+        }
+        assertEquals(500, totalGold());
+    }
+
+    @Test
+    void aLateWaitInPostgresGetsWhatIsLeftOfALongLockTimeout() throws SQLException {
+        // A sequence shows the setting to other sessions while the statement waits.
+        sql("""
+            CREATE SEQUENCE long_wait_ms;
+            CREATE FUNCTION note_wait() RETURNS trigger LANGUAGE plpgsql SET search_path FROM CURRENT AS $$ BEGIN
+                PERFORM setval('long_wait_ms', (1000 * date_part('epoch', current_setting('lock_timeout')::interval))::bigint);
+                RETURN NEW;
+            END $$;
+            CREATE TRIGGER note_wait BEFORE INSERT ON reward_subject_lock FOR EACH ROW
+                WHEN (current_setting('lock_timeout')::interval > '90 s') EXECUTE FUNCTION note_wait()""");
+        try (var waiters = new BehindAWaiter("10min"); Connection frozen = pool.getConnection()) {
+            frozen.setAutoCommit(false);
+            ledger.join(frozen).lockPlayer(player);
+            var late = start(() -> waiters.tested.playerTransaction(player, "lock:user-" + player, tx -> {
+                assertEquals(List.of("10min"), tx.query("SHOW lock_timeout", row -> row.getString(1)));
+                return tx.grant(gold(player, "quest-1"));
+            }));
+            await(() -> waiters.tries.get() >= 2);
+            waiters.finishFirst();
+            await(() -> value("SELECT is_called FROM long_wait_ms").equals("t"));
+            long waitMs = Long.parseLong(value("SELECT last_value FROM long_wait_ms"));
+            frozen.rollback();
+            late.join();
+            assertTrue(waitMs < 600_000, "the wait was " + waitMs + " ms");
+        }
+        assertEquals(1_000, totalGold());
+    }
+
+    /** One of the two writers always has the player, and the other is next in the queue. */
+    @Test
+    void aBusyPlayerGetsATurnBeforeTheLockTimeout() throws SQLException {
+        var done = new AtomicBoolean();
+        var turns = new AtomicInteger();
+        try (var waiters = new BehindAWaiter("5s")) {
+            var writers = startEach(2, id -> {
+                while (!done.get()) {
+                    ledger.withoutLease(tx -> {
+                        tx.lockPlayer(player);
+                        turns.incrementAndGet();
+                        return tx.query("SELECT pg_sleep(0.2)", row -> null);
+                    });
+                }
+                return null;
+            });
+            try {
+                await(() -> turns.get() >= 2);
+                assertTrue(start(() -> waiters.grant(player)).orTimeout(20, TimeUnit.SECONDS).join().applied());
+            } finally {
+                done.set(true);
+                writers.forEach(CompletableFuture::join);
+            }
+        }
+        assertEquals(1_000, totalGold());
+    }
+
+    @Test
     void everyTransactionOfAPausedProcessIsTakenOver() {
         try (var ofPaused = newPool(10); var ten = newPool(10)) {
             Ledger paused = Ledger.create(client, ofPaused).schema(schema.name());
@@ -124,5 +196,50 @@ class LockWaitsTest extends WalletFixture {
 
     private static boolean hasLockWaiter() {
         return value("SELECT EXISTS (SELECT FROM pg_locks WHERE NOT granted)").equals("t");
+    }
+
+    /** A ledger whose first call waits in PostgreSQL to grant 500 gold to a frozen player. Later calls have the given lock_timeout. */
+    private final class BehindAWaiter implements AutoCloseable {
+        final Ledger tested = Ledger.create(client, sourceOf(this::connect)).schema(schema.name());
+        /** The number of connections that later calls have taken. */
+        final AtomicInteger tries = new AtomicInteger();
+        private final HikariDataSource ten = newPool(10);
+        private final Connection frozen = ten.getConnection();
+        private final CompletableFuture<GrantResult> first;
+        private volatile String lockTimeout = "0";
+
+        BehindAWaiter(String laterLockTimeout) throws SQLException {
+            frozen.setAutoCommit(false);
+            LedgerTransaction holder = ledger.join(frozen);
+            holder.lockPlayer(player + 100);
+            int pid = holder.query("SELECT pg_backend_pid()", row -> row.getInt(1)).get(0);
+            first = start(() -> grant(player + 100));
+            await(() -> value("SELECT EXISTS (SELECT FROM pg_locks WHERE NOT granted AND ? = ANY (pg_blocking_pids(pid)))", pid).equals("t"));
+            lockTimeout = laterLockTimeout;
+            tries.set(0);
+        }
+
+        GrantResult grant(long id) {
+            return tested.playerTransaction(id, "lock:user-" + id, tx -> tx.grant(gold(id, "quest-1")));
+        }
+
+        void finishFirst() throws SQLException {
+            frozen.rollback();
+            first.join();
+        }
+
+        @Override
+        public void close() throws SQLException {
+            try (ten; frozen) {
+                finishFirst();
+            }
+        }
+
+        private Connection connect() throws SQLException {
+            Connection connection = ten.getConnection();
+            Jdbc.text(connection, "SELECT set_config('lock_timeout', ?, false)", lockTimeout);
+            tries.incrementAndGet();
+            return connection;
+        }
     }
 }
