@@ -75,6 +75,30 @@ function ledgerOnPool(t: TestContext, max: number, options?: LedgerOptions): Led
     return new Ledger(client, pool, options);
 }
 
+/** Also returns a promise of the warning that a call has joined. That call is still unanswered then. */
+function watchedLedger(t: TestContext): [ledger: Ledger, joined: Promise<unknown>] {
+    let onWarning!: (warning: Error) => void;
+    const joined = new Promise<Error>((resolve) => (onWarning = resolve));
+    const own = FenceClient.create(servers, { onWarning });
+    t.after(() => own.close());
+    return [new Ledger(own, game.pool), joined];
+}
+
+/** The result of a duplicate request, which takes the promise of a call that has joined a failing transaction. */
+function duplicateOf<T>(t: TestContext, player: string, call: (on: Ledger) => Promise<T>): Promise<T> {
+    const [on, joined] = watchedLedger(t);
+    let inFlight: Promise<T> | undefined;
+    const once = (): Promise<T> => (inFlight ??= call(on));
+    const undone = assert.rejects(
+        on.withoutLease(async (tx) => {
+            await tx.grant(quest(player, "undone"));
+            await once();
+            throw new Error("undo");
+        }),
+    );
+    return joined.then(once).finally(() => undone);
+}
+
 /** As a tracing agent does, it replaces two methods with ones that do the same. */
 function traced(pool: pg.Pool): pg.Pool {
     for (const method of ["query", "connect"]) {
@@ -124,6 +148,48 @@ test("a grant whose promise another request shares does not join", async () => {
     });
     await assert.rejects(undone, /undo/);
     assert.deepEqual([await shared, await goldOf(game, reward.player)], ["applied", 500]);
+});
+
+describe("a call that has joined, and then gets a second consumer", { concurrency: true }, () => {
+    const writes: Record<string, (on: Ledger, player: string) => Promise<unknown>> = {
+        grant: (on, player) => on.grant(quest(player, "quest-2")),
+        spend: (on, player) => on.spend(sword(player)),
+        void: (on, player) => on.voidEvent({ player, event: "quest-1", reason: "refunded" }),
+    };
+    for (const [name, write] of Object.entries(writes)) {
+        test(`is refused if it is a ${name}`, async (t) => {
+            const player = newId();
+            await ledger.grant(quest(player));
+            const duplicate = duplicateOf(t, player, (on) => write(on, player));
+            await assert.rejects(duplicate, { ...REFUSAL, name: "OutcomeUnknownError" });
+            assert.equal(await goldOf(game, player), 500);
+        });
+    }
+
+    test("runs again by itself if it is a read", async (t) => {
+        const player = newId();
+        const report = await duplicateOf(t, player, (on) => on.get({ player, event: "undone" }));
+        assert.deepEqual([report, await goldOf(game, player)], [null, 0]);
+    });
+
+    for (const commits of [false, true]) {
+        test(`reports the ${commits ? "commit" : "rollback"} if the work has stopped waiting`, async (t) => {
+            const [[on, joined], reward] = [watchedLedger(t), quest()];
+            let outcome: Promise<string> | undefined;
+            const transaction = on.withoutLease(async (tx) => {
+                const call = on.grant(reward);
+                await Promise.race([call, joined]);
+                outcome = outcomeOf(call);
+                await until(async () => (await tx.get({ player: reward.player, event: reward.event })) !== null);
+                assert(commits);
+            });
+            await (commits ? transaction : assert.rejects(transaction));
+            assert.deepEqual(
+                [await outcome, await goldOf(game, reward.player)],
+                commits ? ["applied", 500] : ["RolledBackError", 0],
+            );
+        });
+    }
 });
 
 for (const [name, connect] of Object.entries(DRIVERS).filter(([name]) => name !== "pg Client")) {

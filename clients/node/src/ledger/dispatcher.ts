@@ -3,7 +3,7 @@
 
 import type { FenceClient } from "../client.js";
 import { now } from "../clock.js";
-import { describe } from "../errors.js";
+import { describe, OutcomeUnknownError } from "../errors.js";
 import { sleep } from "../timers.js";
 import type { Driver } from "./drivers/driver.js";
 import { BlockedError, LedgerError, USE_TX } from "./errors.js";
@@ -21,6 +21,12 @@ const JOINED =
     "a reward call on the ledger has joined the transaction that awaits it, which is deprecated; " +
     "make it on tx, because it commits by itself once a queue or a callback comes between them";
 const NESTED_PLAYER = "playerTransaction cannot run inside a ledger transaction; call tx.lockPlayer there";
+const SHARED =
+    "has joined a ledger transaction whose work is no longer alone in awaiting it; " +
+    `it is stored only if that transaction commits, and is safe to repeat. ${USE_TX}`;
+const SCHEMA_SEARCH = "the search for the schema";
+/** These store nothing in the transaction that they join. */
+const READS = new Set(["get", "attempts", "openPayments", "unresolvedPayments", "finishAbandoned", SCHEMA_SEARCH]);
 
 interface Call<T> {
     readonly name: string;
@@ -80,7 +86,7 @@ export class Dispatcher {
 
     async schemaName(): Promise<string> {
         const { schema } = await this.#route({
-            name: "the search for the schema",
+            name: SCHEMA_SEARCH,
             alone: async () => this.schema.statements(),
             inside: (work) => this.#statementsIn(work),
         });
@@ -140,8 +146,27 @@ export class Dispatcher {
     }
 
     #join<T>(call: Call<T>, work: RunningWork | undefined): Promise<T> | undefined {
-        const result = work?.isRunning ? call.inside(work) : undefined;
-        return result && work?.include(result);
+        if (!work?.isRunning) return undefined;
+        const sent = call.inside(work);
+        return sent && this.#finishJoined(call, work, sent);
+    }
+
+    /**
+     * Until the commit, a result is true only for the work. Meanwhile another request may have taken the call's
+     * promise, or the work may have stopped waiting, as after a race. Only time tells them apart.
+     */
+    async #finishJoined<T>(call: Call<T>, work: RunningWork, sent: Promise<T>): Promise<T> {
+        work.include(sent);
+        const result = await sent;
+        const began = now();
+        while (work.isRunning) {
+            if (await work.awaitsCaller()) return result;
+            if (READS.has(call.name)) return this.#joinOrWait(call, work, undefined);
+            if (now() - began >= BLOCKED_MS_MAX) throw new OutcomeUnknownError(`${call.name} ${SHARED}`);
+            await sleep(RECHECK_MS);
+        }
+        await work.committed();
+        return result;
     }
 
     /** A pool's wrapper may choose another connection for this call, such as another tenant's. */

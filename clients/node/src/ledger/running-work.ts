@@ -93,15 +93,12 @@ export class RunningWork {
         return result;
     }
 
-    /** Makes the transaction wait for a call in it. If the work has stopped waiting, as after a race, the commit decides. */
-    async include<T>(call: Promise<T>): Promise<T> {
+    /** Makes the transaction wait for a call in it. */
+    include(call: Promise<unknown>): void {
         this.#joined.push(call);
-        const result = await call;
-        if (!this.#isRunning) await this.#committed();
-        return result;
     }
 
-    async #committed(): Promise<void> {
+    async committed(): Promise<void> {
         try {
             await this.transaction();
         } catch (cause) {
