@@ -1,9 +1,10 @@
 // Transactions that wait for locks leave the pool to other players.
 
 import assert from "node:assert/strict";
-import { test, type TestContext } from "node:test";
+import { describe, test, type TestContext } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 
-import { type Database, Ledger } from "fence-client";
+import { type Database, Ledger, type LedgerTransaction } from "fence-client";
 import pg from "pg";
 
 import { DRIVERS } from "./drivers.js";
@@ -99,6 +100,41 @@ test("a transaction's wait for its player ends after callTimeoutMs", async () =>
     assert.equal(await goldOf(game, ...buyers), 3 * 500);
 });
 
+test("a busy player's transactions wait for their turns beyond callTimeoutMs", async () => {
+    const ledger = new Ledger(null, game.pool, { callTimeoutMs: 2000 });
+    const player = newId();
+    const calls = Array.from({ length: 40 }, (_, n) =>
+        ledger.playerTransaction(player, async (tx) => {
+            await tx.query("SELECT pg_sleep(0.1)");
+            return tx.grant(quest(player, `quest-${n}`));
+        }),
+    );
+    assert.deepEqual(await tally(calls), { applied: 40 });
+    assert.equal(await goldOf(game, player), 40 * 500);
+});
+
+test("a busy player's transaction gets its turn among sessions that wait in the database", async (t) => {
+    const others = new Ledger(null, poolOf(t, 10));
+    const player = newId();
+    let turns = 0;
+    let isServed = false;
+    const stream = async (): Promise<void> => {
+        while (!isServed) {
+            await others.withoutLease(async (tx) => {
+                await tx.lockPlayer(player);
+                turns++;
+                if (!isServed) await tx.query("SELECT pg_sleep(0.2)");
+            });
+        }
+    };
+    const streams = Promise.all([stream(), stream(), stream()]);
+    await until(() => turns >= 2);
+    const ledger = new Ledger(client, game.pool, { callTimeoutMs: 4000 });
+    await AT_START.playerTransaction(ledger, player).finally(() => (isServed = true));
+    await streams;
+    assert.equal(await goldOf(game, player), 500);
+});
+
 test("the work runs once, with the session's own lock_timeout", async () => {
     const pool = new pg.Pool({ connectionString: game.url, lock_timeout: 30, allowExitOnIdle: true });
     const [locked, player] = newPlayers(2);
@@ -127,6 +163,31 @@ test("transactions that wait for each other get the whole pool", async (t) => {
         });
     assert.deepEqual(await tally(players.map(meet)), { applied: 3 });
     assert.equal(await goldOf(game, ...players), 3 * 500);
+});
+
+describe("among frequent reads, a transaction gets the last connection", { concurrency: true }, () => {
+    const cases: [title: string, pause: (tx: LedgerTransaction) => Promise<unknown>, callTimeoutMs: number][] = [
+        ["outside a statement", () => sleep(20), 600_000],
+        ["in statements", (tx) => tx.query("SELECT pg_sleep(0.02)"), 3000],
+    ];
+    for (const [title, pause, callTimeoutMs] of cases) {
+        test(`from one that waits for it ${title}`, async (t) => {
+            const ledger = new Ledger(client, poolOf(t, 2), { callTimeoutMs });
+            const [first, second] = newPlayers(2);
+            let hasBegun = false;
+            let isServed = false;
+            const waiting = ledger.withoutLease(async (tx) => {
+                hasBegun = true;
+                while (!isServed) await pause(tx);
+                await tx.grant(quest(first));
+            });
+            await until(() => hasBegun);
+            const reads = until(async () => (await ledger.get({ player: second, event: "quest-1" })) !== null);
+            await inWork(ledger, second).finally(() => (isServed = true));
+            await Promise.all([waiting, reads]);
+            assert.equal(await goldOf(game, first, second), 2 * 500);
+        });
+    }
 });
 
 test("a stream of slow player transactions does not starve another transaction", async (t) => {

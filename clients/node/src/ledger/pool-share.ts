@@ -4,6 +4,8 @@ import type { Driver } from "./drivers/driver.js";
 import type { Scope } from "./scope.js";
 
 const STALLED_AFTER_MS = 500;
+/** Below the five seconds after which Prisma ends a transaction by default. */
+const RESERVED_MS_MAX = 3000;
 const RECHECK_MS = 100;
 
 /** A transaction's claim on one connection. */
@@ -27,6 +29,7 @@ const shares = new WeakMap<object, PoolShare>();
  * awaiting such a call, or may all be waiting for locks.
  *
  * The others may also be waiting for the next transaction, so that one gets the last connection once they have stalled.
+ * Other calls, and a statement that may be waiting for a lock, delay that only for a limited time.
  */
 export class PoolShare {
     /** When each took its connection. */
@@ -103,10 +106,12 @@ export class PoolShare {
     #next(): Link<Waiter> | undefined {
         let link = this.#waiting.first;
         if (!link || this.#holders.size < this.#size - 1) return link;
-        const stalledSince = now() - STALLED_AFTER_MS;
-        if (this.isFull() || [...this.#holders.values()].some((since) => since > stalledSince)) return undefined;
+        if (this.isFull()) return undefined;
+        const stalledMs = now() - Math.max(...this.#holders.values());
+        if (stalledMs < STALLED_AFTER_MS) return undefined;
         const isBlocked = [...this.#holders.keys()].some(({ scope }) => scope.isInStatement());
-        if (!isBlocked) return this.#calledAt < stalledSince ? link : undefined;
+        if (stalledMs >= (isBlocked ? link.value.seat.scope.timeoutMs : RESERVED_MS_MAX)) return link;
+        if (!isBlocked) return now() - this.#calledAt > STALLED_AFTER_MS ? link : undefined;
         while (link && !link.value.seat.locksPlayer) link = this.#overtaker ? undefined : link.next;
         return link;
     }

@@ -9,7 +9,7 @@ import { failureAfterLoss, ISOLATION_REMEDY } from "./failures.js";
 import { OpenTransactions } from "./open-transactions.js";
 import { PoolShare, type Seat } from "./pool-share.js";
 import { Restarts } from "./restarts.js";
-import { isPlayerLease } from "./rewards/encoding.js";
+import { isPlayerLease, playerLease } from "./rewards/encoding.js";
 import { RunningWork } from "./running-work.js";
 import type { Schema } from "./schema.js";
 import { type Entry, type Held, NO_TRANSACTION, Scope } from "./scope.js";
@@ -79,10 +79,11 @@ export class Runner<Db> {
             this.telemetry.warn(new LedgerError(NESTED));
         }
         const fences = lease ? fencesOf(lease) : [];
-        const locksPlayer = entry.player !== undefined || fences.some(({ name }) => isPlayerLease(name));
+        const locks = entry.player === undefined ? fences.map(({ name }) => name) : [playerLease(entry.player)];
+        const locksPlayer = locks.some(isPlayerLease);
         const endWait = this.#open.watchWait(fences, (warning) => this.telemetry.warn(warning));
         try {
-            return await this.#restarts.untilEntered((waitMs, onEntered) => {
+            return await this.#restarts.untilEntered(locks.join(), (waitMs, onEntered) => {
                 const scope = new Scope(statements, this.schema.timeoutMs, lease);
                 const enter = async (): Promise<void> => {
                     await scope.enter(entry, waitMs);

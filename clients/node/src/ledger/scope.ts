@@ -75,7 +75,7 @@ export class Scope {
     /** @param timeoutMs Limits each of the ledger's own statements, including BEGIN and COMMIT. */
     constructor(
         readonly statements: Statements,
-        private readonly timeoutMs: number,
+        readonly timeoutMs: number,
         lease?: Held,
     ) {
         this.#lease = lease;
