@@ -47,7 +47,8 @@ BEGIN
         ['ledger_lock_player', 'ledger_fence'],
         ['ledger_internal_reversals', 'ledger_internal_void'],
         ['ledger_owed', 'ledger_internal_void'],
-        ['ledger_owed', 'ledger_get']]
+        ['ledger_owed', 'ledger_get'],
+        ['ledger_internal_balances', 'ledger_get']]
     LOOP
         FOR routine, grantee IN
             SELECT DISTINCT added.oid, CASE acl.grantee WHEN 0 THEN 'PUBLIC' ELSE acl.grantee::regrole::text END

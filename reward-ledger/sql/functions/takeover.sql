@@ -67,7 +67,7 @@ BEGIN
         BEGIN
             IF waited THEN
                 PERFORM reward_end_earlier_holders(resource, token, hash);
-                PERFORM reward_set_lock_timeout(greatest(least(began + coalesce(wait, '0') - clock_timestamp(), reward_deadlock_wait()), '500 ms'));
+                PERFORM reward_set_lock_timeout(greatest(least(began + wait - clock_timestamp(), reward_deadlock_wait()), '500 ms'));
             END IF;
             highest := ledger_fence(resource, token);
             RETURN;
@@ -93,9 +93,12 @@ LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     unused      text := @ENTER_SCHEMA_OF(highest)@;
     lock_wait   interval := coalesce(nullif(current_setting('lock_timeout'), '0')::interval, reward_default_lock_wait());
-    -- By default, a player is awaited as in every other function. Released clients pass the default explicitly.
-    player_wait interval := CASE wait WHEN '5 seconds' THEN lock_wait ELSE coalesce(wait, '0') END;
+    player_wait interval;
 BEGIN
+    -- The end of a longer wait might not fit a timestamp.
+    wait := least(greatest(wait, '0'), '100 years');
+    -- By default, a player is awaited as in every other function. Released clients pass the default explicitly.
+    player_wait := CASE wait WHEN '5 seconds' THEN lock_wait ELSE wait END;
     -- For reward_lock_named_player.
     unused := set_config('reward.player_wait_ms', ARRAY[reward_now_ms() + 1000 * date_part('epoch', player_wait),
         least(500, 1000 * date_part('epoch', lock_wait))]::bigint[]::text, true);

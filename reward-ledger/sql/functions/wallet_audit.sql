@@ -115,3 +115,17 @@ BEGIN
     unused := set_config('search_path', path, true);
 END
 $$;
+
+-- An unrecorded opening balance can equal a forgiven debt, so a caller that records those needs every row.
+CREATE OR REPLACE FUNCTION ledger_audit_wallet(balances text, include_forgiven boolean)
+RETURNS TABLE (player text, item text, wallet numeric, ledger numeric, wallet_rows ledger_number)
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    path   text := current_setting('search_path');
+    unused text := @ENTER_SCHEMA_OF(wallet_rows)@;
+BEGIN
+    RETURN QUERY SELECT f.player, f.item, f.wallet, f.ledger, f.wallet_rows FROM reward_wallet_findings(balances, path) f
+        WHERE include_forgiven OR NOT f.is_forgiven;
+    unused := set_config('search_path', path, true);
+END
+$$;

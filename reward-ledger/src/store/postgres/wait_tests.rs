@@ -38,6 +38,15 @@ async fn the_wait_of_a_takeover_covers_a_locked_player() {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
+async fn a_takeover_accepts_the_longest_interval() {
+    let (url, _ledger, session) = shop().await;
+    let take_over = "SELECT ledger_take_over('lock:player-7', 6, wait => '178000000 years')";
+    let _paused = open_transaction(&url, "SELECT ledger_take_over('lock:player-7', 5)").await;
+    expect(&session, &[(take_over, "6"), (BALANCES, "gold 500")]).await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn by_default_a_grant_outlasts_the_idle_timeout_of_its_blocker() {
     let (url, _ledger, session) = shop().await;
     // Longer than the wait for a fence.

@@ -86,6 +86,28 @@ async fn a_live_application_moves_without_paying_twice() {
     copies_pass_the_guard(&server, &db).await;
 }
 
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn an_opening_balance_that_looks_like_a_forgiven_debt_is_recorded() {
+    let server = PostgresServer::shared().await;
+    let db = server.uri("postgres", &empty_database(server).await);
+    let [tables, _] = blocks(PAGE, "Moving a live application");
+    sql(&db, tables).await;
+    sql(&db, "INSERT INTO member VALUES (42, 100)").await;
+    done(&run(&db, "migrate --schema ledger"), "");
+    step(&db, "1. Connect the old key to the ledger").await;
+    let spend = r#"SELECT ledger.ledger_spend(42, 'shop-1', '{"points": 100}', unfenced => true)"#;
+    let refund = "SELECT ledger.ledger_void_event(42, 'quest-1', 'refund')";
+    for call in [GRANT, spend, refund] {
+        sql(&db, call).await;
+    }
+
+    step(&db, "5. Record the opening balances").await;
+    let opening = "SELECT items ->> 'points' FROM ledger.ledger_get(42, 'opening-balance:points')";
+    assert_eq!(sql(&db, opening).await, ["100"]);
+    assert_eq!(sql(&db, POINTS).await, ["0"]);
+}
+
 async fn copies_pass_the_guard(server: &PostgresServer, db: &str) {
     let copy = server.uri("postgres", &empty_database(server).await);
     for options in ["", "--data-only --table member"] {
