@@ -1,9 +1,8 @@
 //! Leases with linearizable fencing tokens, replicated by Raft: embedded library and Redis-protocol server.
 //!
 //! ```
-//! use lease_store::{
-//!     AcquireCommand, AcquireReply, Database, InvalidValue, LeaseName, LeaseStore, OwnerId, StoreConfig, Ttl,
-//! };
+//! use lease_store::requests::{AcquireCommand, AcquireReply, Database, InvalidValue, LeaseName, OwnerId, Ttl};
+//! use lease_store::{LeaseStore, StoreConfig};
 //!
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -35,6 +34,8 @@
 //! [`LeaseStore`] is the embedded store, [`StoreConfig`] configures it, and [`Server`] adds network listeners. The
 //! `test-util` feature adds the simulated runtime, disk and network. Items hidden from this documentation are unstable.
 //!
+//! The [modules](#modules) group the rest of the API by topic. Their names can also be imported from the crate root.
+//!
 //! To embed the store with fewer dependencies, disable the default feature `command-line`. The compiler flag
 //! `--cfg lease_store_no_server` also leaves out [`Server`].
 
@@ -65,39 +66,78 @@ pub mod testing;
 #[doc(hidden)]
 pub use testing as simulation;
 
-pub use api::backup::{
-    Backup, BackupError, BackupSummary, HoldOff, RestoreConfig, RestoreError, Restored, restore, verify,
-};
-pub use api::members::{MemberChange, MemberError};
-pub use api::service::{CallError, NamedScript, ScriptCall, Stored, TtlAnswer};
+pub use api::service::CallError;
 pub use api::start::StartError;
-pub use api::store::{LeaseStore, MemberStatus, NodeStatus, PeerProgress, Standing, Store};
-pub use cluster::formation::FormationError;
-pub use config::limit_overrides::LimitOverrides;
-pub use config::sentinel::{HostPort, SentinelConfig, SentinelConfigError, ServiceName};
-pub use config::timeouts::{RaftTimeouts, RaftTimeoutsError};
-pub use config::token_floor::{FloorError, TokenFloor};
-pub use config::{
-    ClusterConfig, ClusterConfigError, DEFAULT_NODE, PeerTls, SnapshotCadence, StorageConfig, StoreConfig,
-};
-pub use lease_tls::{Identity, TlsError};
+pub use api::store::{LeaseStore, Store};
+pub use config::{ClusterConfig, StoreConfig};
 pub use node::error::StoreError;
-pub use node::events::{Changes, LeaseEvent, LeaseEventKind};
-pub use node::metrics::{Gauges, Metrics};
-pub use peers::OtherCluster;
-pub use raft::data_dir::DataDirError;
-pub use raft::error::StartError as RaftStartError;
-pub use raft::failure::NodeFailure;
 #[cfg(not(lease_store_no_server))]
-pub use server::{
-    Encryption, Exposure, Ready, Server, ServerConfig, ServerError,
-    access::{PasswordError, UsersError},
-    quotas::QuotasError,
-    resp::Flushing,
-};
+pub use server::{Server, ServerConfig, ServerError};
 
-pub use lease_core::wire::{AcquireCommand, AcquireReply};
-pub use lease_core::{Database, FenceToken, InvalidValue, LeaseName, Metadata, OwnerId, RequestId, Ttl};
+// Every name is also available at the root. rustdoc shows each glob as one line.
+pub use backups::*;
+pub use failures::*;
+pub use listeners::*;
+pub use membership::*;
+pub use monitoring::*;
+pub use requests::*;
+pub use settings::*;
+
+/// Backups, their verification, and restores.
+pub mod backups {
+    pub use crate::api::backup::{
+        Backup, BackupError, BackupSummary, HoldOff, RestoreConfig, RestoreError, Restored, restore, verify,
+    };
+}
+
+/// The causes of a failed start or a stopped node.
+pub mod failures {
+    pub use crate::cluster::formation::FormationError;
+    pub use crate::peers::OtherCluster;
+    pub use crate::raft::data_dir::DataDirError;
+    pub use crate::raft::error::StartError as RaftStartError;
+    pub use crate::raft::failure::NodeFailure;
+}
+
+/// The addresses, TLS, access control and Sentinel settings of a server.
+pub mod listeners {
+    pub use crate::config::sentinel::{HostPort, SentinelConfig, SentinelConfigError, ServiceName};
+    #[cfg(not(lease_store_no_server))]
+    pub use crate::server::{
+        Encryption, Exposure, Ready,
+        access::{PasswordError, UsersError},
+        quotas::QuotasError,
+        resp::Flushing,
+    };
+    pub use lease_tls::{Identity, TlsError};
+}
+
+/// A cluster's members, their status, and membership changes.
+pub mod membership {
+    pub use crate::api::members::{MemberChange, MemberError};
+    pub use crate::api::store::{MemberStatus, NodeStatus, PeerProgress, Standing};
+}
+
+/// Lease events and metrics.
+pub mod monitoring {
+    pub use crate::node::events::{Changes, LeaseEvent, LeaseEventKind};
+    pub use crate::node::metrics::{Gauges, Metrics};
+}
+
+/// The arguments and replies of calls on a [`Store`].
+pub mod requests {
+    pub use crate::api::service::{NamedScript, ScriptCall, Stored, TtlAnswer};
+    pub use lease_core::wire::{AcquireCommand, AcquireReply};
+    pub use lease_core::{Database, FenceToken, InvalidValue, LeaseName, Metadata, OwnerId, RequestId, Ttl};
+}
+
+/// The parts of a [`StoreConfig`] and a [`ClusterConfig`].
+pub mod settings {
+    pub use crate::config::limit_overrides::LimitOverrides;
+    pub use crate::config::timeouts::{RaftTimeouts, RaftTimeoutsError};
+    pub use crate::config::token_floor::{FloorError, TokenFloor};
+    pub use crate::config::{ClusterConfigError, DEFAULT_NODE, PeerTls, SnapshotCadence, StorageConfig};
+}
 
 /// The runtime that a [`Store`] runs on; a [`LeaseStore`] runs on tokio. For generic code and the simulation.
 #[doc(hidden)]

@@ -21,46 +21,8 @@
 //! In production, open a [`SledStore`] and call [`Ledger::keep_balances`], or use [`Ledger::on_postgres`] or `SqlxLedger`
 //! with a wallet function. With [`Rewards::new`], each grant and spend also takes its player's lease.
 //!
-//! # Claims with your own token
-//! A lease cannot stop a worker that was paused past its expiry from writing. The ledger can: each claim carries its
-//! lease's fencing token, and the ledger refuses tokens below the highest it has seen for the resource. Even without
-//! a lease, each event is granted to a player once, and a repeated claim returns the original receipt.
-//!
-//! ```
-//! use reward_ledger::{Claim, ClaimOutcome, Fence, FenceToken, LeaseName, Ledger, MemoryStore, RewardEventId};
-//!
-//! # #[tokio::main(flavor = "current_thread")]
-//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! let ledger = Ledger::open(MemoryStore::new());
-//! let resource = LeaseName::new("lock:player-42")?;
-//! let event = RewardEventId::builder("season-2026-week-34", 42, "rank-3").build()?;
-//! let claim = |token| -> Result<Claim, Box<dyn std::error::Error>> {
-//!     let fence = Fence::new(resource.clone(), FenceToken::new(token)?);
-//!     Ok(Claim::builder(fence, 42, event.clone(), 500).item("gold").build()?)
-//! };
-//!
-//! // A holds the lease with token 101, is paused, and B is granted it with token 102.
-//! let granted = ledger.claim(claim(102)?).await?;
-//! assert!(matches!(granted, ClaimOutcome::Applied(_)));
-//!
-//! // A wakes up, still believing that it holds the lease: it is refused and gets B's receipt.
-//! let ClaimOutcome::Stale { seen, applied, .. } = ledger.claim(claim(101)?).await? else {
-//!     unreachable!("101 is lower than 102");
-//! };
-//! assert_eq!(seen.get(), 102);
-//! assert_eq!(applied.as_ref(), granted.receipt());
-//!
-//! // B's message is delivered again: the first receipt, and nothing is granted twice.
-//! let replayed = ledger.claim(claim(102)?).await?;
-//! assert!(matches!(&replayed, ClaimOutcome::Replayed(receipt) if Some(receipt) == granted.receipt()));
-//! assert!(ledger.audit().await?.is_clean());
-//! # Ok(())
-//! # }
-//! ```
-//!
-//! # Reading order
-//! `types` and `event_id` define the values, `core::decide` decides a claim without I/O, `store` provides
-//! transactions and durability, `ledger` and `rewards` are the public API, and `audit` checks the invariants.
+//! The [modules](#modules) group the rest of the API by topic. Their names can also be imported from the crate root, except
+//! those of `limits`, `command_line` and `testing`.
 //!
 //! # Features
 //! * `sled` (default): the embedded store, [`SledStore`].
@@ -80,6 +42,8 @@
     )
 )]
 
+// Reading order: `types` and `event_id` define the values, `core::decide` decides a claim without I/O, `store` provides
+// transactions and durability, `ledger` and `rewards` are the public API, and `audit` checks the invariants.
 #[cfg(feature = "server")]
 mod archive;
 mod audit;
@@ -109,51 +73,164 @@ pub mod testing;
 mod tests;
 mod types;
 
-pub use crate::core::{
-    BatchOutcome, ClaimOutcome, ConflictSubject, Judgement, PaymentField, PaymentOutcome, PaymentReport,
-    PaymentWitness, RefusedClaim, ReportOutcome, ReversalOutcome, SourceVoidOutcome, VoidOutcome,
-    VoidRefusal,
-};
-#[cfg(feature = "server")]
-pub use archive::{Exporter, ImportError, import};
-pub use audit::{AuditReport, Expectations, OutsideRecords, RecordDetails, Violation};
-pub use clock::{Clock, SystemClock};
-pub use config::LedgerBuilder;
-pub use error::{
-    Certainty, ClaimError, InvalidConfig, OpenError, ResetError, SettingError, StorageFailure, StoreError,
-};
-pub use event_id::{EventIdBuilder, EventParts, InvalidEventId, RandomLook, RewardEventId};
-#[cfg(feature = "server")]
-pub use http::{Access, BearerTokens, Service, ServiceError};
-pub use lease_core::{Fence, FenceToken, LeaseName};
-pub use ledger::{ClaimFilter, CountedReversals, ItemTotal, Ledger, Reversals, Selected};
-#[cfg(feature = "lease-guard")]
-pub use outbox::LeaseGuard;
-pub use outbox::{
-    Answer, MemoryTarget, Mood, PublishPolicy, PublishPolicyBuilder, Published, Publisher, Reply, Status,
-    Target, TargetFuture, Territory,
-};
-#[cfg(feature = "http-target")]
-pub use outbox::{HttpTarget, HttpTargetBuilder};
-#[cfg(feature = "server")]
-pub use payout::{InvalidPayout, Payout, PayoutOptions, PayoutRow};
+pub use lease_core::Fence;
+pub use ledger::Ledger;
 pub use reward_error::RewardError;
-pub use rewards::{Grant, Rewards, Spend};
 #[cfg(feature = "sqlx")]
-pub use rewards::{SqlxLedger, SqlxTransaction};
-pub use store::{
-    Amended, ArchivePage, ArchiveTable, Archived, ClaimRecord, Cursor, Deliveries, Health, ImportStart,
-    MemoryStore, OutboxQuery, PaymentQuery, Payments, Pruned, Query, Records, Snapshot, Standing, Store,
-};
+pub use rewards::SqlxLedger;
+pub use rewards::{Grant, Rewards, Spend};
 #[cfg(feature = "postgres")]
-pub use store::{OpenPostgresError, PostgresConfig, PostgresConfigBuilder, PostgresStore};
+pub use store::PostgresStore;
 #[cfg(feature = "sled")]
-pub use store::{SledConfig, SledConfigBuilder, SledStore};
-pub use types::{
-    Amount, Amounts, AttemptId, Authority, Bundle, Claim, ClaimBuilder, ClaimField, ClaimId, Contradiction,
-    Delivery, DeliveryProgress, DeliveryState, Doubt, FenceReset, FenceState, Finding, FoundBy, InvalidClaim,
-    InvalidField, InvalidReceipt, Item, Note, OrderId, Owed, Partition, PaymentAttempt, PaymentDetails,
-    PaymentResult, PaymentStart, PaymentStatus, PlayerId, PlayerIdType, PublisherId, Reason, Receipt,
-    Recording, Reversal, RewardDelivery, RewardOutcome, RewardRecord, RewardResult, Settings, Settled,
-    Settlement, SourceVoid, UnixMillis, Verdict, Void, VoidResult, WalletDifference,
-};
+pub use store::SledStore;
+pub use types::{RewardOutcome, RewardRecord, RewardResult, VoidResult};
+
+// Every name is also available at the root. rustdoc shows each glob as one line.
+pub use auditing::*;
+pub use claims::*;
+pub use delivery::*;
+pub use exports::*;
+pub use payments::*;
+#[cfg(feature = "server")]
+pub use payouts::*;
+pub use reversals::*;
+#[cfg(feature = "server")]
+pub use service::*;
+pub use storage::*;
+pub use values::*;
+
+/// The inputs and the report of [`Ledger::audit`].
+pub mod auditing {
+    pub use crate::audit::{AuditReport, Expectations, OutsideRecords, RecordDetails, Violation};
+    pub use crate::types::WalletDifference;
+}
+
+/// Claims with your own fencing token, their receipts, and searches.
+///
+/// A lease cannot stop a worker that was paused past its expiry from writing. The ledger can: each claim carries its
+/// lease's fencing token, and the ledger refuses tokens below the highest it has seen for the resource. Even without
+/// a lease, each event is granted to a player once, and a repeated claim returns the original receipt.
+///
+/// ```
+/// use reward_ledger::claims::{Claim, ClaimOutcome};
+/// use reward_ledger::values::{FenceToken, LeaseName, RewardEventId};
+/// use reward_ledger::{Fence, Ledger, storage::MemoryStore};
+///
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let ledger = Ledger::open(MemoryStore::new());
+/// let resource = LeaseName::new("lock:player-42")?;
+/// let event = RewardEventId::builder("season-2026-week-34", 42, "rank-3").build()?;
+/// let claim = |token| -> Result<Claim, Box<dyn std::error::Error>> {
+///     let fence = Fence::new(resource.clone(), FenceToken::new(token)?);
+///     Ok(Claim::builder(fence, 42, event.clone(), 500).item("gold").build()?)
+/// };
+///
+/// // A holds the lease with token 101, is paused, and B acquires it with token 102.
+/// let granted = ledger.claim(claim(102)?).await?;
+/// assert!(matches!(granted, ClaimOutcome::Applied(_)));
+///
+/// // A wakes up, still believing that it holds the lease: it is refused and gets B's receipt.
+/// let ClaimOutcome::Stale { seen, applied, .. } = ledger.claim(claim(101)?).await? else {
+///     unreachable!("101 is lower than 102");
+/// };
+/// assert_eq!(seen.get(), 102);
+/// assert_eq!(applied.as_ref(), granted.receipt());
+///
+/// // B's message is delivered again: the first receipt, and nothing is granted twice.
+/// let replayed = ledger.claim(claim(102)?).await?;
+/// assert!(matches!(&replayed, ClaimOutcome::Replayed(receipt) if Some(receipt) == granted.receipt()));
+/// assert!(ledger.audit().await?.is_clean());
+/// # Ok(())
+/// # }
+/// ```
+pub mod claims {
+    pub use crate::core::{BatchOutcome, ClaimOutcome, ConflictSubject, RefusedClaim};
+    pub use crate::error::{ClaimError, ResetError};
+    pub use crate::ledger::{ClaimFilter, ItemTotal};
+    pub use crate::store::{ClaimRecord, Cursor, Query, Records};
+    pub use crate::types::{
+        Authority, Bundle, Claim, ClaimBuilder, ClaimField, FenceReset, FenceState, InvalidClaim,
+        InvalidReceipt, Receipt,
+    };
+}
+
+/// The outbox, from which a [`Publisher`] delivers grants and reversals to a [`Target`].
+pub mod delivery {
+    #[cfg(feature = "lease-guard")]
+    pub use crate::outbox::LeaseGuard;
+    pub use crate::outbox::{
+        Answer, MemoryTarget, Mood, PublishPolicy, PublishPolicyBuilder, Published, Publisher, Reply, Status,
+        Target, TargetFuture, Territory,
+    };
+    #[cfg(feature = "http-target")]
+    pub use crate::outbox::{HttpTarget, HttpTargetBuilder};
+    pub use crate::store::{Amended, Deliveries, OutboxQuery, Pruned};
+    pub use crate::types::{
+        Delivery, DeliveryProgress, DeliveryState, Doubt, Partition, PublisherId, RewardDelivery, Settled,
+        Settlement, Verdict,
+    };
+}
+
+/// Export and import of a whole ledger.
+pub mod exports {
+    #[cfg(feature = "server")]
+    pub use crate::archive::{Exporter, ImportError, import};
+    pub use crate::store::{ArchivePage, ArchiveTable, Archived, ImportStart, Snapshot};
+}
+
+/// Payment attempts, which charge an order once. Start with [`Ledger::start_payment`].
+pub mod payments {
+    pub use crate::core::{
+        Judgement, PaymentField, PaymentOutcome, PaymentReport, PaymentWitness, ReportOutcome,
+    };
+    pub use crate::store::{PaymentQuery, Payments};
+    pub use crate::types::{
+        Contradiction, Finding, FoundBy, OrderId, PaymentAttempt, PaymentDetails, PaymentResult,
+        PaymentStart, PaymentStatus, Recording,
+    };
+}
+
+/// Rewards from a CSV file.
+#[cfg(feature = "server")]
+pub mod payouts {
+    pub use crate::payout::{InvalidPayout, Payout, PayoutOptions, PayoutRow};
+}
+
+/// The voids and reversals of [`Ledger`], which cancel claims.
+pub mod reversals {
+    pub use crate::core::{ReversalOutcome, SourceVoidOutcome, VoidOutcome, VoidRefusal};
+    pub use crate::ledger::{CountedReversals, Reversals, Selected};
+    pub use crate::types::{Owed, Reversal, SourceVoid, Void};
+}
+
+/// The HTTP service.
+#[cfg(feature = "server")]
+pub mod service {
+    pub use crate::http::{Access, BearerTokens, Service, ServiceError};
+}
+
+/// The configuration, health and errors of a ledger and its store.
+pub mod storage {
+    pub use crate::clock::{Clock, SystemClock};
+    pub use crate::config::LedgerBuilder;
+    pub use crate::error::{Certainty, InvalidConfig, OpenError, SettingError, StorageFailure, StoreError};
+    #[cfg(feature = "sqlx")]
+    pub use crate::rewards::SqlxTransaction;
+    pub use crate::store::{Health, MemoryStore, Standing, Store};
+    #[cfg(feature = "postgres")]
+    pub use crate::store::{OpenPostgresError, PostgresConfig, PostgresConfigBuilder};
+    #[cfg(feature = "sled")]
+    pub use crate::store::{SledConfig, SledConfigBuilder};
+    pub use crate::types::Settings;
+}
+
+/// Ids, amounts and the other values in requests and results.
+pub mod values {
+    pub use crate::event_id::{EventIdBuilder, EventParts, InvalidEventId, RandomLook, RewardEventId};
+    pub use crate::types::{
+        Amount, Amounts, AttemptId, ClaimId, InvalidField, Item, Note, PlayerId, PlayerIdType, Reason,
+        UnixMillis,
+    };
+    pub use lease_core::{FenceToken, LeaseName};
+}
