@@ -5,8 +5,8 @@
 # The command line and the service open the ledger through the Rust library's default configuration.
 : "${work:?}" "${port:?}" "${program:?}" "${SCHEMA:?}"
 
-ENTRY_POINTS=(command_line readme java_guide service sql_file flyway)
-# The README's program pays 500 gold for this event.
+ENTRY_POINTS=(command_line node_tutorial java_guide service sql_file flyway)
+# The Node.js tutorial's program pays 500 gold for this event.
 PLAYER=42 EVENT=s34:rank-1
 
 # Builds in a copy, because another suite may be building the clients.
@@ -21,9 +21,6 @@ build_clients() {
     classpath+=$(printf ':%s' "$work"/clients/java/fence-client/target/fence-client-*.jar)
     compile tests/schema/EntryPoints.java examples/java/rewards/src/main/java/com/example/rewards/PlainRewards.java
 }
-
-# readme_block LANGUAGE: prints the README's first code block in that language.
-readme_block() { awk -v fence='```'"$1" 'inside && /^```$/ { exit } inside; $0 == fence { inside = 1 }' README.md; }
 
 url() { echo "postgres://owner@127.0.0.1:$port/$1"; }
 
@@ -66,13 +63,13 @@ grant_in_sql() {
 pay_command_line() { claim "$(url "$1")"; }
 
 # As printed, the program must not credit a backlog. The second run follows the advice of its error.
-pay_readme() {
-    local script=pay.mjs
+pay_node_tutorial() {
+    tests/clients/code-block docs/ledger/rewards.md sql wallet.sql >"$work/wallet.sql"
     if has_backlog "$1"; then
-        DATABASE_URL=$(url "$1") expect "may have credited already" node "$work/$script"
-        script=pay-backlog.mjs
+        DATABASE_URL=$(url "$1") expect "may have credited already" env -C "$work" node pay.mjs
+        sed -i "s/set_wallet('credit'/&, pending => 'credit'/" "$work/wallet.sql"
     fi
-    DATABASE_URL=$(url "$1") node "$work/$script"
+    DATABASE_URL=$(url "$1") env -C "$work" node pay.mjs
 }
 
 pay_java_guide() { in_jvm grant "$1"; }
@@ -131,20 +128,19 @@ test_entry_points() {
     "$(dirname "$program")/lease-store" serve --memory --listen 127.0.0.1:0 --admin 127.0.0.1:0 >"$work/ready" 2>"$work/store.log" &
     read -r _ store _ <"$work/ready"
     store=127.0.0.1:${store##*:}
-    readme_block js | sed "s/127.0.0.1:7420/$store/" >"$work/pay.mjs"
+    tests/clients/code-block docs/start/node-tutorial.md js pay.mjs | sed "s/127.0.0.1:7510[0-9.:,]*/$store/" >"$work/pay.mjs"
     grep -qF "$store" "$work/pay.mjs"
-    sed "s/set_wallet('credit'/&, pending => 'credit'/" "$work/pay.mjs" >"$work/pay-backlog.mjs"
     coproc JVM { exec java "${QUICK[@]}" -cp "$classpath" EntryPoints "$store" "$PLAYER" "$EVENT" 2>"$work/log"; }
 
     pay_once command_line empty public
     pay_once service empty public
     pay_once sql_file empty public
     pay_once flyway empty public
-    pay_once readme empty ledger
+    pay_once node_tutorial empty ledger
     pay_once java_guide empty ledger
     pay_once java_guide 0.1.0 public
     pay_once service migration-5 public
-    pay_once readme 0.2.0 public
+    pay_once node_tutorial 0.2.0 public
     pay_once java_guide 0.3.0 public
     pay_once command_line 0.3.0 ledger
 }
