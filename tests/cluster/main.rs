@@ -12,6 +12,7 @@
 )]
 
 mod addresses;
+mod admission;
 mod callers;
 mod channels;
 mod client;
@@ -22,6 +23,7 @@ mod cuts;
 mod disks;
 mod dns;
 mod elections;
+mod firewalls;
 mod formation;
 mod forwarding;
 mod handover;

@@ -153,6 +153,16 @@ fn a_copy_cannot_stand_in_for_a_stopped_member() {
 }
 
 #[test]
+fn a_replaced_process_that_keeps_running_is_part_of_no_quorum() {
+    expect_played(Scene::ReplacedProcess);
+}
+
+#[test]
+fn a_member_that_missed_a_replacement_learns_of_it_from_its_peers() {
+    expect_played(Scene::ReplacedDuringAbsence);
+}
+
+#[test]
 fn followers_take_over_although_one_has_a_stale_address_for_the_other() {
     expect_played(Scene::StaleAddress);
 }

@@ -399,6 +399,12 @@ impl<R: Rt> Store<R> {
         self.parts.node.failure()
     }
 
+    /// Whether the store has been shut down or has failed. It then never serves again.
+    #[must_use]
+    pub fn has_stopped(&self) -> bool {
+        !self.parts.node.is_running()
+    }
+
     pub(crate) fn parts(&self) -> &Parts<R> {
         &self.parts
     }

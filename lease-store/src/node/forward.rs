@@ -56,9 +56,14 @@ pub(crate) struct Pong {
     pub(crate) wall_clock: Option<Duration>,
     /// Releases before 0.5.0 do not report it.
     pub(crate) reached: Option<Reached>,
+    /// Releases before 0.6.0 report none.
+    pub(crate) incarnations: Incarnations,
 }
 
-/// The members that answer a node's pings.
+/// The latest incarnation of each member in a node's log.
+pub(crate) type Incarnations = BTreeMap<u64, u64>;
+
+/// The members that answer a node's pings, and to which all of its lanes can connect.
 pub(crate) type Reached = BTreeMap<u64, Sighting>;
 
 /// Whether a node's readiness probes succeed. A node with a stalled disk still answers pings promptly.
@@ -140,6 +145,14 @@ pub(crate) trait Forward: Send + Sync + 'static {
 
     /// See [`crate::peers::PeerTransport::adopt`].
     fn adopt(&self, _peer: u64, _sighting: Sighting) {}
+
+    /// See [`crate::peers::PeerTransport::record_incarnation`].
+    fn record_incarnations(&self, _incarnations: &Incarnations) {}
+
+    /// See [`crate::peers::PeerTransport::keep_connected`].
+    fn keep_connected(&self, _peer: u64) -> bool {
+        true
+    }
 
     /// See [`crate::peers::PeerTransport::open_reverse`].
     fn open_reverse(&self, _peer: u64) {}

@@ -8,6 +8,7 @@ pub(crate) mod events;
 pub(crate) mod failure_detector;
 pub(crate) mod forward;
 pub(crate) mod health;
+pub(crate) mod incarnations;
 pub(crate) mod leadership;
 pub(crate) mod metrics;
 pub(crate) mod orphans;

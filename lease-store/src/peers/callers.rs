@@ -1,30 +1,43 @@
-//! A member is the process that answers at the member's address.
+//! A member is the process that answers at the member's address, until a later start of the member replaces it.
 //!
-//! A copy of a data directory has the node's id, cluster id and often its certificate. So before a node serves a new
-//! process, it calls the member's address and asks which process is there. This is the rule; the transport calls.
+//! A copy of a data directory has the node's id, cluster id and often its certificate. So a node admits one process as
+//! each member, and checks every call and every answer against that record, whichever side has opened the connection.
+//! This file is the rule; the transport makes the calls.
 //!
 //! One member's check is enough for all. Otherwise a stale DNS answer or a one-way firewall between two followers would
 //! leave them without a quorum when the leader stops. A copy cannot report itself or another copy, because
-//! sightings come only in answers to calls that this node has made. If two processes run, this node's own check wins.
+//! sightings come only in answers to calls that this node has made.
 
-use super::identity::{Process, address_sum};
+use super::identity::{Process, Start, address_sum};
 use super::transport::{Lane, Sighting};
 
 /// All processes of releases before 0.4.0 look alike.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct ProcessId(pub(super) Option<u64>);
 
-impl ProcessId {
-    pub(super) fn of(caller: Option<Process>) -> Self {
-        Self(caller.map(|process| process.id))
+/// The process at the other end of a connection, as it was at the handshake.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Remote {
+    pub(super) id: ProcessId,
+    pub(super) start: Option<Start>,
+}
+
+impl Remote {
+    pub(super) fn of(process: Option<Process>) -> Self {
+        Self {
+            id: ProcessId(process.map(|process| process.id)),
+            start: process.and_then(|process| process.start),
+        }
     }
 }
 
-/// The processes that have called as one member.
-#[derive(Debug, Clone, Copy, Default)]
+/// The processes that have called or answered as one member.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Callers {
     /// Last found at the member's address, by this node or by a member that has reported it.
-    confirmed: Option<ProcessId>,
+    confirmed: Option<Remote>,
+    /// The member's latest incarnation in this node's log or in a peer's.
+    latest_incarnation: Option<u64>,
     /// Admitted by another member. That report may be outdated, so it counts only once the process calls.
     reported: Option<ProcessId>,
     /// Confirmed before the current process. It may still run at an abandoned address, without the latest votes.
@@ -41,39 +54,78 @@ pub(super) struct Callers {
 
 impl Callers {
     /// A leader knows every address, so only a confirmed process may send it requests, such as to register its start.
-    pub(super) fn admits(&mut self, process: ProcessId, lane: Lane) -> bool {
-        if self.reported == Some(process) {
+    pub(super) fn admits(&mut self, process: Remote, lane: Lane) -> bool {
+        if self.is_replaced(process) {
+            // A probe may come from another cluster, whose incarnations are unrelated.
+            return lane == Lane::Formation;
+        }
+        if self.reported == Some(process.id) {
             self.confirm(process);
         }
         lane == Lane::Formation
-            || self.confirmed == Some(process)
-            || (self.moved == Some(process) && lane != Lane::Request)
+            || self.is_confirmed(process.id)
+            || (self.moved == Some(process.id) && lane != Lane::Request)
             || (self.confirmed.is_none()
-                && self.self_confirmed == Some(process)
+                && self.self_confirmed == Some(process.id)
                 && (lane != Lane::Request || !self.can_call_out))
     }
 
-    /// Records which process was `found` at the member's `address`, when this node checked a `caller`.
-    pub(super) fn record(&mut self, caller: Option<Process>, address: &str, found: Option<ProcessId>) {
-        let has_moved = caller.is_none_or(|process| process.address_sum != address_sum(address));
-        if let Some(found) = found {
-            self.confirm(found);
-        } else if has_moved {
-            self.moved = Some(ProcessId::of(caller));
-        } else if caller.is_some_and(|process| process.has_found_itself) {
-            self.self_confirmed = Some(ProcessId::of(caller));
+    /// Whether the answers of `process` count. They are the member's votes, so the process's own check of its address
+    /// is not enough.
+    pub(super) fn may_answer(&self, process: Remote, lane: Lane) -> bool {
+        match lane == Lane::Formation {
+            true => !self.is_replaced(process),
+            false => self.is_confirmed(process.id),
         }
     }
 
-    /// Whether this node may send its calls on a connection that `process` has opened. The answers count as the
-    /// member's votes, so the process's own check of its address is not enough.
-    pub(super) fn may_answer(&self, process: u64) -> bool {
-        self.confirmed() == Some(process)
+    /// Whether `process` has been the member, and a log has a later start of the member.
+    ///
+    /// A new process on a rolled-back directory has an old incarnation too. It is admitted, so that it learns of the
+    /// rollback from the leader and quarantines the directory.
+    pub(super) fn is_replaced(&self, process: Remote) -> bool {
+        process.start.is_some_and(|start| {
+            let was_member = start.is_registered || self.displaced == Some(process.id);
+            was_member && Some(start.incarnation) < self.latest_incarnation
+        })
+    }
+
+    /// Admits the process that has answered at the member's address, unless it has been replaced.
+    pub(super) fn confirm(&mut self, process: Remote) {
+        if self.is_replaced(process) {
+            return;
+        }
+        if !self.is_confirmed(process.id) {
+            self.displace();
+        }
+        (self.confirmed, self.reported, self.moved) = (Some(process), None, None);
+    }
+
+    /// Records that this node found no process at the member's `address` when it checked a `caller`.
+    pub(super) fn record_absence(&mut self, caller: Option<Process>, address: &str) {
+        let has_moved = caller.is_none_or(|process| process.address_sum != address_sum(address));
+        if has_moved {
+            self.moved = Some(Remote::of(caller).id);
+        } else if caller.is_some_and(|process| process.has_found_itself) {
+            self.self_confirmed = Some(Remote::of(caller).id);
+        }
+    }
+
+    /// Records that a log has this incarnation of the member.
+    pub(super) fn record_incarnation(&mut self, incarnation: u64) {
+        // A process usually registers after its handshakes.
+        if let Some(start) = self.confirmed.as_mut().and_then(|process| process.start.as_mut()) {
+            start.is_registered |= self.latest_incarnation == Some(start.incarnation);
+        }
+        self.latest_incarnation = self.latest_incarnation.max(Some(incarnation));
+        if self.confirmed.is_some_and(|process| self.is_replaced(process)) {
+            self.displace();
+        }
     }
 
     /// The process that this node reports to the other members.
     pub(super) fn confirmed(&self) -> Option<u64> {
-        self.confirmed?.0
+        self.confirmed?.id.0
     }
 
     /// Whether another member's sighting is of a process that has been replaced here.
@@ -85,19 +137,23 @@ impl Callers {
     pub(super) fn adopt(&mut self, process: u64) -> bool {
         let process = ProcessId(Some(process));
         self.can_call_out = true;
-        self.confirmed != Some(process) && self.reported.replace(process) != Some(process)
+        !self.is_confirmed(process) && self.reported.replace(process) != Some(process)
     }
 
-    fn confirm(&mut self, process: ProcessId) {
-        if self.confirmed != Some(process) {
-            self.displaced = self.confirmed;
+    fn is_confirmed(&self, id: ProcessId) -> bool {
+        self.confirmed.is_some_and(|process| process.id == id)
+    }
+
+    fn displace(&mut self) {
+        if let Some(former) = self.confirmed.take() {
+            self.displaced = Some(former.id);
         }
-        (self.confirmed, self.reported, self.moved) = (Some(process), None, None);
     }
 }
 
-/// Whether to serve a caller that has no recorded address. It may have joined while this node was away, or be the copy
-/// of a removed member. So for Raft it must have found itself, on a network where this node (`own`) could do so.
+/// Whether to serve a caller that has no recorded address, without calling the address that it states. It may have
+/// joined while this node was away, or be the copy of a removed member. So for Raft it must have found itself, on a
+/// network where this node (`own`) could do so.
 pub(super) fn admits_unlisted(own: Process, caller: Option<Process>, lane: Lane) -> bool {
     // A removed member learns of its removal through a request.
     matches!(lane, Lane::Formation | Lane::Request)

@@ -1,7 +1,7 @@
 //! Who this node is to its peers.
 
-use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use thiserror::Error;
 use tokio::sync::SetOnce;
@@ -19,7 +19,10 @@ pub struct PeerIdentity {
     listed_by: Arc<SetOnce<u64>>,
     tls: Option<lease_tls::Node>,
     process_id: u64,
-    address_sum: Arc<AtomicU32>,
+    incarnation: Option<u64>,
+    is_registered: Arc<AtomicBool>,
+    /// This node's address in its own membership, or empty.
+    address: Arc<Mutex<String>>,
     /// The checksum of the address at which this process last found itself, or 0.
     found_at_sum: Arc<AtomicU32>,
 }
@@ -33,6 +36,17 @@ pub(super) struct Process {
     pub(super) address_sum: u32,
     /// Whether it has called that address and reached itself.
     pub(super) has_found_itself: bool,
+    /// Releases before 0.6.0 do not report it.
+    pub(super) start: Option<Start>,
+}
+
+/// Orders the processes of one member.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Start {
+    /// The number of starts on its data directory. A copy of the directory continues the count.
+    pub(super) incarnation: u64,
+    /// Whether the cluster has committed that incarnation for this process.
+    pub(super) is_registered: bool,
 }
 
 pub(super) fn address_sum(address: &str) -> u32 {
@@ -60,7 +74,9 @@ impl PeerIdentity {
             listed_by: Arc::default(),
             tls: None,
             process_id: Tokio::random_u64(),
-            address_sum: Arc::default(),
+            incarnation: None,
+            is_registered: Arc::default(),
+            address: Arc::default(),
             found_at_sum: Arc::default(),
         }
     }
@@ -90,6 +106,17 @@ impl PeerIdentity {
         self
     }
 
+    /// Sets the incarnation that this process reports to its peers.
+    pub(crate) const fn with_incarnation(mut self, incarnation: u64) -> Self {
+        self.incarnation = Some(incarnation);
+        self
+    }
+
+    /// Records that the cluster has committed this process's incarnation.
+    pub(crate) fn set_registered(&self) {
+        self.is_registered.store(true, Ordering::Relaxed);
+    }
+
     /// How it shows who it is; `None` if its word is taken for it.
     #[must_use]
     pub(super) const fn tls(&self) -> Option<&lease_tls::Node> {
@@ -97,11 +124,15 @@ impl PeerIdentity {
     }
 
     pub(super) fn process(&self) -> Process {
-        let address_sum = self.address_sum.load(Ordering::Relaxed);
+        let address_sum = address_sum(&self.address());
         Process {
             id: self.process_id,
             address_sum,
             has_found_itself: address_sum != 0 && address_sum == self.found_at_sum.load(Ordering::Relaxed),
+            start: self.incarnation.map(|incarnation| Start {
+                incarnation,
+                is_registered: self.is_registered.load(Ordering::Relaxed),
+            }),
         }
     }
 
@@ -112,7 +143,11 @@ impl PeerIdentity {
 
     /// Records this node's address in the membership.
     pub(super) fn set_address(&self, address: &str) {
-        self.address_sum.store(address_sum(address), Ordering::Relaxed);
+        address.clone_into(&mut self.address());
+    }
+
+    pub(super) fn address(&self) -> MutexGuard<'_, String> {
+        self.address.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The node.

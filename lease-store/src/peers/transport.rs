@@ -52,6 +52,15 @@ pub trait PeerTransport: Clone + Send + Sync + 'static {
     /// Uses another member's sighting of a peer that this node does not reach.
     fn adopt(&self, _peer: u64, _sighting: Sighting) {}
 
+    /// Records that a log has this incarnation of `member`. Its earlier processes are no longer admitted.
+    fn record_incarnation(&self, _member: u64, _incarnation: u64) {}
+
+    /// Keeps every lane to a responsive peer connected, if it is called regularly. Returns `false` while a lane cannot
+    /// connect.
+    fn keep_connected(&self, _peer: u64) -> bool {
+        true
+    }
+
     /// Opens connections on which `peer` can call this node, because it cannot open its own.
     fn open_reverse(&self, _peer: u64) {}
 }

@@ -7,6 +7,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
@@ -34,7 +35,7 @@ pub enum Steps {
 
 /// One life of one process.
 pub(super) struct Group {
-    process: u64,
+    process: AtomicU64,
     /// The node whose code it runs. It differs from `process` in a copy.
     node: u64,
     clock: NodeClock,
@@ -93,7 +94,7 @@ pub(super) struct Shell<F: Future> {
 impl Group {
     fn new(process: u64, node: u64, rate: ClockRate, steps: Steps) -> Arc<Self> {
         Arc::new(Self {
-            process,
+            process: process.into(),
             node,
             clock: NodeClock::start(rate),
             steps,
@@ -108,6 +109,10 @@ impl Group {
     fn lock(&self) -> MutexGuard<'_, State> {
         // No code under this lock can panic half-way through a change.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn process(&self) -> u64 {
+        self.process.load(Ordering::Relaxed)
     }
 
     fn is_dead(&self) -> bool {
@@ -276,7 +281,7 @@ fn living(process: u64) -> Option<Arc<Group>> {
 /// The process in which the caller's tasks for `node` run. A copy keeps its own tasks.
 pub(super) fn of_node(node: u64) -> Option<Arc<Group>> {
     let own = current().filter(|group| group.node == node);
-    living(own.map_or(node, |group| group.process))
+    living(own.map_or(node, |group| group.process()))
 }
 
 /// Sets the wall clock of a process ahead of the true time, or behind it. The offset survives a crash.
@@ -286,7 +291,7 @@ pub fn offset_wall_clock(process: u64, seconds: i64) {
 
 /// The offset of the current process's wall clock, in seconds.
 pub(super) fn wall_offset() -> i64 {
-    let offset = WALL_OFFSETS.with_borrow(|offsets| offsets.get(&current()?.process).copied());
+    let offset = WALL_OFFSETS.with_borrow(|offsets| offsets.get(&current()?.process()).copied());
     offset.unwrap_or(0)
 }
 
@@ -305,8 +310,16 @@ pub fn begin_copy(process: u64, node: u64) {
     register(Group::new(process, node, ClockRate::default(), Steps::Disturbed));
 }
 
+/// Gives a living process another number, so that a second one can start under its former number.
+pub fn renumber(process: u64, to: u64) {
+    if let Some(group) = LIVING.with_borrow_mut(|living| living.remove(&process)) {
+        group.process.store(to, Ordering::Relaxed);
+        register(group);
+    }
+}
+
 fn register(group: Arc<Group>) {
-    let before = LIVING.with(|living| living.borrow_mut().insert(group.process, group));
+    let before = LIVING.with(|living| living.borrow_mut().insert(group.process(), group));
     if let Some(before) = before {
         before.kill();
     }

@@ -17,7 +17,7 @@ mod watch;
 
 pub use chaos::{Chaos, panics, set_chaos};
 pub use clock::{ClockRate, NodeInstant, true_time};
-pub use group::{Steps, begin, begin_copy, crash, lives, offset_wall_clock, pause, resume};
+pub use group::{Steps, begin, begin_copy, crash, lives, offset_wall_clock, pause, renumber, resume};
 pub(crate) use probe::witness;
 pub use probe::{Fingerprint, set_witness};
 pub use runtime::{NodeJoinError, NodeJoinHandle, NodeRt};

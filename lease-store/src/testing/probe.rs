@@ -76,6 +76,13 @@ impl<R: Rt> Store<R> {
         self.parts().health.borrow().unreached_by(member, &status)
     }
 
+    /// Whether this node has applied a later start of the node on which `process` runs.
+    #[must_use]
+    pub fn knows_successor_of(&self, process: &Self) -> bool {
+        let latest = self.read_local(|machine| machine.incarnation(process.parts().node.node()));
+        latest > Some(process.parts().waiters.incarnation())
+    }
+
     /// What is wrong within the machine of this node, which checks itself.
     #[must_use]
     pub fn broken(&self) -> Option<String> {

@@ -103,13 +103,18 @@ impl Trio {
 
     /// Starts a new node that waits to be added, and does not wait for it.
     pub fn spawn_joining(&mut self, id: u64) {
+        self.prepare_joining(id);
+        self.spawn(id);
+    }
+
+    /// Chooses the addresses of a new node.
+    pub fn prepare_joining(&mut self, id: u64) {
         self.nodes.push(Member {
             id,
             peer: free_address(),
             resp: free_address(),
             node: None,
         });
-        self.spawn(id);
     }
 
     /// Where the others reach a node, as it is named when it is added.

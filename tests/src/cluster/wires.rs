@@ -103,7 +103,9 @@ impl Wires {
         self.proxies.iter().map(|(_, proxy)| proxy.held_up()).sum()
     }
 
-    fn proxy(&self, id: u64) -> &Proxy {
+    /// The proxy before a node's peer port.
+    #[must_use]
+    pub fn proxy(&self, id: u64) -> &Proxy {
         let found = self.proxies.iter().find(|(node, _)| *node == id);
         found.map_or_else(|| panic!("harness: no node {id}"), |(_, proxy)| proxy)
     }

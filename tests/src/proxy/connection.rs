@@ -21,6 +21,7 @@ const PACKET_BYTES_MAX: usize = 4_096;
 /// in a cluster (1), cluster (8), from (8), to (8). Later fields follow.
 const HELLO_BYTES: usize = 44;
 const HELLO_LENGTH: usize = 8;
+const HELLO_LANE: usize = 18;
 const HELLO_FROM: usize = 28;
 /// For so long the connection of a duplicate waits for an answer.
 const DUPLICATE_LIVES: Duration = Duration::from_secs(2);
@@ -81,6 +82,7 @@ impl Route {
             }
             first.extend(rest);
         }
+        let lane = first.get(HELLO_LANE).map(|lane| (self.caller, *lane));
         if !self.is_reached(&mut client, &mut first).await {
             return;
         }
@@ -93,9 +95,13 @@ impl Route {
         }
         let ((from_client, to_client), (from_server, to_server)) = (client.into_split(), server.into_split());
         let mut state = self.state.subscribe();
+        let is_broken = |state: &State| {
+            state.both(self.caller).contains(&Weather::Cut)
+                || lane.is_some_and(|lane| state.broken_lanes.contains(&lane))
+        };
         tokio::select! {
             biased;
-            _ = state.wait_for(|state| state.both(self.caller).contains(&Weather::Cut)) => {}
+            _ = state.wait_for(is_broken) => {}
             () = self.carry(from_client, to_server, Direction::ToServer) => {}
             () = self.carry(from_server, to_client, Direction::FromServer) => {}
         }
@@ -116,7 +122,10 @@ impl Route {
             if one == Weather::Cut || other == Weather::Cut {
                 return false;
             }
-            if one == Weather::Fair && other == Weather::Fair {
+            if one == Weather::Fair
+                && other == Weather::Fair
+                && !state.borrow().firewalled.contains(&self.caller)
+            {
                 return true;
             }
             let room = first.len() < PACKET_BYTES_MAX;

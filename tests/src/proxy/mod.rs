@@ -11,7 +11,7 @@ mod connection;
 mod impairment;
 mod transit;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 
@@ -57,6 +57,10 @@ enum Callers {
 #[derive(Debug, Default)]
 struct State {
     weather: BTreeMap<(u64, Direction), Weather>,
+    /// Callers whose new connections get no answer.
+    firewalled: BTreeSet<u64>,
+    /// Callers, each with the code of a lane on which its connections are broken.
+    broken_lanes: BTreeSet<(u64, u8)>,
     rules: Vec<Arc<Rule>>,
     /// Packets that were stopped on their way, ever.
     held_up: u64,
@@ -153,6 +157,18 @@ impl Proxy {
         self.set(caller, direction, Weather::Slow);
     }
 
+    /// Leaves a caller's new connections unanswered, as a stateful firewall does. Its open ones keep working.
+    pub fn block_new_connections(&self, caller: u64) {
+        self.state
+            .send_if_modified(|state| state.firewalled.insert(caller));
+    }
+
+    /// Breaks a peer's connections on the lane with this code.
+    pub fn break_lane(&self, caller: u64, lane: u8) {
+        self.state
+            .send_if_modified(|state| state.broken_lanes.insert((caller, lane)));
+    }
+
     /// Impairs a flow, beside whatever else is in force; `seed` decides which messages are hit.
     pub fn impair(&self, flow: Flow, impairment: Impairment, seed: u64) -> Impaired {
         Impaired::begin(self.state.clone(), flow, impairment, seed)
@@ -160,7 +176,11 @@ impl Proxy {
 
     /// Puts the network back, but for impairments. What was held up goes on.
     pub fn heal(&self) {
-        self.state.send_modify(|state| state.weather.clear());
+        self.state.send_modify(|state| {
+            state.weather.clear();
+            state.firewalled.clear();
+            state.broken_lanes.clear();
+        });
     }
 
     /// How many packets were ever held up.

@@ -21,14 +21,20 @@ const FIRST_SITE: u64 = 3_000_000;
 /// Long enough for several elections among the copies.
 const DRILL: Duration = Duration::from_secs(4);
 
+/// Returns a site whose hosts have not been used.
+pub(super) fn new_site(stage: &Stage) -> u64 {
+    let site = FIRST_SITE + HOSTS_PER_SITE * stage.notes().counted(DRILLS);
+    stage.notes().count(DRILLS);
+    site
+}
+
 /// The hosts of running copies.
 pub(super) struct Copies(Vec<u64>);
 
 impl Copies {
     /// Starts a copy of each of `nodes`, with a member list that names only the copies' addresses.
     pub(super) fn start(stage: &Stage, nodes: &[u64]) -> Self {
-        let site = FIRST_SITE + HOSTS_PER_SITE * stage.notes().counted(DRILLS);
-        stage.notes().count(DRILLS);
+        let site = new_site(stage);
         stage.notes().say(&format!("copies of {nodes:?} start"));
         for &node in nodes {
             let members = stage

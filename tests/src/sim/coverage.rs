@@ -50,6 +50,7 @@ const MUST_BE_MET: &[&str] = &[
     "member removed",
     "backup restored",
     "copy refused",
+    "replaced process resumed",
     "list shown",
     "updates read",
     "reused owner changed",

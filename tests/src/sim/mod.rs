@@ -35,6 +35,7 @@ mod note;
 mod orders;
 mod plan;
 mod recovery;
+mod replaced;
 mod rewards;
 mod rollback;
 mod run;

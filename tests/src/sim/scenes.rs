@@ -15,7 +15,9 @@ use super::client::{lease_name, millis, owner_id, ttl_of};
 use super::note::{now, wait_until};
 use super::sick_node::{self, Sickness};
 use super::stage::{NODES, SimStore, Stage, address};
-use super::{copies, deposed_leader, failover, follower_links, late_writes, recovery, rollback, wall_clock};
+use super::{
+    copies, deposed_leader, failover, follower_links, late_writes, recovery, replaced, rollback, wall_clock,
+};
 use crate::random::Random;
 
 /// Long enough for an election that is split a few times.
@@ -68,6 +70,10 @@ pub enum Scene {
     Copies,
     /// The same with the copy of a stopped follower.
     CopyOfStoppedMember,
+    /// A replaced process keeps running, one member has its address, and the other nodes stop in turn.
+    ReplacedProcess,
+    /// The member with that address was down during the replacement.
+    ReplacedDuringAbsence,
     /// All disks are restored from earlier images.
     AllRolledBack,
     /// The same, while one wall clock is behind and another node starts late.
@@ -102,6 +108,8 @@ pub(super) async fn act(scene: Scene, stage: &Stage) {
         Scene::AllLinksSlow => sick_node::all_links_slow(stage).await,
         Scene::Copies => complete(stage, copies::beside_originals(stage)).await,
         Scene::CopyOfStoppedMember => complete(stage, copies::of_stopped_member(stage)).await,
+        Scene::ReplacedProcess => complete(stage, replaced::meets_stale_member(stage)).await,
+        Scene::ReplacedDuringAbsence => complete(stage, replaced::during_absence(stage)).await,
         Scene::AllRolledBack => complete(stage, rollback::all_disks(stage)).await,
         Scene::LateVoter => complete(stage, rollback::late_voter(stage)).await,
         Scene::FollowerRolledBack => complete(stage, rollback::one_follower(stage)).await,

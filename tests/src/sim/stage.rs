@@ -306,6 +306,21 @@ impl Stage {
         self.notes().forget_fingerprints();
     }
 
+    /// Pauses a serving node and leaves it at `site`. The node is then down, with an image of its disk.
+    pub(super) fn abandon(&self, id: u64, site: u64) -> Option<SimStore> {
+        let mut nodes = self.nodes();
+        let node = nodes.get_mut(&id)?;
+        let store = node.store.take()?;
+        node.standing = Standing::Down;
+        node.disk = node.disk.image();
+        drop(nodes);
+        self.notes().say(&format!("the host of node {id} is silent"));
+        simulation::pause(id);
+        simulation::renumber(id, site + id);
+        self.net().at_site(site).abandon(id);
+        Some(store)
+    }
+
     /// Notes who leads by this node's word, and counts changes.
     pub(super) fn heard_of_leader(&self, id: u64, term: u64, leader: Option<u64>) {
         let mut nodes = self.nodes();

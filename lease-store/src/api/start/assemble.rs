@@ -46,7 +46,7 @@ pub(super) struct Assembly<R: Rt> {
     orphans: Arc<Orphans>,
     waiters: Arc<Waiters>,
     metrics: Arc<Metrics>,
-    health: SharedHealth<R::Instant>,
+    pub(super) health: SharedHealth<R::Instant>,
     pub(super) forward: Arc<dyn Forward>,
     pub(super) directory: Arc<Directory>,
     pub(super) peers: Option<PeerServing<R>>,
@@ -160,6 +160,7 @@ impl<R: Rt> Assembly<R> {
         let stalls = SharedStalls::new(Some(Stalls::new(limit, R::now())));
         let prober = Prober {
             node: self.node.clone(),
+            replica: self.replica.clone(),
             forward: Arc::clone(&self.forward),
             health: self.health.clone(),
             detector: Detector {

@@ -17,6 +17,7 @@ use crate::cluster::formation::{
 };
 use crate::cluster::forward::{OverPeers, RequestHandler};
 use crate::config::{Beginning, ClusterConfig, StorageConfig, StoreConfig};
+use crate::node::incarnations;
 use crate::node::supervisor::PeerServing;
 use crate::peers::{PeerIdentity, PeerTransport, TcpPeers, TcpServer};
 use crate::raft::data_dir::DataDir;
@@ -129,6 +130,7 @@ impl<R: Rt> Bootstrap<R> {
             (Beginning::Joining, Stage::Empty { .. }) => PeerIdentity::waiting(node),
             (Beginning::Together, Stage::Adopted { .. } | Stage::Empty { .. }) => PeerIdentity::new(node),
         };
+        let identity = identity.with_incarnation(data_dir.incarnation());
         let standing = OwnStanding::new(Standing {
             list: cluster.members.clone(),
             stage,
@@ -165,9 +167,14 @@ impl<R: Rt> Bootstrap<R> {
         let start_raft = move |applier| RaftNode::start_with_peers(raft, applier, transport);
         let cluster = self.standing.get().stage.cluster();
         let mut assembly = Assembly::start(config, Identity { cluster, incarnation }, start_raft).await?;
+        assembly.forward = Arc::new(OverPeers(peers));
+        // Before Raft is served. A log that cannot be read has failed the node, which `complete` reports.
+        if let Ok(stored) = incarnations::stored(&assembly.node, &assembly.replica).await {
+            assembly.forward.record_incarnations(&stored);
+            assembly.health.send_modify(|health| health.incarnations = stored);
+        }
         self.handler.replica.get_or_init(|| assembly.replica.clone());
         self.handler.raft.serve(&assembly.node);
-        assembly.forward = Arc::new(OverPeers(peers));
         assembly.directory = Arc::clone(&self.handler.directory);
         Ok(assembly)
     }
@@ -259,6 +266,7 @@ impl<R: Rt> Bootstrap<R> {
         });
         let ready = store.wait_until_serving(&self.missing).await;
         let store = store.or_shut_down(ready).await?;
+        self.identity.set_registered();
         // A peer that is down must not keep this node from serving.
         let _ = R::timeout(ADMITTED_WITHIN, store.wait_until_admitted()).await;
         Ok(store)

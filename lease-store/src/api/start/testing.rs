@@ -44,10 +44,10 @@ impl<R: Rt> Store<R> {
         net.introduce(bootstrap.identity.clone());
         let host = net.host(node);
         net.attach(host, Arc::clone(&bootstrap.handler));
-        let assembly = bootstrap.join_cluster(config, net.transport(host)).await?;
+        let transport = net.transport(host);
+        let assembly = bootstrap.join_cluster(config, transport.clone()).await?;
         let (stop, stopped) = watch::channel(());
-        let net = net.clone();
-        let serving = PeerServing::new(stop, Tasks::new(node), move || net.detach(host));
+        let serving = PeerServing::new(stop, Tasks::new(node), move || transport.detach());
         let store = bootstrap.complete(assembly, serving).await?;
         drop(R::spawn_on(node, store.clone().monitor_readiness(stopped)));
         Ok(store)

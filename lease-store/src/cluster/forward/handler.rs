@@ -64,7 +64,13 @@ impl<R: Rt> RequestHandler<R> {
             .reached()
             .map(|peer| (peer, self.forward.sighting(peer)))
             .collect();
-        encode_pong(leader, health.readiness, unix_time::<R>(), &reached)
+        encode_pong(
+            leader,
+            health.readiness,
+            unix_time::<R>(),
+            &reached,
+            &health.incarnations,
+        )
     }
 
     /// This node's time and the age of its contact with a quorum, if it leads and is not stalled.

@@ -6,7 +6,7 @@ use super::wire::{Request, decode_barrier, decode_outcomes, decode_pong};
 use super::wire_members::decode_attempt;
 use crate::node::error::StoreError;
 use crate::node::forward::{
-    Answer, Attempt, Barrier, Change, FORWARD_TIMEOUT, Forward, Forwarded, Outcomes, Pong,
+    Answer, Attempt, Barrier, Change, FORWARD_TIMEOUT, Forward, Forwarded, Incarnations, Outcomes, Pong,
 };
 use crate::peers::{Kind, Lane, PeerError, PeerTransport, Refusal, Sighting};
 
@@ -84,6 +84,16 @@ impl<T: PeerTransport> Forward for OverPeers<T> {
 
     fn adopt(&self, peer: u64, sighting: Sighting) {
         self.0.adopt(peer, sighting);
+    }
+
+    fn record_incarnations(&self, incarnations: &Incarnations) {
+        for (&member, &incarnation) in incarnations {
+            self.0.record_incarnation(member, incarnation);
+        }
+    }
+
+    fn keep_connected(&self, peer: u64) -> bool {
+        self.0.keep_connected(peer)
     }
 
     fn open_reverse(&self, peer: u64) {

@@ -15,7 +15,7 @@ use thiserror::Error;
 use super::wire_members::{put_change, take_change};
 use crate::node::error::StoreError;
 use crate::node::forward::{
-    Barrier, Change, Forwarded, LeaderTime, Outcomes, PeerRole, Pong, Reached, Readiness,
+    Barrier, Change, Forwarded, Incarnations, LeaderTime, Outcomes, PeerRole, Pong, Reached, Readiness,
 };
 use crate::peers::Sighting;
 
@@ -145,12 +145,14 @@ pub(super) fn decode_outcomes(bytes: Bytes, asked: usize) -> Result<Outcomes, Ma
 }
 
 /// The answer to [`PING`]: the leader's time and the milliseconds since its last contact with a quorum, or zeros;
-/// then the readiness, the wall clock and the members reached. A release ignores trailing fields that it does not know.
+/// then the readiness, the wall clock, the members reached and the incarnations.
+/// A release ignores trailing fields that it does not know.
 pub(super) fn encode_pong(
     leader: Option<(LeaderTime, Duration)>,
     readiness: Readiness,
     wall_clock: Duration,
     reached: &Reached,
+    incarnations: &Incarnations,
 ) -> Bytes {
     let (time, quorum_age) = leader.unzip();
     let mut out = BytesMut::from(PING);
@@ -162,6 +164,7 @@ pub(super) fn encode_pong(
     });
     out.put_u64_le(u64::try_from(wall_clock.as_millis()).unwrap_or(u64::MAX));
     put_reached(&mut out, reached);
+    put_incarnations(&mut out, incarnations);
     out.freeze()
 }
 
@@ -173,6 +176,7 @@ pub(super) fn decode_pong(bytes: Bytes) -> Result<Pong, Malformed> {
             readiness: Readiness::Ready,
             wall_clock: None,
             reached: None,
+            incarnations: Incarnations::new(),
         });
     }
     let time = take_time(&mut bytes)?;
@@ -188,6 +192,7 @@ pub(super) fn decode_pong(bytes: Bytes) -> Result<Pong, Malformed> {
             .has_remaining()
             .then(|| take_reached(&mut bytes))
             .transpose()?,
+        incarnations: take_incarnations(&mut bytes)?,
     })
 }
 
@@ -214,6 +219,24 @@ fn take_reached(bytes: &mut Bytes) -> Result<Reached, Malformed> {
         reached.insert(node, sighting);
     }
     Ok(reached)
+}
+
+/// A count, and for each member its id and its incarnation.
+fn put_incarnations(out: &mut BytesMut, incarnations: &Incarnations) {
+    out.put_u8(u8::try_from(incarnations.len()).unwrap_or(u8::MAX));
+    for (node, incarnation) in incarnations {
+        out.put_u64_le(*node);
+        out.put_u64_le(*incarnation);
+    }
+}
+
+fn take_incarnations(bytes: &mut Bytes) -> Result<Incarnations, Malformed> {
+    let mut incarnations = Incarnations::new();
+    for _ in 0..bytes.try_get_u8().unwrap_or(0) {
+        let node = bytes.try_get_u64_le().map_err(|_| Malformed)?;
+        incarnations.insert(node, bytes.try_get_u64_le().map_err(|_| Malformed)?);
+    }
+    Ok(incarnations)
 }
 
 /// No leader has term zero, which stands for `None`.

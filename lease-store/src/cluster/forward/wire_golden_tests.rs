@@ -13,7 +13,7 @@ use super::wire::{
 use super::wire_members::{decode_attempt, encode_attempt};
 use crate::node::error::StoreError;
 use crate::node::forward::{
-    Attempt, Barrier, Change, Forwarded, LeaderTime, PeerRole, Pong, Reached, Readiness,
+    Attempt, Barrier, Change, Forwarded, Incarnations, LeaderTime, PeerRole, Pong, Reached, Readiness,
 };
 use crate::peers::Sighting;
 use crate::tests::recorded::recorded;
@@ -31,6 +31,7 @@ fn a_ping_is_an_empty_submission_that_older_releases_answer_without_a_time() {
         readiness: Readiness::Ready,
         wall_clock: None,
         reached: None,
+        incarnations: Incarnations::new(),
     };
     assert_eq!(decode_pong(encode_outcomes(&Vec::new())), Ok(older));
 }
@@ -48,32 +49,46 @@ fn a_pong_extends_those_of_earlier_releases() {
             readiness,
             wall_clock,
             reached: None,
+            incarnations: Incarnations::new(),
         })
     };
     for (readiness, byte) in [(Readiness::Ready, 0), (Readiness::Failing, 1)] {
-        let whole = encode_pong(Some((time, quorum_age)), readiness, clock, &Reached::new());
+        let whole = encode_pong(
+            Some((time, quorum_age)),
+            readiness,
+            clock,
+            &Reached::new(),
+            &Incarnations::new(),
+        );
         let released = recorded("sent/forward-pong", &whole[..22]);
         assert_eq!(
             whole,
-            [&released[..], &[byte, 2, 1, 0, 0, 0, 0, 0, 0, 0]].concat()
+            [&released[..], &[byte, 2, 1, 0, 0, 0, 0, 0, 0, 0, 0]].concat()
         );
         assert!(decode_pong(whole.slice(..10)).is_err());
         assert_eq!(decode_pong(released.into()), pong(Readiness::Ready, None));
         assert_eq!(decode_pong(whole.slice(..23)), pong(readiness, None));
         assert_eq!(decode_pong(whole.slice(..31)), pong(readiness, Some(clock)));
     }
-    let follower = decode_pong(encode_pong(None, Readiness::Ready, clock, &Reached::new()));
+    let follower = decode_pong(encode_pong(
+        None,
+        Readiness::Ready,
+        clock,
+        &Reached::new(),
+        &Incarnations::new(),
+    ));
     assert_eq!(follower.unwrap().role, PeerRole::NotServing);
 }
 
 #[test]
-fn a_pong_ends_with_the_members_reached() {
+fn a_pong_ends_with_the_members_reached_and_the_incarnations() {
     let sighting = Sighting {
         process: Some(7),
         address: Some(([127, 0, 0, 2], 7422).into()),
     };
     let reached = Reached::from([(2, sighting), (3, Sighting::default())]);
-    let whole = encode_pong(None, Readiness::Ready, Duration::ZERO, &reached);
+    let incarnations = Incarnations::from([(2, 5)]);
+    let whole = encode_pong(None, Readiness::Ready, Duration::ZERO, &reached, &incarnations);
     let expected: [&[u8]; 6] = [
         &[2],
         &2_u64.to_le_bytes(),
@@ -82,10 +97,19 @@ fn a_pong_ends_with_the_members_reached() {
         &3_u64.to_le_bytes(),
         &[0; 12],
     ];
-    assert_eq!(whole.slice(31..), expected.concat());
-    assert!((32..whole.len()).all(|end| decode_pong(whole.slice(..end)).is_err()));
-    let extended = [&whole[..], b"later"].concat();
-    assert_eq!(decode_pong(extended.into()).unwrap().reached, Some(reached));
+    let released = whole.slice(..whole.len() - 17);
+    assert_eq!(released.slice(31..), expected.concat());
+    let added: [&[u8]; 3] = [&[1], &2_u64.to_le_bytes(), &5_u64.to_le_bytes()];
+    assert_eq!(whole.slice(released.len()..), added.concat());
+    for end in 32..whole.len() {
+        assert_eq!(decode_pong(whole.slice(..end)).is_ok(), end == released.len());
+    }
+    assert_eq!(decode_pong(released).unwrap().reached.as_ref(), Some(&reached));
+    let extended = decode_pong([&whole[..], b"later"].concat().into()).unwrap();
+    assert_eq!(
+        (extended.reached, extended.incarnations),
+        (Some(reached), incarnations)
+    );
 }
 
 #[test]

@@ -27,7 +27,7 @@ use tokio::sync::watch;
 
 pub(crate) use self::prober::Prober;
 pub(crate) use self::wall_clocks::Readings;
-use crate::node::forward::{PeerRole, Pong, Readiness};
+use crate::node::forward::{Incarnations, PeerRole, Pong, Readiness};
 use crate::raft::types::LeadershipId;
 use crate::runtime::Instant;
 
@@ -76,6 +76,8 @@ pub(crate) struct Health<I> {
     sickness: Option<Sickness>,
     /// Of this node, for its peers.
     pub(crate) readiness: Readiness,
+    /// As of the latest round, for its peers.
+    pub(crate) incarnations: Incarnations,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -112,6 +114,8 @@ struct Report<I> {
     pong: Pong,
     pinged_at: I,
     received_at: I,
+    /// Whether the other lanes could connect too. Votes and entries do not travel with the pings.
+    has_all_lanes: bool,
 }
 
 impl<I> Link<I> {
@@ -175,6 +179,7 @@ impl<I: Instant> Health<I> {
             handover_debt: 0,
             sickness: None,
             readiness: Readiness::Ready,
+            incarnations: Incarnations::new(),
         }
     }
 

@@ -12,7 +12,8 @@ use tokio::sync::watch;
 
 use super::{Health, Report, SharedHealth};
 use crate::node::forward::{Forward, PeerRole, Pong};
-use crate::node::replica::Node;
+use crate::node::incarnations;
+use crate::node::replica::{Node, Replica};
 use crate::node::role::Role;
 use crate::node::stalls::Detector;
 use crate::raft::node::{NodeStatus, Standing};
@@ -28,6 +29,7 @@ const ROUNDS_PER_LARGE_PROBE: u64 = 5;
 /// The task of a node that has peers.
 pub(crate) struct Prober<R: Rt> {
     pub(crate) node: Node<R>,
+    pub(crate) replica: Replica,
     pub(crate) forward: Arc<dyn Forward>,
     pub(crate) health: SharedHealth<R::Instant>,
     pub(crate) detector: Detector<R>,
@@ -104,7 +106,11 @@ impl<R: Rt> Prober<R> {
             .collect();
         let term = status.term;
         let leadership = status.leader.map(|node| LeadershipId { term, node });
+        let incarnations =
+            incarnations::with_applied(&self.health.borrow().incarnations, &self.replica, status);
+        self.forward.record_incarnations(&incarnations);
         self.record(|health| {
+            health.incarnations = incarnations;
             health.begin_round(&peers, leadership, R::now());
             health.count_one_way_links(status.node);
         });
@@ -131,12 +137,14 @@ impl<R: Rt> Prober<R> {
         let Some(pong) = answer else {
             return is_leader;
         };
+        self.forward.record_incarnations(&pong.incarnations);
         self.adopt_sightings(&pong);
         let peer_role = pong.role;
         let report = Report {
             pong,
             pinged_at: sent_at,
             received_at: R::now(),
+            has_all_lanes: self.forward.keep_connected(peer),
         };
         self.record(|health| health.note_report(peer, report));
         let has_quorum = is_current && self.health.borrow().has_quorum_since(sent_at);
@@ -166,7 +174,8 @@ impl<R: Rt> Prober<R> {
 
     /// Another member's sighting counts only where this node cannot check the address itself.
     fn adopt_sightings(&self, pong: &Pong) {
-        for (&member, &sighting) in pong.reached.iter().flatten() {
+        let sightings = pong.reached.iter().flatten();
+        for (&member, &sighting) in sightings.filter(|(member, _)| **member != self.node.node()) {
             if self.forward.sighting(member).is_indirect() || self.health.borrow().is_missing(member) {
                 self.forward.adopt(member, sighting);
             }

@@ -1,4 +1,5 @@
-//! Who reaches whom. This node's row of that table comes from its pings, and every other row from a peer's pongs.
+//! Who reaches whom. This node's row of that table comes from its pings and its lanes, and every other row from
+//! a peer's pongs.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,8 +12,12 @@ use crate::runtime::Instant;
 const MISSES_UNREACHED: u32 = 3;
 
 impl<I> Link<I> {
-    const fn is_reached(&self) -> bool {
+    const fn answers_pings(&self) -> bool {
         self.round_trip.is_some() && self.unanswered < MISSES_UNREACHED
+    }
+
+    fn is_reached(&self) -> bool {
+        self.answers_pings() && self.report.as_ref().is_some_and(|report| report.has_all_lanes)
     }
 
     /// Whether the peer says that it does not reach `member`. A silent peer or an older release says nothing.
@@ -21,7 +26,7 @@ impl<I> Link<I> {
             .report
             .as_ref()
             .and_then(|report| report.pong.reached.as_ref());
-        self.is_reached() && reached.is_some_and(|reached| !reached.contains_key(&member))
+        self.answers_pings() && reached.is_some_and(|reached| !reached.contains_key(&member))
     }
 }
 
@@ -62,10 +67,11 @@ impl<I: Instant> Health<I> {
         })
     }
 
-    /// Whether `peer` does not answer at the address that this node has.
+    /// Whether `peer` does not answer on every lane at the address that this node has, or is not in its membership.
     pub(super) fn is_missing(&self, peer: u64) -> bool {
-        let link = self.links.get(&peer);
-        link.is_some_and(|link| link.unanswered >= MISSES_UNREACHED)
+        self.links.get(&peer).is_none_or(|link| {
+            link.unanswered >= MISSES_UNREACHED || (link.answers_pings() && !link.is_reached())
+        })
     }
 
     /// Counts a round on each link that works only from this node (`own`) to the peer.

@@ -81,12 +81,14 @@ impl Follower {
                 readiness,
                 wall_clock: None,
                 reached: None,
+                incarnations: Incarnations::new(),
             };
             self.health.note_answer(peer, &pong, round_trip);
             let report = Report {
                 pong,
                 pinged_at: self.now - round_trip,
                 received_at: self.now,
+                has_all_lanes: true,
             };
             self.health.note_report(peer, report);
         }
@@ -299,4 +301,16 @@ fn only_answers_to_later_pings_show_a_quorum() {
     assert!(!node.health.has_quorum_since(since));
     node.rounds(1, [Prompt, Never]);
     assert!(node.health.has_quorum_since(since));
+}
+
+#[test]
+fn a_peer_that_answers_pings_is_not_reached_while_another_lane_is_down() {
+    let mut follower = Follower::of_node_1();
+    assert_eq!(Vec::from_iter(follower.health.reached()), [1, 2]);
+    let report = Report {
+        has_all_lanes: false,
+        ..follower.health.links[&2].report.clone().unwrap()
+    };
+    follower.health.note_report(2, report);
+    assert_eq!(Vec::from_iter(follower.health.reached()), [1]);
 }

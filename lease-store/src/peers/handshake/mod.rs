@@ -5,8 +5,10 @@
 //! hello:     version min, max (u16, u16)  lane (u8)  in a cluster (u8)  cluster  from  to (u64 each)
 //!            since 0.4.0: process (u64)  checksum of the caller's address in its membership (u32)
 //!                         found itself at that address (u8)
+//!            since 0.6.0: incarnation (u64)  registered (u8)  length of that address (u16)  that address
 //! welcome:   verdict (u8)  version (u16)  version min, max (u16, u16)  node (u64)  in a cluster (u8)  cluster (u64)
 //!            since 0.4.0: process (u64)
+//!            since 0.6.0: incarnation (u64)  registered (u8)
 //! ```
 //! Numbers are little-endian. This layout never changes: later versions append fields, which earlier ones skip. So two
 //! builds always understand each other's refusal.
@@ -15,6 +17,7 @@
 //!
 //! Reaching the wrong node, or oneself, would break Raft; both ends check, and both say why.
 
+mod fields;
 mod refusal;
 #[cfg(test)]
 mod tests;
@@ -27,8 +30,12 @@ use lease_tls::Shown;
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
+use self::fields::{
+    put_address, put_cluster, put_start, take_address, take_cluster, take_process, take_start, take_versions,
+};
 pub use self::refusal::HandshakeRefusal;
-use super::identity::{PeerIdentity, Process, address_sum};
+use super::callers::{ProcessId, Remote};
+use super::identity::{PeerIdentity, Process, Start, address_sum};
 use super::transport::Lane;
 
 const MAGIC: [u8; 8] = *b"LSPEERS\n";
@@ -64,12 +71,14 @@ impl fmt::Display for Versions {
 }
 
 /// What was agreed on.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Caller {
     pub(super) from: u64,
     pub(super) lane: Lane,
     pub(super) version: u16,
     pub(super) process: Option<Process>,
+    /// The caller's address in its own membership.
+    pub(super) address: Option<String>,
     /// Whether the node that was dialled makes the calls.
     pub(super) is_reverse: bool,
 }
@@ -83,7 +92,7 @@ pub(super) enum HandshakeError {
     Io(#[from] io::Error),
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 struct Hello {
     spoken: Versions,
     lane: u8,
@@ -91,6 +100,7 @@ struct Hello {
     from: u64,
     to: u64,
     process: Option<Process>,
+    address: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -101,6 +111,7 @@ struct Welcome {
     node: u64,
     cluster: Option<u64>,
     process: Option<u64>,
+    start: Option<Start>,
 }
 
 const ACCEPTED: u8 = 0;
@@ -121,6 +132,7 @@ impl Hello {
             from: identity.node(),
             to,
             process: Some(identity.process()),
+            address: Some(identity.address().clone()),
         }
     }
 
@@ -145,6 +157,10 @@ impl Hello {
             fields.put_u64_le(process.id);
             fields.put_u32_le(process.address_sum);
             fields.put_u8(process.has_found_itself.into());
+            if let Some(start) = process.start {
+                put_start(&mut fields, start);
+                put_address(&mut fields, self.address.as_deref().unwrap_or_default());
+            }
         }
         envelope(&fields)
     }
@@ -157,6 +173,7 @@ impl Hello {
             from: fields.try_get_u64_le().ok()?,
             to: fields.try_get_u64_le().ok()?,
             process: take_process(&mut fields),
+            address: take_address(&mut fields),
         })
     }
 
@@ -200,6 +217,7 @@ impl Hello {
                 lane,
                 version,
                 process: self.process,
+                address: self.address.clone(),
                 is_reverse: self.lane & REVERSE != 0,
             }),
             Room::None => Err(HandshakeRefusal::Busy),
@@ -218,6 +236,9 @@ impl Welcome {
         put_cluster(&mut fields, self.cluster);
         if let Some(process) = self.process {
             fields.put_u64_le(process);
+            if let Some(start) = self.start {
+                put_start(&mut fields, start);
+            }
         }
         envelope(&fields)
     }
@@ -230,7 +251,15 @@ impl Welcome {
             node: fields.try_get_u64_le().ok()?,
             cluster: take_cluster(&mut fields)?,
             process: fields.try_get_u64_le().ok(),
+            start: take_start(&mut fields),
         })
+    }
+
+    const fn sender(&self) -> Remote {
+        Remote {
+            id: ProcessId(self.process),
+            start: self.start,
+        }
     }
 
     /// What the caller makes of it: the version agreed on. The called node's word is checked, not trusted.
@@ -276,7 +305,7 @@ pub(super) enum Room {
     None,
 }
 
-/// Introduces this node as the caller; answers with the version agreed on.
+/// Introduces this node as the caller. Returns the version agreed on, and the process that has answered.
 ///
 /// Not cancel safe: the stream is useless then.
 pub(super) async fn call<S: AsyncRead + AsyncWrite + Unpin>(
@@ -284,12 +313,11 @@ pub(super) async fn call<S: AsyncRead + AsyncWrite + Unpin>(
     identity: &PeerIdentity,
     to: u64,
     lane: Lane,
-) -> Result<u16, HandshakeError> {
+) -> Result<(u16, Remote), HandshakeError> {
     let hello = Hello::new(identity, to, lane);
     let welcome = hello.send(stream).await?;
-    welcome
-        .judge(identity, &hello, lane)
-        .map_err(HandshakeError::Refused)
+    let version = welcome.judge(identity, &hello, lane);
+    Ok((version.map_err(HandshakeError::Refused)?, welcome.sender()))
 }
 
 /// Offers to serve node `to`, whose address in the membership is `address`. Returns that node as a caller.
@@ -314,7 +342,9 @@ pub(super) async fn reverse<S: AsyncRead + AsyncWrite + Unpin>(
             id,
             address_sum: address_sum(address),
             has_found_itself: false,
+            start: welcome.start,
         }),
+        address: None,
         is_reverse: true,
     })
 }
@@ -327,7 +357,7 @@ pub(super) async fn identify<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut S,
     identity: &PeerIdentity,
     to: u64,
-) -> Result<Option<u64>, HandshakeError> {
+) -> Result<Remote, HandshakeError> {
     let mut hello = Hello::new(identity, to, Lane::Formation);
     // At a peer, a connection that names this process would replace the one that carries its probes.
     hello.process = hello.process.filter(|_| to == identity.node());
@@ -335,7 +365,7 @@ pub(super) async fn identify<S: AsyncRead + AsyncWrite + Unpin>(
     if (welcome.node, welcome.cluster) != (to, identity.cluster()) {
         return Err(HandshakeError::Refused(HandshakeRefusal::NoPeer));
     }
-    Ok(welcome.process)
+    Ok(welcome.sender())
 }
 
 /// Hears who calls, and says whether it is welcome. What it has `shown` must be its own.
@@ -361,6 +391,7 @@ pub(super) async fn answer<S: AsyncRead + AsyncWrite + Unpin>(
         node: identity.node(),
         cluster: identity.cluster(),
         process: Some(identity.process().id),
+        start: identity.process().start,
     };
     stream.write_all(&welcome.encode()).await?;
     stream.flush().await?;
@@ -406,33 +437,4 @@ async fn read_fields<S: AsyncRead + Unpin>(stream: &mut S) -> Result<Vec<u8>, Ha
         return Err(HandshakeError::Refused(HandshakeRefusal::NoPeer));
     }
     Ok(fields)
-}
-
-fn put_cluster(fields: &mut Vec<u8>, cluster: Option<u64>) {
-    fields.put_u8(u8::from(cluster.is_some()));
-    fields.put_u64_le(cluster.unwrap_or(0));
-}
-
-fn take_cluster(fields: &mut &[u8]) -> Option<Option<u64>> {
-    let known = fields.try_get_u8().ok()?;
-    let cluster = fields.try_get_u64_le().ok()?;
-    match known {
-        0 => Some(None),
-        1 => Some(Some(cluster)),
-        _ => None,
-    }
-}
-
-fn take_process(fields: &mut &[u8]) -> Option<Process> {
-    Some(Process {
-        id: fields.try_get_u64_le().ok()?,
-        address_sum: fields.try_get_u32_le().ok()?,
-        has_found_itself: fields.try_get_u8() == Ok(1),
-    })
-}
-
-fn take_versions(fields: &mut &[u8]) -> Option<Versions> {
-    let min = fields.try_get_u16_le().ok()?;
-    let max = fields.try_get_u16_le().ok()?;
-    Some(Versions { min, max })
 }

@@ -24,7 +24,10 @@ async fn meet(
         call(&mut near, caller, to, lane),
         answer(&mut far, called, None, Room::There)
     );
-    (call.map_err(refusal), answer.map_err(refusal))
+    (
+        call.map(|(version, _)| version).map_err(refusal),
+        answer.map_err(refusal),
+    )
 }
 
 #[tokio::test]
@@ -41,6 +44,7 @@ async fn two_members_agree_on_the_version_and_know_each_other() {
                 lane,
                 version,
                 process: Some(caller.process()),
+                address: None,
                 is_reverse: false,
             })
         );
@@ -118,6 +122,7 @@ async fn a_build_with_no_version_in_common_is_refused_and_told_ours() {
         from: 1,
         to: 2,
         process: None,
+        address: None,
     };
     let ours = SPOKEN;
     let refused = hello.judge(&member(2), None, Room::There);
@@ -129,6 +134,7 @@ async fn a_build_with_no_version_in_common_is_refused_and_told_ours() {
         node: 2,
         cluster: Some(CLUSTER),
         process: None,
+        start: None,
     };
     let told = welcome.judge(&member(1), &hello, Lane::Append);
     assert_eq!(told, Err(HandshakeRefusal::Version { ours, theirs }));
@@ -143,6 +149,7 @@ fn a_caller_does_not_take_the_called_nodes_word_for_it() {
         from: 1,
         to: 2,
         process: None,
+        address: None,
     };
     let accepting = |node, cluster, version| Welcome {
         verdict: ACCEPTED,
@@ -151,6 +158,7 @@ fn a_caller_does_not_take_the_called_nodes_word_for_it() {
         node,
         cluster,
         process: None,
+        start: None,
     };
     let judge = |welcome: Welcome| welcome.judge(&member(1), &hello, Lane::Append);
     assert_eq!(judge(accepting(2, Some(CLUSTER), 1)), Ok(1));
@@ -210,10 +218,11 @@ fn the_bytes_are_the_recorded_ones() {
         from: 1,
         to: 2,
         process: None,
+        address: None,
     };
     let recorded = include_str!("../golden/hello.hex").trim_end();
     assert_eq!(hex::encode(hello.encode()), recorded);
-    assert_eq!(Hello::decode(&hello.encode()[14..]), Some(hello));
+    assert_eq!(Hello::decode(&hello.encode()[14..]), Some(hello.clone()));
     let welcome = Welcome {
         verdict: OTHER_CLUSTER,
         version: 2,
@@ -221,6 +230,7 @@ fn the_bytes_are_the_recorded_ones() {
         node: 2,
         cluster: None,
         process: None,
+        start: None,
     };
     let recorded = include_str!("../golden/welcome.hex").trim_end();
     assert_eq!(hex::encode(welcome.encode()), recorded);
@@ -230,8 +240,13 @@ fn the_bytes_are_the_recorded_ones() {
         id: 7,
         address_sum: 9,
         has_found_itself: true,
+        start: None,
     });
-    let extended = Hello { process, ..hello }.encode();
+    let extended = Hello {
+        process,
+        ..hello.clone()
+    }
+    .encode();
     assert_eq!(hex::encode(&extended[44..]), "07000000000000000900000001");
     let extended = Welcome {
         process: Some(7),
@@ -239,4 +254,23 @@ fn the_bytes_are_the_recorded_ones() {
     }
     .encode();
     assert_eq!(hex::encode(&extended[38..]), "0700000000000000");
+
+    let start = Some(Start {
+        incarnation: 3,
+        is_registered: true,
+    });
+    let hello = Hello {
+        process: process.map(|process| Process { start, ..process }),
+        address: Some("a:1".to_owned()),
+        ..hello
+    };
+    assert_eq!(hex::encode(&hello.encode()[57..]), "0300000000000000010300613a31");
+    assert_eq!(Hello::decode(&hello.encode()[14..]), Some(hello));
+    let welcome = Welcome {
+        process: Some(7),
+        start,
+        ..welcome
+    };
+    assert_eq!(hex::encode(&welcome.encode()[46..]), "030000000000000001");
+    assert_eq!(Welcome::decode(&welcome.encode()[14..]), Some(welcome));
 }

@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use super::endpoint::{Endpoint, dial};
 use super::lane::{HANDSHAKE_WITHIN, secure};
 use super::{Peer, TcpPeers};
-use crate::peers::callers::{ProcessId, admits_unlisted};
+use crate::peers::callers::{Callers, ProcessId, Remote, admits_unlisted};
 use crate::peers::handshake::{self, Caller};
 use crate::runtime::{AsyncRuntime as _, Tokio};
 
@@ -19,28 +19,29 @@ const FIND_SELF_EVERY: Duration = Duration::from_secs(2);
 
 impl TcpPeers {
     /// Whether to serve a caller.
-    pub(in crate::peers) async fn admits(&self, caller: Caller) -> bool {
-        let process = ProcessId::of(caller.process);
+    pub(in crate::peers) async fn admits(&self, caller: &Caller) -> bool {
+        let process = Remote::of(caller.process);
         if self.with_peer(caller.from, |peer| peer.callers.admits(process, caller.lane)) == Some(true) {
             return true;
         }
+        if self.refuses_replaced(caller.from, process) {
+            return false;
+        }
         let endpoints = self.endpoints(caller.from);
         let Some(recorded) = endpoints.first() else {
-            return admits_unlisted(self.shared.identity.process(), caller.process, caller.lane);
+            return admits_unlisted(self.shared.identity.process(), caller.process, caller.lane)
+                || Box::pin(self.finds_at_stated_address(caller)).await;
         };
         let found = Box::pin(self.find(caller.from, &endpoints)).await;
-        if found.is_some() {
-            for peer in self.peers().iter_mut().flat_map(BTreeMap::values_mut) {
-                peer.callers.can_call_out = true;
-            }
+        if let Some(found) = found {
+            self.confirm(caller.from, found);
         }
         let verdict = self.with_peer(caller.from, |peer| {
-            peer.callers.record(caller.process, &recorded.address, found);
-            if found == Some(process) {
-                peer.restarted.notify_waiters();
+            if found.is_none() {
+                peer.callers.record_absence(caller.process, &recorded.address);
             }
             let is_admitted = peer.callers.admits(process, caller.lane);
-            if !is_admitted && peer.refused.replace(process) != Some(process) {
+            if !is_admitted && peer.refused.replace(process.id) != Some(process.id) {
                 tracing::warn!(
                     peer = caller.from,
                     address = recorded.address,
@@ -53,13 +54,58 @@ impl TcpPeers {
         verdict == Some(true)
     }
 
+    /// Checks a caller that this node's membership does not list, at the address in the caller's own membership.
+    async fn finds_at_stated_address(&self, caller: &Caller) -> bool {
+        let Some(address) = &caller.address else {
+            return false;
+        };
+        let stated = [Endpoint::new(self.shared.identity.node(), address)];
+        match self.find(caller.from, &stated).await {
+            Some(found) if found.id == Remote::of(caller.process).id => {
+                self.confirm(caller.from, found);
+                true
+            }
+            Some(_) | None => false,
+        }
+    }
+
+    /// Whether a later start of `node` has replaced `process`. Logs that once.
+    pub(super) fn refuses_replaced(&self, node: u64, process: Remote) -> bool {
+        let verdict = self.with_peer(node, |peer| {
+            let is_replaced = peer.callers.is_replaced(process);
+            if is_replaced && peer.replaced.replace(process.id) != Some(process.id) {
+                tracing::warn!(
+                    peer = node,
+                    "ignoring a process that a later start of the member has replaced; stop it, and never start it \
+                     again on its data directory"
+                );
+            }
+            is_replaced
+        });
+        verdict == Some(true)
+    }
+
+    /// Records that `process` has answered at the address of `node`.
+    pub(super) fn confirm(&self, node: u64, process: Remote) {
+        self.add_peer(node);
+        for peer in self.peers().iter_mut().flat_map(BTreeMap::values_mut) {
+            peer.callers.can_call_out = true;
+        }
+        self.with_peer(node, |peer| peer.callers.confirm(process));
+    }
+
+    /// Follows which process is admitted as `node`.
+    pub(super) fn watch_callers(&self, node: u64) -> Option<watch::Receiver<Callers>> {
+        self.with_peer(node, |peer| peer.published.subscribe())
+    }
+
     /// Returns this node's address in the membership, if another process serves as this node there.
     pub(crate) async fn find_original(&self) -> Option<String> {
         let identity = &self.shared.identity;
         let endpoints = self.endpoints(identity.node());
         let found = Box::pin(self.find(identity.node(), &endpoints)).await?;
         let address = endpoints.first()?.address.clone();
-        if found != ProcessId(Some(identity.process().id)) {
+        if found.id != ProcessId(Some(identity.process().id)) {
             return Some(address);
         }
         identity.set_found_at(&address);
@@ -83,8 +129,26 @@ impl TcpPeers {
         }
     }
 
+    pub(super) fn add_peer(&self, node: u64) {
+        if let Some(peers) = self.peers().as_mut() {
+            peers.entry(node).or_default();
+        }
+    }
+
+    /// Accesses a peer, and tells its lanes if that has changed which process is admitted.
     pub(super) fn with_peer<T>(&self, node: u64, access: impl FnOnce(&mut Peer) -> T) -> Option<T> {
-        Some(access(self.peers().as_mut()?.get_mut(&node)?))
+        let mut peers = self.peers();
+        let peer = peers.as_mut()?.get_mut(&node)?;
+        let result = access(peer);
+        let before = *peer.published.borrow();
+        if before != peer.callers {
+            peer.published.send_replace(peer.callers);
+        }
+        if before.confirmed() != peer.callers.confirmed() {
+            peer.reversed_by = None;
+            peer.redial.notify_waiters();
+        }
+        Some(result)
     }
 
     /// In the order in which lanes dial them; none unless the membership has an address.
@@ -98,10 +162,12 @@ impl TcpPeers {
         }
     }
 
-    async fn find(&self, node: u64, endpoints: &[Arc<Endpoint>]) -> Option<ProcessId> {
+    async fn find(&self, node: u64, endpoints: &[Arc<Endpoint>]) -> Option<Remote> {
         for endpoint in endpoints {
             for address in endpoint.resolve().await {
-                if let Some(process) = self.identify(node, address).await {
+                if let Some(process) = self.identify(node, address).await
+                    && !self.refuses_replaced(node, process)
+                {
                     endpoint.confirm(address);
                     return Some(process);
                 }
@@ -110,16 +176,12 @@ impl TcpPeers {
         None
     }
 
-    async fn identify(&self, node: u64, address: SocketAddr) -> Option<ProcessId> {
+    async fn identify(&self, node: u64, address: SocketAddr) -> Option<Remote> {
         let (identity, stream) = (&self.shared.identity, dial(address).await.ok()?);
         let attempt = async {
             let mut stream = secure(identity, node, stream).await?;
             handshake::identify(&mut stream, identity, node).await
         };
-        Tokio::timeout(HANDSHAKE_WITHIN, attempt)
-            .await
-            .ok()?
-            .ok()
-            .map(ProcessId)
+        Tokio::timeout(HANDSHAKE_WITHIN, attempt).await.ok()?.ok()
     }
 }

@@ -7,7 +7,8 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use lease_tls::Stream;
@@ -16,9 +17,11 @@ use tokio::sync::{Notify, mpsc};
 
 use super::endpoint::{Endpoint, dial};
 use super::reverse::Spare;
-use super::session::{Ended, Session};
+use super::session::{Connection, Ended, Session};
 use super::slow_link::SlowLink;
 use super::ticket::Call;
+use super::{Shared, TcpPeers};
+use crate::peers::callers::Remote;
 use crate::peers::handshake::{self, HandshakeError, HandshakeRefusal};
 use crate::peers::identity::PeerIdentity;
 use crate::peers::transport::{Lane, NotSent, PeerError};
@@ -35,6 +38,7 @@ const PAUSE_MAX: Duration = Duration::from_millis(400);
 const PAUSE_REFUSED: Duration = Duration::from_secs(2);
 
 const UNRESOLVED: &str = "its host name does not resolve";
+const REPLACED: &str = "a replaced process answers at its address";
 
 /// The task of one lane.
 pub(super) struct LaneTask {
@@ -44,7 +48,9 @@ pub(super) struct LaneTask {
     /// In order of preference.
     pub(super) endpoints: Vec<Arc<Endpoint>>,
     pub(super) overdue: Arc<Notify>,
-    pub(super) restarted: Arc<Notify>,
+    pub(super) transport: Weak<Shared>,
+    pub(super) redial: Arc<Notify>,
+    pub(super) is_down: Arc<AtomicBool>,
     pub(super) slow_link: SlowLink,
     pub(super) failed_in_a_row: u32,
     /// What was last said in the log, so that it is said once.
@@ -55,17 +61,23 @@ impl LaneTask {
     pub(super) async fn run(mut self, mut inbox: mpsc::Receiver<Call>, spare: Arc<Spare>) {
         loop {
             let mut first = None;
-            let (stream, is_dialled) = tokio::select! {
+            let (connection, is_dialled) = tokio::select! {
                 biased;
-                stream = spare.take() => (Some(stream), false),
-                stream = self.connect_when_called(&mut inbox, &mut first) => (stream, true),
+                connection = spare.take() => (Some(connection), false),
+                connection = self.connect_when_called(&mut inbox, &mut first) => (connection, true),
             };
-            let Some(stream) = stream else { break };
+            let callers = TcpPeers::upgrade(&self.transport).and_then(|peers| peers.watch_callers(self.to));
+            let Some((connection, callers)) = connection.zip(callers) else {
+                break;
+            };
+            self.is_down.store(false, Ordering::Relaxed);
             if self.told.take().is_some() {
                 tracing::info!(peer = self.to, lane = %self.lane, "peer is reachable again");
             }
-            let session = Session::new(self.to, self.lane, Arc::clone(&self.overdue));
-            let ended = session.run(stream, first, &mut inbox, &mut self.slow_link).await;
+            let session = Session::new(self.to, self.lane, Arc::clone(&self.overdue), callers);
+            let ended = session
+                .run(connection, first, &mut inbox, &mut self.slow_link)
+                .await;
             tracing::debug!(peer = self.to, lane = %self.lane, ?ended, "peer connection closed");
             match ended {
                 Ended::Stopped => break,
@@ -85,11 +97,11 @@ impl LaneTask {
         &mut self,
         inbox: &mut mpsc::Receiver<Call>,
         first: &mut Option<Call>,
-    ) -> Option<Stream<TcpStream>> {
+    ) -> Option<Connection> {
         loop {
             *first = Some(inbox.recv().await?);
             match self.connect().await {
-                Ok(stream) => return Some(stream),
+                Ok(connection) => return Some(connection),
                 Err(reason) => {
                     self.tell_failed(&reason);
                     self.fail(first.take()?, &reason);
@@ -99,22 +111,22 @@ impl LaneTask {
         }
     }
 
-    async fn connect(&mut self) -> Result<Stream<TcpStream>, NotSent> {
+    async fn connect(&mut self) -> Result<Connection, NotSent> {
         if self.identity.cluster().is_none() && self.lane != Lane::Formation {
             return Err(NotSent::NoCluster);
         }
         let mut first_error = None;
         for (rank, endpoint) in self.endpoints.clone().iter().enumerate() {
             match self.connect_endpoint(endpoint).await {
-                Ok(stream) if rank == 0 => return Ok(stream),
-                Ok(stream) => {
+                Ok(connection) if rank == 0 => return Ok(connection),
+                Ok(connection) => {
                     tracing::warn!(
                         "peer is unreachable at its membership address, but responds at its --cluster address; run \
                          lease-store cluster update {}={}",
                         self.to,
                         endpoint.address
                     );
-                    return Ok(stream);
+                    return Ok(connection);
                 }
                 Err(error) => first_error = first_error.or(Some(error)),
             }
@@ -122,13 +134,13 @@ impl LaneTask {
         Err(first_error.unwrap_or(NotSent::UnknownPeer))
     }
 
-    async fn connect_endpoint(&mut self, endpoint: &Endpoint) -> Result<Stream<TcpStream>, NotSent> {
+    async fn connect_endpoint(&mut self, endpoint: &Endpoint) -> Result<Connection, NotSent> {
         let mut failure = NotSent::unreachable(UNRESOLVED);
         for address in endpoint.candidates().await {
             match self.connect_address(address).await {
-                Ok(stream) => {
+                Ok(connection) => {
                     endpoint.confirm(address);
-                    return Ok(stream);
+                    return Ok(connection);
                 }
                 // A refusal at one address says more than a closed port at another.
                 Err(error) if matches!(failure, NotSent::Unreachable { .. }) => failure = error,
@@ -139,20 +151,20 @@ impl LaneTask {
         Err(failure)
     }
 
-    async fn connect_address(&mut self, address: SocketAddr) -> Result<Stream<TcpStream>, NotSent> {
+    async fn connect_address(&mut self, address: SocketAddr) -> Result<Connection, NotSent> {
         let stream = dial(address)
             .await
             .map_err(|error| NotSent::unreachable(&error.to_string()))?;
         let attempt = async {
             let mut stream = secure(&self.identity, self.to, stream).await?;
             let began = Tokio::now();
-            handshake::call(&mut stream, &self.identity, self.to, self.lane).await?;
+            let (_, process) = handshake::call(&mut stream, &self.identity, self.to, self.lane).await?;
             // On a very slow link no call is answered in time, so this is the only sample.
             self.slow_link.record(Tokio::now() - began);
-            Ok(stream)
+            Ok(Connection { stream, process })
         };
         match Tokio::timeout(HANDSHAKE_WITHIN, attempt).await {
-            Ok(Ok(stream)) => Ok(stream),
+            Ok(Ok(connection)) => self.admit(connection.process).map(|()| connection),
             Ok(Err(HandshakeError::Refused(refusal))) => Err(NotSent::Handshake { refusal }),
             // Of TLS: a certificate that is not believed, here or there.
             Ok(Err(HandshakeError::Io(error))) if error.kind() == io::ErrorKind::InvalidData => {
@@ -164,9 +176,23 @@ impl LaneTask {
         }
     }
 
-    /// Fails all calls until it is time for the next attempt, or the peer has restarted. Otherwise a peer could be ready
+    /// Applies the [admission rule](crate::peers::callers) to the process that has answered at the peer's address.
+    fn admit(&self, process: Remote) -> Result<(), NotSent> {
+        let peers = TcpPeers::upgrade(&self.transport).ok_or(NotSent::Stopped)?;
+        if peers.refuses_replaced(self.to, process) {
+            return Err(NotSent::unreachable(REPLACED));
+        }
+        // A node of another cluster answers on the formation lane too.
+        if self.lane != Lane::Formation {
+            peers.confirm(self.to, process);
+        }
+        Ok(())
+    }
+
+    /// Fails all calls until it is time for the next attempt, or the peer is back. Otherwise a peer could be ready
     /// while one lane still fails, and Raft sends a leadership transfer only once.
     async fn pause(&mut self, inbox: &mut mpsc::Receiver<Call>, reason: &NotSent) {
+        self.is_down.store(true, Ordering::Relaxed);
         self.failed_in_a_row = self.failed_in_a_row.saturating_add(1);
         let until = Tokio::now() + pause_after(self.failed_in_a_row, reason, Tokio::random_u64());
         let fail_calls = async {
@@ -176,7 +202,7 @@ impl LaneTask {
         };
         tokio::select! {
             biased;
-            () = self.restarted.notified() => {}
+            () = self.redial.notified() => {}
             () = fail_calls => {}
         }
     }
@@ -236,7 +262,10 @@ impl NotSent {
 
     /// Whether the peer's host answered the attempt to connect, by refusing or closing the connection.
     pub(crate) fn is_rejection(&self) -> bool {
-        matches!(self, Self::Unreachable { reason } if reason != UNRESOLVED && !reason.contains("timed out"))
+        let Self::Unreachable { reason } = self else {
+            return false;
+        };
+        reason != UNRESOLVED && reason != REPLACED && !reason.contains("timed out")
     }
 }
 

@@ -6,6 +6,7 @@
 
 mod admission;
 mod endpoint;
+mod keepalive;
 mod lane;
 mod reverse;
 mod session;
@@ -13,11 +14,12 @@ mod slow_link;
 mod ticket;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::sync::{Notify, mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot, watch};
 
 use self::endpoint::Endpoint;
 use self::lane::LaneTask;
@@ -57,14 +59,19 @@ struct Peer {
     configured: Option<Arc<Endpoint>>,
     lanes: BTreeMap<Lane, LaneHandle>,
     callers: Callers,
-    /// The caller that was last reported in the log.
+    /// A copy of `callers`, on which the lanes wait.
+    published: watch::Sender<Callers>,
+    /// The caller that was last logged as absent from the member's address.
     refused: Option<ProcessId>,
-    /// Woken when a new process is found at its address.
-    restarted: Arc<Notify>,
+    /// The process that was last logged as replaced.
+    replaced: Option<ProcessId>,
+    /// Ends the lanes' pauses between attempts to connect.
+    redial: Arc<Notify>,
+    keepalive_at: Option<<Tokio as AsyncRuntime>::Instant>,
     /// Whether it cannot call this node, and the server has yet to open reverse connections for it.
     is_blocked: bool,
-    /// The process whose reverse connections the lanes may hold.
-    reversed_by: Option<u64>,
+    /// The admitted process, if it has opened reverse connections.
+    reversed_by: Option<ProcessId>,
 }
 
 /// The way to the task of one lane.
@@ -74,6 +81,8 @@ struct LaneHandle {
     /// Woken when a call that was sent is overdue.
     overdue: Arc<Notify>,
     spare: Arc<Spare>,
+    /// Set from a failed attempt to connect until the lane has a connection.
+    is_down: Arc<AtomicBool>,
 }
 
 impl TcpPeers {
@@ -110,16 +119,18 @@ impl TcpPeers {
         *self.peers() = None;
     }
 
+    /// The transport for the task of a lane, which must not keep it alive.
+    fn upgrade(shared: &Weak<Shared>) -> Option<Self> {
+        Some(Self {
+            shared: shared.upgrade()?,
+            round_trip_max: Duration::MAX,
+        })
+    }
+
     fn lane(&self, to: u64, lane: Lane) -> Result<LaneHandle, NotSent> {
         let mut peers = self.peers();
         let peer = peers.as_mut().ok_or(NotSent::Stopped)?.get_mut(&to);
         let peer = peer.ok_or(NotSent::UnknownPeer)?;
-        let replaced = peer
-            .reversed_by
-            .take_if(|process| !peer.callers.may_answer(*process));
-        if replaced.is_some() {
-            peer.lanes.clear();
-        }
         if let Some(handle) = peer.lanes.get(&lane) {
             return Ok(handle.clone());
         }
@@ -136,6 +147,7 @@ impl TcpPeers {
             mailbox,
             overdue: Arc::clone(&overdue),
             spare: Arc::clone(&spare),
+            is_down: Arc::default(),
         };
         let task = LaneTask {
             identity: self.shared.identity.clone(),
@@ -143,7 +155,9 @@ impl TcpPeers {
             lane,
             endpoints: peer.member.iter().chain(&peer.configured).cloned().collect(),
             overdue,
-            restarted: Arc::clone(&peer.restarted),
+            transport: Arc::downgrade(&self.shared),
+            redial: Arc::clone(&peer.redial),
+            is_down: Arc::clone(&handle.is_down),
             slow_link: SlowLink::new(to, limit),
             failed_in_a_row: 0,
             told: None,
@@ -233,9 +247,20 @@ impl PeerTransport for TcpPeers {
                 .process
                 .is_some_and(|process| peer.callers.adopt(process))
             {
-                peer.restarted.notify_waiters();
+                peer.redial.notify_waiters();
             }
         });
+    }
+
+    fn record_incarnation(&self, member: u64, incarnation: u64) {
+        if member != self.shared.identity.node() {
+            self.add_peer(member);
+            self.with_peer(member, |peer| peer.callers.record_incarnation(incarnation));
+        }
+    }
+
+    fn keep_connected(&self, peer: u64) -> bool {
+        self.check_lanes(peer)
     }
 
     fn open_reverse(&self, peer: u64) {

@@ -9,6 +9,8 @@ use tokio::sync::Notify;
 use super::TcpPeers;
 use super::endpoint::dial;
 use super::lane::{HANDSHAKE_WITHIN, secure};
+use super::session::Connection;
+use crate::peers::callers::Remote;
 use crate::peers::handshake::{self, Caller};
 use crate::peers::transport::Lane;
 use crate::runtime::{AsyncRuntime as _, Tokio};
@@ -16,29 +18,29 @@ use crate::runtime::{AsyncRuntime as _, Tokio};
 /// Holds a lane's newest reverse connection until the lane has no other.
 #[derive(Debug, Default)]
 pub(super) struct Spare {
-    stream: Mutex<Option<Stream<TcpStream>>>,
+    connection: Mutex<Option<Connection>>,
     arrived: Notify,
 }
 
 impl Spare {
     /// Cancel safe.
-    pub(super) async fn take(&self) -> Stream<TcpStream> {
+    pub(super) async fn take(&self) -> Connection {
         loop {
-            let stream = self.lock().take();
-            match stream {
-                Some(stream) => return stream,
+            let connection = self.lock().take();
+            match connection {
+                Some(connection) => return connection,
                 None => self.arrived.notified().await,
             }
         }
     }
 
-    fn put(&self, stream: Stream<TcpStream>) {
-        *self.lock() = Some(stream);
+    fn put(&self, connection: Connection) {
+        *self.lock() = Some(connection);
         self.arrived.notify_one();
     }
 
-    fn lock(&self) -> MutexGuard<'_, Option<Stream<TcpStream>>> {
-        self.stream.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, Option<Connection>> {
+        self.connection.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -77,17 +79,18 @@ impl TcpPeers {
     }
 
     /// Gives a lane the reverse connection that `origin` has opened, or closes it.
-    pub(in crate::peers) fn accept_reverse(&self, origin: Caller, stream: Stream<TcpStream>) {
+    pub(in crate::peers) fn accept_reverse(&self, origin: &Caller, stream: Stream<TcpStream>) {
         let Ok(lane) = self.lane(origin.from, origin.lane) else {
             return;
         };
         self.with_peer(origin.from, |peer| {
-            let process = origin.process.map(|process| process.id);
-            let Some(process) = process.filter(|process| peer.callers.may_answer(*process)) else {
+            let process = Remote::of(origin.process);
+            // Also for the formation lane, because any process can open such a connection.
+            if !peer.callers.may_answer(process, Lane::Heartbeat) {
                 return;
-            };
-            lane.spare.put(stream);
-            if peer.reversed_by.replace(process).is_none() {
+            }
+            lane.spare.put(Connection { stream, process });
+            if peer.reversed_by.replace(process.id).is_none() {
                 tracing::warn!(
                     peer = origin.from,
                     "cannot call the peer, so using connections that it opens; check the firewall"

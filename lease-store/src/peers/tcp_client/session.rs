@@ -11,10 +11,12 @@ use std::time::Duration;
 use lease_tls::Stream;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
-use tokio::sync::{Notify, mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot, watch};
 
+use super::keepalive::is_keepalive;
 use super::slow_link::SlowLink;
 use super::ticket::{Answer, Call};
+use crate::peers::callers::{Callers, Remote};
 use crate::peers::frame::{ANSWERED, Frame, FrameError, FrameReader, FrameWriter};
 use crate::peers::transport::{Lane, PeerError, Refusal};
 use crate::runtime::{AsyncRuntime, Rt, Tokio};
@@ -37,7 +39,7 @@ const UNANSWERED_MAX: usize = 4_096;
 pub(super) enum Ended {
     /// Nobody calls any more.
     Stopped,
-    /// It broke or was idle, after at least one answer.
+    /// It broke after at least one answer, was idle, or its process was replaced. The next call connects at once.
     Useful,
     /// It broke before anything was answered.
     Useless,
@@ -45,11 +47,19 @@ pub(super) enum Ended {
 
 type SessionInstant = <Tokio as AsyncRuntime>::Instant;
 
+/// A connection on which this node makes the calls, whichever side has opened it.
+#[derive(Debug)]
+pub(super) struct Connection {
+    pub(super) stream: Stream<TcpStream>,
+    pub(super) process: Remote,
+}
+
 /// The calls of one connection.
 pub(super) struct Session {
     to: u64,
     lane: Lane,
     overdue: Arc<Notify>,
+    callers: watch::Receiver<Callers>,
     calls: Mutex<Calls>,
 }
 
@@ -63,12 +73,13 @@ struct Calls {
 }
 
 impl Session {
-    pub(super) fn new(to: u64, lane: Lane, overdue: Arc<Notify>) -> Self {
+    pub(super) fn new(to: u64, lane: Lane, overdue: Arc<Notify>, callers: watch::Receiver<Callers>) -> Self {
         let calls = Mutex::default();
         Self {
             to,
             lane,
             overdue,
+            callers,
             calls,
         }
     }
@@ -76,7 +87,7 @@ impl Session {
     /// Sends `first` and what follows, until the connection ends; then every call without an answer is told so.
     pub(super) async fn run(
         self,
-        stream: Stream<TcpStream>,
+        Connection { stream, process }: Connection,
         first: Option<Call>,
         inbox: &mut mpsc::Receiver<Call>,
         slow_link: &mut SlowLink,
@@ -85,6 +96,8 @@ impl Session {
         let frames = FrameReader::new(read, self.lane.answer_bytes_max());
         let closed = tokio::select! {
             biased;
+            // First, so that no further answer is read.
+            () = self.watch_admission(process) => Some(Ended::Useful),
             () = self.watch_silence() => None,
             read = self.read_answers(frames, slow_link) => {
                 match read {
@@ -103,6 +116,14 @@ impl Session {
             0 => Ended::Useless,
             _ => Ended::Useful,
         })
+    }
+
+    /// Returns once the answers of `process` no longer count, or the transport has dropped the peer.
+    async fn watch_admission(&self, process: Remote) {
+        let mut callers = self.callers.clone();
+        let _ = callers
+            .wait_for(|callers| !callers.may_answer(process, self.lane))
+            .await;
     }
 
     /// Returns once an overdue call shows that the peer has said nothing for too long.
@@ -197,14 +218,16 @@ impl Session {
         frames.flush().await
     }
 
-    /// Notes a call as sent; `None` if its caller has given it up.
+    /// Notes a call as sent; `None` if its caller has given it up, or it is a needless keepalive.
     fn register(&self, call: Call) -> Option<Frame> {
         let mut calls = self.lock();
         if calls.unanswered.len() >= UNANSWERED_MAX {
             // Their answers may still come, and find nobody.
             calls.unanswered.retain(|_, (_, reply)| !reply.is_closed());
         }
-        if !call.sends() {
+        // A call in flight tests the connection already. Behind a large one, a keepalive would time out and close it.
+        let is_busy = || calls.unanswered.values().any(|(_, reply)| !reply.is_closed());
+        if (is_keepalive(self.lane, call.kind) && is_busy()) || !call.sends() {
             return None;
         }
         let id = calls.next_id;

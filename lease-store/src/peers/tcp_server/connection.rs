@@ -54,6 +54,15 @@ pub(super) struct Service<H> {
     pub(super) members: TcpPeers,
 }
 
+/// Why a connection was closed without an error.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Closed {
+    /// The peer has closed or replaced it, or is no longer admitted.
+    Ended,
+    /// No call has come for a long time.
+    Unused,
+}
+
 /// A call that was served.
 struct Served {
     bytes: usize,
@@ -90,10 +99,10 @@ impl<H: PeerHandler> Connection<H> {
         tokio::select! {
             biased;
             _ = stop.changed() => return,
-            is_admitted = self.service.members.admits(caller) => if !is_admitted { return },
+            is_admitted = self.service.members.admits(&caller) => if !is_admitted { return },
         }
         if caller.is_reverse {
-            return self.service.members.accept_reverse(caller, stream);
+            return self.service.members.accept_reverse(&caller, stream);
         }
         tracing::debug!(peer = from, %lane, version, "peer connected");
         // Any process may probe, so a probe replaces only an earlier one of its own process.
@@ -102,12 +111,12 @@ impl<H: PeerHandler> Connection<H> {
         let ended = tokio::select! {
             biased;
             _ = stop.changed() => return,
-            _ = replaced => Ok(()),
-            ended = self.service.serve(stream, caller) => ended,
+            _ = replaced => Ok(Closed::Ended),
+            ended = self.service.serve(stream, &caller) => ended,
         };
         self.service.handler.disconnected(from);
         match ended {
-            Ok(()) => tracing::debug!(peer = from, %lane, "peer disconnected"),
+            Ok(_) => tracing::debug!(peer = from, %lane, "peer disconnected"),
             Err(error) => tracing::warn!(peer = from, %lane, %error, "inbound peer connection failed"),
         }
     }
@@ -131,8 +140,12 @@ impl<H: PeerHandler> Connection<H> {
 }
 
 impl<H: PeerHandler> Service<H> {
-    pub(super) async fn serve(&self, stream: Stream<TcpStream>, caller: Caller) -> Result<(), FrameError> {
-        let Caller { from, lane, .. } = caller;
+    pub(super) async fn serve(
+        &self,
+        stream: Stream<TcpStream>,
+        caller: &Caller,
+    ) -> Result<Closed, FrameError> {
+        let Caller { from, lane, .. } = *caller;
         let (read, write) = tokio::io::split(stream);
         let mut calls = FrameReader::new(read, lane.call_bytes_max());
         let mut answers = FrameWriter::new(write);
@@ -154,15 +167,15 @@ impl<H: PeerHandler> Service<H> {
                 }
                 call = Tokio::timeout(SILENCE_MAX, calls.next()), if has_room => match call {
                     Ok(call) => {
-                        let Some(call) = call? else { return Ok(()) };
+                        let Some(call) = call? else { return Ok(Closed::Ended) };
                         // The connection may be older than this node's knowledge of the address.
                         if !self.members.admits(caller).await {
-                            return Ok(());
+                            return Ok(Closed::Ended);
                         }
                         served_bytes = served_bytes.saturating_add(call.body.len());
                         served.push(self.serve_call(from, lane, call));
                     }
-                    Err(_) if served.is_empty() => return Ok(()),
+                    Err(_) if served.is_empty() => return Ok(Closed::Unused),
                     Err(_) => {}
                 },
             }

@@ -1,7 +1,7 @@
 //! Opens reverse connections: this node dials a peer that cannot dial it, and then serves that peer's calls.
 //!
-//! Pings keep the request lane busy, so its connection lasts as long as the peer uses it. Meanwhile the other lanes
-//! are reopened whenever they close, because an election cannot wait for them.
+//! Lanes are reopened whenever they close, because an election cannot wait for them. That ends when the request lane's
+//! connection breaks. An unused one is reopened too: the peer's own connection may work on that lane and not on others.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use futures_util::stream::FuturesUnordered;
 use lease_process::panics;
 use tokio::sync::{oneshot, watch};
 
-use super::connection::Service;
+use super::connection::{Closed, Service};
 use super::tell_panic;
 use crate::peers::transport::{Lane, PeerHandler};
 use crate::runtime::{AsyncRuntime as _, Rt as _, Tokio};
@@ -61,20 +61,22 @@ async fn serve_peer<H: PeerHandler>(service: Arc<Service<H>>, peer: u64, mut clo
             biased;
             _ = &mut closed => return,
             ended = lanes.next() => match ended {
-                Some(Lane::Request) | None => return,
-                Some(lane) => lanes.push(open(lane)),
+                Some((Lane::Request, Closed::Ended)) | None => return,
+                Some((lane, _)) => lanes.push(open(lane)),
             },
         }
     }
 }
 
-async fn serve_lane<H: PeerHandler>(service: &Service<H>, peer: u64, lane: Lane) -> Lane {
+async fn serve_lane<H: PeerHandler>(service: &Service<H>, peer: u64, lane: Lane) -> (Lane, Closed) {
+    let mut closed = Closed::Ended;
     let reopen_at = Tokio::now() + REOPEN_AFTER;
     if let Some((caller, stream)) = Box::pin(service.members.dial_reverse(peer, lane)).await {
-        let ended = Box::pin(service.serve(stream, caller)).await;
+        let ended = Box::pin(service.serve(stream, &caller)).await;
         service.handler.disconnected(peer);
         tracing::debug!(peer, %lane, ?ended, "reverse connection closed");
+        closed = ended.unwrap_or(Closed::Ended);
     }
     Tokio::sleep_until(reopen_at).await;
-    lane
+    (lane, closed)
 }

@@ -7,6 +7,7 @@
 //! Links connect *hosts*. A node's host has the node's id as its number, unless it is a [copy](MemoryNet::at_site).
 
 mod process;
+mod transport;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -19,8 +20,9 @@ use bytes::Bytes;
 use tokio::sync::oneshot;
 
 use self::process::NodeProcess;
+pub use self::transport::MemoryTransport;
 use super::identity::PeerIdentity;
-use super::transport::{Kind, Lane, NotSent, PeerError, PeerHandler, PeerTransport, Refusal, Sighting};
+use super::transport::{Kind, Lane, NotSent, PeerError, PeerHandler, Refusal};
 use crate::runtime::{Instant, Rt};
 
 /// The process that messages travel in under a simulation: the wires belong to no node. Node ids start at 1.
@@ -102,6 +104,8 @@ struct Shared<I> {
     call_bytes_max: BTreeMap<(u64, u64), usize>,
     /// Pairs of hosts of which the first resolves the name of the second to an abandoned address.
     stale: BTreeSet<(u64, u64)>,
+    /// By node, the host of a process that has been replaced without being stopped.
+    abandoned: BTreeMap<u64, u64>,
     carried: u64,
     lost: u64,
     /// Calls that each node has answered well, by kind.
@@ -117,12 +121,6 @@ enum Leg {
     Answer,
 }
 
-/// One node's way into the network.
-pub struct MemoryTransport<R: Rt> {
-    net: MemoryNet<R>,
-    process: Arc<NodeProcess>,
-}
-
 impl<R: Rt> MemoryNet<R> {
     /// A network without nodes, all of whose links are open.
     #[must_use]
@@ -136,6 +134,7 @@ impl<R: Rt> MemoryNet<R> {
             held_until: BTreeMap::new(),
             call_bytes_max: BTreeMap::new(),
             stale: BTreeSet::new(),
+            abandoned: BTreeMap::new(),
             carried: 0,
             lost: 0,
             served: BTreeMap::new(),
@@ -181,6 +180,7 @@ impl<R: Rt> MemoryNet<R> {
     pub fn detach_silently(&self, node: u64) {
         let mut shared = self.lock();
         let gone = shared.nodes.remove(&node);
+        shared.abandoned.retain(|_, host| *host != node);
         shared
             .ways
             .retain(|(from, to, ..), _| *from != node && *to != node);
@@ -295,6 +295,8 @@ impl<R: Rt> MemoryNet<R> {
         }
         self.pass((from, host, lane, Leg::Call)).await?;
         let handler = self.lock().connect(from, host);
+        let called = self.lock().processes.get(&host).cloned();
+        let handler = handler.filter(|_| called.as_ref().is_none_or(|called| caller.dials(called, lane)));
         let Some(handler) = handler else {
             self.pass((host, from, lane, Leg::Answer)).await?;
             let reason = "connection refused".to_owned();
@@ -302,8 +304,9 @@ impl<R: Rt> MemoryNet<R> {
         };
         let (tell, told) = oneshot::channel();
         // On the called node: it goes on when the caller has given up, and ends when that node crashes.
-        let (net, called) = (self.clone(), self.lock().processes.get(&host).cloned());
+        let (net, ends) = (self.clone(), (Arc::clone(&caller), called.clone()));
         drop(R::spawn_on(host, async move {
+            let (caller, called) = ends;
             if let Some(called) = called
                 && !net.admits(&called, &caller, lane).await
             {
@@ -319,6 +322,9 @@ impl<R: Rt> MemoryNet<R> {
             *served = served.saturating_add(1);
         }
         self.pass((host, from, lane, Leg::Answer)).await?;
+        if called.is_some_and(|called| !caller.counts_answers_of(&called, lane)) {
+            return Some(Err(PeerError::Broken { to }));
+        }
         if self.link(from, host).passage == Passage::Flapping && R::random_u64().is_multiple_of(2) {
             self.reset(from, host);
             return Some(Err(PeerError::Broken { to }));
@@ -389,57 +395,6 @@ impl<I: Instant> Shared<I> {
     }
 }
 
-impl<R: Rt> PeerTransport for MemoryTransport<R> {
-    async fn call(
-        &self,
-        to: u64,
-        lane: Lane,
-        kind: Kind,
-        body: Bytes,
-        within: Duration,
-    ) -> Result<Bytes, PeerError> {
-        let (bytes, max) = (body.len(), lane.call_bytes_max());
-        if bytes > max {
-            return Err(PeerError::not_sent(to, NotSent::TooLong { bytes, max }));
-        }
-        let carried = self
-            .net
-            .clone()
-            .carry(Arc::clone(&self.process), to, lane, (kind, body));
-        let (tell, told) = oneshot::channel();
-        drop(R::spawn_on(WIRES, async move {
-            let mut tell = tell;
-            match carried.await {
-                // A caller that has given up needs no answer.
-                Some(answer) => drop(tell.send(answer)),
-                // Nobody tells the caller of the loss.
-                None => tell.closed().await,
-            }
-        }));
-        match R::timeout(within, told).await {
-            Ok(Ok(answer)) => answer,
-            Ok(Err(_)) => Err(PeerError::Broken { to }),
-            Err(_) => Err(PeerError::NoAnswer { to, within }),
-        }
-    }
-
-    fn sighting(&self, peer: u64) -> Sighting {
-        self.process.sighting(peer)
-    }
-
-    fn adopt(&self, peer: u64, sighting: Sighting) {
-        self.process.adopt(peer, sighting);
-    }
-
-    fn open_reverse(&self, peer: u64) {
-        self.net.open_reverse(&self.process, peer);
-    }
-
-    fn introduce(&self, peer: u64, address: &str) {
-        self.process.record_address(peer, address);
-    }
-}
-
 impl<R: Rt> Default for MemoryNet<R> {
     fn default() -> Self {
         Self::new()
@@ -456,25 +411,8 @@ impl<R: Rt> Clone for MemoryNet<R> {
     }
 }
 
-impl<R: Rt> Clone for MemoryTransport<R> {
-    fn clone(&self) -> Self {
-        Self {
-            net: self.net.clone(),
-            process: Arc::clone(&self.process),
-        }
-    }
-}
-
 impl<R: Rt> fmt::Debug for MemoryNet<R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("MemoryNet").finish_non_exhaustive()
-    }
-}
-
-impl<R: Rt> fmt::Debug for MemoryTransport<R> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("MemoryTransport")
-            .field("node", &self.process.identity.node())
-            .finish_non_exhaustive()
     }
 }

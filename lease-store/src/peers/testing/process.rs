@@ -5,13 +5,14 @@
 
 use std::collections::BTreeMap;
 use std::net::{Ipv6Addr, SocketAddr};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::Semaphore;
 
 use super::{Leg, MemoryNet, Passage, Shared, WIRES};
-use crate::peers::callers::{Callers, ProcessId, admits_unlisted};
+use crate::peers::callers::{Callers, Remote, admits_unlisted};
 use crate::peers::identity::PeerIdentity;
 use crate::peers::transport::{Lane, Sighting};
 use crate::runtime::{Instant, Rt};
@@ -22,7 +23,7 @@ const IDENTIFY_WITHIN: Duration = Duration::from_secs(2);
 /// One start of a node or of its copy.
 pub(super) struct NodeProcess {
     pub(super) identity: PeerIdentity,
-    site: u64,
+    site: AtomicU64,
     state: Mutex<State>,
 }
 
@@ -46,13 +47,42 @@ impl NodeProcess {
         let state = Mutex::default();
         Arc::new(Self {
             identity,
-            site,
+            site: site.into(),
             state,
         })
     }
 
-    pub(super) const fn host(&self) -> u64 {
-        self.site + self.identity.node()
+    pub(super) fn host(&self) -> u64 {
+        self.site() + self.identity.node()
+    }
+
+    fn site(&self) -> u64 {
+        self.site.load(Ordering::Relaxed)
+    }
+
+    fn as_remote(&self) -> Remote {
+        Remote::of(Some(self.identity.process()))
+    }
+
+    /// Records that this process has reached `called` at its address. Returns whether it may use the connection.
+    pub(super) fn dials(&self, called: &Self, lane: Lane) -> bool {
+        if lane != Lane::Formation {
+            self.confirm(called.identity.node(), called.as_remote());
+        }
+        self.counts_answers_of(called, lane)
+    }
+
+    pub(super) fn counts_answers_of(&self, called: &Self, lane: Lane) -> bool {
+        self.with_callers(called.identity.node(), |callers| {
+            callers.may_answer(called.as_remote(), lane)
+        })
+    }
+
+    fn confirm(&self, node: u64, process: Remote) {
+        self.with_callers(node, |callers| callers.confirm(process));
+        for callers in self.lock().callers.values_mut() {
+            callers.can_call_out = true;
+        }
     }
 
     pub(super) fn record_address(&self, node: u64, address: &str) {
@@ -90,7 +120,7 @@ impl NodeProcess {
         }
     }
 
-    fn with_callers<T>(&self, node: u64, access: impl FnOnce(&mut Callers) -> T) -> T {
+    pub(super) fn with_callers<T>(&self, node: u64, access: impl FnOnce(&mut Callers) -> T) -> T {
         access(self.lock().callers.entry(node).or_default())
     }
 
@@ -119,7 +149,7 @@ impl<I: Instant> Shared<I> {
             let is_open = caller.lock().reversed_by.get(&to) == Some(&process);
             is_open
                 && self.link(to, from).passage != Passage::Refused
-                && caller.with_callers(origin.identity.node(), |callers| callers.may_answer(process))
+                && caller.counts_answers_of(origin, Lane::Heartbeat)
         })
     }
 }
@@ -137,9 +167,23 @@ impl<R: Rt> MemoryNet<R> {
         }
     }
 
-    /// Makes `from` resolve the name of `to` to an address at which nothing answers.
+    /// Makes `from` resolve the name of `to` to its former address. Only an [abandoned](MemoryNet::abandon) process
+    /// answers there.
     pub fn hide_address(&self, from: u64, to: u64) {
         self.lock().stale.insert((from, to));
+    }
+
+    /// Moves the running process of `node` to this site, so that its name is free for a replacement.
+    pub fn abandon(&self, node: u64) {
+        let (mut shared, host) = (self.lock(), self.host(node));
+        if let Some(process) = shared.processes.remove(&node) {
+            process.site.store(self.site, Ordering::Relaxed);
+            shared.processes.insert(host, process);
+        }
+        if let Some(handler) = shared.nodes.remove(&node) {
+            shared.nodes.insert(host, handler);
+        }
+        shared.abandoned.insert(node, host);
     }
 
     /// Ends [`MemoryNet::hide_address`].
@@ -182,11 +226,15 @@ impl<R: Rt> MemoryNet<R> {
 
     /// The host at the recorded address of `node` if a process listens there, or else the one at the caller's site.
     pub(super) fn route(&self, caller: &NodeProcess, node: u64) -> u64 {
+        let abandoned = self.lock().abandoned.get(&node).copied();
+        if let Some(host) = abandoned.filter(|_| !self.knows_address(caller.host(), node)) {
+            return host;
+        }
         let is_recorded = caller.lock().addresses.contains_key(&node);
         if is_recorded && self.lock().nodes.contains_key(&node) {
             node
         } else {
-            caller.site + node
+            caller.site() + node
         }
     }
 
@@ -197,21 +245,21 @@ impl<R: Rt> MemoryNet<R> {
         let Ok(_turn) = connection.acquire().await else {
             return false;
         };
-        let is_admitted =
-            || called.with_callers(node, |callers| callers.admits(ProcessId::of(Some(process)), lane));
+        let is_admitted = || called.with_callers(node, |callers| callers.admits(caller.as_remote(), lane));
         if is_admitted() {
             return true;
         }
-        let Some(address) = called.lock().addresses.get(&node).cloned() else {
-            return admits_unlisted(called.identity.process(), Some(process), lane);
-        };
-        let found = self.find(called.host(), self.route(called, node)).await;
-        if found.is_some() {
-            for callers in called.lock().callers.values_mut() {
-                callers.can_call_out = true;
+        let is_replaced = |process| called.with_callers(node, |callers| callers.is_replaced(process));
+        if !is_replaced(caller.as_remote()) {
+            let Some(address) = called.lock().addresses.get(&node).cloned() else {
+                return admits_unlisted(called.identity.process(), Some(process), lane);
+            };
+            let found = self.find(called.host(), self.route(called, node)).await;
+            match found.filter(|found| !is_replaced(*found)) {
+                Some(found) => called.confirm(node, found),
+                None => called.with_callers(node, |callers| callers.record_absence(Some(process), &address)),
             }
         }
-        called.with_callers(node, |callers| callers.record(Some(process), &address, found));
         if is_admitted() {
             return true;
         }
@@ -221,7 +269,7 @@ impl<R: Rt> MemoryNet<R> {
     }
 
     /// Asks which process runs on host `to`. The question and the answer are delayed or lost like other messages.
-    async fn find(&self, from: u64, to: u64) -> Option<ProcessId> {
+    async fn find(&self, from: u64, to: u64) -> Option<Remote> {
         let (net, deadline) = (self.clone(), R::now() + IDENTIFY_WITHIN);
         let exchange = R::spawn_on(WIRES, async move {
             net.knows_address(from, to).then_some(())?;
@@ -237,11 +285,11 @@ impl<R: Rt> MemoryNet<R> {
         None
     }
 
-    async fn identify(&self, from: u64, to: u64) -> Option<ProcessId> {
+    async fn identify(&self, from: u64, to: u64) -> Option<Remote> {
         self.lock().connect(from, to)?;
         let process = self.lock().processes.get(&to)?.identity.process();
         // A paused process does not answer.
-        R::spawn_on(to, async move { ProcessId::of(Some(process)) })
+        R::spawn_on(to, async move { Remote::of(Some(process)) })
             .await
             .ok()
     }

@@ -115,9 +115,10 @@ async fn neither_a_copy_nor_a_check_of_one_interrupts_a_members_probe() {
             lane: Lane::Append,
             version: 1,
             is_reverse: false,
+            address: None,
             process: Some(member(2).process()),
         };
-        assert!(!pair.peers.admits(copy_of_server).await);
+        assert!(!pair.peers.admits(&copy_of_server).await);
         pair.echo.go_on.notify_one();
     };
     let (answer, ()) = tokio::join!(probe(&pair.peers, "wait"), copies);
@@ -170,9 +171,10 @@ async fn a_process_that_another_member_has_admitted_is_served_and_its_copy_is_no
         lane: Lane::Request,
         version: 1,
         is_reverse: false,
+        address: None,
         process: Some(original.process()),
     };
-    assert!(witness.admits(call).await);
+    assert!(witness.admits(&call).await);
     // Node 2 finds nobody at the address.
     stop.send_replace(());
     stop.closed().await;
@@ -289,4 +291,15 @@ async fn reverse_connections_are_replaced_if_the_peer_stays_blocked() {
         accepted = Tokio::timeout(LONG, accept) => assert!(accepted.is_ok()),
         () = report => {}
     }
+}
+
+#[tokio::test]
+async fn an_unlisted_caller_is_checked_at_the_address_that_it_states() {
+    let (own, newcomer) = (member(2), member(1).with_incarnation(1));
+    let (server, _server) = serve(own.clone(), &[]).await;
+    let (address, _newcomer) = serve(newcomer.clone(), &[]).await;
+    peers_of(&own, &[(2, &server)]).find_original().await;
+    let copy = member(1).with_incarnation(2);
+    assert_eq!(served(copy, &address, &server).await, (false, true));
+    assert_eq!(served(newcomer, &address, &server).await, (true, true));
 }

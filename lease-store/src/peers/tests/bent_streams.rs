@@ -79,7 +79,10 @@ fn heard(hello: &[u8], called: &PeerIdentity) -> (Result<Caller, HandshakeError>
 fn called(welcome: &[u8], caller: &PeerIdentity, to: u64, lane: Lane) -> (Option<u16>, Vec<u8>) {
     let mut stream = join(welcome, Vec::new());
     let version = call(&mut stream, caller, to, lane).now_or_never();
-    (version.unwrap().ok(), stream.into_inner().1)
+    (
+        version.unwrap().ok().map(|(version, _)| version),
+        stream.into_inner().1,
+    )
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 mod admission;
 mod bent_streams;
+mod dialled;
 mod in_memory;
 mod over_tcp;
 mod silence;

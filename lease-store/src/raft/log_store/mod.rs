@@ -180,7 +180,11 @@ impl LogStore {
         window.committed
     }
 
-    async fn read(&self, range: &impl RangeBounds<u64>, bytes_max: usize) -> io::Result<Vec<Entry>> {
+    pub(super) async fn read(
+        &self,
+        range: &impl RangeBounds<u64>,
+        bytes_max: usize,
+    ) -> io::Result<Vec<Entry>> {
         let (start, end) = bounds(range);
         let found = self.window().read(start, end, bytes_max);
         match (found, &self.backing) {

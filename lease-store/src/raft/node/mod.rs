@@ -21,6 +21,7 @@ use std::sync::{Arc, Mutex, OnceLock, Weak};
 use bytes::Bytes;
 use lease_core::Timestamp;
 use lease_core::limits::ENTRY_BYTES_MAX;
+use openraft::EntryPayload;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::type_config::TypeConfigExt as _;
@@ -288,6 +289,16 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
 
     pub(crate) fn sync_times(&self) -> &Histogram {
         &self.shared.log.syncs
+    }
+
+    /// The bodies of the proposals that are in the log and have not been applied.
+    pub(crate) async fn unapplied_bodies(&self) -> std::io::Result<Vec<Bytes>> {
+        let entries = self.shared.log.read(&(self.applied_next()..), usize::MAX).await?;
+        let bodies = entries.into_iter().filter_map(|entry| match entry.payload {
+            EntryPayload::Normal(proposal) => Some(proposal.body),
+            EntryPayload::Blank | EntryPayload::Membership(_) => None,
+        });
+        Ok(bodies.collect())
     }
 
     /// Runs a blocking probe of the data directory, without occupying the log's writer.

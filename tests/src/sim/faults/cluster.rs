@@ -175,7 +175,7 @@ impl One {
     }
 
     /// Two different nodes, if there are that many.
-    fn pair(&mut self) -> (u64, u64) {
+    pub(super) fn pair(&mut self) -> (u64, u64) {
         let node = self.stage.some_node(&mut self.random);
         let mut others = self.stage.ids();
         others.retain(|other| *other != node);

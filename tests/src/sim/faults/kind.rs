@@ -55,6 +55,8 @@ pub enum Fault {
     Restore,
     /// Copies of some nodes' disks run at other addresses.
     Copies,
+    /// A silent node is started elsewhere on a copy of its disk, and its old process resumes.
+    ReplaceHost,
     /// The ledger loses power.
     CrashLedger,
     /// The ledger's syncs are slow.
@@ -100,6 +102,7 @@ impl Fault {
             | Self::AllDown
             | Self::WrongClock
             | Self::Copies
+            | Self::ReplaceHost
             | Self::CutOneWay
             | Self::CutPair
             | Self::StaleAddress

@@ -13,7 +13,8 @@ use super::One;
 use crate::sim::client::TTL_MS_MAX;
 use crate::sim::copies::Copies;
 use crate::sim::note::wait_until;
-use crate::sim::stage::{NODES, SimStore, Stage, address};
+use crate::sim::replaced::Replaced;
+use crate::sim::stage::{NODES, Phase, SimStore, Stage, address};
 use crate::sim::wire::at_node;
 
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(200);
@@ -44,6 +45,26 @@ impl One {
         let copies = Copies::start(&self.stage, &nodes);
         self.last(500, 4_000).await;
         copies.stop(&self.stage);
+    }
+
+    pub(super) async fn replace_host(&mut self) {
+        let (stage, (stale, node)) = (self.stage.clone(), self.pair());
+        let Some(replaced) = Replaced::by_successor(&stage, node) else {
+            return;
+        };
+        stage.net().hide_address(stale, node);
+        if replaced.wait_until_known(&stage, &stage.ids()).await.is_some() {
+            replaced.resume(&stage);
+            let informed = stage.ids().into_iter().filter(|id| ![stale, node].contains(id));
+            let in_turn = [stale].into_iter().chain(informed);
+            for stopped in in_turn.take_while(|_| stage.phase() == Phase::Safety) {
+                stage.crash(stopped);
+                self.last(500, 3_000).await;
+                stage.start(stopped);
+            }
+        }
+        replaced.stop(&stage);
+        stage.net().reveal_address(stale, node);
     }
 
     pub(super) async fn replace_member(&mut self) {

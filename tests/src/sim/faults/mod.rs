@@ -97,10 +97,15 @@ struct One {
 impl One {
     async fn happen(mut self, fault: Fault) {
         let stage = self.stage.clone();
-        if matches!(fault, Fault::Copies | Fault::WrongClock) && !members::are_complete(&stage) {
+        if matches!(fault, Fault::Copies | Fault::ReplaceHost | Fault::WrongClock)
+            && !members::are_complete(&stage)
+        {
             return;
         }
-        let _operator = if matches!(fault, Fault::ReplaceMember | Fault::LoseMember | Fault::Restore) {
+        let _operator = if matches!(
+            fault,
+            Fault::ReplaceMember | Fault::ReplaceHost | Fault::LoseMember | Fault::Restore
+        ) {
             let Some(operator) = stage.operator().filter(|_| members::are_settled(&stage)) else {
                 return;
             };
@@ -140,6 +145,7 @@ impl One {
             Fault::LoseMember => self.lose_member().await,
             Fault::Restore => self.restore().await,
             Fault::Copies => self.copies().await,
+            Fault::ReplaceHost => self.replace_host().await,
             Fault::CrashLedger => self.crash_ledger().await,
             Fault::SlowLedger => self.slow_ledger().await,
             Fault::CrashPublisher => self.crash_publisher().await,
