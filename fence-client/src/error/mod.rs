@@ -174,11 +174,10 @@ impl AcquireError {
     #[must_use]
     pub fn is_retryable(&self) -> bool {
         match self {
-            Self::Held { .. }
-            | Self::Ended { .. }
-            | Self::AnsweredTooLate { .. }
-            | Self::Unavailable { .. }
-            | Self::Unknown { .. } => true,
+            Self::Held { .. } | Self::Ended { .. } | Self::AnsweredTooLate { .. } => true,
+            Self::Unavailable { source } | Self::Unknown { source } => {
+                !matches!(source, CallError::StoreStopped)
+            }
             Self::Refused { reply } => reply.is_retryable(),
             Self::TtlTooShort { .. } | Self::Invalid { .. } | Self::NoRandomness => false,
         }
@@ -234,7 +233,9 @@ impl ReleaseError {
     #[must_use]
     pub fn is_retryable(&self) -> bool {
         match self {
-            Self::Unavailable { .. } | Self::Unknown { .. } => true,
+            Self::Unavailable { source } | Self::Unknown { source } => {
+                !matches!(source, CallError::StoreStopped)
+            }
             Self::Refused { reply } => reply.is_retryable(),
             Self::Lost { .. } => false,
         }

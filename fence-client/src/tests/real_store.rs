@@ -192,6 +192,33 @@ async fn c03_nothing_outlives_a_release(real: &Real) {
     assert_eq!((kit.sent(LeaseVerb::RenewMany), client.held()), (sent, 0));
 }
 
+#[tokio::test]
+async fn waits_end_when_the_embedded_store_shuts_down() {
+    let real = Real::embedded().await;
+    let (client, _kit) = real.client().await;
+    let hour = Duration::from_secs(3_600);
+    let acquire = || client.lease("job").wait(hour).acquire();
+    let _held = acquire().await.unwrap();
+    let stop = async {
+        while real.store().stats().waiters == 0 {
+            tokio::task::yield_now().await;
+        }
+        real.stop().await;
+        acquire().await
+    };
+    let calls = Box::pin(async { tokio::join!(acquire(), acquire(), stop) });
+    let (at_store, in_client, later) = tokio::time::timeout(Duration::from_secs(30), calls)
+        .await
+        .unwrap();
+    for error in [at_store, in_client, later].map(Result::unwrap_err) {
+        assert!(
+            lease_core::error_chain(&error).ends_with("the embedded store has stopped"),
+            "{error:?}"
+        );
+        assert!(!error.is_retryable(), "{error:?}");
+    }
+}
+
 /// Tests that depend on a short TTL.
 mod timed {
     use super::*;

@@ -20,6 +20,9 @@ pub(crate) struct Embedded {
 impl Transport for Embedded {
     fn call(&self, _: Lane, request: Request) -> Call<'_> {
         Box::pin(async move {
+            if self.store.has_stopped() {
+                return Err(CallError::StoreStopped);
+            }
             let patience = request.patience;
             let sent = self.clock.now();
             let command = request.into_command().ok_or(CallError::Withdrawn)?;

@@ -73,6 +73,9 @@ pub enum CallError {
     /// An unanswered renewal was abandoned, to be repeated at a new leader.
     #[error("the leader changed before the reply arrived")]
     LeaderChanged,
+    /// The embedded store has been shut down or has failed. The request was not sent.
+    #[error("the embedded store has stopped")]
+    StoreStopped,
 }
 
 impl CallError {
@@ -91,7 +94,7 @@ impl CallError {
                 reply.is_retryable() || reply.to_string().ends_with("max number of clients reached")
             }
             Self::Answer { source } => source.is_retryable(),
-            Self::Withdrawn | Self::Garbled { .. } | Self::Stopped => false,
+            Self::Withdrawn | Self::Garbled { .. } | Self::Stopped | Self::StoreStopped => false,
         }
     }
 
@@ -103,7 +106,8 @@ impl CallError {
             | Self::Greeting { .. }
             | Self::NotSent { .. }
             | Self::Withdrawn
-            | Self::WrongCluster { .. } => false,
+            | Self::WrongCluster { .. }
+            | Self::StoreStopped => false,
             Self::NoAnswer { .. }
             | Self::Broken { .. }
             | Self::Garbled { .. }
