@@ -150,6 +150,59 @@ test("a grant whose promise another request shares does not join", async () => {
     assert.deepEqual([await shared, await goldOf(game, reward.player)], ["applied", 500]);
 });
 
+describe("a handler that cannot see the result is no second consumer", { concurrency: true }, () => {
+    const handlers: Record<string, (call: Promise<unknown>) => Promise<unknown>> = {
+        catch: (call) => call.catch(String),
+        finally: (call) => call.finally(String),
+        "finally and catch": (call) => call.finally(String).catch(String),
+    };
+    for (const [name, attach] of Object.entries(handlers)) {
+        test(`${name}: the call commits or rolls back with the work`, async () => {
+            for (const commits of [false, true]) {
+                const players = newPlayers(2);
+                const transaction = ledger.playerTransaction(players[0], async () => {
+                    for (const player of players) {
+                        const call = ledger.grant(quest(player));
+                        void attach(call);
+                        await call;
+                    }
+                    if (!commits) throw new Error("undo");
+                });
+                await (commits ? transaction : assert.rejects(transaction, /undo/));
+                assert.equal(await goldOf(game, ...players), commits ? 1000 : 0);
+            }
+        });
+
+        test(`${name}: a request that takes the result through it is paid`, async () => {
+            const reward = quest();
+            let shared: Promise<unknown> | undefined;
+            const undone = ledger.withoutLease(async () => {
+                const call = ledger.grant(reward);
+                shared = attach(call).then(() => goldOf(game, reward.player));
+                await call;
+                throw new Error("undo");
+            });
+            await assert.rejects(undone, /undo/);
+            assert.deepEqual([await shared, await goldOf(game, reward.player)], [500, 500]);
+        });
+    }
+
+    test("it runs before the work continues, and can make a call that joins", async () => {
+        const player = newId();
+        await ledger.playerTransaction(player, async () => {
+            const seen: string[] = [];
+            const call = ledger.spend(sword(player));
+            call.catch(() => seen.push("catch"));
+            call.finally(() => seen.push("finally")).catch(String);
+            await assert.rejects(call, { name: "InsufficientBalanceError" });
+            assert.deepEqual(seen, ["catch", "finally"]);
+            await ledger.spend(sword(player)).catch(() => ledger.grant(quest(player)));
+            await ledger.spend(sword(player)).finally(() => ledger.grant(quest(player, "quest-2")) as unknown);
+        });
+        assert.equal(await goldOf(game, player), 900);
+    });
+});
+
 describe("a call that has joined, and then gets a second consumer", { concurrency: true }, () => {
     const writes: Record<string, (on: Ledger, player: string) => Promise<unknown>> = {
         grant: (on, player) => on.grant(quest(player, "quest-2")),

@@ -5,10 +5,10 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { AwaitMarker } from "../await-marker.js";
 import type { FenceClient } from "../client.js";
 import { OutcomeUnknownError } from "../errors.js";
+import { CallPromise } from "./call-promise.js";
 import type { Driver, Source } from "./drivers/driver.js";
 import { RolledBackError } from "./errors.js";
 import type { Scope } from "./scope.js";
-import { WatchedPromise } from "./watched-promise.js";
 
 const storage = new AsyncLocalStorage<readonly RunningWork[]>();
 let running = 0;
@@ -87,10 +87,8 @@ export class RunningWork {
             if (!this.#isRunning) await this.transaction().catch(() => undefined);
             return call();
         };
-        const result = new WatchedPromise<T>((resolve) => resolve(start()));
-        result.onAwait = wake;
         this.#onReturn.push(wake);
-        return result;
+        return CallPromise.of(start(), wake);
     }
 
     /** Makes the transaction wait for a call in it. */
