@@ -55,13 +55,14 @@ async function whileFrozen(buyers: string[], during: () => Promise<void>): Promi
 }
 
 /** The orders stay frozen until the bystanders have been served. */
-async function assertServed(db: Database, waiter: Call, bystanders: Call[]): Promise<void> {
+async function assertServed(db: Database, waiter: Call, bystanders: Call[], waitedSeconds = 0): Promise<void> {
     const ledger = new Ledger(client, db);
     const [buyers, others] = [newPlayers(10), newPlayers(bystanders.length)];
     let waiting: Promise<unknown> | undefined;
     await whileFrozen(buyers, async () => {
         waiting = tally(buyers.map((buyer) => waiter(ledger, buyer)));
-        await until(async () => (await game.pool.query(LOCK_WAITS)).rows.length > 0);
+        const waits = `${LOCK_WAITS} AND query_start <= now() - interval '${waitedSeconds} s'`;
+        await until(async () => (await game.pool.query(waits)).rows.length > 0);
         await Promise.all(bystanders.map((call, index) => call(ledger, others[index])));
         assert.deepEqual([await goldOf(game, ...others), await goldOf(game, ...buyers)], [others.length * 500, 0]);
     });
@@ -89,6 +90,11 @@ for (const [name, waiter] of Object.entries(AT_START)) {
         assertServed(poolOf(t, 2), waiter, [grant, waiter, inWork]));
 }
 
+for (const size of [3, 10]) {
+    test(`buyers who have waited for seconds leave a pool of ${size} to others`, (t) =>
+        assertServed(poolOf(t, size), AT_START.playerTransaction, [grant, AT_START.playerTransaction, inWork], 2));
+}
+
 test("a transaction's wait for its player ends after callTimeoutMs", async () => {
     const ledger = new Ledger(client, game.pool, { callTimeoutMs: 2000 });
     const buyers = newPlayers(3);
@@ -113,27 +119,32 @@ test("a busy player's transactions wait for their turns beyond callTimeoutMs", a
     assert.equal(await goldOf(game, player), 40 * 500);
 });
 
-test("a busy player's transaction gets its turn among sessions that wait in the database", async (t) => {
-    const others = new Ledger(null, poolOf(t, 10));
-    const player = newId();
-    let turns = 0;
-    let isServed = false;
-    const stream = async (): Promise<void> => {
-        while (!isServed) {
-            await others.withoutLease(async (tx) => {
-                await tx.lockPlayer(player);
-                turns++;
-                if (!isServed) await tx.query("SELECT pg_sleep(0.2)");
-            });
-        }
-    };
-    const streams = Promise.all([stream(), stream(), stream()]);
-    await until(() => turns >= 2);
-    const ledger = new Ledger(client, game.pool, { callTimeoutMs: 4000 });
-    await AT_START.playerTransaction(ledger, player).finally(() => (isServed = true));
-    await streams;
-    assert.equal(await goldOf(game, player), 500);
-});
+for (const { sessions, callTimeoutMs } of [
+    { sessions: 3, callTimeoutMs: 4000 },
+    { sessions: 20, callTimeoutMs: 15_000 },
+]) {
+    test(`a busy player's transaction gets its turn among ${sessions} sessions that wait in the database`, async (t) => {
+        const others = new Ledger(null, poolOf(t, sessions));
+        const player = newId();
+        let turns = 0;
+        let isServed = false;
+        const stream = async (): Promise<void> => {
+            while (!isServed) {
+                await others.withoutLease(async (tx) => {
+                    await tx.lockPlayer(player);
+                    turns++;
+                    if (!isServed) await tx.query("SELECT pg_sleep(0.2)");
+                });
+            }
+        };
+        const streams = Promise.all(Array.from({ length: sessions }, stream));
+        await until(() => turns >= 2);
+        const ledger = new Ledger(client, game.pool, { callTimeoutMs });
+        await AT_START.playerTransaction(ledger, player).finally(() => (isServed = true));
+        await streams;
+        assert.equal(await goldOf(game, player), 500);
+    });
+}
 
 test("the work runs once, with the session's own lock_timeout", async () => {
     const pool = new pg.Pool({ connectionString: game.url, lock_timeout: 30, allowExitOnIdle: true });

@@ -37,6 +37,7 @@ export class PoolShare {
     readonly #waiting = new Queue<Waiter>();
     /** The last one to pass the queue. None follows while it has its connection, so the queue's first is not starved. */
     #overtaker: Seat | undefined;
+    readonly #lockWaiters = new Set<object>();
     #size = Infinity;
     #calledAt = -Infinity;
     #stopTimeout: (() => void) | undefined;
@@ -59,6 +60,18 @@ export class PoolShare {
     /** Records that a call outside a transaction wants a connection. */
     noteCall(): void {
         this.#calledAt = now();
+    }
+
+    /** Whether `waiter` may keep a connection until it gets a lock. Less than half of the pool is used for that. */
+    beginLockWait(waiter: object): boolean {
+        const limit = Number.isFinite(this.#size) ? Math.ceil(this.#size / 2) - 1 : 1;
+        if (this.#lockWaiters.size >= limit) return false;
+        this.#lockWaiters.add(waiter);
+        return true;
+    }
+
+    endLockWait(waiter: object): void {
+        this.#lockWaiters.delete(waiter);
     }
 
     /** `admitted` is absent if there is no need to wait. Call `leave` in either case. */

@@ -44,7 +44,7 @@ export class Runner<Db> {
         private readonly defaults: Pick<LeaseOptions, "ttlMs" | "waitMs">,
     ) {
         this.#open = new OpenTransactions(driver.connection !== undefined);
-        this.#restarts = new Restarts(schema.timeoutMs);
+        this.#restarts = new Restarts(driver, schema.timeoutMs);
     }
 
     /** Like `withLease`, but the work's result stands even if the lease was lost: the database has decided. */

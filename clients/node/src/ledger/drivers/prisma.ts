@@ -13,7 +13,7 @@ export interface Prisma {
     /** Prisma has no public way to read the rest. A client that lacks them is not taken for a plain one. */
     readonly _engineConfig?: {
         activeProvider?: string;
-        transactionOptions?: { isolationLevel?: string };
+        transactionOptions?: { isolationLevel?: string; timeout?: number };
         adapter?: { externalPool?: PgPool | null; config?: { max?: number } };
     };
     /** The object behind Prisma's own proxy, and that proxy. */
@@ -25,6 +25,7 @@ export interface Prisma {
 
 /** The default of pg, with which the adapter creates its pool. */
 const PG_POOL_SIZE = 10;
+const DEFAULT_TRANSACTION_MS = 5000;
 
 /** Whether it is the object that the constructor returned, without extensions, middleware or a replaced method. */
 function isUnchanged(client: Prisma): boolean {
@@ -69,6 +70,7 @@ export function prisma(client: Prisma): Driver {
         client.$transaction((tx) => work(connectionOf(tx)), { isolationLevel: "ReadCommitted", timeout: timeoutMs });
     return {
         isolation: client._engineConfig?.transactionOptions?.isolationLevel,
+        transactionMsMax: client._engineConfig?.transactionOptions?.timeout ?? DEFAULT_TRANSACTION_MS,
         isPlain: () => isPlain(client),
         source: () => sourceOf(client),
         // Its pools reuse the latest connection first.
