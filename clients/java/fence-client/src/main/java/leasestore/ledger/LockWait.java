@@ -10,12 +10,11 @@ import java.util.function.Consumer;
  * A new transaction's wait for its fences and its player. Only a few transactions of a ledger wait in PostgreSQL. The others try
  * briefly and return their connections between tries, so that blocked players cannot fill the pool.
  *
- * <p>The session's lock_timeout, counted from the first try, is the deadline. Only a full try can fail the call, because a brief
- * one never reaches the front of a busy player's queue. So a call that is near its deadline makes that try without a permit.
+ * <p>The session's lock_timeout, counted from the first try, is the deadline. A brief try never reaches the front of a busy
+ * player's queue, so a call that is near its deadline makes a full one. Without a lock_timeout, only a few calls at a time do
+ * that, because the waiters of a minute and a half would fill the pool.
  */
 final class LockWait {
-    /** The default of the SQL functions. */
-    private static final Duration DEFAULT_TIMEOUT = Duration.ofSeconds(90);
     private static final Duration MIN_FULL_WAIT = Duration.ofSeconds(5);
     private static final Duration BRIEF_WAIT = Duration.ofMillis(10);
     private static final long MAX_PAUSE_MS = 1_000;
@@ -33,7 +32,10 @@ final class LockWait {
     /** The permits for a ledger's longer tries. */
     static final class Permits {
         private final Semaphore full = new Semaphore(1);
+        private final Semaphore last = new Semaphore(2);
         private final Semaphore takeovers = new Semaphore(3);
+        /** The default of the SQL functions. Tests shorten it. */
+        volatile Duration defaultTimeout = Duration.ofSeconds(90);
     }
 
     /** The transaction must be rolled back, and begun again after {@link #pause}. */
@@ -47,6 +49,7 @@ final class LockWait {
     private Long startedAt;
     /** Null until the second try, so that a call that is not blocked needs no query for it. */
     private Duration timeout;
+    private boolean hasSessionTimeout;
     private long pauseMs = Lanes.RETRY_PAUSE_MS;
     private boolean triedTakeover;
 
@@ -60,10 +63,15 @@ final class LockWait {
         if (startedAt == null) {
             startedAt = System.nanoTime();
         } else if (timeout == null) {
-            timeout = tx.sessionLockTimeout().orElse(DEFAULT_TIMEOUT);
+            var ofSession = tx.sessionLockTimeout();
+            hasSessionTimeout = ofSession.isPresent();
+            timeout = ofSession.orElse(permits.defaultTimeout);
         }
-        if (timeout != null && timeLeft().compareTo(MIN_FULL_WAIT) <= 0) {
+        boolean isNearDeadline = timeout != null && timeLeft().compareTo(MIN_FULL_WAIT) <= 0;
+        if (isNearDeadline && hasSessionTimeout) {
             tryOnce(tx, Limit.FULL);
+        } else if (isNearDeadline && permits.last.tryAcquire()) {
+            tryAndRelease(tx, Limit.FULL, permits.last);
         } else if (permits.full.tryAcquire()) {
             tryAndRelease(tx, Limit.FULL, permits.full);
         } else if (!triedTakeover && permits.takeovers.tryAcquire()) {
@@ -105,11 +113,12 @@ final class LockWait {
     }
 
     private void tryOnce(LedgerTransaction tx, Limit limit) {
+        boolean isLast = limit == Limit.FULL || timeout != null && timeLeft().isNegative();
         try {
             tx.lockWithin(limit, limit == Limit.FULL ? fullWait() : BRIEF_WAIT, locks);
         } catch (LedgerException error) {
             boolean wasBlocked = error instanceof TakeoverFailedException || "55P03".equals(error.sqlState());
-            throw wasBlocked && limit != Limit.FULL ? new TryAgain() : error;
+            throw wasBlocked && !isLast ? new TryAgain() : error;
         }
     }
 }

@@ -8,6 +8,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import com.zaxxer.hikari.HikariDataSource;
 import java.sql.Connection;
 import java.sql.SQLException;
+import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
@@ -88,6 +89,27 @@ class LockWaitsTest extends WalletFixture {
     }
 
     @Test
+    void waitersLeaveThePoolToOthersUntilTheDefaultDeadline() throws SQLException {
+        try (var waiters = new BehindAWaiter("0"); Connection frozen = pool.getConnection()) {
+            waiters.tested.database().lockWaits.defaultTimeout = Duration.ofSeconds(2);
+            frozen.setAutoCommit(false);
+            LongStream.range(player, player + 20).forEach(ledger.join(frozen)::lockPlayer);
+            String pid = Jdbc.text(frozen, "SELECT pg_backend_pid()");
+            var calls = startEach(20, waiters::grant);
+            var mostWaiting = new AtomicInteger();
+            await(() -> {
+                String waiting = value("SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' "
+                    + "AND query_start < now() - interval '1 second' AND ?::int = ANY (pg_blocking_pids(pid))", pid);
+                mostWaiting.accumulateAndGet(Integer.parseInt(waiting), Math::max);
+                return calls.stream().allMatch(CompletableFuture::isDone);
+            });
+            assertEquals(2, mostWaiting.get(), "calls that kept their connections");
+            calls.forEach(call -> assertTrue(assertFails(LedgerException.class, call).isRetryable()));
+        }
+        assertEquals(500, totalGold());
+    }
+
+    @Test
     void aLateWaitInPostgresGetsWhatIsLeftOfALongLockTimeout() throws SQLException {
         // A sequence shows the setting to other sessions while the statement waits.
         sql("""
@@ -117,11 +139,13 @@ class LockWaitsTest extends WalletFixture {
     }
 
     /** One of the two writers always has the player, and the other is next in the queue. */
-    @Test
-    void aBusyPlayerGetsATurnBeforeTheLockTimeout() throws SQLException {
+    @ParameterizedTest
+    @ValueSource(strings = {"5s", "0"})
+    void aBusyPlayerGetsATurnBeforeTheLockTimeout(String lockTimeout) throws SQLException {
         var done = new AtomicBoolean();
         var turns = new AtomicInteger();
-        try (var waiters = new BehindAWaiter("5s")) {
+        try (var waiters = new BehindAWaiter(lockTimeout)) {
+            waiters.tested.database().lockWaits.defaultTimeout = Duration.ofSeconds(5);
             var writers = startEach(2, id -> {
                 while (!done.get()) {
                     ledger.withoutLease(tx -> {
