@@ -66,6 +66,7 @@ impl Callers {
             || self.is_confirmed(process.id)
             || (self.moved == Some(process.id) && lane != Lane::Request)
             || (self.confirmed.is_none()
+                && self.displaced.is_none()
                 && self.self_confirmed == Some(process.id)
                 && (lane != Lane::Request || !self.can_call_out))
     }
@@ -108,6 +109,22 @@ impl Callers {
             self.moved = Some(Remote::of(caller).id);
         } else if caller.is_some_and(|process| process.has_found_itself) {
             self.self_confirmed = Some(Remote::of(caller).id);
+        }
+    }
+
+    /// Records that this node found another process than the `caller` at the member's `address`.
+    ///
+    /// A node that is still starting (`own`) may have missed a replacement, and have a stale DNS answer. So it believes
+    /// the incarnation of a caller that has served under that address. That admits nobody, but can rule out the other
+    /// process. A serving node does not, because copies that form a cluster of their own must not disturb it.
+    pub(super) fn record_rival(&mut self, own: Process, caller: Process, address: &str) {
+        let is_starting = own.start.is_some_and(|start| !start.is_registered);
+        let has_address = caller.has_found_itself && caller.address_sum == address_sum(address);
+        if let Some(start) = caller
+            .start
+            .filter(|start| start.is_registered && has_address && is_starting)
+        {
+            self.record_incarnation(start.incarnation);
         }
     }
 

@@ -39,14 +39,17 @@ impl TcpPeers {
         let verdict = self.with_peer(caller.from, |peer| {
             if found.is_none() {
                 peer.callers.record_absence(caller.process, &recorded.address);
+            } else if let Some(rival) = caller.process.filter(|_| !peer.callers.may_answer(process, caller.lane)) {
+                peer.callers.record_rival(self.shared.identity.process(), rival, &recorded.address);
             }
             let is_admitted = peer.callers.admits(process, caller.lane);
             if !is_admitted && peer.refused.replace(process.id) != Some(process.id) {
                 tracing::warn!(
                     peer = caller.from,
                     address = recorded.address,
-                    "refusing a caller that does not answer at the member's address; stop it if it runs on a copy of \
-                     the data directory, run lease-store cluster update if the member has moved, or check the firewall"
+                    "refusing a caller that does not answer at the member's address; check this node's DNS and \
+                     the firewall, run lease-store cluster update if the member has moved, or stop the caller if it \
+                     is a stray copy"
                 );
             }
             is_admitted

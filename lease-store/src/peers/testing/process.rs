@@ -256,7 +256,12 @@ impl<R: Rt> MemoryNet<R> {
             };
             let found = self.find(called.host(), self.route(called, node)).await;
             match found.filter(|found| !is_replaced(*found)) {
-                Some(found) => called.confirm(node, found),
+                Some(found) if found.id == caller.as_remote().id => called.confirm(node, found),
+                Some(found) => {
+                    called.confirm(node, found);
+                    let own = called.identity.process();
+                    called.with_callers(node, |callers| callers.record_rival(own, process, &address));
+                }
                 None => called.with_callers(node, |callers| callers.record_absence(Some(process), &address)),
             }
         }

@@ -303,3 +303,29 @@ async fn an_unlisted_caller_is_checked_at_the_address_that_it_states() {
     assert_eq!(served(copy, &address, &server).await, (false, true));
     assert_eq!(served(newcomer, &address, &server).await, (true, true));
 }
+
+/// Node 2 has a stale address, at which the former process answers.
+#[tokio::test]
+async fn a_successors_call_rules_out_the_former_process_only_on_a_starting_node() {
+    let [former, successor] = [1, 2].map(|incarnation| member(1).with_incarnation(incarnation));
+    let (recorded, _former) = serve(former.clone(), &[]).await;
+    for process in [&former, &successor] {
+        process.set_registered();
+        process.set_found_at(&recorded);
+    }
+    for is_serving in [false, true] {
+        let own = member(2).with_incarnation(1);
+        if is_serving {
+            own.set_registered();
+        }
+        let (server, _server) = serve(own, &[(1, &recorded)]).await;
+        assert_eq!(
+            served(successor.clone(), &recorded, &server).await,
+            (false, false)
+        );
+        assert_eq!(
+            served(former.clone(), &recorded, &server).await,
+            (is_serving, is_serving)
+        );
+    }
+}
