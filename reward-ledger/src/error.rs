@@ -447,6 +447,19 @@ pub enum OpenError {
         /// Format that this version reads and writes.
         known: u32,
     },
+    /// The ledger was not closed, and its journal is corrupt, missing or from another time than the database. Put the right
+    /// files back, or recover as for [`OpenError::Corrupt`]. To accept the loss instead, create an empty file named
+    /// `accept-loss` in the directory. The lost claims can then be paid again.
+    #[error(
+        "the ledger in {} may have lost acknowledged work: {problem}; put the right files back, or import the newest export",
+        dir.display()
+    )]
+    Journal {
+        /// The ledger's directory.
+        dir: PathBuf,
+        /// What is wrong with the journal.
+        problem: String,
+    },
 }
 
 impl OpenError {

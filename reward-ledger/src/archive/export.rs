@@ -44,7 +44,7 @@ impl Exporter {
         }
     }
 
-    /// Returns the next newline-terminated lines, or `None` after the last. A page may be empty. The first call waits
+    /// Returns the next newline-terminated lines, or `None` after the last. A page may be empty. The first call may wait
     /// for any other export in this process to end.
     ///
     /// # Errors

@@ -67,7 +67,13 @@ pub(crate) async fn audit(
         upto: inspection.upto,
         unchecked: VecDeque::new(),
         is_last_page: false,
+        pages_read: 0,
     });
+    let mut balances = Balances {
+        pages: inspection.balances,
+        pages_read: 0,
+        is_complete: false,
+    };
     // Both tables are ordered by player, so each player's sums are compared without keeping any other's.
     loop {
         let next = [claims.peek().await?, ledger.peek().await?];
@@ -79,41 +85,54 @@ pub(crate) async fn audit(
         if let Some(player) = player {
             checker.player(player, granted, held);
         }
+        // The balances keep pace with the ledger table, so that the store still has their claims in its cache.
+        balances
+            .check(ledger.pages_read, |violation| checker.violated(violation))
+            .await?;
     }
     for mut walk in others {
         walk.check(None, &mut checker).await?;
     }
-    let wallet_checked = match inspection.balances {
-        Some(pages) => check_balances(pages, |violation| checker.violated(violation)).await?,
-        None => false,
-    };
+    balances
+        .check(u64::MAX, |violation| checker.violated(violation))
+        .await?;
     let mut report = checker.finish();
-    report.wallet_checked = wallet_checked;
+    report.wallet_checked = balances.is_complete;
     report.warnings.extend(inspection.warning);
     Ok(report)
 }
 
-/// Returns whether all balances were compared. A corrupt row ends the comparison.
-async fn check_balances(
-    mut pages: Box<dyn TablePages<WalletDifference> + '_>,
-    mut found: impl FnMut(Violation),
-) -> Result<bool, StoreError> {
-    loop {
-        let (differences, is_last) = match pages.next().await {
-            Err(StoreError::Unavailable { failure, .. }) if failure.is_of_one_request() => {
-                let problem = format!("Balances: {}", lease_core::error_chain(&*failure));
-                found(Violation::UnreadableRow { problem });
-                return Ok(false);
-            }
-            page => page?,
-        };
-        differences
-            .into_iter()
-            .map(Violation::WalletDiffers)
-            .for_each(&mut found);
-        if is_last {
-            return Ok(true);
+/// The comparison of the balances with their entries.
+struct Balances<'a> {
+    /// `None` once it has ended, and in a ledger without balances.
+    pages: Option<Box<dyn TablePages<WalletDifference> + 'a>>,
+    pages_read: u64,
+    is_complete: bool,
+}
+
+impl Balances<'_> {
+    /// Continues until it has read `pages_max` pages in all. A corrupt row ends the comparison.
+    async fn check(&mut self, pages_max: u64, mut found: impl FnMut(Violation)) -> Result<(), StoreError> {
+        while self.pages_read < pages_max
+            && let Some(mut pages) = self.pages.take()
+        {
+            let (differences, is_last) = match pages.next().await {
+                Err(StoreError::Unavailable { failure, .. }) if failure.is_of_one_request() => {
+                    let problem = format!("Balances: {}", lease_core::error_chain(&*failure));
+                    found(Violation::UnreadableRow { problem });
+                    break;
+                }
+                page => page?,
+            };
+            differences
+                .into_iter()
+                .map(Violation::WalletDiffers)
+                .for_each(&mut found);
+            self.pages_read += 1;
+            self.is_complete = is_last;
+            self.pages = (!is_last).then_some(pages);
         }
+        Ok(())
     }
 }
 
@@ -123,6 +142,7 @@ struct Walk<'a> {
     upto: ClaimId,
     unchecked: VecDeque<Entry>,
     is_last_page: bool,
+    pages_read: u64,
 }
 
 impl Walk<'_> {
@@ -130,6 +150,7 @@ impl Walk<'_> {
         while self.unchecked.is_empty() && !self.is_last_page {
             let (entries, is_last) = self.pages.next().await?;
             (self.unchecked, self.is_last_page) = (entries.into(), is_last);
+            self.pages_read += 1;
         }
         Ok(self.unchecked.front())
     }

@@ -58,7 +58,7 @@ impl Ledger {
     /// # Cancel safety
     /// A dropped call may or may not have changed the setting.
     pub async fn keep_balances(&self) -> Result<(), SettingError> {
-        self.store.rewards().keep_balances().await.map_err(setting_error)
+        self.store.keep_balances().await.map_err(setting_error)
     }
 
     pub(crate) async fn apply_reward(
@@ -73,7 +73,7 @@ impl Ledger {
             for claim in &mut claims {
                 claim.authority = authority.clone();
             }
-            Ok(self.store.rewards().apply_reward(BatchRequest {
+            Ok(self.store.apply_reward(BatchRequest {
                 claims,
                 at,
                 forget_before,

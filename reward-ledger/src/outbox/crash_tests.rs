@@ -154,7 +154,7 @@ async fn open(dir: &Path, url: Option<&str>, crash: &Arc<CrashPoint>) -> Ledger 
                 Stage::Applying => before_mark(&crash),
                 Stage::Syncing => crash.pass("before-commit"),
                 Stage::Answering => crash.pass("after-mark"),
-                Stage::Idle | Stage::Flushing | Stage::Closing => {}
+                Stage::Idle | Stage::Flushing | Stage::Closing | Stage::Checkpointing => {}
             }
             Ok(())
         });

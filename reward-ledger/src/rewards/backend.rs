@@ -32,7 +32,7 @@ impl Backend for Ledger {
         Box::pin(async move {
             let player = self.player_id_type().await?.admit(player)?;
             let void = Void::new(player, &event, self.now(), reason);
-            self.store().rewards().refund_event(void).await?
+            self.store().refund_event(void).await?
         })
     }
 
@@ -42,13 +42,13 @@ impl Backend for Ledger {
             recorded_at: self.now(),
             reason,
         };
-        Box::pin(async move { self.store().rewards().refund_source(void).await? })
+        Box::pin(async move { self.store().refund_source(void).await? })
     }
 
     fn reward(&self, player: PlayerId, event: RewardEventId) -> Call<'_, Option<RewardRecord>> {
         Box::pin(async move {
             let player = self.resolve(player).await?;
-            self.store().rewards().reward(player, event.of(player)).await?
+            self.store().reward(player, event.of(player)).await?
         })
     }
 }

@@ -287,7 +287,7 @@ impl Rewards {
     pub async fn balance(&self, player: impl Display, item: impl AsRef<str>) -> Result<i64, RewardError> {
         let player = PlayerId::parse_untyped(&player.to_string())?;
         let (player, item) = (self.ledger.resolve(player).await?, Item::new(item)?);
-        self.ledger.store().rewards().balance(player, item).await?
+        self.ledger.store().balance(player, item).await?
     }
 }
 

@@ -42,7 +42,8 @@ const CONFIG: Configuration<LittleEndian, Varint, Limit<RECORD_BYTES_MAX>> =
     bincode::config::standard().with_limit::<RECORD_BYTES_MAX>();
 
 pub(crate) fn encode<R: Record>(record: &R) -> Result<Vec<u8>, CodecError> {
-    let mut bytes = vec![R::VERSION];
+    let mut bytes = Vec::with_capacity(64);
+    bytes.push(R::VERSION);
     bincode::serde::encode_into_std_write(record, &mut bytes, CONFIG).map_err(CodecError::Encode)?;
     Ok(bytes)
 }

@@ -3,8 +3,8 @@
 //!
 //! | first byte | row | rest of the key |
 //! |---|---|---|
-//! | `m` | head, import, settings; on sled also format, conversion, grant count | name |
-//! | `g` | on sled, a packed grant | claim id |
+//! | `m` | head, import, settings; on sled also format, conversion, grant count, checkpoint | name |
+//! | `g` | on sled, a packed grant or a page of them | claim id; or 0xff, page, part (1 byte) |
 //! | `f` | fence | resource |
 //! | `c` | claim | player, event |
 //! | `l` | ledger | player, claim id |

@@ -21,7 +21,6 @@ pub(crate) mod payment_records;
 mod postgres;
 pub(crate) mod records;
 mod requests;
-mod rewards;
 mod rules;
 pub(crate) mod schema;
 #[cfg(any(feature = "postgres", feature = "sqlx"))]
@@ -73,13 +72,18 @@ use crate::core::{
 };
 use crate::error::{Cause, StorageFailure, StoreError};
 use crate::event_id::RewardEventId;
+use crate::reward_error::RewardError;
 use crate::types::{
-    AttemptId, Claim, ClaimId, FenceState, InvalidField, OrderId, PaymentAttempt, PaymentStart, PlayerId,
-    PlayerIdType, Receipt, Settings, Settled, SourceVoid, UnixMillis, Void,
+    AttemptId, Claim, ClaimId, FenceState, InvalidField, Item, OrderId, PaymentAttempt, PaymentStart,
+    PlayerId, PlayerIdType, Receipt, RewardRecord, RewardResult, Settings, Settled, SourceVoid, UnixMillis,
+    Void, VoidResult,
 };
 
 /// The answer of a store, later.
 pub(crate) type StoreFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, StoreError>> + Send + 'a>>;
+
+/// A call's result, or its refusal, which has stored nothing.
+pub(crate) type Decided<T> = Result<T, RewardError>;
 
 /// A storage backend: [`MemoryStore`], [`SledStore`] or [`PostgresStore`]. Clones of a ledger share it.
 ///
@@ -143,9 +147,30 @@ pub trait Store: Sealed + fmt::Debug + Send + Sync + 'static {
     /// Returns the next page of matching claims, with at most `rows_max` rows.
     fn find(&self, query: Query, after: Option<Cursor>, rows_max: usize) -> StoreFuture<'_, Records>;
 
-    /// Returns the calls behind [`Rewards`](crate::Rewards).
+    // The calls of `Rewards`, with the rules of `ledger_grant` and its related SQL functions.
+
+    /// Applies the entries of one grant or spend.
     #[doc(hidden)]
-    fn rewards(&self) -> &dyn rewards::RewardStore;
+    fn apply_reward(&self, request: BatchRequest) -> StoreFuture<'_, Decided<RewardResult>>;
+
+    #[doc(hidden)]
+    fn refund_event(&self, void: Void) -> StoreFuture<'_, Decided<VoidResult>>;
+
+    #[doc(hidden)]
+    fn refund_source(&self, void: SourceVoid) -> StoreFuture<'_, Decided<VoidResult>>;
+
+    #[doc(hidden)]
+    fn reward(
+        &self,
+        player: PlayerId,
+        event: RewardEventId,
+    ) -> StoreFuture<'_, Decided<Option<RewardRecord>>>;
+
+    #[doc(hidden)]
+    fn balance(&self, player: PlayerId, item: Item) -> StoreFuture<'_, Decided<i64>>;
+
+    #[doc(hidden)]
+    fn keep_balances(&self) -> StoreFuture<'_, ()>;
 
     // Fences.
 

@@ -320,7 +320,6 @@ impl AttemptRow {
     }
 
     /// The row of the attempt that was granted `receipt`.
-    #[cfg(feature = "sled")]
     pub(crate) fn of_grant(receipt: &Receipt) -> Self {
         Self::new(
             &receipt.claim().body(),

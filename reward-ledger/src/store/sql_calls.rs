@@ -13,7 +13,7 @@ use serde::{Deserialize, Deserializer};
 use serde_json::json;
 use tokio::sync::Semaphore;
 
-use super::rewards::Decided;
+use super::Decided;
 use crate::clock::monotonic_now;
 use crate::core::ConflictSubject;
 use crate::error::{Cause, Certainty, StorageFailure, StoreError};

@@ -3,14 +3,14 @@
 //! A player's balances are read together with the ledger's last id. Entries never change, so those up to that id can be added
 //! up in later steps.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use super::row_store::RowStore;
 use super::rows::Rows;
-use super::transaction::Transaction;
+use super::transaction::{Transaction, claim_of};
 use crate::error::StorageFailure;
 use crate::limits::PAGE_ROWS_MAX;
-use crate::store::schema::{Key, PlayerKey, Range, Row, Tables as _};
+use crate::store::schema::{Key, PlayerKey, Range, Row};
 use crate::store::{StoreFuture, TablePages};
 use crate::types::{ClaimId, WalletDifference};
 
@@ -55,79 +55,107 @@ fn step(
     transaction: &Transaction<'_>,
     mut current: Option<Account>,
 ) -> Result<(Vec<WalletDifference>, Option<Account>), StorageFailure> {
-    if current.is_none() {
-        current = Account::first_from(transaction, PlayerKey::MIN)?;
+    let (rows, upto) = (transaction.rows(), transaction.last_number());
+    let after = current.as_ref().map(|it| Key::Ledger(it.key, it.after));
+    let mut entries = Reader::new(rows, Range::Ledger(None), after);
+    let after = current
+        .as_ref()
+        .map(|it| Key::Balance(it.key, String::new(), String::new()));
+    let mut balances = Reader::new(rows, Range::Balances(None), after);
+    if let Some(account) = &current {
+        while balances.next_of(account.key)?.is_some() {}
     }
-    let (mut differences, mut rows_read) = (Vec::new(), 0);
-    while rows_read < PAGE_ROWS_MAX
-        && let Some(account) = &mut current
-    {
-        let added = account.add_page(transaction.rows())?;
-        rows_read += added.max(1);
-        if added < PAGE_ROWS_MAX {
-            differences.extend(account.differences());
-            let next = account.key.checked_add(1);
-            current = next.map_or(Ok(None), |next| Account::first_from(transaction, next))?;
+
+    let mut differences = Vec::new();
+    for _ in 0..PAGE_ROWS_MAX {
+        if let Some(account) = &mut current
+            && let Some(entry) = entries.next_of(account.key)?
+        {
+            account.add(rows, &entry)?;
+            continue;
+        }
+        differences.extend(current.iter().flat_map(Account::differences));
+        let Some(key) = entries.player()?.into_iter().chain(balances.player()?).min() else {
+            return Ok((differences, None));
+        };
+        let account = current.insert(Account::read(key, &mut balances, upto)?);
+        if let Some(entry) = entries.next_of(key)? {
+            account.add(rows, &entry)?;
         }
     }
     Ok((differences, current))
 }
 
-impl Account {
-    /// The first key, from `lowest` on, that has an entry or a balance.
-    fn first_from(transaction: &Transaction<'_>, lowest: PlayerKey) -> Result<Option<Self>, StorageFailure> {
-        let (rows, after) = (transaction.rows(), ClaimId::new(0));
-        let mut keys = Vec::new();
-        for (range, start) in [
-            (Range::Ledger(None), Key::Ledger(lowest, after)),
-            (
-                Range::Balances(None),
-                Key::Balance(lowest, String::new(), String::new()),
-            ),
-        ] {
-            match rows.scan(&range, Some(&start), 1)?.pop() {
-                Some(Row::Ledger(key, ..) | Row::Balance(key, ..)) => keys.push(key),
-                Some(other) => return Err(other.unreadable()),
-                None => {}
-            }
+/// Reads a table that is ordered by player.
+struct Reader<'a> {
+    rows: &'a dyn Rows,
+    range: Range,
+    after: Option<Key>,
+    page: VecDeque<Row>,
+}
+
+impl<'a> Reader<'a> {
+    const fn new(rows: &'a dyn Rows, range: Range, after: Option<Key>) -> Self {
+        Self {
+            rows,
+            range,
+            after,
+            page: VecDeque::new(),
         }
-        let Some(key) = keys.into_iter().min() else {
-            return Ok(None);
-        };
+    }
+
+    /// The player of the next row.
+    fn player(&mut self) -> Result<Option<PlayerKey>, StorageFailure> {
+        if self.page.is_empty() {
+            self.page = self
+                .rows
+                .scan(&self.range, self.after.as_ref(), PAGE_ROWS_MAX)?
+                .into();
+            self.after = self.page.back().map(Row::key).or(self.after.take());
+        }
+        match self.page.front() {
+            Some(Row::Ledger(key, ..) | Row::Balance(key, ..)) => Ok(Some(*key)),
+            Some(other) => Err(other.unreadable()),
+            None => Ok(None),
+        }
+    }
+
+    /// Takes the next row, if it is this player's.
+    fn next_of(&mut self, key: PlayerKey) -> Result<Option<Row>, StorageFailure> {
+        let is_next = self.player()? == Some(key);
+        Ok(is_next.then(|| self.page.pop_front()).flatten())
+    }
+}
+
+impl Account {
+    fn read(key: PlayerKey, balances: &mut Reader<'_>, upto: ClaimId) -> Result<Self, StorageFailure> {
         let mut sums = BTreeMap::new();
-        for row in rows.scan(&Range::Balances(Some(key)), None, usize::MAX)? {
-            let Row::Balance(_, player, item, balance) = row else {
-                return Err(row.unreadable());
-            };
+        while let Some(Row::Balance(_, player, item, balance)) = balances.next_of(key)? {
             sums.insert((player, item), (balance.amount, 0));
         }
-        let upto = transaction.last_number();
-        Ok(Some(Self {
+        let after = ClaimId::new(0);
+        Ok(Self {
             key,
             after,
             upto,
             sums,
-        }))
+        })
     }
 
-    /// Adds the next entries, and returns their number.
-    fn add_page(&mut self, rows: &dyn Rows) -> Result<usize, StorageFailure> {
-        let after = Key::Ledger(self.key, self.after);
-        let mut page = rows.scan(&Range::Ledger(Some(self.key)), Some(&after), PAGE_ROWS_MAX)?;
-        page.retain(|row| row.key().last_id() <= Some(self.upto));
-        for row in &page {
-            let Row::Ledger(_, id, line) = row else {
-                return Err(row.unreadable());
-            };
-            self.after = *id;
-            // The audit of the ledger table reports a missing claim.
-            if let Some(claim) = rows.claim(self.key, line.event.clone())? {
-                let name = (claim.player().canonical().to_string(), claim.item().to_string());
-                let (_, sum) = self.sums.entry(name).or_default();
-                *sum += i128::from(line.amount.signum() * claim.signed_amount());
-            }
+    fn add(&mut self, rows: &dyn Rows, entry: &Row) -> Result<(), StorageFailure> {
+        let Row::Ledger(_, id, line) = entry else {
+            return Err(entry.unreadable());
+        };
+        self.after = *id;
+        // The audit of the ledger table reports a missing claim.
+        if *id <= self.upto
+            && let Some(claim) = claim_of(rows, *id, self.key, &line.event)?
+        {
+            let name = (claim.player().canonical().to_string(), claim.item().to_string());
+            let (_, sum) = self.sums.entry(name).or_default();
+            *sum += i128::from(line.amount.signum() * claim.signed_amount());
         }
-        Ok(page.len())
+        Ok(())
     }
 
     fn differences(&self) -> impl Iterator<Item = WalletDifference> {

@@ -2,8 +2,8 @@
 
 use super::rows::Rows;
 use super::transaction::{
-    has_answer, join_delivery, listed_payment, read_fence_state, read_payments, read_redeemer, read_reversal,
-    read_void_against,
+    claim_of, has_answer, join_delivery, listed_payment, read_fence_state, read_payments, read_redeemer,
+    read_reversal, read_void_against,
 };
 use crate::error::StorageFailure;
 use crate::event_id::RewardEventId;
@@ -65,12 +65,17 @@ fn claim(rows: &dyn Rows, player: PlayerKey, event: String, receipt: Receipt) ->
         own if own.as_str() == event => own.clone(),
         _ => RewardEventId::stored(&event).map_err(|source| Key::Claim(player, event).corrupt(source))?,
     };
-    let ledger = rows.ledger(receipt.player().key(), receipt.claim_id())?;
-    let outbox = match rows.has_derived_outbox(&receipt)? {
-        true => Some((receipt.player().key(), receipt.event().as_str().to_owned())),
-        false => rows
-            .outbox(receipt.claim_id())?
-            .map(|row| (row.player, row.event)),
+    let (key, id) = (receipt.player().key(), receipt.claim_id());
+    let (ledger, outbox) = if rows.packed(id)?.is_some_and(|packed| packed.receipt == receipt) {
+        (
+            Some(LedgerRow::of(&receipt)),
+            Some((key, receipt.event().as_str().to_owned())),
+        )
+    } else {
+        (
+            rows.ledger(key, id)?,
+            rows.outbox(id)?.map(|row| (row.player, row.event)),
+        )
     };
     let fence = receipt
         .fence()
@@ -113,7 +118,7 @@ fn ledger(rows: &dyn Rows, player: PlayerKey, claim_id: ClaimId, row: LedgerRow)
 
 fn outbox(rows: &dyn Rows, id: ClaimId, row: OutboxRow) -> Joined {
     let about = row.claim_id(id);
-    let claim = rows.claim(row.player, row.event.clone())?;
+    let claim = claim_of(rows, id, row.player, &row.event)?;
     let delivery = match (claim.filter(|claim| claim.claim_id() == about), row.subject) {
         (None, _) => None,
         (Some(claim), SubjectRow::Grant) => Some(Delivery::new(id, claim, None, row.progress())),

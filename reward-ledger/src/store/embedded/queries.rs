@@ -1,10 +1,10 @@
 //! Claims and outbox rows, found by what people know of them; a bounded page at a time, going on from a key.
 
 use super::rows::Rows;
-use super::transaction::{join_delivery, join_record, listed_outbox_row, listed_payment};
+use super::transaction::{claim_of, join_delivery, join_record, listed_outbox_row, listed_payment};
 use crate::error::StorageFailure;
 use crate::store::outbox_records::SubjectRow;
-use crate::store::schema::{Index, Key, Range, Row, Tables as _};
+use crate::store::schema::{Index, Key, Range, Row};
 use crate::store::{ClaimRecord, Cursor, Deliveries, OutboxQuery, PaymentQuery, Payments, Query, Records};
 use crate::types::{AttemptId, ClaimId};
 
@@ -82,8 +82,8 @@ fn record(rows: &dyn Rows, row: &Row) -> Result<ClaimRecord, StorageFailure> {
         return Err(row.unreadable());
     }
     let key = row.key();
-    let (_, outbox) = listed_outbox_row(rows, &key)?;
-    let receipt = rows.claim(outbox.player, outbox.event)?;
+    let (id, outbox) = listed_outbox_row(rows, &key)?;
+    let receipt = claim_of(rows, id, outbox.player, &outbox.event)?;
     join_record(rows, receipt.ok_or_else(|| key.corrupt("its claim is missing"))?)
 }
 

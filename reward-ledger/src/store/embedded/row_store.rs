@@ -18,10 +18,9 @@ use crate::core::{
 };
 use crate::error::StorageFailure;
 use crate::event_id::RewardEventId;
-use crate::store::rewards::{Decided, RewardStore};
 use crate::store::{
-    AmendRequest, Amended, Archived, BatchRequest, ClaimRecord, ClaimRequest, Cursor, Deliveries, Entry,
-    Health, ImportStart, Inspection, LeaseRequest, LeasedRows, OutboxQuery, PaymentQuery, Payments,
+    AmendRequest, Amended, Archived, BatchRequest, ClaimRecord, ClaimRequest, Cursor, Decided, Deliveries,
+    Entry, Health, ImportStart, Inspection, LeaseRequest, LeasedRows, OutboxQuery, PaymentQuery, Payments,
     PruneRequest, Pruned, Query, Records, ResetRequest, Restored, ReversalRequest, Sealed, SettleRequest,
     Snapshot, Standing, Store, StoreFuture, Table, TablePages, split_failure,
 };
@@ -54,16 +53,17 @@ pub(crate) trait RowStore: Sealed + fmt::Debug + Send + Sync + 'static {
     /// The ledger as it is now, to be read at leisure.
     fn snapshot(&self) -> StoreFuture<'_, Box<dyn Snapshot>>;
 
+    /// Reads the files that no request reads, and fails if they are corrupt.
+    fn verify_files(&self) -> StoreFuture<'_, ()> {
+        Box::pin(async { Ok(()) })
+    }
+
     fn watch_health(&self) -> watch::Receiver<Health>;
 
     fn close(&self) -> StoreFuture<'_, ()>;
 }
 
 impl<S: RowStore> Store for S {
-    fn rewards(&self) -> &dyn RewardStore {
-        self
-    }
-
     fn claim(&self, request: ClaimRequest) -> StoreFuture<'_, ClaimOutcome> {
         self.serve(move |transaction| {
             transaction.forget_refusals(request.forget_before)?;
@@ -231,6 +231,7 @@ impl<S: RowStore> Store for S {
             Table::Payments,
         ];
         Box::pin(async move {
+            self.verify_files().await?;
             let counts = self.run(1, |it| {
                 Ok((
                     it.last_number(),
@@ -302,9 +303,7 @@ impl<S: RowStore> Store for S {
     fn close(&self) -> StoreFuture<'_, ()> {
         RowStore::close(self)
     }
-}
 
-impl<S: RowStore> RewardStore for S {
     fn apply_reward(&self, request: BatchRequest) -> StoreFuture<'_, Decided<RewardResult>> {
         self.run(request.claims.len(), move |it| it.apply_reward(&request))
     }

@@ -15,14 +15,6 @@ pub(crate) enum Write {
 }
 
 impl Write {
-    #[cfg(feature = "sled")]
-    pub(crate) fn key(&self) -> Key {
-        match self {
-            Self::Put(row) => row.key(),
-            Self::Remove(key) => key.clone(),
-        }
-    }
-
     pub(crate) const fn row(&self) -> Option<&Row> {
         match self {
             Self::Put(row) => Some(row),
@@ -73,10 +65,17 @@ pub(crate) trait Rows {
         0
     }
 
-    /// Whether the claim's outbox row is derived from this receipt, so that it exists and names the same player and event.
-    fn has_derived_outbox(&self, _receipt: &Receipt) -> Result<bool, StorageFailure> {
-        Ok(false)
+    /// The claim with this id, if its claim, ledger and outbox rows are all derived from its receipt.
+    fn packed(&self, _id: ClaimId) -> Result<Option<Packed>, StorageFailure> {
+        Ok(None)
     }
+}
+
+/// A claim whose rows cannot disagree with each other.
+pub(crate) struct Packed {
+    pub(crate) receipt: Receipt,
+    /// Whether the answer to its attempt is derived too.
+    pub(crate) has_answer: bool,
 }
 
 /// Where a scan of encoded keys begins.
@@ -198,7 +197,7 @@ impl Rows for Overlay<'_> {
         self.base.derived_attempts()
     }
 
-    fn has_derived_outbox(&self, receipt: &Receipt) -> Result<bool, StorageFailure> {
-        self.base.has_derived_outbox(receipt)
+    fn packed(&self, id: ClaimId) -> Result<Option<Packed>, StorageFailure> {
+        self.base.packed(id)
     }
 }

@@ -13,7 +13,7 @@ use super::scan::Scan;
 use super::trouble::{Trouble, failed};
 use super::{
     Access, LOCK_LEDGER, PostgresStore, audit, claims, fences, import, lookup, origin, outbox,
-    payment_events, payments, reversals, settings,
+    payment_events, payments, reversals, rewards, settings,
 };
 use crate::core::{
     BatchOutcome, ClaimOutcome, PaymentOutcome, PaymentReport, ReportOutcome, ReversalOutcome,
@@ -22,16 +22,16 @@ use crate::core::{
 use crate::error::StoreError;
 use crate::event_id::RewardEventId;
 use crate::mutex::lock;
-use crate::store::rewards::RewardStore;
 use crate::store::{
-    AmendRequest, Amended, Archived, BatchRequest, ClaimRecord, ClaimRequest, Cursor, Deliveries, Health,
-    ImportStart, Inspection, LeaseRequest, LeasedRows, OutboxQuery, PaymentQuery, Payments, PruneRequest,
-    Pruned, Query, Records, ResetRequest, Restored, ReversalRequest, Sealed, SettleRequest, Snapshot,
-    Standing, Store, StoreFuture, WalletDifferences,
+    AmendRequest, Amended, Archived, BatchRequest, ClaimRecord, ClaimRequest, Cursor, Decided, Deliveries,
+    Health, ImportStart, Inspection, LeaseRequest, LeasedRows, OutboxQuery, PaymentQuery, Payments,
+    PruneRequest, Pruned, Query, Records, ResetRequest, Restored, ReversalRequest, Sealed, SettleRequest,
+    Snapshot, Standing, Store, StoreFuture, WalletDifferences,
 };
 use crate::types::{
-    AttemptId, Claim, ClaimId, FenceState, OrderId, PaymentAttempt, PaymentStart, PlayerId, PlayerIdType,
-    Receipt, Settings, Settled, SourceVoid, UnixMillis, Void,
+    AttemptId, Claim, ClaimId, FenceState, Item, OrderId, PaymentAttempt, PaymentStart, PlayerId,
+    PlayerIdType, Receipt, RewardRecord, RewardResult, Settings, Settled, SourceVoid, UnixMillis, Void,
+    VoidResult,
 };
 
 /// The sequence may be behind the stored rows.
@@ -78,10 +78,21 @@ impl Store for PostgresStore {
         restore(rows: Vec<Archived>, exported_at: UnixMillis) -> Restored = Import, import::restore;
         set_player_id_type(id_type: PlayerIdType) -> () = Exclusive, settings::set_player_id_type;
         restore_settings(exported: Settings) -> () = Import, settings::restore;
+        refund_event(void: Void) -> Decided<VoidResult> = Write, rewards::refund_event;
+        refund_source(void: SourceVoid) -> Decided<VoidResult> = Write, rewards::refund_source;
+        reward(player: PlayerId, event: RewardEventId) -> Decided<Option<RewardRecord>> = Read, rewards::get;
     }
 
-    fn rewards(&self) -> &dyn RewardStore {
-        self
+    fn apply_reward(&self, request: BatchRequest) -> StoreFuture<'_, Decided<RewardResult>> {
+        Box::pin(async { Ok(self.apply_entries(request.claims).await) })
+    }
+
+    fn balance(&self, _: PlayerId, _: Item) -> StoreFuture<'_, Decided<i64>> {
+        Box::pin(async { Ok(Err(rewards::no_balances())) })
+    }
+
+    fn keep_balances(&self) -> StoreFuture<'_, ()> {
+        Box::pin(async { Err(rewards::cannot_keep_balances()) })
     }
 
     fn claim(&self, request: ClaimRequest) -> StoreFuture<'_, ClaimOutcome> {

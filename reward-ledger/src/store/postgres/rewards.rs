@@ -13,12 +13,9 @@ use super::trouble::{Trouble, failed};
 use crate::error::{StorageFailure, StoreError};
 use crate::event_id::RewardEventId;
 use crate::reward_error::RewardError;
-use crate::store::rewards::{Decided, RewardStore};
+use crate::store::Decided;
 use crate::store::sql_calls::{self, ACTION, Arguments, Driver, RowsFuture, Subject, refusal};
-use crate::store::{BatchRequest, StoreFuture};
-use crate::types::{
-    Authority, Claim, Item, PlayerId, RewardRecord, RewardResult, SourceVoid, Void, VoidResult,
-};
+use crate::types::{Authority, Claim, PlayerId, RewardRecord, RewardResult, SourceVoid, Void, VoidResult};
 
 /// Returns the ledger's schema and the store's search path. The wallet function then gets the session's defaults.
 const ENTER: &str = "SAVEPOINT reward_call; \
@@ -36,68 +33,41 @@ enum CallError {
     Failed(Trouble),
 }
 
-impl RewardStore for PostgresStore {
-    fn apply_reward(&self, request: BatchRequest) -> StoreFuture<'_, Decided<RewardResult>> {
-        Box::pin(async move {
-            let send = |blocked| self.try_reward(request.claims.clone(), blocked);
-            Ok(sql_calls::retry_blocked(&self.blocked_reward, send).await)
-        })
-    }
+pub(super) async fn refund_event(link: &Link, void: &Void) -> Result<Decided<VoidResult>, Trouble> {
+    let player = void.player.to_string();
+    let subject = Subject::Event(&player, void.event.as_str());
+    split(sql_calls::void(&mut Caller(link), subject, &void.reason, None).await)
+}
 
-    fn refund_event(&self, void: Void) -> StoreFuture<'_, Decided<VoidResult>> {
-        self.run(Mode::Write, void, |link, void| {
-            Box::pin(async move {
-                let player = void.player.to_string();
-                let subject = Subject::Event(&player, void.event.as_str());
-                split(sql_calls::void(&mut Caller(link), subject, &void.reason, None).await)
-            })
-        })
-    }
+pub(super) async fn refund_source(link: &Link, void: &SourceVoid) -> Result<Decided<VoidResult>, Trouble> {
+    let subject = Subject::Source(&void.source_key);
+    split(sql_calls::void(&mut Caller(link), subject, &void.reason, None).await)
+}
 
-    fn refund_source(&self, void: SourceVoid) -> StoreFuture<'_, Decided<VoidResult>> {
-        self.run(Mode::Write, void, |link, void| {
-            Box::pin(async move {
-                let subject = Subject::Source(&void.source_key);
-                split(sql_calls::void(&mut Caller(link), subject, &void.reason, None).await)
-            })
-        })
-    }
+pub(super) async fn get(
+    link: &Link,
+    (player, event): &(PlayerId, RewardEventId),
+) -> Result<Decided<Option<RewardRecord>>, Trouble> {
+    split(sql_calls::get(&mut Caller(link), &player.to_string(), event.as_str()).await)
+}
 
-    fn reward(
-        &self,
-        player: PlayerId,
-        event: RewardEventId,
-    ) -> StoreFuture<'_, Decided<Option<RewardRecord>>> {
-        self.run(
-            Mode::Read,
-            (player.to_string(), event),
-            |link, (player, event)| {
-                Box::pin(
-                    async move { split(sql_calls::get(&mut Caller(link), player, event.as_str()).await) },
-                )
-            },
-        )
-    }
+pub(super) fn no_balances() -> RewardError {
+    let problem = "on PostgreSQL, balances are in your wallet function's table; read them there".to_owned();
+    RewardError::NoBalances { problem }
+}
 
-    fn balance(&self, _: PlayerId, _: Item) -> StoreFuture<'_, Decided<i64>> {
-        let problem =
-            "on PostgreSQL, balances are in your wallet function's table; read them there".to_owned();
-        Box::pin(async { Ok(Err(RewardError::NoBalances { problem })) })
-    }
-
-    fn keep_balances(&self) -> StoreFuture<'_, ()> {
-        let problem =
-            "on PostgreSQL, a wallet function keeps the balances; register it with ledger_set_wallet"
-                .to_owned();
-        Box::pin(async {
-            Err(StoreError::of_one_request(StorageFailure::SettingRefused {
-                problem,
-            }))
-        })
-    }
+pub(super) fn cannot_keep_balances() -> StoreError {
+    let problem =
+        "on PostgreSQL, a wallet function keeps the balances; register it with ledger_set_wallet".to_owned();
+    StoreError::of_one_request(StorageFailure::SettingRefused { problem })
 }
 
 impl PostgresStore {
+    pub(super) async fn apply_entries(&self, claims: Vec<Claim>) -> Decided<RewardResult> {
+        let send = |blocked| self.try_reward(claims.clone(), blocked);
+        sql_calls::retry_blocked(&self.blocked_reward, send).await
+    }
+
     async fn try_reward(&self, claims: Vec<Claim>, blocked: Duration) -> Decided<RewardResult> {
         let sent = self.run(Mode::Write, (claims, blocked), |link, (claims, blocked)| {
             Box::pin(async move {

@@ -10,7 +10,7 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::{Stage, failed};
+use super::failed;
 use crate::error::StorageFailure;
 
 #[derive(Debug)]
@@ -65,11 +65,10 @@ impl Barrier {
     pub(super) fn wait(
         &mut self,
         db: &::sled::Db,
-        mut enter: impl FnMut(Stage) -> Result<(), StorageFailure>,
+        before_sync: impl FnOnce() -> Result<(), StorageFailure>,
     ) -> Result<(), StorageFailure> {
-        enter(Stage::Flushing)?;
         db.flush().map_err(failed("flush the database"))?;
-        enter(Stage::Syncing)?;
+        before_sync()?;
         self.sync_blobs()
             .and_then(|()| self.database.sync_all())
             .map_err(failed("sync the database"))
@@ -101,7 +100,7 @@ impl Barrier {
 }
 
 #[cfg(unix)]
-fn sync_dir(dir: &Path) -> io::Result<()> {
+pub(super) fn sync_dir(dir: &Path) -> io::Result<()> {
     let dir = if dir.as_os_str().is_empty() {
         Path::new(".")
     } else {
@@ -112,6 +111,6 @@ fn sync_dir(dir: &Path) -> io::Result<()> {
 
 /// Elsewhere a directory cannot be opened, and needs no sync of its own.
 #[cfg(not(unix))]
-fn sync_dir(_dir: &Path) -> io::Result<()> {
+pub(super) fn sync_dir(_dir: &Path) -> io::Result<()> {
     Ok(())
 }

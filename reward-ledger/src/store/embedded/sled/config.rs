@@ -1,7 +1,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use super::Stage;
+use super::index::BLOCK_BYTES;
+use super::progress::{Stage, Step};
 use crate::core::Protections;
 use crate::error::InvalidConfig;
 use crate::limits::{ATTEMPT_ID_BYTES_MAX, EVENT_ID_BYTES_MAX, RECORD_BYTES_MAX, RESOURCE_BYTES_MAX};
@@ -10,7 +11,9 @@ use crate::store::hook::Hook;
 /// Bytes of one segment of sled's log, and of its write buffer. sled moves a page of more than a quarter of this to a
 /// file of its own, and syncs neither that file nor its removal; at this size the largest page fits.
 pub(super) const SEGMENT_BYTES: usize = 2 * 1_024 * 1_024;
-/// Bytes of pages that sled keeps in memory, unless said. New claims only touch the newest pages.
+/// A checkpoint starts when the journal's current file has this many bytes, or about 12,000 grants.
+const CHECKPOINT_BYTES: u64 = if cfg!(test) { 64 * 1_024 } else { 2 * 1_024 * 1_024 };
+/// The default size of the caches. Half is for sled, a quarter for the index, and a quarter for an export.
 const CACHE_BYTES: u64 = 32 * 1_024 * 1_024;
 /// sled counts a page by its size in the log. Decoded, with an allocation for each long key and value, it takes about twice that.
 const MEMORY_PER_LOG_BYTE: u64 = 2;
@@ -35,9 +38,11 @@ pub struct SledConfig {
     pub(super) dir: PathBuf,
     pub(super) segment_bytes: usize,
     cache_bytes: u64,
+    pub(super) checkpoint_bytes: u64,
     pub(super) stuck_after: Duration,
     pub(super) protections: Protections,
     pub(super) hook: Hook<Stage>,
+    pub(super) step_hook: Hook<Step>,
 }
 
 impl SledConfig {
@@ -53,15 +58,22 @@ impl SledConfig {
             dir,
             segment_bytes: SEGMENT_BYTES,
             cache_bytes: CACHE_BYTES,
+            checkpoint_bytes: CHECKPOINT_BYTES,
             stuck_after: STUCK_AFTER,
             protections: Protections::ALL,
             hook: Hook::none(),
+            step_hook: Hook::none(),
         }
     }
 
     /// The size of the cache as sled counts it.
     pub(super) const fn cache_log_bytes(&self) -> u64 {
-        self.cache_bytes / MEMORY_PER_LOG_BYTE
+        self.cache_bytes / 2 / MEMORY_PER_LOG_BYTE
+    }
+
+    /// The number of index blocks that are cached. Their slots are allocated at once, so the number is limited.
+    pub(super) fn cached_blocks(&self) -> usize {
+        usize::from(u16::try_from(self.cache_bytes / 4 / BLOCK_BYTES as u64).unwrap_or(u16::MAX))
     }
 }
 
@@ -73,7 +85,7 @@ pub struct SledConfigBuilder {
 }
 
 impl SledConfigBuilder {
-    /// Sets the page cache size in bytes. Default: 32 MiB. Minimum: 1 MiB. The indexes use about 350 more bytes per claim.
+    /// Sets the page cache size in bytes. Default: 32 MiB. Minimum: 1 MiB. The index uses about 10 more bytes per claim.
     ///
     /// A smaller cache saves memory but reads old events from disk more often.
     pub const fn cache_bytes(mut self, bytes: u64) -> Self {
@@ -94,6 +106,21 @@ impl SledConfigBuilder {
     #[cfg(test)]
     pub(super) const fn segment_bytes(mut self, bytes: usize) -> Self {
         self.config.segment_bytes = bytes;
+        self
+    }
+
+    #[cfg(test)]
+    pub(super) const fn checkpoint_bytes(mut self, bytes: u64) -> Self {
+        self.config.checkpoint_bytes = bytes;
+        self
+    }
+
+    #[cfg(test)]
+    pub(super) fn on_step(
+        mut self,
+        hook: impl Fn(Step) -> std::io::Result<()> + Send + Sync + 'static,
+    ) -> Self {
+        self.config.step_hook = Hook::calling(hook);
         self
     }
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use lease_core::{Fence, FenceToken, LeaseName};
 
-use super::tests::numbers;
+use super::tests::{noise, numbers};
 use super::{SledConfig, SledStore, Stage};
 use crate::core::ClaimOutcome;
 use crate::error::OpenError;
@@ -45,7 +45,7 @@ fn claim(token: u64, player: u64, event: &str, attempt: &str) -> Claim {
     )
     .item("gold")
     // Large claims fill a disk quickly.
-    .metadata("padding", "x".repeat(1_000))
+    .metadata("padding", noise(token * CHILD_TASKS + player, 1_000))
     .attempt(attempt)
     .build()
     .unwrap()
@@ -227,7 +227,8 @@ async fn whatever_was_acknowledged_survives_a_crash_at_each_named_point() {
 #[tokio::test]
 async fn a_full_disk_stops_the_ledger_and_loses_nothing_acknowledged() {
     crash::run_if_child(child_main);
-    for blocks in [4_200, 8_300, 12_288, 16_500] {
+    // The first limit is reached by the journal.
+    for blocks in [100, 4_200, 8_300, 12_288, 16_500] {
         let dir = tempfile::tempdir().unwrap();
         let child = child_command(dir.path(), 0, None);
         let mut limited = Command::new("sh");

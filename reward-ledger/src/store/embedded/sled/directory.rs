@@ -11,24 +11,27 @@ use std::time::Duration;
 
 use super::barrier::Barrier;
 use super::config::SledConfig;
+use super::database::{Checkpoint, Database};
 use super::hold::LogHold;
-use super::receipts::Receipts;
+use super::journal::{Journal, Position, Recovered};
 use super::rows::SledRows;
-use super::startup;
 use super::tree::Tree;
 use super::witness::Witness;
+use super::{conversion, permissions, random_id, recovery};
 use crate::core::Protections;
-use crate::error::{Cause, OpenError};
-use crate::store::schema::{Row, Tables as _};
+use crate::error::{Cause, OpenError, StorageFailure};
+use crate::store::schema::Tables as _;
 
 /// The folder of the database, within that of the ledger.
 pub(super) const DATABASE: &str = "sled";
+pub(super) const LOCK: &str = "lock";
+pub(super) const WITNESS: &str = "witness";
+/// An operator creates this file to open a ledger that has lost commits. It applies to one start.
+const ACCEPT_LOSS: &str = "accept-loss";
 /// The format of the rows: their keys and which there are. Each record has a version of its own besides.
-const FORMAT: u32 = 5;
-/// Replaces [`FORMAT`] when a setting or a payment's details are first stored, which older versions cannot read.
-const FORMAT_WITH_SETTINGS: u32 = 6;
-/// Replaces either when a spend is first stored, or the ledger starts to keep balances.
-const FORMAT_WITH_SPENDS: u32 = 7;
+pub(super) const FORMAT: u32 = 8;
+/// The oldest format whose rows need no conversion.
+const CONVERTED_FORMAT: u32 = 5;
 pub(super) const FORMAT_KEY: &[u8] = b"mformat";
 /// The oldest format that is converted when it is opened.
 const OLDEST_FORMAT: u32 = 2;
@@ -40,7 +43,8 @@ const SLED_LOCK_PAUSE: Duration = Duration::from_millis(10);
 #[derive(Debug)]
 pub(super) struct Opened {
     pub(super) rows: SledRows,
-    pub(super) barrier: Barrier,
+    pub(super) database: Database,
+    pub(super) journal: Journal,
     pub(super) witness: Witness,
     pub(super) lock: Lock,
 }
@@ -60,45 +64,38 @@ impl Drop for Lock {
 pub(super) fn open(config: &SledConfig) -> Result<Opened, OpenError> {
     let dir = config.dir.as_path();
     let database = dir.join(DATABASE);
-    create_private(&database).map_err(files(dir, "create the directory"))?;
+    permissions::create_private_dir(&database).map_err(files(dir, "create the directory"))?;
     let lock = lock(dir)?;
-    Barrier::settle(&database).map_err(files(dir, "sync the database"))?;
-    remove_torn_snapshots(&database).map_err(files(dir, "remove an unfinished snapshot"))?;
-    let (witness, acknowledged) =
-        Witness::open(&dir.join("witness")).map_err(files(dir, "open the witness"))?;
-    let receipts = Receipts::create(dir).map_err(files(dir, "create the receipt cache"))?;
-    let mut rows = SledRows::new(open_sled(config, &database)?, receipts);
-    #[cfg(unix)]
-    if let Err(error) = restrict(dir) {
-        tracing::warn!(dir = %dir.display(), %error, "cannot restrict permissions; other users may read the ledger");
-    }
-    // sled can panic over a damaged page. The log may then be held, so that dropping sled would wait for ever.
-    let checked = catch_unwind(AssertUnwindSafe(|| {
-        check_and_sync(dir, &database, &mut rows, acknowledged)
-    }));
-    let error = match checked {
-        Ok(Ok(barrier)) => {
-            return Ok(Opened {
-                rows,
-                barrier,
-                witness,
-                lock,
-            });
-        }
-        // After a storage error sled must not be dropped: it would sync again, and panic if that fails too.
-        Ok(Err(error @ OpenError::Files { .. })) => error,
-        Ok(Err(error)) => return Err(error),
-        Err(panic) => corrupt(dir)(panic_text(&*panic)),
-    };
-    mem::forget(rows);
-    Err(error)
+    let opened = open_locked(config, &database);
+    permissions::restrict(dir);
+    let (rows, database, journal, witness) = opened?;
+    Ok(Opened {
+        rows,
+        database,
+        journal,
+        witness,
+        lock,
+    })
 }
 
-fn create_private(database: &Path) -> io::Result<()> {
-    let mut builder = fs::DirBuilder::new();
-    #[cfg(unix)]
-    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
-    builder.recursive(true).create(database)
+type Parts = (SledRows, Database, Journal, Witness);
+
+fn open_locked(config: &SledConfig, database: &Path) -> Result<Parts, OpenError> {
+    let dir = config.dir.as_path();
+    Barrier::settle(database).map_err(files(dir, "sync the database"))?;
+    remove_torn_snapshots(database).map_err(files(dir, "remove an unfinished snapshot"))?;
+    let db = open_sled(config, database)?;
+    // Recovery can take long enough to be interrupted.
+    permissions::restrict(dir);
+    // sled can panic over a damaged page. The log may then be held, so that dropping sled would wait for ever.
+    let error = match catch_unwind(AssertUnwindSafe(|| recover(config, Tree(db.clone())))) {
+        // After a storage error sled must not be dropped: it would sync again, and panic if that fails too.
+        Ok(Err(error @ OpenError::Files { .. })) => error,
+        Ok(result) => return result,
+        Err(panic) => corrupt(dir)(panic_text(&*panic)),
+    };
+    mem::forget(db);
+    Err(error)
 }
 
 /// sled writes a snapshot at each start, and would take an unfinished one for corruption. The previous snapshot and the log
@@ -124,54 +121,99 @@ fn remove_torn_snapshots(database: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Removes group and other access from the ledger's files. sled has no setting for file modes, so files that it creates
-/// later are protected by their directory.
-#[cfg(unix)]
-fn restrict(dir: &Path) -> io::Result<()> {
-    use std::os::unix::fs::PermissionsExt as _;
-    let ours = [DATABASE, "lock", "witness"].map(|name| Ok(dir.join(name)));
-    let sleds = fs::read_dir(dir.join(DATABASE))?.map(|entry| entry.map(|entry| entry.path()));
-    for path in ours.into_iter().chain(sleds) {
-        let path = path?;
-        let mode = fs::metadata(&path)?.permissions().mode();
-        fs::set_permissions(path, fs::Permissions::from_mode(mode & !0o077))?;
+/// Checks that no acknowledged commit is lost, completes the database and the index, and starts a new journal.
+fn recover(config: &SledConfig, tree: Tree) -> Result<Parts, OpenError> {
+    let dir = config.dir.as_path();
+    check_format(dir, &tree)?;
+    let is_converting = tree.get(conversion::CONVERTING).map_err(corrupt(dir))?.is_some();
+    let checkpoint = read_checkpoint(dir, &tree)?;
+    let journal = checkpoint.journal.map(|journal| Recovered::read(dir, journal.id));
+    let journal = journal
+        .transpose()
+        .map_err(files(dir, "read the journal"))?
+        .unwrap_or_default();
+    let (mut witness, acknowledged) =
+        Witness::open(&dir.join(WITNESS)).map_err(files(dir, "open the witness"))?;
+    let accepts_loss = dir.join(ACCEPT_LOSS).exists();
+    match check_complete(dir, &checkpoint, &journal, acknowledged) {
+        Err(error) if accepts_loss => {
+            tracing::warn!(%error, "opening the ledger because {ACCEPT_LOSS} exists")
+        }
+        checked => checked?,
     }
-    Ok(())
+
+    let barrier = make_durable(&dir.join(DATABASE), &tree).map_err(files(dir, "sync the database"))?;
+    let mut database = Database::new(tree, barrier, checkpoint, config);
+    if is_converting {
+        conversion::convert(&mut database).map_err(files(dir, "convert the ledger"))?;
+    }
+    let rows = recovery::recover(&mut database, &journal, config).map_err(unrecoverable(dir))?;
+    let position = database.checkpoint.position;
+    if position.commit != acknowledged {
+        witness
+            .reset(position.commit)
+            .map_err(files(dir, "write the witness"))?;
+    }
+    if accepts_loss {
+        fs::remove_file(dir.join(ACCEPT_LOSS)).map_err(files(dir, "remove accept-loss"))?;
+    }
+
+    let id = random_id().map_err(files(dir, "create the journal"))?;
+    let journal = Journal::create(dir, id, position.digest).map_err(files(dir, "create the journal"))?;
+    database.set_journal(Some(id)).map_err(unrecoverable(dir))?;
+    Ok((rows, database, journal, witness))
 }
 
-/// Checks what recovery found, and makes it durable: it is about to be answered with.
-fn check_and_sync(
+/// A database without a checkpoint gets a random digest, which no index has.
+fn read_checkpoint(dir: &Path, tree: &Tree) -> Result<Checkpoint, OpenError> {
+    if let Some(checkpoint) = Checkpoint::read(tree).map_err(corrupt(dir))? {
+        return Ok(checkpoint);
+    }
+    let position = Position {
+        commit: tree.head().map_err(corrupt(dir))?.unwrap_or_default().commits,
+        digest: random_id().map_err(files(dir, "create the journal"))?,
+    };
+    Ok(Checkpoint {
+        position,
+        journal: None,
+    })
+}
+
+fn check_complete(
     dir: &Path,
-    database: &Path,
-    rows: &mut SledRows,
+    checkpoint: &Checkpoint,
+    journal: &Recovered,
     acknowledged: u64,
-) -> Result<Barrier, OpenError> {
-    let mut barrier = Barrier::open(database).map_err(files(dir, "open the database file"))?;
-    check_format(dir, rows.tree())?;
-    let found = rows.head().map_err(corrupt(dir))?.unwrap_or_default().commits;
-    if found < acknowledged {
-        return Err(OpenError::LostCommits {
-            dir: dir.to_owned(),
+) -> Result<(), OpenError> {
+    let (dir, found) = (
+        dir.to_owned(),
+        recovery::last_position(checkpoint, journal).commit,
+    );
+    match recovery::journal_problem(checkpoint, journal, acknowledged) {
+        Some(problem) => Err(OpenError::Journal { dir, problem }),
+        None if found < acknowledged => Err(OpenError::LostCommits {
+            dir,
             found,
             acknowledged,
-        });
+        }),
+        None => Ok(()),
     }
-    barrier
-        .sync_names(database)
-        .map_err(files(dir, "sync the database"))?;
-    // The format row may still be unwritten, and no watchdog runs yet.
-    LogHold::new(rows.db(), Protections::ALL)
-        .drain()
-        .map_err(files(dir, "sync the database"))?;
-    barrier
-        .wait(rows.db(), |_| Ok(()))
-        .map_err(files(dir, "sync the database"))?;
-    startup::convert(rows, &mut barrier).map_err(files(dir, "convert the ledger"))?;
-    startup::load(rows, &mut barrier).map_err(|failure| match failure.is_of_one_request() {
-        true => corrupt(dir)(failure),
-        false => files(dir, "read the ledger")(failure),
-    })?;
+}
+
+/// Syncs what sled has recovered, and the format row.
+fn make_durable(database: &Path, tree: &Tree) -> Result<Barrier, Cause> {
+    let mut barrier = Barrier::open(database)?;
+    barrier.sync_names(database)?;
+    LogHold::new(&tree.0, Protections::ALL).drain()?;
+    barrier.wait(&tree.0, || Ok(()))?;
     Ok(barrier)
+}
+
+fn unrecoverable(dir: &Path) -> impl FnOnce(StorageFailure) -> OpenError {
+    move |failure| match failure.is_of_one_request() {
+        true => corrupt(dir)(failure),
+        false => files(dir, "recover the ledger")(failure),
+    }
 }
 
 fn lock(dir: &Path) -> Result<Lock, OpenError> {
@@ -179,7 +221,7 @@ fn lock(dir: &Path) -> Result<Lock, OpenError> {
         .write(true)
         .create(true)
         .truncate(false)
-        .open(dir.join("lock"))
+        .open(dir.join(LOCK))
         .map_err(files(dir, "open the lock"))?;
     match file.try_lock() {
         Ok(()) => Ok(Lock(file)),
@@ -196,7 +238,7 @@ fn open_sled(config: &SledConfig, database: &Path) -> Result<::sled::Db, OpenErr
             .path(database)
             .segment_size(config.segment_bytes)
             .cache_capacity(config.cache_log_bytes())
-            // The writer flushes. A flusher of sled's own would log failed syncs and carry on.
+            // The barrier flushes. A flusher of sled's own would log failed syncs and carry on.
             .flush_every_ms(None)
             .use_compression(false)
             .print_profile_on_drop(false);
@@ -224,40 +266,34 @@ pub(super) fn panic_text(panic: &(dyn Any + Send)) -> String {
         .unwrap_or_else(|| "a panic without a message".to_owned())
 }
 
-/// The format that a row requires, if [`FORMAT`] cannot hold it.
-pub(super) fn format_for(row: &Row) -> Option<u32> {
-    if matches!(row, Row::Claim(.., receipt) if receipt.is_spend()) {
-        return Some(FORMAT_WITH_SPENDS);
-    }
-    if matches!(row, Row::Settings(settings) if settings.keeps_balances()) {
-        return Some(FORMAT_WITH_SPENDS);
-    }
-    let has_details = matches!(row, Row::Payment(_, payment) if payment.details.is_some());
-    (has_details || matches!(row, Row::Settings(_))).then_some(FORMAT_WITH_SETTINGS)
-}
-
 /// Marks an empty database with the format, begins the conversion of an older one, and refuses any other.
 fn check_format(dir: &Path, rows: &Tree) -> Result<(), OpenError> {
-    let current = (FORMAT_KEY.to_vec(), Some(FORMAT.to_be_bytes().to_vec()));
+    let row = |format: u32| (FORMAT_KEY.to_vec(), Some(format.to_be_bytes().to_vec()));
     match rows.get(FORMAT_KEY).map_err(corrupt(dir))? {
         Some(bytes) => {
             let bytes = (*bytes)
                 .try_into()
                 .map_err(|_| corrupt(dir)("the format row is not a number"))?;
             match u32::from_be_bytes(bytes) {
-                FORMAT..=FORMAT_WITH_SPENDS => Ok(()),
-                OLDEST_FORMAT..FORMAT => rows
-                    .apply([current, (startup::CONVERTING.to_vec(), Some(Vec::new()))].into())
+                CONVERTED_FORMAT..=FORMAT => Ok(()),
+                OLDEST_FORMAT..CONVERTED_FORMAT => rows
+                    .apply(
+                        [
+                            row(CONVERTED_FORMAT),
+                            (conversion::CONVERTING.to_vec(), Some(Vec::new())),
+                        ]
+                        .into(),
+                    )
                     .map_err(files(dir, "write the format")),
                 found => Err(OpenError::Format {
                     dir: dir.to_owned(),
                     found,
-                    known: FORMAT_WITH_SPENDS,
+                    known: FORMAT,
                 }),
             }
         }
         None if rows.scan(&[], None, 1).map_err(corrupt(dir))?.is_empty() => rows
-            .apply([current].into())
+            .apply([row(FORMAT)].into())
             .map_err(files(dir, "write the format")),
         None => Err(corrupt(dir)("the format row is missing")),
     }

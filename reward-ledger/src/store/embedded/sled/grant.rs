@@ -12,12 +12,13 @@ use crate::store::{codec, corrupt};
 use crate::types::{ClaimId, Receipt};
 
 pub(super) const GRANTS: &[u8] = b"g";
+const UPDATED: &[u8] = b"G";
 const VERSION: u8 = 1;
-/// The grant stands for the answer to its attempt. An imported one does not.
+/// The grant stands for the answer to its attempt.
 const HAS_ANSWER: u8 = 1;
 /// The grant raised its resource's fence.
 const HAS_FENCE: u8 = 2;
-/// A balance follows the receipt. Only ledgers in format 7 keep balances.
+/// A balance follows the receipt.
 const HAS_BALANCE: u8 = 4;
 
 #[derive(Debug, Clone)]
@@ -31,6 +32,17 @@ pub(super) struct Grant {
 
 pub(super) fn key(id: ClaimId) -> Vec<u8> {
     [GRANTS, &id.get().to_be_bytes()].concat()
+}
+
+/// In the journal, the key of a grant whose delivery has changed.
+pub(super) fn update_key(id: ClaimId) -> Vec<u8> {
+    [UPDATED, &id.get().to_be_bytes()].concat()
+}
+
+/// The key of the grant that an entry of the journal adds or updates, if it does.
+pub(super) fn stored_key(key: &[u8]) -> Option<Vec<u8>> {
+    let id = key.strip_prefix(GRANTS).or_else(|| key.strip_prefix(UPDATED))?;
+    Some([GRANTS, id].concat())
 }
 
 pub(super) fn ledger(receipt: Receipt) -> Row {
@@ -118,22 +130,22 @@ impl Grant {
         Key::Balance(player.key(), player.canonical().to_string(), item.to_string())
     }
 
-    /// What the in-memory index holds for the grant: the receipt's `offset` for a row, the token for a fence, the amount for a
-    /// balance, and the due time for an open outbox row, which only loading reads.
-    pub(super) fn entries(&self, offset: u64) -> impl Iterator<Item = (Key, u64)> {
+    /// The grant's derived entries. Their number is the claim id if the key lacks it, the token for a fence, the amount for a
+    /// balance, and the due time for an open outbox row.
+    pub(super) fn entries(&self) -> impl Iterator<Item = (Key, u64)> {
         let (receipt, player) = (&self.receipt, self.outbox.player);
         let id = receipt.claim_id();
         let answer = self
             .has_answer()
-            .then(|| (Key::Attempt(receipt.attempt().clone(), receipt.token()), offset));
+            .then(|| (Key::Attempt(receipt.attempt().clone(), receipt.token()), id.get()));
         let fence = receipt.fence().filter(|_| self.flags & HAS_FENCE != 0);
         let open = self
             .outbox
             .due()
             .map(|due| (Key::Index(Index::Open(player, id)), due.get()));
         [
-            (Key::claim(receipt.player(), receipt.event()), offset),
-            (Key::Ledger(player, id), offset),
+            (Key::claim(receipt.player(), receipt.event()), id.get()),
+            (Key::Ledger(player, id), 0),
         ]
         .into_iter()
         .chain(answer)

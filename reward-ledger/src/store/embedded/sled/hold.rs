@@ -51,8 +51,6 @@ pub(super) struct LogHold<'a> {
     on: bool,
     peg: Option<Box<dyn Claimed + 'a>>,
     inside: Option<::sled::Guard>,
-    /// The newest segment of the log at the last barrier.
-    segment: ::sled::Lsn,
 }
 
 impl<'a> LogHold<'a> {
@@ -63,7 +61,6 @@ impl<'a> LogHold<'a> {
             on: protections.are_with(Protection::LogHold),
             peg: None,
             inside: None,
-            segment: newest_segment(db, 0),
         }
     }
 
@@ -91,13 +88,8 @@ impl<'a> LogHold<'a> {
         Ok(())
     }
 
-    /// Whether the log has begun a segment since the last barrier.
-    pub(super) fn has_new_segment(&self) -> bool {
-        self.on && newest_segment(self.db, self.segment) != self.segment
-    }
-
     /// To be called before the database is flushed, which would else wait for ever.
-    pub(super) fn let_go_of_peg(&mut self) {
+    fn let_go_of_peg(&mut self) {
         self.peg = None;
     }
 
@@ -122,11 +114,6 @@ impl<'a> LogHold<'a> {
             thread::park_timeout(DRAIN_PAUSE);
         }
         Ok(())
-    }
-
-    /// To be called when a barrier is passed.
-    pub(super) fn passed(&mut self) {
-        self.segment = newest_segment(self.db, self.segment);
     }
 
     /// Lets sled free memory, and segments on the word of what barriers have made durable. The peg stays.
@@ -154,12 +141,6 @@ fn collect_garbage() {
         }
         ::sled::pin().flush();
     }
-}
-
-/// Where the newest segment begins; it is not before `known`.
-fn newest_segment(db: &::sled::Db, known: ::sled::Lsn) -> ::sled::Lsn {
-    let log = db.context.pagecache.log.iter_from(known);
-    log.segments.into_keys().next_back().unwrap_or(known)
 }
 
 fn unwritable(source: ::sled::Error) -> StorageFailure {
@@ -228,14 +209,12 @@ mod tests {
             hold.begin().unwrap();
             let before = segments(&db).split_off(&(vouched - vouched % SEGMENT));
             write_all_anew(&db, round);
-            assert!(hold.has_new_segment());
+            assert!(segments(&db).last() > before.last());
             assert_eq!(db.context.pagecache.log.stable_offset(), stable);
             let after = segments(&db);
             assert!(before.is_subset(&after), "{before:?} {after:?}");
             hold.let_go_of_peg();
             db.flush().unwrap();
-            hold.passed();
-            assert!(!hold.has_new_segment());
             hold.leave();
             seen.extend(after);
             vouched = stable;

@@ -7,8 +7,10 @@ use std::sync::Arc;
 use lease_core::{Fence, FenceToken, LeaseName};
 
 use super::corrupt_tests::{raw, tamper};
-use super::grant::{self, GRANTS};
-use super::tests::{claim, event, grant, numbers, open};
+use super::database::CHECKPOINT_KEY;
+use super::grant::GRANTS;
+use super::grant_pages::GRANT_COUNT;
+use super::tests::{claim, event, grant, killed, numbers, open};
 use super::{SledConfig, SledStore, directory};
 use crate::error::OpenError;
 use crate::store::embedded::row_store::RowStore;
@@ -27,15 +29,15 @@ use crate::types::{
 pub(super) fn unpacked(dir: &Path) -> BTreeMap<Vec<u8>, Vec<u8>> {
     let opened = directory::open(&SledConfig::of(dir.into())).unwrap();
     let stored = opened
-        .rows
-        .tree()
+        .database
+        .tree
         .scan(&[], None, usize::MAX)
         .unwrap()
         .into_iter();
     let mut all: BTreeMap<_, _> = stored
         .map(|(key, value)| (key.to_vec(), value.to_vec()))
         .collect();
-    all.retain(|key, _| !key.starts_with(GRANTS) && key != super::rows::GRANT_COUNT);
+    all.retain(|key, _| !key.starts_with(GRANTS) && key != GRANT_COUNT && key != CHECKPOINT_KEY);
     let mut ranges = vec![
         Range::Claims,
         Range::Ledger(None),
@@ -175,7 +177,8 @@ async fn sled_answers_and_holds_what_a_store_without_packing_does() {
     for seed in 1..=6 {
         let (dir, memory) = (tempfile::tempdir().unwrap(), MemoryStore::new());
         for round in 0..5 {
-            let sled = SledStore::open(dir.path()).unwrap();
+            let config = SledConfig::builder(dir.path()).checkpoint_bytes(1_000);
+            let sled = SledStore::open_with(config.build().unwrap()).unwrap();
             if seed > 4 {
                 keep_balances(&sled).await;
                 keep_balances(&memory).await;
@@ -187,10 +190,14 @@ async fn sled_answers_and_holds_what_a_store_without_packing_does() {
                     "{seed}, {now}"
                 );
             }
+            let killed = killed(dir.path());
             Store::close(&sled).await.unwrap();
-            let mut rows = unpacked(dir.path());
-            rows.remove(directory::FORMAT_KEY);
-            memory.tamper(|expected| assert_eq!(rows, *expected, "{seed}, {round}"));
+            let closed = unpacked(dir.path());
+            std::fs::remove_dir_all(dir.path().join("index")).unwrap();
+            for mut rows in [closed, unpacked(killed.path()), unpacked(dir.path())] {
+                rows.remove(directory::FORMAT_KEY);
+                memory.tamper(|expected| assert_eq!(rows, *expected, "{seed}, {round}"));
+            }
             // From here on, its claims are a mix of both layouts.
             if round == (seed - 1) % 5 {
                 tamper(dir.path(), |_| ());
@@ -200,8 +207,8 @@ async fn sled_answers_and_holds_what_a_store_without_packing_does() {
 }
 
 #[tokio::test]
-async fn a_claim_is_one_stored_row_and_the_ledger_does_not_open_without_it() {
-    for damage in [None, Some(&[9, 9, 9, 9][..]), Some(&[])] {
+async fn claims_share_a_stored_row_and_the_index_is_not_rebuilt_without_it() {
+    for damage in [None, Some(&[9, 0, 0, 0][..]), Some(&[])] {
         let dir = tempfile::tempdir().unwrap();
         let ledger = open(dir.path());
         grant(&ledger, "a").await;
@@ -210,14 +217,15 @@ async fn a_claim_is_one_stored_row_and_the_ledger_does_not_open_without_it() {
         let db = raw(dir.path());
         assert_eq!(
             Vec::from_iter(db.iter().keys().map(|key| key.unwrap()[0])),
-            b"ggmmm"
+            b"gmmmm"
         );
-        let key = grant::key(ClaimId::new(1));
+        let (key, _) = db.first().unwrap().unwrap();
         damage
             .map_or_else(|| db.remove(&key), |value| db.insert(&key, value))
             .unwrap();
         db.flush().unwrap();
         drop(db);
+        std::fs::remove_dir_all(dir.path().join("index")).unwrap();
         let refused = SledStore::open(dir.path()).unwrap_err();
         assert!(matches!(refused, OpenError::Corrupt { .. }), "{refused:?}");
     }
@@ -239,6 +247,7 @@ async fn a_balance_needs_a_row_of_its_own_only_if_claims_arrive_out_of_order() {
                 .unwrap();
             Store::close(&store).await.unwrap();
         }
+        std::fs::remove_dir_all(dir.path().join("index")).unwrap();
         let rewards = crate::Rewards::unfenced(open(dir.path()));
         assert_eq!(rewards.balance(42, "gold").await.unwrap(), 1_500, "{ids:?}");
         rewards.ledger().close().await.unwrap();

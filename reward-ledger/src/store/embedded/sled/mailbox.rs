@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use tokio::sync::{mpsc, oneshot, watch};
 
-use super::past::Exports;
 use super::rows::SledRows;
 use crate::error::{Certainty, StorageFailure, StoreError};
 use crate::limits::GROUP_REQUESTS_MAX;
@@ -21,7 +20,6 @@ pub(super) struct Group<'a> {
     pub(super) transaction: Transaction<'a>,
     /// The rows before the group.
     pub(super) rows: &'a SledRows,
-    pub(super) exports: &'a mut Exports,
 }
 
 /// Runs a request in its group, or refuses it with an error. It fails only if the storage does.
@@ -81,6 +79,16 @@ impl WriterHandle {
                 Err(_) => Err(trouble(&mut health, Certainty::Unknown).await),
             },
             error = trouble(&mut health, Certainty::Unknown) => Err(error),
+        }
+    }
+
+    /// Awaits `work`, unless the ledger stops first.
+    pub(super) async fn while_serving(&self, work: impl Future<Output = ()>) -> Result<(), StoreError> {
+        let mut health = self.health.clone();
+        tokio::select! {
+            biased;
+            error = trouble(&mut health, Certainty::NotApplied) => Err(error),
+            () = work => Ok(()),
         }
     }
 

@@ -1,42 +1,50 @@
 //! The embedded store: one process, one directory, one writer.
 //!
 //! ```text
-//! Ledger clones ──claim, read──▶ writer (a thread; a mailbox is one group, one batch, one barrier) ──▶ files
-//!        ▲                         │ progress                 ▲
-//!        └──────── health ─────────┴──────▶ watchdog (a thread)│
+//! Ledger clones ──▶ writer ──one sync for each group──▶ journal
+//!                     │ reads                              │ checkpointer
+//!                     ▼                                    ▼
+//!                   index ◀────────────rebuild─────────── sled
 //! ```
-//! The writer is the only one who touches the database, reads included: a row is visible to readers before it is
-//! durable, and what readers are told must be durable.
+//! sled is the record, and the journal has the commits since the last checkpoint. The index is derived from both. All
+//! requests go through the writer, including reads, because a row is in the index before it is durable.
 
 mod barrier;
+mod block;
+mod checkpointer;
 mod config;
+mod conversion;
 #[cfg(test)]
 pub(crate) mod corrupt_tests;
 #[cfg(test)]
 mod crash_tests;
+mod database;
 mod directory;
 #[cfg(all(test, feature = "server"))]
 mod export_tests;
 mod grant;
+mod grant_pages;
 #[cfg(test)]
 #[cfg(target_os = "linux")]
 mod growth_tests;
 mod hold;
-mod id_set;
 mod index;
+mod journal;
+#[cfg(test)]
+mod journal_tests;
 #[cfg(test)]
 mod layout_tests;
-mod loader;
 mod mailbox;
-mod past;
+mod permissions;
 #[cfg(test)]
 mod power_tests;
 mod progress;
-mod receipts;
+#[cfg(test)]
+mod rebuild_tests;
+mod recovery;
 #[cfg(test)]
 mod recovery_tests;
 mod rows;
-mod startup;
 #[cfg(test)]
 mod tests;
 mod tree;
@@ -45,34 +53,37 @@ mod witness;
 mod writer;
 
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::sync::watch;
 
 pub use config::{SledConfig, SledConfigBuilder};
 pub use progress::Stage;
 
 use super::row_store::RowStore;
-use super::transaction::Transaction;
+use super::transaction::{Transaction, archive};
 use crate::error::{Cause, OpenError, StorageFailure};
-use crate::store::{ArchivePage, ArchiveTable, Cursor, Health, Sealed, Snapshot, StoreFuture};
+use crate::limits::PAGE_ROWS_MAX;
+use crate::mutex::lock;
+use crate::store::{ArchivePage, ArchiveTable, Cursor, Health, Sealed, Snapshot, StoreFuture, split_failure};
+use checkpointer::Verifier;
 use mailbox::WriterHandle;
+use rows::SledRows;
 
-/// An embedded store that keeps claims in a local sled database, with its own durability barrier.
+/// An embedded store that keeps claims in a local sled database. A write is durable before it is acknowledged.
 ///
-/// The directory contains `sled/` (the database), `lock` (the process that has it open) and `witness` (commit progress,
-/// used to detect a truncated log).
+/// The directory contains `sled/` (the database), `journal-0` and `journal-1` (the latest commits), `index/` (rebuilt if it is
+/// missing or corrupt), `witness` (the last commit's number, which reveals lost commits) and `lock`.
 ///
-/// It is intended for about a million claims, and logs a warning beyond that.
+/// It has been tested with ten million claims, and logs a warning beyond that.
 #[derive(Debug)]
 pub struct SledStore {
     writer: WriterHandle,
-    /// Held by the export that is under way: there are copies for one at a time.
-    export: Arc<Semaphore>,
+    verifier: Verifier,
 }
 
 impl SledStore {
-    /// Opens the ledger in `dir`, creating it if necessary. Blocks during recovery, and while it indexes the claims.
+    /// Opens the ledger in `dir`, creating it if necessary. Blocks during recovery, and while it rebuilds the index.
     ///
     /// # Errors
     /// [`OpenError`]: the ledger is in use, unreadable, corrupt, truncated or in another format. No claim was applied.
@@ -93,11 +104,7 @@ impl SledStore {
     /// See [`SledStore::open`].
     pub fn open_with(config: SledConfig) -> Result<Self, OpenError> {
         let opened = directory::open(&config)?;
-        let writer = writer::spawn(opened, &config)?;
-        Ok(Self {
-            writer,
-            export: Arc::new(Semaphore::new(1)),
-        })
+        writer::spawn(opened, &config)
     }
 }
 
@@ -105,16 +112,15 @@ impl SledStore {
 #[derive(Debug)]
 struct SledSnapshot {
     writer: WriterHandle,
-    /// Rows are copied for as long as this exists.
-    _turn: Arc<Option<OwnedSemaphorePermit>>,
+    rows: Arc<Mutex<SledRows>>,
 }
 
 impl Snapshot for SledSnapshot {
     fn archive(&mut self, table: ArchiveTable, after: Option<Cursor>) -> StoreFuture<'_, ArchivePage> {
-        Box::pin(
-            self.writer
-                .ask(1, move |it| it.exports.page(it.rows, table, after.as_ref())),
-        )
+        let rows = Arc::clone(&self.rows);
+        Box::pin(self.writer.ask(1, move |_| {
+            split_failure(archive(&*lock(&rows), table, after.as_ref(), PAGE_ROWS_MAX))
+        }))
     }
 }
 
@@ -131,11 +137,14 @@ impl RowStore for SledStore {
 
     fn snapshot(&self) -> StoreFuture<'_, Box<dyn Snapshot>> {
         Box::pin(async {
-            let _turn = Arc::new(Arc::clone(&self.export).acquire_owned().await.ok());
-            let (reader, writer) = (Arc::downgrade(&_turn), self.writer.clone());
-            writer.ask(1, |group| Ok(group.exports.begin(reader))).await?;
-            Ok(Box::new(SledSnapshot { writer, _turn }) as Box<dyn Snapshot>)
+            let rows = self.writer.ask(1, |group| Ok(Ok(group.rows.snapshot()))).await?;
+            let (writer, rows) = (self.writer.clone(), Arc::new(Mutex::new(rows)));
+            Ok(Box::new(SledSnapshot { writer, rows }) as Box<dyn Snapshot>)
         })
+    }
+
+    fn verify_files(&self) -> StoreFuture<'_, ()> {
+        Box::pin(self.writer.while_serving(self.verifier.read_all()))
     }
 
     fn watch_health(&self) -> watch::Receiver<Health> {
@@ -153,4 +162,8 @@ fn failed<E: Into<Cause>>(action: &'static str) -> impl FnOnce(E) -> StorageFail
         action,
         source: source.into(),
     }
+}
+
+fn random_id() -> std::io::Result<u64> {
+    getrandom::u64().map_err(|error| std::io::Error::other(error.to_string()))
 }

@@ -4,18 +4,16 @@
 //! with any of the pages that differ in the second, and any of the two lengths. Whatever is left, all that was
 //! acknowledged by then must be found, and of the group that was cut off all or nothing.
 //!
-//! A group is one batch of claims, and segments are small, so that each group fills several of them and sled writes over
-//! old ones all the time.
+//! The same holds for a sync of the journal. Each group is checkpointed by itself, and segments are small, so that sled fills
+//! several of them and writes over old ones all the time. The index is left out, so that each ledger is read from sled.
 
-use std::collections::BTreeMap;
-use std::fs;
-use std::io;
-use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::path::Path;
+use std::sync::{Arc, Mutex, mpsc};
 
 use lease_core::{Fence, FenceToken, LeaseName};
 
-use super::tests::{event, numbers};
+use super::progress::Step;
+use super::tests::{Image, dir_of, event, image_of, numbers};
 use super::{SledConfig, SledStore, Stage};
 use crate::core::{BatchOutcome, Protection, Protections};
 use crate::ledger::Ledger;
@@ -86,67 +84,53 @@ impl Cut {
     }
 }
 
-/// The files of the database, by name.
-type Image = BTreeMap<String, Vec<u8>>;
+/// The durable files, and the files right before the next sync.
+type Unsynced = (Image, Image);
 
-/// All files at one moment: sled's threads may still shorten one, so it is read until two readings agree.
-fn image_of(dir: &Path) -> Image {
-    let mut last = read_all(dir);
-    loop {
-        let now = read_all(dir);
-        if now == last {
-            return now;
-        }
-        last = now;
-    }
+fn record_of(dir: &Path) -> Image {
+    let mut image = image_of(dir);
+    image.retain(|name, _| !name.starts_with("index"));
+    image
 }
 
-fn read_all(dir: &Path) -> Image {
-    fs::read_dir(dir)
-        .unwrap()
-        .map(Result::unwrap)
-        .filter(|entry| entry.file_type().unwrap().is_file())
-        .map(|entry| {
-            let name = entry.file_name().into_string().unwrap();
-            (name, fs::read(entry.path()).unwrap())
-        })
-        .collect()
-}
-
-fn put(image: &Image, dir: &Path) {
-    fs::create_dir_all(dir.join("blobs")).unwrap();
-    for (name, bytes) in image {
-        fs::write(dir.join(name), bytes).unwrap();
-    }
-}
-
-#[derive(Debug, Default)]
-struct Images {
-    /// After the last barrier.
-    synced: Image,
-    /// After the barrier before that, and right before the last one.
-    before: Image,
-    written: Image,
-}
-
-/// Copies the files on both sides of a barrier.
-fn copying(database: PathBuf, images: Arc<Mutex<Images>>) -> impl Fn(Stage) -> io::Result<()> + Send + Sync {
-    move |stage| {
-        let mut images = images.lock().unwrap();
-        match stage {
-            Stage::Syncing => {
-                images.before = images.synced.clone();
-                images.written = image_of(&database);
-            }
-            Stage::Answering => images.synced = image_of(&database),
-            Stage::Idle | Stage::Deciding | Stage::Applying | Stage::Flushing | Stage::Closing => {}
+/// A ledger that checkpoints every group, and reports each sync of the journal or of sled when it is done.
+fn open_copying(dir: &Path, protections: Protections) -> (Ledger, mpsc::Receiver<Unsynced>) {
+    let (sender, syncs) = mpsc::channel();
+    let (path, images) = (dir.to_owned(), Mutex::new(Unsynced::default()));
+    let copy = Arc::new(move |step| {
+        let (synced, written) = &mut *images.lock().unwrap();
+        if step == Step::SyncingDatabase {
+            *written = record_of(&path);
+        } else if step == Step::DatabaseSynced {
+            let before = std::mem::replace(synced, record_of(&path));
+            drop(sender.send((before, written.clone())));
         }
         Ok(())
-    }
+    });
+    let of_journal = Arc::clone(&copy);
+    let config = config(dir)
+        .protections(protections)
+        .checkpoint_bytes(1)
+        .on_step(move |step| copy(step))
+        .on_stage(move |stage| match stage {
+            Stage::Syncing => of_journal(Step::SyncingDatabase),
+            Stage::Answering => of_journal(Step::DatabaseSynced),
+            Stage::Idle
+            | Stage::Deciding
+            | Stage::Applying
+            | Stage::Flushing
+            | Stage::Closing
+            | Stage::Checkpointing => Ok(()),
+        });
+    let ledger = Ledger::open(SledStore::open_with(config.build().unwrap()).unwrap());
+    syncs.try_iter().for_each(drop);
+    (ledger, syncs)
 }
 
 fn config(dir: &Path) -> super::SledConfigBuilder {
-    SledConfig::builder(dir).segment_bytes(SEGMENT_BYTES)
+    SledConfig::builder(dir)
+        .segment_bytes(SEGMENT_BYTES)
+        .checkpoint_bytes(1 << 20)
 }
 
 /// New events of the same players, and raised fences. Source keys are scattered rows, so old pages are rewritten.
@@ -207,8 +191,7 @@ async fn judge(
     cut_off: &[Receipt],
     mode: Mode,
 ) -> Result<usize, String> {
-    let dir = tempfile::tempdir().unwrap();
-    put(image, &dir.path().join("sled"));
+    let dir = dir_of(image);
     let store = SledStore::open_with(config(dir.path()).build().unwrap());
     let ledger = Ledger::open(store.map_err(|error| format!("{error:?}"))?);
     for receipt in acknowledged {
@@ -242,15 +225,11 @@ async fn judge(
 /// Cuts the power in every group once it is written and not yet synced, until something is broken.
 async fn under_cuts(protections: Protections, seed: u64, mode: Mode) -> Fared {
     let dir = tempfile::tempdir().unwrap();
-    let images = Arc::new(Mutex::new(Images::default()));
-    let config = config(dir.path())
-        .protections(protections)
-        .on_stage(copying(dir.path().join("sled"), Arc::clone(&images)))
-        .build()
-        .unwrap();
-    let ledger = Ledger::open(SledStore::open_with(config).unwrap());
+    let (ledger, syncs) = open_copying(dir.path(), protections);
+    let syncs_of_group = || [(); 2].map(|()| syncs.recv().unwrap());
     if mode == Mode::Balances {
         ledger.keep_balances().await.unwrap();
+        syncs_of_group();
     }
     let mut random = numbers(seed);
     let mut fared = Fared {
@@ -264,20 +243,24 @@ async fn under_cuts(protections: Protections, seed: u64, mode: Mode) -> Fared {
     };
     for number in 0..groups {
         let group = grant_group(&ledger, number).await;
-        let (before, written) = {
-            let images = images.lock().unwrap();
-            (images.before.clone(), images.written.clone())
-        };
-        for cut in CUTS.iter().filter(|_| number >= FIRST_CUT) {
-            let left = cut.left(&before, &written, &mut random);
+        let [of_journal, of_sled] = syncs_of_group();
+        let earlier = receipts.len();
+        receipts.extend(group);
+        let of_journal = [Cut::SomeOfFour(3)].map(|cut| (cut, &of_journal, earlier));
+        let cuts = of_journal
+            .into_iter()
+            .chain(CUTS.map(|cut| (cut, &of_sled, receipts.len())));
+        for (cut, (before, written), acknowledged) in cuts.filter(|_| number >= FIRST_CUT) {
+            let (acknowledged, cut_off) = receipts.split_at(acknowledged);
+            let left = cut.left(before, written, &mut random);
             let context = format!("seed {seed}, group {number}, {cut:?}");
-            fared.look(&left, &receipts, &group, &context).await;
+            fared.look(&left, acknowledged, cut_off, &context).await;
             if !fared.broken.is_empty() {
                 return fared;
             }
         }
-        receipts.extend(group);
     }
+    ledger.close().await.unwrap();
     fared
 }
 

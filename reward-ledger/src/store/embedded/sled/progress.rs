@@ -15,16 +15,28 @@ pub enum Stage {
     Idle,
     /// Reads rows and decides.
     Deciding,
-    /// Hands the group's writes to the database, as one batch.
+    /// Applies the group's writes to the index.
     Applying,
-    /// Waits until the database has written its buffers to the files.
+    /// Writes the group to the journal.
     Flushing,
-    /// Waits until the files are on the disk.
+    /// Waits until the journal is on the disk.
     Syncing,
     /// Records progress and returns the results.
     Answering,
     /// Closes the files.
     Closing,
+    /// Waits for a checkpoint, because the journal is full or the ledger is closing.
+    Checkpointing,
+}
+
+/// The points of a checkpoint, a merge or a rebuild at which tests interrupt it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Step {
+    SyncingDatabase,
+    DatabaseSynced,
+    WritingRun,
+    Merging,
+    RemovingRun,
 }
 
 #[derive(Debug)]
@@ -37,6 +49,13 @@ impl Progress {
 
     pub(super) fn enter(&self, stage: Stage) {
         *lock(&self.0) = (stage, monotonic_now());
+    }
+
+    /// A writer that waits for a checkpoint is not stuck while that advances.
+    pub(super) fn checkpoint_advanced(&self) {
+        if let (Stage::Checkpointing, since) = &mut *lock(&self.0) {
+            *since = monotonic_now();
+        }
     }
 
     /// The stage, and for how long it lasts already.

@@ -6,7 +6,9 @@ use std::fs;
 use lease_core::{Fence, FenceToken, LeaseName};
 
 use super::SledStore;
-use super::tests::{copy_dir, event, grant, open};
+use super::corrupt_tests::{raw, tamper};
+use super::directory::FORMAT_KEY;
+use super::tests::{copy_dir, event, grant, killed, noise, open};
 use crate::error::{OpenError, StoreError};
 use crate::ledger::Ledger;
 use crate::types::{Claim, Receipt};
@@ -18,7 +20,7 @@ async fn the_largest_rows_stay_in_the_log() {
     let ledger = open(dir.path());
     let tasks: Vec<_> = (0..1_500_i64)
         .map(|number| {
-            let name = format!("{number:04}{}", "n".repeat(1_020));
+            let name = format!("{number:04}{}", noise(number.cast_unsigned(), 1_020));
             let fence = Fence::new(LeaseName::new(name).unwrap(), FenceToken::new(1).unwrap());
             let claim = Claim::builder(fence, number, event(&"e".repeat(256)), i64::MAX)
                 .item("i".repeat(128))
@@ -32,9 +34,10 @@ async fn the_largest_rows_stay_in_the_log() {
     for task in tasks {
         assert!(task.await.unwrap().unwrap().is_accepted());
     }
+    ledger.close().await.unwrap();
     let blobs = fs::read_dir(dir.path().join("sled/blobs")).unwrap().count();
     assert_eq!(blobs, 0);
-    ledger.close().await.unwrap();
+    fs::remove_dir_all(dir.path().join("index")).unwrap();
     let ledger = open(dir.path());
     assert!(ledger.audit().await.unwrap().is_clean());
 }
@@ -43,16 +46,8 @@ async fn the_largest_rows_stay_in_the_log() {
 async fn another_format_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     open(dir.path()).close().await.unwrap();
-    let raw = || {
-        ::sled::Config::new()
-            .path(dir.path().join("sled"))
-            .segment_size(super::config::SEGMENT_BYTES)
-            .flush_every_ms(None)
-            .open()
-    };
-    let db = raw().unwrap();
-    db.insert(super::directory::FORMAT_KEY, &9_u32.to_be_bytes())
-        .unwrap();
+    let db = raw(dir.path());
+    db.insert(FORMAT_KEY, &9_u32.to_be_bytes()).unwrap();
     db.flush().unwrap();
     drop(db);
     let refused = SledStore::open(dir.path()).unwrap_err();
@@ -61,7 +56,7 @@ async fn another_format_is_refused() {
             refused,
             OpenError::Format {
                 found: 9,
-                known: 7,
+                known: 8,
                 ..
             }
         ),
@@ -138,7 +133,8 @@ async fn a_ledger_opens_after_an_interrupted_start() {
 #[tokio::test]
 async fn l17_damage_is_noticed_or_harmless() {
     let dir = tempfile::tempdir().unwrap();
-    let ledger = open(dir.path());
+    let config = super::SledConfig::builder(dir.path()).checkpoint_bytes(1_000);
+    let ledger = Ledger::open(SledStore::open_with(config.build().unwrap()).unwrap());
     let mut receipts = Vec::new();
     for number in 0..40 {
         receipts.push(grant(&ledger, &format!("e-{number}")).await);
@@ -158,7 +154,7 @@ async fn l17_damage_is_noticed_or_harmless() {
         copy_dir(whole.path(), dir.path());
         fs::write(dir.path().join("sled/db"), bytes).unwrap();
         noticed += match SledStore::open(dir.path()) {
-            Err(OpenError::Corrupt { .. } | OpenError::LostCommits { .. }) => 1,
+            Err(OpenError::Corrupt { .. } | OpenError::LostCommits { .. } | OpenError::Journal { .. }) => 1,
             Err(other) => panic!("case {case}: {other:?}"),
             Ok(store) => unreadable(&Ledger::open(store), &receipts, case).await,
         };
@@ -185,20 +181,19 @@ async fn unreadable(ledger: &Ledger, receipts: &[Receipt], case: usize) -> u32 {
 }
 
 #[tokio::test]
-async fn only_a_stored_setting_shuts_out_older_versions() {
+async fn older_versions_are_shut_out_before_the_journal_has_a_commit() {
     let dir = tempfile::tempdir().unwrap();
-    for (id_type, format) in [("auto", 5_u32), ("uuid", 6)] {
-        let ledger = open(dir.path());
-        ledger.set_player_id_type(id_type.parse().unwrap()).await.unwrap();
-        ledger.close().await.unwrap();
-        super::corrupt_tests::tamper(dir.path(), |rows| {
-            assert_eq!(rows[super::directory::FORMAT_KEY], format.to_be_bytes());
-        });
-    }
+    open(dir.path()).close().await.unwrap();
+    tamper(dir.path(), |rows| {
+        drop(rows.insert(FORMAT_KEY.to_vec(), 7_u32.to_be_bytes().to_vec()))
+    });
+    let _ledger = open(dir.path());
+    let format = raw(killed(dir.path()).path()).get(FORMAT_KEY).unwrap();
+    assert_eq!(format.unwrap(), 8_u32.to_be_bytes());
 }
 
 #[tokio::test]
-async fn a_stored_spend_keeps_its_format_and_is_not_reversed_into_the_outbox() {
+async fn a_stored_spend_is_not_reversed_into_the_outbox() {
     let dir = tempfile::tempdir().unwrap();
     let ledger = Ledger::builder(SledStore::open(dir.path()).unwrap())
         .allow_unfenced()
@@ -212,13 +207,4 @@ async fn a_stored_spend_keeps_its_format_and_is_not_reversed_into_the_outbox() {
     );
     assert!(!void.await.unwrap_err().is_retryable());
     assert_eq!(ledger.standing().await.unwrap().last.get(), 2);
-
-    ledger
-        .set_player_id_type(crate::PlayerIdType::Integer)
-        .await
-        .unwrap();
-    ledger.close().await.unwrap();
-    super::corrupt_tests::tamper(dir.path(), |rows| {
-        assert_eq!(rows[super::directory::FORMAT_KEY], 7_u32.to_be_bytes());
-    });
 }

@@ -1,9 +1,10 @@
 //! The embedded store beyond the suite: what its writer answers, and what it does when it cannot.
 #![expect(clippy::disallowed_methods, reason = "tests run on a runtime of their own")]
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex};
 use std::time::Duration;
@@ -58,17 +59,82 @@ pub(super) async fn grant(ledger: &Ledger, name: &str) -> Receipt {
     }
 }
 
-pub(super) fn copy_dir(from: &Path, to: &Path) {
-    fs::create_dir_all(to).unwrap();
-    for entry in fs::read_dir(from).unwrap() {
-        let entry = entry.unwrap();
-        let to = to.join(entry.file_name());
-        if entry.file_type().unwrap().is_dir() {
-            copy_dir(&entry.path(), &to);
-        } else {
-            fs::copy(entry.path(), to).unwrap();
+/// The contents of files, by their relative paths.
+pub(super) type Image = BTreeMap<PathBuf, Vec<u8>>;
+
+/// All files at one moment. Other threads may change them, so they are read until two readings agree.
+pub(super) fn image_of(dir: &Path) -> Image {
+    assert!(dir.is_dir());
+    loop {
+        if let (Ok(first), Ok(second)) = (read_all(dir, dir), read_all(dir, dir))
+            && first == second
+        {
+            return first;
         }
     }
+}
+
+fn read_all(root: &Path, dir: &Path) -> io::Result<Image> {
+    let mut image = Image::new();
+    for entry in fs::read_dir(dir)? {
+        let path = entry?.path();
+        if path.is_dir() {
+            image.append(&mut read_all(root, &path)?);
+        } else {
+            image.insert(path.strip_prefix(root).unwrap().into(), fs::read(&path)?);
+        }
+    }
+    Ok(image)
+}
+
+fn write_image(image: &Image, dir: &Path) {
+    for (name, bytes) in image {
+        fs::create_dir_all(dir.join(name).parent().unwrap()).unwrap();
+        fs::write(dir.join(name), bytes).unwrap();
+    }
+}
+
+pub(super) fn dir_of(image: &Image) -> tempfile::TempDir {
+    let dir = tempfile::tempdir().unwrap();
+    write_image(image, dir.path());
+    dir
+}
+
+pub(super) fn copy_dir(from: &Path, to: &Path) {
+    write_image(&image_of(from), to);
+}
+
+/// A copy of an open ledger, as a kill would leave it.
+pub(super) fn killed(dir: &Path) -> tempfile::TempDir {
+    dir_of(&image_of(dir))
+}
+
+/// Pays player 42 one gold for each of these quests, and returns how many were new.
+pub(super) async fn pay(ledger: &Ledger, quests: std::ops::Range<i64>) -> i64 {
+    ledger.keep_balances().await.unwrap();
+    let (rewards, mut applied) = (crate::Rewards::unfenced(ledger.clone()), 0);
+    for quest in quests {
+        let result = rewards.grant(42, format!("quest-{quest}"), [("gold", 1)]).await;
+        applied += i64::from(result.unwrap().outcome == crate::RewardOutcome::Applied);
+    }
+    applied
+}
+
+/// Checks that the ledger in `dir` has exactly the first `quests` of [`pay`].
+pub(super) async fn assert_paid(dir: &Path, quests: i64, context: &str) {
+    let ledger = Ledger::open(SledStore::open(dir).unwrap_or_else(|error| panic!("{context}: {error:?}")));
+    assert_eq!(pay(&ledger, 0..quests).await, 0, "{context}: paid twice");
+    let balance = crate::Rewards::unfenced(ledger.clone()).balance(42, "gold").await;
+    assert_eq!(balance.unwrap(), quests, "{context}");
+    assert!(ledger.audit().await.unwrap().is_clean(), "{context}");
+    ledger.close().await.unwrap();
+}
+
+/// Text that does not compress.
+pub(super) fn noise(seed: u64, len: usize) -> String {
+    let letters =
+        std::iter::repeat_with(numbers(seed)).map(|number| b'a' + u8::try_from(number % 26).unwrap());
+    letters.take(len).map(char::from).collect()
 }
 
 /// A stream of numbers from a seed.
@@ -83,7 +149,7 @@ pub(super) fn numbers(mut seed: u64) -> impl FnMut() -> u64 {
 
 /// A gate that the writer waits at and the test opens.
 #[derive(Debug, Clone, Default)]
-struct Gate(Arc<(Mutex<GateState>, Condvar)>);
+pub(super) struct Gate(Arc<(Mutex<GateState>, Condvar)>);
 
 #[derive(Debug, Default, PartialEq, Eq)]
 enum GateState {
@@ -94,7 +160,7 @@ enum GateState {
 }
 
 impl Gate {
-    fn wait_in_writer(&self) {
+    pub(super) fn wait_in_writer(&self) {
         let (state, changed) = &*self.0;
         let mut state = state.lock().unwrap();
         if *state == GateState::NobodyYet {
@@ -106,7 +172,7 @@ impl Gate {
         }
     }
 
-    fn wait_for_writer(&self) {
+    pub(super) fn wait_for_writer(&self) {
         let (state, changed) = &*self.0;
         let mut state = state.lock().unwrap();
         while *state == GateState::NobodyYet {
@@ -114,7 +180,7 @@ impl Gate {
         }
     }
 
-    fn open(&self) {
+    pub(super) fn open(&self) {
         let (state, changed) = &*self.0;
         *state.lock().unwrap() = GateState::Open;
         changed.notify_all();

@@ -4,11 +4,13 @@ use ::sled::IVec;
 
 use super::failed;
 use crate::error::StorageFailure;
-use crate::store::embedded::rows::{Batch, scan_start};
+use crate::store::embedded::rows::{Batch, Rows, scan_start};
+use crate::store::schema::{Key, Range, Row};
 
+const WRITE: &str = "write to the database";
 const READ: &str = "read from the database";
 
-/// sled's default tree: one tree, so that one batch is one transaction. For the writer's thread only, so that no scan runs
+/// sled's default tree: one tree, so that one batch is one transaction. One thread uses it, so that no scan runs
 /// beside a write.
 #[derive(Debug)]
 pub(super) struct Tree(pub(super) ::sled::Db);
@@ -23,7 +25,15 @@ impl Tree {
                 None => batch.remove(key),
             }
         }
-        self.0.apply_batch(batch).map_err(failed("write to the database"))
+        self.0.apply_batch(batch).map_err(failed(WRITE))
+    }
+
+    pub(super) fn insert(&self, key: &[u8], value: &[u8]) -> Result<(), StorageFailure> {
+        self.0.insert(key, value).map(drop).map_err(failed(WRITE))
+    }
+
+    pub(super) fn key_before(&self, key: &[u8]) -> Result<Option<IVec>, StorageFailure> {
+        Ok(self.0.get_lt(key).map_err(failed(READ))?.map(|(key, _)| key))
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Result<Option<IVec>, StorageFailure> {
@@ -44,5 +54,18 @@ impl Tree {
             .take_while(|row| !row.as_ref().is_ok_and(|(key, _)| !key.starts_with(prefix)))
             .collect::<Result<_, _>>()
             .map_err(failed(READ))
+    }
+}
+
+/// The stored rows, without those of packed grants.
+impl Rows for Tree {
+    fn get(&self, key: &Key) -> Result<Option<Row>, StorageFailure> {
+        let key = key.encode();
+        Ok(self.get(&key)?.map(|value| Row::decode(&key, &value)))
+    }
+
+    fn scan(&self, range: &Range, after: Option<&Key>, rows_max: usize) -> Result<Vec<Row>, StorageFailure> {
+        let found = self.scan(&range.prefix(), after.map(Key::encode).as_deref(), rows_max)?;
+        Ok(found.iter().map(|(key, value)| Row::decode(key, value)).collect())
     }
 }

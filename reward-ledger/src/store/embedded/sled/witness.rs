@@ -1,8 +1,8 @@
 //! The witness: how many commits were made durable, kept beside the database.
 //!
-//! sled ends a damaged log at the damage and opens as if the rest had never been. The witness knows better. It is
-//! written after each barrier and never waited for, so it may be behind the database, after a power cut by seconds, and
-//! is never ahead of it.
+//! sled ends a damaged log at the damage, and a damaged last record of the journal looks like a torn one. The witness shows
+//! that they had more. It is written after each sync of the journal and is not synced itself, so after a power cut it can be
+//! seconds behind. It is never ahead.
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -42,6 +42,13 @@ impl Witness {
     pub(super) fn note(&mut self, commit: u64) -> io::Result<()> {
         self.file.seek(SeekFrom::Start(commit % 2 * SLOT_BYTES as u64))?;
         self.file.write_all(&slot(commit))
+    }
+
+    /// Sets the number durably, even to a lower one.
+    pub(super) fn reset(&mut self, commit: u64) -> io::Result<()> {
+        self.file.rewind()?;
+        self.file.write_all(&slot(commit).repeat(2))?;
+        self.sync()
     }
 
     pub(super) fn sync(&self) -> io::Result<()> {

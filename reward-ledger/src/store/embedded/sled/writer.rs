@@ -1,29 +1,28 @@
-//! The writer: the one thread that touches the database.
+//! The writer: the thread that decides all requests.
 //!
-//! Owns the database, its barrier, witness and lock. Asks nobody. Asked by [`WriterHandle`]s. It drains its mailbox
-//! into one group, decides the requests one after another, each on top of those before it, writes the group as one batch,
-//! passes one barrier, and only then answers, replays and reads too. It stops when the last handle is gone, when it is told to
-//! close, and at the first storage error, after which nothing is answered any more.
+//! It drains its mailbox into one group, and decides each request on top of those before it. It then appends the group to
+//! the journal, syncs once, and only then replies, to replays and reads too. It stops when the last handle is gone, when it
+//! is closed, and at the first storage error.
 //!
-//! A row that does not make sense is no storage error: the files gave back what they were given. It is refused to whoever needs
-//! it, except that a corrupt packed grant prevents opening. Where the files themselves do not read back, also where only one page of the database is damaged, the ledger stops: the
-//! database moves and merges pages while it writes others, so that no group could be sure to pass the damage by.
+//! A row that cannot be decoded is not a storage error: it fails only the requests that need it.
 
 use std::mem::ManuallyDrop;
 use std::ops::ControlFlow;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread;
 
 use tokio::sync::{mpsc, watch};
 
-use super::directory::{Opened, files, panic_text};
-use super::hold::LogHold;
+use super::checkpointer::Checkpointer;
+use super::directory::{Lock, Opened, files};
+use super::journal::Journal;
 use super::mailbox::{Group, Job, MAILBOX_DEPTH, Message, Reply, WriterHandle};
-use super::past::Exports;
 use super::progress::Progress;
+use super::rows::SledRows;
 use super::watchdog::{Leash, set_health};
-use super::{SledConfig, Stage, failed, watchdog};
+use super::witness::Witness;
+use super::{SledConfig, SledStore, Stage, failed, permissions, watchdog};
 use crate::core::{Protection, Protections};
 use crate::error::{Certainty, OpenError, StorageFailure, StoreError};
 use crate::limits::GROUP_REQUESTS_MAX;
@@ -32,9 +31,14 @@ use crate::store::embedded::transaction::Transaction;
 use crate::store::hook::Hook;
 
 struct Writer {
-    /// After a storage error or a panic sled must not be dropped: it would flush and sync again.
-    opened: ManuallyDrop<Opened>,
-    exports: Exports,
+    dir: PathBuf,
+    rows: SledRows,
+    journal: Journal,
+    witness: Witness,
+    checkpointer: Checkpointer,
+    /// After a storage error sled stays open, so the directory stays locked.
+    lock: ManuallyDrop<Lock>,
+    checkpoint_bytes: u64,
     protections: Protections,
     progress: Arc<Progress>,
     hook: Hook<Stage>,
@@ -56,11 +60,16 @@ impl LastWord {
     fn stop(&self, failure: StorageFailure) -> StoreError {
         let (certainty, failure) = (Certainty::NotApplied, Arc::new(failure));
         set_health(&self.0, Health::Stopped(Arc::clone(&failure)));
+        // The checkpointer may have reported the cause already.
+        let failure = match &*self.0.borrow() {
+            Health::Stopped(first) => Arc::clone(first),
+            Health::Serving | Health::Stalled | Health::Closed => failure,
+        };
         StoreError::Stopped { certainty, failure }
     }
 }
 
-pub(super) fn spawn(opened: Opened, config: &SledConfig) -> Result<WriterHandle, OpenError> {
+pub(super) fn spawn(opened: Opened, config: &SledConfig) -> Result<SledStore, OpenError> {
     let no_thread = || files(&config.dir, "start a thread for the ledger");
     let (mailbox, inbox) = mpsc::channel(MAILBOX_DEPTH);
     let (sender, health) = watch::channel(Health::Serving);
@@ -68,13 +77,22 @@ pub(super) fn spawn(opened: Opened, config: &SledConfig) -> Result<WriterHandle,
     let watchdog = watchdog::spawn(
         Arc::clone(&progress),
         sender.clone(),
-        opened.rows.db(),
+        &opened.database.tree.0,
         config.stuck_after,
     )
     .map_err(no_thread())?;
+    let layers = Arc::clone(opened.rows.layers());
+    let checkpointer = Checkpointer::spawn(opened.database, layers, Arc::clone(&progress), sender.clone());
+    let checkpointer = checkpointer.map_err(no_thread())?;
+    let verifier = checkpointer.verifier();
     let writer = Writer {
-        exports: Exports::of(&config.dir).map_err(files(&config.dir, "remove temporary export data"))?,
-        opened: ManuallyDrop::new(opened),
+        dir: config.dir.clone(),
+        rows: opened.rows,
+        journal: opened.journal,
+        witness: opened.witness,
+        checkpointer,
+        lock: ManuallyDrop::new(opened.lock),
+        checkpoint_bytes: config.checkpoint_bytes,
         protections: config.protections,
         progress,
         hook: config.hook.clone(),
@@ -85,14 +103,15 @@ pub(super) fn spawn(opened: Opened, config: &SledConfig) -> Result<WriterHandle,
         .name("ledger-writer".to_owned())
         .spawn(move || writer.run(inbox))
         .map_err(no_thread())?;
-    Ok(WriterHandle { mailbox, health })
+    let writer = WriterHandle { mailbox, health };
+    Ok(SledStore { writer, verifier })
 }
 
 impl Writer {
     fn run(mut self, mut inbox: mpsc::Receiver<Message>) {
         let refusal = match self.serve(&mut inbox) {
             Ok(reply) => return self.close(reply, inbox),
-            // Nothing is answered any more, and no file is touched again.
+            // Nothing is answered any more.
             Err(failure) => {
                 tracing::error!(error = ?failure, "the ledger stopped after a storage error; restart this process");
                 self.health.stop(failure)
@@ -103,71 +122,77 @@ impl Writer {
 
     /// Serves until the store is closed or dropped, and returns who waits for the close.
     fn serve(&mut self, inbox: &mut mpsc::Receiver<Message>) -> Result<Option<Reply<()>>, StorageFailure> {
-        let db = self.opened.rows.db().clone();
-        let mut hold = LogHold::new(&db, self.protections);
         loop {
             let (jobs, next) = collect(inbox);
             if !jobs.is_empty() {
-                self.commit(jobs, &mut hold)?;
+                self.commit(jobs)?;
             }
             if let ControlFlow::Break(reply) = next {
-                hold.let_go_of_peg();
                 return Ok(reply);
             }
+            if self.journal.size() >= self.checkpoint_bytes {
+                self.start_checkpoint()?;
+            }
+            self.progress.enter(Stage::Idle);
         }
+    }
+
+    fn enter(&self, stage: Stage) -> Result<(), StorageFailure> {
+        self.progress.enter(stage);
+        self.hook.at(stage).map_err(failed("pass a stage"))
     }
 
     /// Decides, writes, syncs and answers a group. After an error the answers are dropped, so their outcome is unknown.
-    fn commit(&mut self, jobs: Vec<Job>, hold: &mut LogHold<'_>) -> Result<(), StorageFailure> {
-        let enter = |stage| {
-            self.progress.enter(stage);
-            self.hook.at(stage).map_err(failed("pass a stage"))
-        };
-        let Opened {
-            rows,
-            barrier,
-            witness,
-            ..
-        } = &mut *self.opened;
-        enter(Stage::Deciding)?;
-        hold.begin()?;
+    fn commit(&mut self, jobs: Vec<Job>) -> Result<(), StorageFailure> {
+        self.enter(Stage::Deciding)?;
         let mut group = Group {
-            transaction: Transaction::begin(&*rows, self.protections)?,
-            rows: &*rows,
-            exports: &mut self.exports,
+            transaction: Transaction::begin(&self.rows, self.protections)?,
+            rows: &self.rows,
         };
         let answers = jobs.into_iter().map(|job| job(Ok(&mut group)));
         let answers = answers.collect::<Result<Vec<_>, _>>()?;
-        let (writes, commit) = group.transaction.finish().unzip();
-        if let Some(writes) = writes {
-            self.exports.keep(rows, &writes)?;
-            enter(Stage::Applying)?;
-            rows.apply(writes)?;
-        }
-        if commit.is_some() || hold.has_new_segment() {
-            hold.let_go_of_peg();
+        if let Some((writes, commit)) = group.transaction.finish() {
+            self.enter(Stage::Applying)?;
+            let body = self.rows.apply(writes)?;
+            self.enter(Stage::Flushing)?;
+            self.journal
+                .append(commit, body)
+                .map_err(failed("write the journal"))?;
             if self.protections.are_with(Protection::DurabilityBarrier) {
-                barrier.wait(rows.db(), &enter)?;
+                self.enter(Stage::Syncing)?;
+                self.journal.sync().map_err(failed("sync the journal"))?;
             }
-            hold.passed();
-        }
-        if let Some(commit) = commit {
-            enter(Stage::Answering)?;
-            witness.note(commit).map_err(failed("write the witness"))?;
+            self.enter(Stage::Answering)?;
+            self.witness.note(commit).map_err(failed("write the witness"))?;
         }
         answers.into_iter().for_each(|answer| answer());
-        hold.leave();
-        self.progress.enter(Stage::Idle);
         Ok(())
     }
 
-    /// Closes the files, then reports it.
-    fn close(self, reply: Option<Reply<()>>, mut inbox: mpsc::Receiver<Message>) {
-        self.progress.enter(Stage::Closing);
+    fn start_checkpoint(&mut self) -> Result<(), StorageFailure> {
+        self.progress.enter(Stage::Checkpointing);
+        self.checkpointer.wait()?;
+        if self.journal.size() > 0 {
+            let commits = self.journal.switch().map_err(failed("write the journal"))?;
+            self.rows.freeze()?;
+            self.checkpointer.start(commits);
+        }
+        Ok(())
+    }
+
+    /// Stores all commits in sled, closes the files, and then reports it.
+    fn close(mut self, reply: Option<Reply<()>>, mut inbox: mpsc::Receiver<Message>) {
         inbox.close();
-        let released = release(ManuallyDrop::into_inner(self.opened));
+        let closed = self.start_checkpoint().and_then(|()| self.checkpointer.close());
+        self.progress.enter(Stage::Closing);
+        drop(self.rows);
+        permissions::restrict(&self.dir);
+        let synced = self.witness.sync().map_err(failed("sync the witness"));
+        if closed.is_ok() {
+            drop(ManuallyDrop::into_inner(self.lock));
+        }
         self.progress.enter(Stage::Idle);
-        let answer = released.map_err(|failure| {
+        let answer = closed.and(synced).map_err(|failure| {
             tracing::error!(error = ?failure, "the ledger did not close cleanly");
             self.health.stop(failure)
         });
@@ -185,16 +210,6 @@ fn refuse_all(mut inbox: mpsc::Receiver<Message>, error: &StoreError) {
             Message::Close(reply) => drop(reply.send(Err(error.clone()))),
         }
     }
-}
-
-/// Closes the database; all of it was made durable before it was answered for. sled panics where its last sync fails.
-fn release(opened: Opened) -> Result<(), StorageFailure> {
-    let synced = opened.witness.sync();
-    let dropped = catch_unwind(AssertUnwindSafe(|| drop(opened.rows.into_db())));
-    drop(opened.barrier);
-    drop(opened.lock);
-    dropped.map_err(|panic| failed("close the database")(panic_text(&*panic)))?;
-    synced.map_err(failed("sync the witness"))
 }
 
 /// Waits for a job, and takes those behind it. Breaks if the store is closed, or if its last handle is gone.

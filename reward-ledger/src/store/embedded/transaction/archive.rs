@@ -3,7 +3,7 @@
 use lease_core::LeaseName;
 
 use super::payments::listed_payment;
-use super::read::read_reversal;
+use super::read::{claim_of, read_reversal};
 use crate::error::StorageFailure;
 use crate::store::embedded::rows::Rows;
 use crate::store::outbox_records::{OutboxRow, SubjectRow};
@@ -94,7 +94,7 @@ fn export(rows: &dyn Rows, row: &Row) -> Result<Option<Archived>, StorageFailure
 
 /// A claim by its outbox row; `None` for the row of a reversal, which goes with its claim.
 fn claim(rows: &dyn Rows, id: ClaimId, row: &OutboxRow) -> Result<Option<Archived>, StorageFailure> {
-    let receipt = rows.claim(row.player, row.event.clone())?;
+    let receipt = claim_of(rows, id, row.player, &row.event)?;
     let receipt = receipt.filter(|receipt| receipt.claim_id() == row.claim_id(id));
     let receipt = receipt.ok_or_else(|| missing("outbox", id, "claim"))?;
     let lacks = |what| missing("claim", id, what);
@@ -131,6 +131,12 @@ fn claim(rows: &dyn Rows, id: ClaimId, row: &OutboxRow) -> Result<Option<Archive
 
 /// Whether the answer to the attempt that made a claim is stored. Accepted attempts are never forgotten.
 pub(crate) fn has_answer(rows: &dyn Rows, receipt: &Receipt) -> Result<bool, StorageFailure> {
+    if rows
+        .packed(receipt.claim_id())?
+        .is_some_and(|packed| packed.has_answer && packed.receipt == *receipt)
+    {
+        return Ok(true);
+    }
     Ok(
         match rows.get(&Key::Attempt(receipt.attempt().clone(), receipt.token()))? {
             None => false,

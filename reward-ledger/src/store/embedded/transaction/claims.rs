@@ -132,7 +132,7 @@ impl Transaction<'_> {
         let (player, claim_id) = (receipt.player(), receipt.claim_id());
         let event = receipt.event();
         // An import can contain several spellings of one event.
-        if read_first_spelling(&self.rows, player, event)?.is_none() && !event.is_canonical() {
+        if !event.is_canonical() && read_first_spelling(&self.rows, player, event)?.is_none() {
             self.rows.put(Row::Spelling(
                 player.key(),
                 event.canonical().to_owned(),

@@ -20,7 +20,7 @@ pub(crate) use payments::{listed_payment, read_payments};
 #[cfg(feature = "sled")]
 pub(crate) use read::read_first_spelling;
 pub(crate) use read::{
-    find_receipt, join_delivery, join_record, listed_outbox_row, read_fence_state, read_receipt,
+    claim_of, find_receipt, join_delivery, join_record, listed_outbox_row, read_fence_state, read_receipt,
     read_redeemer, read_reversal, read_void_against,
 };
 

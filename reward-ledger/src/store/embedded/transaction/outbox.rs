@@ -116,8 +116,13 @@ impl Transaction<'_> {
         before: Option<&OutboxRow>,
         row: &OutboxRow,
     ) -> Result<(), StorageFailure> {
-        let due_before = self.first_due(row.player())?;
         let is_open = |row: &OutboxRow| row.due().is_some();
+        // Only an open row can change when its player is due.
+        let first_due = |this: &Self| match is_open(row) || before.is_some_and(is_open) {
+            true => this.first_due(row.player()),
+            false => Ok(None),
+        };
+        let due_before = first_due(self)?;
         let is_dead = |row: &OutboxRow| matches!(row.state, StateRow::Dead { .. });
         let (open, dead) = (&mut self.head.outbox_open, &mut self.head.outbox_dead);
         for (was, is, count, entry) in [
@@ -135,7 +140,7 @@ impl Transaction<'_> {
             }
         }
         self.rows.put(Row::Outbox(id, row.clone()));
-        let due = self.first_due(row.player())?;
+        let due = first_due(self)?;
         for (due, is_present) in [(due_before, false), (due, true)]
             .into_iter()
             .filter(|_| due != due_before)

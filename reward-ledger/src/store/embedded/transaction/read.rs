@@ -8,7 +8,7 @@ use crate::store::ClaimRecord;
 use crate::store::embedded::rows::Rows;
 use crate::store::outbox_records::{OutboxRow, SubjectRow};
 use crate::store::records::{InvalidRow, SOURCE_VOID_PLAYER, source_void_key};
-use crate::store::schema::{Key, Tables as _};
+use crate::store::schema::{Key, PlayerKey, Tables as _};
 use crate::types::{ClaimId, Delivery, Extras, FenceState, PlayerId, Receipt, Reversal, SourceVoid, Void};
 
 /// The receipt under a player's key and event. It can be that of another player with the same key.
@@ -18,6 +18,20 @@ pub(crate) fn read_receipt(
     event: &RewardEventId,
 ) -> Result<Option<Receipt>, StorageFailure> {
     rows.claim(player.key(), event.as_str().to_owned())
+}
+
+/// The claim that the ledger row or outbox row `id` names by its player and event.
+pub(crate) fn claim_of(
+    rows: &dyn Rows,
+    id: ClaimId,
+    player: PlayerKey,
+    event: &str,
+) -> Result<Option<Receipt>, StorageFailure> {
+    let is_named = |receipt: &Receipt| receipt.player().key() == player && receipt.event().as_str() == event;
+    match rows.packed(id)?.map(|packed| packed.receipt).filter(is_named) {
+        Some(receipt) => Ok(Some(receipt)),
+        None => rows.claim(player, event.to_owned()),
+    }
 }
 
 /// The spelling under which a player's event was first granted.
@@ -169,7 +183,7 @@ pub(crate) fn join_delivery(
     row: &OutboxRow,
 ) -> Result<Delivery, StorageFailure> {
     let missing = || Key::Outbox(id).corrupt(InvalidRow::ClaimMissing);
-    let receipt = rows.claim(row.player, row.event.clone())?.ok_or_else(missing)?;
+    let receipt = claim_of(rows, id, row.player, &row.event)?.ok_or_else(missing)?;
     let reversal = match row.subject {
         SubjectRow::Grant => None,
         SubjectRow::Reversal { claim_id } => {

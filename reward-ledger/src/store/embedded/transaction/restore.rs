@@ -67,7 +67,17 @@ impl Transaction<'_> {
             }
             Some(_) => {}
             None if self.is_taken(id)? => return Ok(Some(format!("claim id {id} is already in use"))),
-            None => self.put_claim(receipt, &delivery::restored(&claim.progress, exported_at))?,
+            None => {
+                self.put_claim(receipt, &delivery::restored(&claim.progress, exported_at))?;
+                // The answer follows much later in the export. Written with its claim, it needs no row of its own on sled.
+                if self
+                    .rows
+                    .attempt(receipt.attempt().clone(), receipt.token())?
+                    .is_none()
+                {
+                    self.put_attempt(receipt.attempt(), receipt.token(), AttemptRow::of_grant(receipt));
+                }
+            }
         }
         let Some((reversal, progress)) = &claim.reversal else {
             return Ok(None);
@@ -94,10 +104,15 @@ impl Transaction<'_> {
 
     fn restore_attempt(&mut self, attempt: &ArchivedAttempt) -> Result<Problem, StorageFailure> {
         let (id, row) = (&attempt.attempt, AttemptRow::of_archived(attempt));
-        if let Some(there) = self.rows.attempt(id.clone(), attempt.token)? {
-            return Ok((there != row).then(|| format!("attempt {id} already has a different response")));
+        let there = self.rows.attempt(id.clone(), attempt.token)?;
+        if there.as_ref() == Some(&row) {
+            return Ok(None);
         }
         let applied = read_receipt(&self.rows, attempt.body.player, &attempt.body.event)?;
+        // The exported answer replaces the one that was written with its claim.
+        if there.is_some() && there != applied.as_ref().map(AttemptRow::of_grant) {
+            return Ok(Some(format!("attempt {id} already has a different response")));
+        }
         if row.outcome(attempt.token, applied.as_ref()).is_err() {
             return Ok(Some(format!(
                 "attempt {id} refers to a claim that is not in the export"

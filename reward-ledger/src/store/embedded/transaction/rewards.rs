@@ -10,9 +10,8 @@ use crate::core::{BatchOutcome, ClaimOutcome, ConflictSubject, VoidOutcome, Void
 use crate::error::StorageFailure;
 use crate::event_id::RewardEventId;
 use crate::reward_error::RewardError;
-use crate::store::BatchRequest;
-use crate::store::rewards::Decided;
 use crate::store::schema::Key;
+use crate::store::{BatchRequest, Decided};
 use crate::types::missing_value::check_complete;
 use crate::types::{
     Amounts, Claim, ClaimId, Item, PlayerId, Receipt, Reversal, RewardDelivery, RewardOutcome, RewardRecord,

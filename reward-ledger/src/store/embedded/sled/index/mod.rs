@@ -1,0 +1,197 @@
+//! The index: an ordered map on disk that serves all reads. It is derived from sled and the journal.
+//!
+//! Changes go to a table in memory. A checkpoint writes that table as a sorted run, and runs are merged in the background.
+//! Each run names the digests of the commits between which it lies, so a missing, stale or foreign run breaks the chain.
+
+mod cursor;
+mod filter;
+mod layers;
+mod run;
+mod run_writer;
+mod table;
+#[cfg(test)]
+mod tests;
+
+use std::fs;
+use std::io;
+use std::ops::ControlFlow;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use smallvec::SmallVec;
+
+pub(super) use layers::Layers;
+pub(super) use run_writer::BLOCK_BYTES;
+
+use super::permissions::create_private_dir;
+use super::{SledConfig, failed};
+use crate::error::StorageFailure;
+use crate::mutex::lock;
+use crate::store::hook::Hook;
+use cursor::{BlockCache, Cursor, merge};
+use filter::{hash_of_key, hash_of_prefix};
+use run::Run;
+use table::Table;
+
+pub(super) const INDEX: &str = "index";
+/// Opening verifies the blocks of runs up to this size. Every block is also verified when it is read.
+const VERIFIED_RUN_BYTES_MAX: u64 = 64 * 1_024 * 1_024;
+const READ: &str = "read the index";
+
+pub(super) type Value = SmallVec<[u8; 16]>;
+
+#[derive(Debug)]
+pub(super) struct DiskIndex {
+    table: Table,
+    layers: Arc<Layers>,
+    cache: BlockCache,
+}
+
+impl DiskIndex {
+    /// Opens the longest chain of intact runs, and removes the index's other files.
+    pub(super) fn open(config: &SledConfig) -> io::Result<Self> {
+        let dir = config.dir.join(INDEX);
+        create_private_dir(&dir)?;
+        let mut found = intact_runs(&dir)?;
+        // After a crash, a merged run can exist beside its inputs.
+        found.sort_by_key(|run| run.footer.span.tables);
+        let layers = Layers::new(dir, config.step_hook.clone());
+        while let Some(next) = found
+            .iter()
+            .rposition(|run| run.footer.span.from == layers.digest())
+        {
+            lock(&layers.stack).runs.insert(0, Arc::new(found.remove(next)));
+        }
+        found.iter().try_for_each(|run| fs::remove_file(&run.path))?;
+        Ok(Self {
+            table: Table::default(),
+            layers: Arc::new(layers),
+            cache: BlockCache::new(config.cached_blocks()),
+        })
+    }
+
+    /// Removes all entries. No merge may be in progress.
+    pub(super) fn clear(&mut self) -> io::Result<()> {
+        self.table = Table::default();
+        let stack = std::mem::take(&mut *lock(&self.layers.stack));
+        let mut paths = stack
+            .runs
+            .iter()
+            .map(|run| &run.path)
+            .filter(|path| path.exists());
+        paths.try_for_each(fs::remove_file)
+    }
+
+    /// A copy that later changes do not affect. It shares the runs, whose space is freed only after it is dropped.
+    pub(super) fn snapshot(&self) -> Self {
+        let layers = Layers::new(self.layers.dir.clone(), Hook::none());
+        *lock(&layers.stack) = lock(&self.layers.stack).clone();
+        Self {
+            table: self.table.clone(),
+            layers: Arc::new(layers),
+            cache: BlockCache::new(self.cache.slots()),
+        }
+    }
+
+    pub(super) const fn layers(&self) -> &Arc<Layers> {
+        &self.layers
+    }
+
+    /// Hands the table to [`Layers::write_frozen`], which must have finished with the previous one.
+    pub(super) fn freeze(&mut self) {
+        lock(&self.layers.stack).frozen = Some(Arc::new(std::mem::take(&mut self.table)));
+    }
+
+    /// Sets or removes an entry.
+    pub(super) fn set(&mut self, key: &[u8], value: Option<&[u8]>) {
+        self.table.set(key, value);
+    }
+
+    pub(super) fn get(&self, key: &[u8]) -> Result<Option<Value>, StorageFailure> {
+        let stack = lock(&self.layers.stack);
+        if let Some(value) = self.tables(&stack, key).find_map(|table| table.get(key)) {
+            return Ok(value.clone());
+        }
+        let hash = hash_of_key(key);
+        for run in stack.runs.iter().filter(|run| run.may_contain(key, hash)) {
+            let found = Cursor::in_run(run, &self.cache, key).map_err(failed(READ))?;
+            if let Some(found) = found.filter(|found| found.key() == key) {
+                return Ok(found.value().map(Value::from_slice));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The first `rows_max` entries whose keys begin with `prefix` and follow `after`.
+    pub(super) fn scan(
+        &self,
+        prefix: &[u8],
+        after: Option<&[u8]>,
+        rows_max: usize,
+    ) -> Result<Vec<(Vec<u8>, Value)>, StorageFailure> {
+        let stack = lock(&self.layers.stack);
+        let (from, hash) = (prefix.max(after.unwrap_or_default()), hash_of_prefix(prefix));
+        let in_range = |cursor: &Cursor<'_>| cursor.key().starts_with(prefix);
+        let tables = self
+            .tables(&stack, prefix)
+            .filter_map(|table| Cursor::in_table(table, from));
+        let mut cursors = Vec::from_iter(tables.filter(in_range));
+        for run in stack.runs.iter().filter(|run| run.may_contain(prefix, hash)) {
+            let cursor = Cursor::in_run(run, &self.cache, from).map_err(failed(READ))?;
+            cursors.extend(cursor.filter(in_range));
+        }
+
+        let mut found = Vec::new();
+        let merged = merge(cursors, |key, value| {
+            if found.len() == rows_max || !key.starts_with(prefix) {
+                return Ok(ControlFlow::Break(()));
+            }
+            if let Some(value) = value.filter(|_| Some(key) != after) {
+                found.push((key.to_vec(), Value::from_slice(value)));
+            }
+            Ok(ControlFlow::Continue(()))
+        });
+        merged.map_err(failed(READ))?;
+        Ok(found)
+    }
+
+    /// The tables that may have keys with this prefix. The newest is first.
+    fn tables<'a>(&'a self, stack: &'a layers::Stack, prefix: &[u8]) -> impl Iterator<Item = &'a Table> {
+        let tables = std::iter::once(&self.table).chain(stack.frozen.as_deref());
+        tables.filter(|table| table.kinds.may_contain(prefix))
+    }
+}
+
+impl Drop for DiskIndex {
+    fn drop(&mut self) {
+        self.layers.close();
+    }
+}
+
+/// Opens the runs in `dir`, and removes those that are unfinished or corrupt.
+fn intact_runs(dir: &Path) -> io::Result<Vec<Run>> {
+    let mut runs = Vec::new();
+    for entry in fs::read_dir(dir)? {
+        let path = entry?.path();
+        match path.extension().and_then(|extension| extension.to_str()) {
+            Some(run_writer::EXTENSION) => match verified(path.clone()) {
+                Ok(run) => runs.push(run),
+                Err(error) => {
+                    tracing::warn!(file = %path.display(), %error, "removing an unreadable index file");
+                    fs::remove_file(path)?;
+                }
+            },
+            Some("tmp") => fs::remove_file(path)?,
+            Some(_) | None => {}
+        }
+    }
+    Ok(runs)
+}
+
+fn verified(path: PathBuf) -> io::Result<Run> {
+    let run = Run::open(path)?;
+    if run.size() <= VERIFIED_RUN_BYTES_MAX {
+        run.verify()?;
+    }
+    Ok(run)
+}

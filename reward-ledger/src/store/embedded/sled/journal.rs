@@ -1,0 +1,182 @@
+//! The journal: makes a commit durable with one write and one sync, until a checkpoint has stored it in sled.
+//!
+//! Two files take turns. One receives commits while those of the other are checkpointed, and then the other is written
+//! again from its start. Files grow by zero-filled steps, so that a sync rarely has to write their length.
+//!
+//! A file starts with the journal's id, which is new at each start. A record consists of that id, its digest, its commit
+//! number, the previous commit's digest and the length of its body (8 bytes each, big-endian), and the body. The digest is
+//! the XXH3 hash of everything after it, so it identifies the ledger's whole history.
+
+use std::fs::File;
+use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+use twox_hash::XxHash3_64;
+
+use super::barrier::sync_dir;
+use super::permissions::create_private_file;
+
+pub(super) const JOURNAL_FILES: [&str; 2] = ["journal-0", "journal-1"];
+const ID_BYTES: u64 = 8;
+const GROWTH_BYTES: usize = if cfg!(test) { 8 * 1_024 } else { 256 * 1_024 };
+
+/// The state of a ledger after a commit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Position {
+    pub(super) commit: u64,
+    pub(super) digest: u64,
+}
+
+#[derive(Debug)]
+pub(super) struct Commit {
+    pub(super) position: Position,
+    pub(super) previous_digest: u64,
+    /// A [block](super::block) of the stored rows that changed.
+    pub(super) body: Vec<u8>,
+}
+
+#[derive(Debug)]
+pub(super) struct Journal {
+    id: u64,
+    digest: u64,
+    current: JournalFile,
+    other: JournalFile,
+    /// Where the next record goes in the current file.
+    offset: u64,
+    /// The commits in the current file.
+    commits: Vec<Commit>,
+}
+
+#[derive(Debug)]
+struct JournalFile {
+    file: File,
+    len: u64,
+}
+
+impl Journal {
+    /// Replaces the journal in `dir` with an empty one, which continues after `digest`.
+    pub(super) fn create(dir: &Path, id: u64, digest: u64) -> io::Result<Self> {
+        let [current, other] = JOURNAL_FILES.map(|name| -> io::Result<_> {
+            let mut file = create_private_file(&dir.join(name))?;
+            file.write_all(&id.to_be_bytes())?;
+            file.sync_all()?;
+            Ok(JournalFile { file, len: ID_BYTES })
+        });
+        sync_dir(dir)?;
+        Ok(Self {
+            id,
+            digest,
+            current: current?,
+            other: other?,
+            offset: ID_BYTES,
+            commits: Vec::new(),
+        })
+    }
+
+    /// Writes a commit, which is durable after [`Journal::sync`].
+    pub(super) fn append(&mut self, commit: u64, body: Vec<u8>) -> io::Result<()> {
+        let header = [commit, self.digest, body.len() as u64].map(u64::to_be_bytes);
+        let hashed = [header.as_flattened(), &body].concat();
+        let digest = XxHash3_64::oneshot(&hashed);
+        let record = [[self.id, digest].map(u64::to_be_bytes).as_flattened(), &hashed].concat();
+
+        let JournalFile { file, len } = &mut self.current;
+        file.write_all(&record)?;
+        self.offset += record.len() as u64;
+        if self.offset > *len {
+            file.write_all(&vec![0; GROWTH_BYTES])?;
+            *len = self.offset + GROWTH_BYTES as u64;
+            file.seek(SeekFrom::Start(self.offset))?;
+        }
+        self.commits.push(Commit {
+            position: Position { commit, digest },
+            previous_digest: self.digest,
+            body,
+        });
+        self.digest = digest;
+        Ok(())
+    }
+
+    pub(super) fn sync(&self) -> io::Result<()> {
+        self.current.file.sync_data()
+    }
+
+    /// The bytes of the commits in the current file.
+    pub(super) const fn size(&self) -> u64 {
+        self.offset - ID_BYTES
+    }
+
+    /// Continues in the other file, whose checkpoint must have finished. Returns the commits for the next checkpoint.
+    pub(super) fn switch(&mut self) -> io::Result<Vec<Commit>> {
+        std::mem::swap(&mut self.current, &mut self.other);
+        self.offset = self.current.file.seek(SeekFrom::Start(ID_BYTES))?;
+        Ok(std::mem::take(&mut self.commits))
+    }
+}
+
+/// What the files hold of one journal.
+#[derive(Debug, Default)]
+pub(super) struct Recovered {
+    /// All intact records, in order. There can be gaps.
+    pub(super) commits: Vec<Commit>,
+    /// Why a file is not part of this journal.
+    pub(super) problem: Option<String>,
+}
+
+impl Recovered {
+    pub(super) fn read(dir: &Path, id: u64) -> io::Result<Self> {
+        let (mut found, id) = (Self::default(), id.to_be_bytes());
+        for name in JOURNAL_FILES {
+            let mut file = match File::options().read(true).write(true).open(dir.join(name)) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                    found.problem = Some(format!("{name} is missing"));
+                    continue;
+                }
+                opened => opened?,
+            };
+            // A killed process may have left its last record in the system's cache.
+            file.sync_data()?;
+            let mut bytes = Vec::new();
+            file.read_to_end(&mut bytes)?;
+            if !bytes.starts_with(&id) {
+                found.problem = Some(format!(
+                    "{name} is corrupt, or is not from the same time as the database"
+                ));
+            }
+            // Searching for the id also finds the records behind a corrupt one.
+            let starts = (0..bytes.len()).filter_map(|offset| bytes.get(offset..)?.strip_prefix(&id));
+            found.commits.extend(starts.filter_map(read_record));
+        }
+        found.commits.sort_by_key(|commit| commit.position.commit);
+        Ok(found)
+    }
+
+    /// The unbroken sequence of commits that follows `digest`.
+    pub(super) fn after(&self, digest: u64) -> &[Commit] {
+        let first = self
+            .commits
+            .iter()
+            .position(|commit| commit.previous_digest == digest);
+        let (_, rest) = self.commits.split_at(first.unwrap_or(self.commits.len()));
+        let mut sequences = rest.chunk_by(|one, next| one.position.digest == next.previous_digest);
+        sequences.next().unwrap_or_default()
+    }
+}
+
+/// Reads a record from the bytes after its id.
+fn read_record(bytes: &[u8]) -> Option<Commit> {
+    let (digest, hashed) = bytes.split_first_chunk()?;
+    let header: &[[u8; 8]; 3] = hashed.as_chunks().0.first_chunk()?;
+    let [commit, previous_digest, len] = header.map(u64::from_be_bytes);
+    let body = hashed
+        .get(size_of_val(header)..)?
+        .get(..usize::try_from(len).ok()?)?;
+    let hashed = hashed.get(..size_of_val(header) + body.len())?;
+    let digest = u64::from_be_bytes(*digest);
+    (XxHash3_64::oneshot(hashed) == digest).then(|| Commit {
+        position: Position { commit, digest },
+        previous_digest,
+        body: body.to_vec(),
+    })
+}

@@ -1,0 +1,112 @@
+//! The lists of outstanding work: open outbox rows, due players, refusals to forget and unresolved payments.
+//!
+//! They are kept in memory, because a scan of the index would have to skip all entries that were removed since a merge.
+
+use std::collections::BTreeSet;
+use std::ops::Bound;
+
+use smallvec::SmallVec;
+
+use super::id_set::IdSet;
+use super::{SledRows, derived, number};
+use crate::error::StorageFailure;
+use crate::store::embedded::rows::scan_start;
+use crate::store::embedded::transaction::listed_outbox_row;
+use crate::store::schema::{Index, Key, Row};
+use crate::store::split_failure;
+use crate::types::{ClaimId, UnixMillis};
+
+const OPEN: &[u8] = b"q";
+const LOADED_ENTRIES: usize = 4_096;
+
+/// The keys of the outbox are inline.
+type ListKey = SmallVec<[u8; 19]>;
+
+#[derive(Debug, Default)]
+pub(super) struct Lists {
+    keys: BTreeSet<ListKey>,
+    /// The ids of the [`Index::Open`] entries, whose keys are ordered by player.
+    open: IdSet,
+}
+
+impl Lists {
+    pub(super) const fn covers(key: &[u8]) -> bool {
+        matches!(key, [b'h' | b'k' | b'q' | b'r', ..])
+    }
+
+    pub(super) fn insert(&mut self, key: &[u8]) {
+        self.keys.insert(ListKey::from_slice(key));
+        open_id(key).into_iter().for_each(|id| self.open.insert(id));
+    }
+
+    pub(super) fn remove(&mut self, key: &[u8]) {
+        self.keys.remove(key);
+        open_id(key).into_iter().for_each(|id| self.open.remove(id));
+    }
+
+    pub(super) fn get(&self, key: &[u8]) -> Option<Row> {
+        self.keys.contains(key).then(|| Row::decode(key, &[]))
+    }
+
+    pub(super) fn scan(&self, prefix: &[u8], after: Option<&[u8]>, rows_max: usize) -> Vec<Row> {
+        let keys = self
+            .keys
+            .range::<[u8], _>((scan_start(prefix, after), Bound::Unbounded));
+        let keys = keys.take_while(|key| key.starts_with(prefix)).take(rows_max);
+        keys.map(|key| Row::decode(key, &[])).collect()
+    }
+
+    pub(super) fn first_open(&self) -> Option<ClaimId> {
+        self.open.first()
+    }
+}
+
+impl SledRows {
+    /// Loads the lists from the index, and derives the [`Index::Due`] entries, which are never stored.
+    pub(crate) fn load_lists(&mut self) -> Result<(), StorageFailure> {
+        let (mut keys, mut open) = (Vec::new(), Vec::new());
+        for prefix in [b"k", b"r", OPEN, &derived(OPEN.to_vec())] {
+            let mut after = None;
+            while let found @ [.., (last, _)] = self
+                .index
+                .scan(prefix, after.as_deref(), LOADED_ENTRIES)?
+                .as_slice()
+            {
+                for (key, value) in found {
+                    let key = super::underived(key.clone());
+                    if let Key::Index(Index::Open(player, id)) = Key::decode(&key) {
+                        let due = if prefix == OPEN {
+                            self.stored_due(id)?
+                        } else {
+                            number(value)
+                        };
+                        open.push((player, id, due));
+                        self.lists.open.insert(id);
+                    }
+                    keys.push(ListKey::from_slice(&key));
+                }
+                after = Some(last.clone());
+            }
+        }
+        open.sort_unstable();
+        open.dedup_by_key(|(player, ..)| *player);
+        for (player, _, due) in open {
+            keys.push(ListKey::from_slice(
+                &Key::Index(Index::Due(UnixMillis::new(due), player)).encode(),
+            ));
+        }
+        self.lists.keys = keys.into_iter().collect();
+        Ok(())
+    }
+
+    /// A listed row that is corrupt, missing or closed is due at once, so that publishers report it.
+    fn stored_due(&self, id: ClaimId) -> Result<u64, StorageFailure> {
+        let row = split_failure(listed_outbox_row(self, &Key::Outbox(id)))?;
+        Ok(row.ok().and_then(|(_, row)| row.due()).map_or(0, UnixMillis::get))
+    }
+}
+
+/// The id in the key of an [`Index::Open`] entry.
+fn open_id(key: &[u8]) -> Option<ClaimId> {
+    key.starts_with(OPEN).then(|| Key::decode(key).last_id())?
+}
