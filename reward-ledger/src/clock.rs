@@ -1,7 +1,7 @@
 //! The only file that reads clocks.
 
 use std::fmt;
-#[cfg(any(feature = "sled", feature = "postgres", feature = "server", feature = "sqlx"))]
+#[cfg(any(feature = "sled", feature = "postgres", feature = "service", feature = "sqlx"))]
 use std::time::Instant;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -27,7 +27,7 @@ impl Clock for SystemClock {
 }
 
 /// A point on a clock that only goes forward, to measure how long something takes.
-#[cfg(any(feature = "sled", feature = "postgres", feature = "server", feature = "sqlx"))]
+#[cfg(any(feature = "sled", feature = "postgres", feature = "service", feature = "sqlx"))]
 #[expect(clippy::disallowed_methods, reason = "this is the crate's clock")]
 pub(crate) fn monotonic_now() -> Instant {
     Instant::now()

@@ -165,6 +165,7 @@ impl StoreError {
                 **failure,
                 StorageFailure::CorruptRow { .. }
                     | StorageFailure::SchemaUnusable { .. }
+                    | StorageFailure::ServiceRefused { .. }
                     | StorageFailure::SettingRefused { .. }
                     | StorageFailure::SpendNotVoided { .. }
             ),
@@ -304,6 +305,18 @@ pub enum StorageFailure {
         /// The server's error, or the remedy.
         source: Cause,
     },
+    /// The ledger's service was unreachable, failed, or did not reply in time.
+    #[error("the request to the ledger's service failed")]
+    Service {
+        /// The connection's or the service's error.
+        source: Cause,
+    },
+    /// The ledger's service does not accept the token, the URL, or calls without a lease. A retry does not help.
+    #[error("the ledger's service refused the request: {problem}")]
+    ServiceRefused {
+        /// The service's message.
+        problem: String,
+    },
 }
 
 impl StorageFailure {
@@ -320,6 +333,8 @@ impl StorageFailure {
             | Self::Database { .. }
             | Self::UnsafeSetting { .. }
             | Self::WriterDied
+            | Self::Service { .. }
+            | Self::ServiceRefused { .. }
             | Self::SequenceBehind { .. }
             | Self::SchemaUnusable { .. } => false,
         }

@@ -26,7 +26,9 @@
 //!
 //! # Features
 //! * `sled` (default): the embedded store, [`SledStore`].
-//! * `server` (default): the HTTP service [`Service`], exports, imports, payouts, and the command line `reward-ledger`.
+//! * `service` (with `server`): the HTTP service [`Service`], exports and imports.
+//! * `server` (default): payouts, and the command line `reward-ledger`.
+//! * `remote`: `RemoteLedger`, for [`Rewards`] on another process's service.
 //! * `http-target` (with `server`): deliveries over HTTP.
 //! * `leases` (with `lease-guard`): [`Rewards::new`].
 //! * `lease-guard` (default): publishers that divide the partitions using lease-store leases.
@@ -41,10 +43,18 @@
         reason = "what `testing` shows can be reached with test-util only"
     )
 )]
+#![cfg_attr(
+    all(feature = "service", not(feature = "server")),
+    expect(
+        dead_code,
+        unused_imports,
+        reason = "the command line shares the service's modules"
+    )
+)]
 
 // Reading order: `types` and `event_id` define the values, `core::decide` decides a claim without I/O, `store` provides
 // transactions and durability, `ledger` and `rewards` are the public API, and `audit` checks the invariants.
-#[cfg(feature = "server")]
+#[cfg(feature = "service")]
 mod archive;
 mod audit;
 mod clock;
@@ -54,9 +64,9 @@ mod config;
 mod core;
 mod error;
 mod event_id;
-#[cfg(feature = "server")]
+#[cfg(feature = "service")]
 mod http;
-#[cfg(feature = "server")]
+#[cfg(feature = "service")]
 mod json;
 mod ledger;
 pub mod limits;
@@ -76,6 +86,8 @@ mod types;
 pub use lease_core::Fence;
 pub use ledger::Ledger;
 pub use reward_error::RewardError;
+#[cfg(feature = "remote")]
+pub use rewards::RemoteLedger;
 #[cfg(feature = "sqlx")]
 pub use rewards::SqlxLedger;
 pub use rewards::{Grant, Rewards, Spend};
@@ -90,11 +102,12 @@ pub use auditing::*;
 pub use claims::*;
 pub use delivery::*;
 pub use exports::*;
+pub use history::*;
 pub use payments::*;
 #[cfg(feature = "server")]
 pub use payouts::*;
 pub use reversals::*;
-#[cfg(feature = "server")]
+#[cfg(feature = "service")]
 pub use service::*;
 pub use storage::*;
 pub use values::*;
@@ -174,9 +187,15 @@ pub mod delivery {
 
 /// Export and import of a whole ledger.
 pub mod exports {
-    #[cfg(feature = "server")]
+    #[cfg(feature = "service")]
     pub use crate::archive::{Exporter, ImportError, import};
     pub use crate::store::{ArchivePage, ArchiveTable, Archived, ImportStart, Snapshot};
+}
+
+/// The pages of [`Rewards::history`].
+pub mod history {
+    pub use crate::rewards::History;
+    pub use crate::types::{HistoryEntry, HistoryPage};
 }
 
 /// Payment attempts, which charge an order once. Start with [`Ledger::start_payment`].
@@ -205,7 +224,7 @@ pub mod reversals {
 }
 
 /// The HTTP service.
-#[cfg(feature = "server")]
+#[cfg(feature = "service")]
 pub mod service {
     pub use crate::http::{Access, BearerTokens, Service, ServiceError};
 }
@@ -215,8 +234,11 @@ pub mod storage {
     pub use crate::clock::{Clock, SystemClock};
     pub use crate::config::LedgerBuilder;
     pub use crate::error::{Certainty, InvalidConfig, OpenError, SettingError, StorageFailure, StoreError};
+    #[cfg(feature = "remote")]
+    pub use crate::rewards::RemoteLedgerBuilder;
     #[cfg(feature = "sqlx")]
     pub use crate::rewards::SqlxTransaction;
+    pub use crate::rewards::{RewardBackend, RewardReader};
     pub use crate::store::{Health, MemoryStore, Standing, Store};
     #[cfg(feature = "postgres")]
     pub use crate::store::{OpenPostgresError, PostgresConfig, PostgresConfigBuilder};

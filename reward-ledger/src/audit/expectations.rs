@@ -89,7 +89,7 @@ impl Expectations {
     }
 
     /// Removes the conflicts, for a caller that reports them with their place in its input.
-    #[cfg(feature = "server")]
+    #[cfg(feature = "service")]
     pub(crate) fn take_conflicts(&mut self) -> Vec<String> {
         std::mem::take(&mut self.conflicts)
     }

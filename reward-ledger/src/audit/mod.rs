@@ -20,7 +20,7 @@ use std::collections::VecDeque;
 pub use details::RecordDetails;
 pub use expectations::Expectations;
 pub use outside::OutsideRecords;
-#[cfg(feature = "server")]
+#[cfg(feature = "service")]
 pub(crate) use period::Period;
 pub use report::AuditReport;
 pub use violation::Violation;

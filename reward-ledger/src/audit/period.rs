@@ -20,7 +20,7 @@ pub(super) enum Coverage {
 
 impl Period {
     /// The period between optional bounds that a person has typed, or `None` without any.
-    #[cfg(feature = "server")]
+    #[cfg(feature = "service")]
     pub(crate) fn of(from: Option<u64>, to: Option<u64>) -> Result<Option<Self>, &'static str> {
         // These are 1970 to 1973 in milliseconds, and 1973 to 5138 in seconds.
         let is_seconds = |time: &u64| (100_000_000..100_000_000_000).contains(time);

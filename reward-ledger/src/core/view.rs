@@ -60,3 +60,13 @@ pub(crate) struct Effects {
     /// The answer that this attempt gets from now on, in the form of [`Attempt::Answered`].
     pub(crate) remember: Option<ClaimOutcome>,
 }
+
+impl Effects {
+    /// For a claim whose attempt id no caller knows. No retry can ask for its answer, so a replay only raises the fence.
+    pub(crate) fn of_anonymous_attempt(self) -> Self {
+        Self {
+            remember: self.remember.filter(|_| self.insert.is_some()),
+            ..self
+        }
+    }
+}

@@ -107,13 +107,13 @@ impl RewardEventId {
     }
 
     /// Parses an id that is valid for some player of some type.
-    #[cfg(feature = "server")]
+    #[cfg(feature = "service")]
     pub(crate) fn parse_untyped(text: impl AsRef<str>) -> Result<Self, InvalidEventId> {
         Self::parse_with(text.as_ref(), |_| true)
     }
 
     /// Completes [`RewardEventId::parse_untyped`] once the player is known.
-    #[cfg(feature = "server")]
+    #[cfg(feature = "service")]
     pub(crate) fn check_spelling(&self, player: PlayerId) -> Result<(), InvalidEventId> {
         parts::check_spelling(self.as_str(), |digits| player.text() == Some(digits))
     }

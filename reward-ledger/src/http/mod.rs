@@ -25,6 +25,7 @@ mod outbox;
 #[cfg(test)]
 mod outbox_tests;
 mod payments;
+#[cfg(feature = "server")]
 mod payouts;
 mod problem;
 #[cfg(test)]
@@ -181,6 +182,16 @@ impl Service {
         self.address
     }
 
+    /// Serves in a background task until the ledger is closed or stops, and returns the bound address.
+    ///
+    /// The task keeps the ledger open, so call [`Ledger::close`] to release its directory.
+    #[expect(clippy::must_use_candidate, reason = "most callers know the address")]
+    pub fn spawn(self) -> SocketAddr {
+        let address = self.address;
+        crate::outbox::spawn(self.run(std::future::pending()));
+        address
+    }
+
     /// Serves until `stop` completes or the ledger ends, then stops accepting connections and drains requests.
     ///
     /// # Cancel safety
@@ -225,6 +236,8 @@ static API: LazyLock<Api> = LazyLock::new(|| {
         .merge(voids)
         .routes(routes!(rewards::get))
         .routes(routes!(rewards::balance))
+        .routes(routes!(rewards::balances))
+        .routes(routes!(rewards::history))
         .routes(routes!(claims::record))
         .routes(routes!(wallet::check))
         .routes(routes!(wallet::players))
@@ -249,13 +262,14 @@ static API: LazyLock<Api> = LazyLock::new(|| {
         .routes(routes!(payments::close))
         .layer(from_fn(request::in_time))
         .split_for_parts();
-    let (slow, guarded) = OpenApiRouter::with_openapi(guarded)
+    let slow = OpenApiRouter::with_openapi(guarded)
         .routes(routes!(reversals::reverse))
         .layer(map_request(request::buffered))
         .routes(routes!(audits::audit, audits::audit_against))
-        .routes(routes!(payouts::pay))
-        .routes(routes!(whole::export))
-        .split_for_parts();
+        .routes(routes!(whole::export));
+    #[cfg(feature = "server")]
+    let slow = slow.routes(routes!(payouts::pay));
+    let (slow, guarded) = slow.split_for_parts();
     let operator = quick
         .merge(slow)
         .layer(from_fn(roles::require_operator))

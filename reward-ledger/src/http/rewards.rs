@@ -54,6 +54,17 @@ struct BalancePath {
     item: json::Item,
 }
 
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+struct HistoryQuery {
+    /// The next value of the previous page
+    #[param(inline)]
+    before: Option<json::Id>,
+    /// Page size, 1 to 500; default 100
+    #[param(inline)]
+    limit: Option<json::Limit>,
+}
+
 /// Grant items once for a player and an event
 #[utoipa::path(post, path = "/v1/grants", request_body = GrantRequest, responses(
     (status = 201, description = "Applied", body = json::RewardResult),
@@ -152,6 +163,32 @@ pub(super) async fn balance(state: State, Path(path): Path) -> Reply {
     let BalancePath { player_id, item } = path.read()?;
     let amount = rewards(&state).balance(player_id.0, item.0).await?;
     ok(json::Balance::from(amount))
+}
+
+/// Get all balances that the ledger keeps for a player
+#[utoipa::path(
+    get, path = "/v1/players/{player_id}/balances", operation_id = "getBalances", params(("player_id" = json::Player, Path)),
+    responses((status = 200, description = "The balances; an unknown player has none", body = json::Balances), (status = 404), (status = 409)),
+)]
+pub(super) async fn balances(state: State, Path(mut path): Path) -> Reply {
+    let json::Player(player) = path.get("player_id")?;
+    ok(json::Balances::from(rewards(&state).balances(player).await?))
+}
+
+/// Get a page of a player's entries, newest first
+#[utoipa::path(
+    get, path = "/v1/players/{player_id}/history", operation_id = "getHistory",
+    params(("player_id" = json::Player, Path), HistoryQuery),
+    responses((status = 200, description = "The page", body = json::HistoryPage), (status = 404)),
+)]
+pub(super) async fn history(state: State, Path(mut path): Path, Params(mut params): Params) -> Reply {
+    let json::Player(player) = path.get("player_id")?;
+    let _read_with_the_path = params.take("player_id");
+    let HistoryQuery { before, limit } = params.read()?;
+    let history = rewards(&state).history(player).before(before.map(|id| id.0));
+    ok(json::HistoryPage::from(
+        history.limit(limit.unwrap_or_default().0).await?,
+    ))
 }
 
 fn rewards(state: &State) -> Rewards {

@@ -10,6 +10,7 @@ mod deserializer;
 mod fields;
 mod line;
 mod objects;
+#[cfg(feature = "server")]
 mod payout;
 mod report;
 mod rewards;
@@ -24,9 +25,10 @@ pub(crate) use client::{Response, claim_request, merged, without_nulls};
 pub(crate) use fields::{BadField, Fields, lease_name};
 pub(crate) use line::read_line;
 pub(crate) use objects::all;
+#[cfg(feature = "server")]
 pub(crate) use payout::{PayoutReport, PayoutSummary};
 pub(crate) use report::{AuditReport, Violation};
-pub(crate) use rewards::{Balance, RefundResult, RewardRecord, RewardResult};
+pub(crate) use rewards::{Balance, Balances, HistoryPage, RefundResult, RewardRecord, RewardResult};
 pub(crate) use scalars::*;
 pub(crate) use shapes::*;
 pub(crate) use support::*;

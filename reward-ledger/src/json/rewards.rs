@@ -59,6 +59,30 @@ objects! {
         /// A signed 64-bit integer as a decimal string
         balance: String = balance.to_string(),
     }
+
+    struct Balances from balances: Amounts {
+        /// Signed 64-bit integers as decimal strings, by item
+        balances: BTreeMap<String, String> = as_text(balances),
+    }
+
+    struct HistoryPage from page: types::HistoryPage {
+        /// The newest is first
+        entries: Vec<HistoryEntry> = page.entries.into_iter().map(HistoryEntry::from).collect(),
+        /// If older entries exist, pass this as before to read them
+        next: Option<Id> = page.next.map(Id),
+    }
+
+    struct HistoryEntry from entry: types::HistoryEntry {
+        id: Id = Id(entry.id),
+        reward_event_id: String = entry.event,
+        item: String = entry.item,
+        /// The change of the balance: a signed 64-bit integer as a decimal string
+        amount: String = entry.amount.to_string(),
+        recorded_at_ms: Millis = Millis(entry.recorded_at),
+        /// The entry that this one takes back, if it is a reversal
+        reverses: Option<Id> = entry.reverses.map(Id),
+        reason: Option<String> = entry.reason,
+    }
 }
 
 fn outcomes() -> ObjectBuilder {

@@ -3,7 +3,7 @@
 mod balances;
 mod outbox;
 mod payments;
-#[cfg(feature = "server")]
+#[cfg(feature = "service")]
 mod payouts;
 mod receipts;
 mod reversals;

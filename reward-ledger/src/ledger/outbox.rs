@@ -102,7 +102,7 @@ impl Ledger {
     }
 }
 
-#[cfg(feature = "server")]
+#[cfg(feature = "service")]
 impl Amended {
     /// Why an existing row was left unchanged: the problem type, the message and the row.
     pub(crate) fn rejection(&self) -> Option<(&'static str, String, &crate::types::Delivery)> {

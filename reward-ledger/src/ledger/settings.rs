@@ -51,7 +51,7 @@ impl Ledger {
     }
 
     /// The position of the first player that the last read type refuses.
-    #[cfg(feature = "server")]
+    #[cfg(feature = "service")]
     pub(crate) fn first_refused(&self, players: &[PlayerId]) -> Option<usize> {
         let id_type = *lock(&self.assumed_id_type);
         players.iter().position(|player| id_type.admit(*player).is_err())

@@ -40,10 +40,12 @@ pub use decide::{Answer, Reply, Status};
 #[cfg(feature = "lease-guard")]
 pub use guard::LeaseGuard;
 #[cfg(feature = "server")]
-pub(crate) use http_target::{http_client, parse_header, parse_roots};
+pub(crate) use http_target::parse_header;
+#[cfg(any(feature = "server", feature = "remote"))]
+pub(crate) use http_target::{http_client, parse_roots};
 pub use memory_target::{MemoryTarget, Mood};
 pub use policy::{PublishPolicy, PublishPolicyBuilder};
-#[cfg(feature = "server")]
+#[cfg(feature = "service")]
 pub(crate) use publisher::spawn;
 pub use publisher::{Published, Publisher, Territory};
 pub use target::{Target, TargetFuture};

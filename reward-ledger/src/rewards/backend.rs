@@ -7,12 +7,39 @@ use crate::event_id::RewardEventId;
 use crate::ledger::Ledger;
 use crate::reward_error::RewardError;
 use crate::types::{
-    Authority, Bundle, PlayerId, Reason, RewardRecord, RewardResult, SourceVoid, Void, VoidResult,
+    Amounts, Authority, Bundle, ClaimId, HistoryPage, Item, PlayerId, Reason, RewardRecord, RewardResult,
+    SourceVoid, Void, VoidResult,
 };
 
 pub(super) type Call<'a, T> = Pin<Box<dyn Future<Output = Result<T, RewardError>> + Send + 'a>>;
 
-/// A [`Ledger`], or an sqlx pool or transaction. Arguments are valid, except that a player id may have the wrong type.
+/// What [`Rewards`](super::Rewards) can run on: a [`Ledger`], a `RemoteLedger`, or an sqlx pool or transaction.
+///
+/// ```
+/// # use reward_ledger::{RewardBackend, RewardError, RewardResult, Rewards};
+/// async fn welcome(rewards: &Rewards<impl RewardBackend>, player: u64) -> Result<RewardResult, RewardError> {
+///     rewards.grant(player, "welcome", [("gold", 500)]).await
+/// }
+/// ```
+pub trait RewardBackend: Backend + Clone {}
+
+impl<L: Backend + Clone> RewardBackend for L {}
+
+/// A [`RewardBackend`] that also reads balances and history: a [`Ledger`] or a `RemoteLedger`.
+pub trait RewardReader: RewardBackend + Reads {}
+
+impl<L: RewardBackend + Reads> RewardReader for L {}
+
+/// The calls behind [`RewardReader`].
+pub trait Reads: Debug + Send + Sync + 'static {
+    fn balance(&self, player: PlayerId, item: Item) -> Call<'_, i64>;
+
+    fn balances(&self, player: PlayerId) -> Call<'_, Amounts>;
+
+    fn history(&self, player: PlayerId, before: Option<ClaimId>, limit: usize) -> Call<'_, HistoryPage>;
+}
+
+/// The calls behind [`RewardBackend`]. Arguments are valid, except that a player id may have the wrong type.
 pub trait Backend: Debug + Send + Sync {
     fn apply<'a>(&'a self, bundle: &'a Bundle, authority: Authority) -> Call<'a, RewardResult>;
 
@@ -49,6 +76,33 @@ impl Backend for Ledger {
         Box::pin(async move {
             let player = self.resolve(player).await?;
             self.store().reward(player, event.of(player)).await?
+        })
+    }
+}
+
+impl Reads for Ledger {
+    fn balance(&self, player: PlayerId, item: Item) -> Call<'_, i64> {
+        Box::pin(async move { self.store().balance(self.resolve(player).await?, item).await? })
+    }
+
+    fn balances(&self, player: PlayerId) -> Call<'_, Amounts> {
+        Box::pin(async move { self.store().balances(self.resolve(player).await?).await? })
+    }
+
+    fn history(&self, player: PlayerId, before: Option<ClaimId>, limit: usize) -> Call<'_, HistoryPage> {
+        Box::pin(async move {
+            let (player, before) = (
+                self.resolve(player).await?,
+                before.unwrap_or(ClaimId::new(u64::MAX)),
+            );
+            // One more entry shows whether there is a next page.
+            let mut found = self.store().history(player, before, limit + 1).await?;
+            let has_more = found.len() > limit;
+            found.truncate(limit);
+            let next = found.last().filter(|_| has_more).map(|(_, entry)| entry.id);
+            let own = found.into_iter().filter(|(owner, _)| owner.is(player));
+            let entries = own.map(|(_, entry)| entry).collect();
+            Ok(HistoryPage { entries, next })
         })
     }
 }

@@ -18,7 +18,7 @@ const LEASES_PER_CALL_MAX: u32 = 3;
 
 #[derive(Debug, Clone)]
 pub(super) struct PlayerLeases {
-    client: FenceClient,
+    pub(super) client: FenceClient,
     pub(super) wait: Duration,
     pub(super) fails_open: bool,
     /// Has one task for the length of an outage.

@@ -11,6 +11,11 @@ mod lease_tests;
 mod leases;
 #[cfg(feature = "sqlx")]
 mod on_sqlx;
+#[cfg(test)]
+mod read_tests;
+mod reads;
+#[cfg(feature = "remote")]
+mod remote;
 mod requests;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -22,14 +27,18 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use self::backend::Backend;
+pub use self::backend::{RewardBackend, RewardReader};
 #[cfg(feature = "sqlx")]
 pub use self::on_sqlx::{SqlxLedger, SqlxTransaction};
+pub use self::reads::History;
+#[cfg(feature = "remote")]
+pub use self::remote::{RemoteLedger, RemoteLedgerBuilder};
 use self::requests::Request;
 pub use self::requests::{Grant, Spend};
 use crate::event_id::RewardEventId;
 use crate::ledger::Ledger;
 use crate::reward_error::RewardError;
-use crate::types::{Item, PlayerId, Reason, RewardDelivery, RewardRecord, VoidResult, check_source_key};
+use crate::types::{PlayerId, Reason, RewardDelivery, RewardRecord, VoidResult, check_source_key};
 
 /// Grants, sells and refunds, each exactly once. Clones are cheap and share the ledger.
 ///
@@ -37,7 +46,7 @@ use crate::types::{Item, PlayerId, Reason, RewardDelivery, RewardRecord, VoidRes
 /// displays as its [id](PlayerId), such as an integer, a string or a UUID.
 ///
 /// Entries change the [ledger's own balances](Ledger::keep_balances), or go to the wallet function on PostgreSQL. Without
-/// either, they go to the outbox. `L` is a [`Ledger`] or, with the feature `sqlx`, an `SqlxLedger` on your own pool.
+/// either, they go to the outbox. `L` is a [`Ledger`] or another [`RewardBackend`].
 ///
 /// # Cancel safety
 /// A call that is dropped applies everything or nothing, and releases its lease. Repeat it to complete it.
@@ -49,7 +58,7 @@ pub struct Rewards<L = Ledger> {
 }
 
 #[cfg(feature = "leases")]
-impl<L: Backend + Clone> Rewards<L> {
+impl<L: RewardBackend> Rewards<L> {
     /// Runs each grant and spend under the lease `lock:player-ID`, with the client's default TTL. Leases are not reentrant,
     /// so if you hold that lease already, pass its [fence](Grant::fence).
     ///
@@ -65,6 +74,12 @@ impl<L: Backend + Clone> Rewards<L> {
     pub fn new(ledger: L, client: fence_client::FenceClient) -> Self {
         let leases = Some(leases::PlayerLeases::new(client));
         Self { ledger, leases }
+    }
+
+    /// Returns the client that takes the leases, for example to `settle` it before the process exits.
+    #[must_use]
+    pub fn client(&self) -> Option<&fence_client::FenceClient> {
+        self.leases.as_ref().map(|leases| &leases.client)
     }
 
     /// Sets how long a call waits for its lease. Default: 30 s.
@@ -86,7 +101,7 @@ impl<L: Backend + Clone> Rewards<L> {
     }
 }
 
-impl<L: Backend + Clone> Rewards<L> {
+impl<L: RewardBackend> Rewards<L> {
     /// Takes no leases, whether or not the ledger allows unfenced claims. Each event is still paid once, and no spend
     /// overdraws a balance, but the calls do not exclude your other work for the player.
     #[must_use]
@@ -265,29 +280,6 @@ impl Rewards {
         let ledger = Ledger::builder(crate::store::MemoryStore::with_balances());
         let ledger = ledger.clock(crate::clock::TokioClock::start()).open();
         (Self::new(ledger, store.client()), store)
-    }
-
-    /// Returns a balance, by reading one row. It is negative if a void took back what the player had already spent.
-    ///
-    /// ```
-    /// # use reward_ledger::*;
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), RewardError> {
-    /// # let rewards = Rewards::unfenced(Ledger::in_memory());
-    /// rewards.grant(u64::MAX, "welcome", [("gold", 500)]).await?;
-    /// assert_eq!(rewards.balance(u64::MAX, "gold").await?, 500);
-    /// assert_eq!(rewards.balance(u64::MAX, "gems").await?, 0);
-    /// # Ok(())
-    /// # }
-    /// ```
-    ///
-    /// # Errors
-    /// [`RewardError::NoBalances`] unless the ledger [keeps balances](Ledger::keep_balances). On PostgreSQL, read your
-    /// wallet's table instead.
-    pub async fn balance(&self, player: impl Display, item: impl AsRef<str>) -> Result<i64, RewardError> {
-        let player = PlayerId::parse_untyped(&player.to_string())?;
-        let (player, item) = (self.ledger.resolve(player).await?, Item::new(item)?);
-        self.ledger.store().balance(player, item).await?
     }
 }
 

@@ -8,10 +8,9 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::backend::Backend;
 use crate::{
     Amounts, Claim, ClaimOutcome, Fence, FenceToken, LeaseName, Ledger, MemoryStore, OutboxQuery,
-    RewardDelivery, RewardError, Rewards, SettingError,
+    RewardBackend, RewardDelivery, RewardError, Rewards, SettingError,
 };
 
 #[derive(Debug, Deserialize)]
@@ -67,7 +66,7 @@ impl Case {
 }
 
 impl Step {
-    pub(super) async fn run(&self, rewards: &Rewards<impl Backend + Clone>) {
+    pub(super) async fn run(&self, rewards: &Rewards<impl RewardBackend>) {
         self.check(self.send(rewards).await.unwrap_or_else(|error| describe(&error)));
     }
 
@@ -78,7 +77,7 @@ impl Step {
         assert_eq!(found, self.expect, "{self:?}");
     }
 
-    async fn send(&self, rewards: &Rewards<impl Backend + Clone>) -> Result<Value, RewardError> {
+    async fn send(&self, rewards: &Rewards<impl RewardBackend>) -> Result<Value, RewardError> {
         let (player, event, items) = (&self.player, &self.event, self.items.clone());
         Ok(match self.call.as_str() {
             "grant" => {

@@ -52,9 +52,9 @@ pub use self::postgres::PostgresStage;
 pub(crate) use self::postgres::{Grants, OtherLedgers};
 #[cfg(feature = "postgres")]
 pub use self::postgres::{OpenPostgresError, PostgresConfig, PostgresConfigBuilder, PostgresStore};
-#[cfg(any(test, feature = "server"))]
+#[cfg(any(test, feature = "service"))]
 pub(crate) use self::records::ReceiptShown as Shown;
-#[cfg(feature = "server")]
+#[cfg(feature = "service")]
 pub(crate) use self::requests::WalletCheck;
 pub(crate) use self::requests::{
     AmendRequest, Amendment, ArchivedAnswer, ArchivedAttempt, ArchivedClaim, ArchivedGrant, BatchRequest,
@@ -74,9 +74,9 @@ use crate::error::{Cause, StorageFailure, StoreError};
 use crate::event_id::RewardEventId;
 use crate::reward_error::RewardError;
 use crate::types::{
-    AttemptId, Claim, ClaimId, FenceState, InvalidField, Item, OrderId, PaymentAttempt, PaymentStart,
-    PlayerId, PlayerIdType, Receipt, RewardRecord, RewardResult, Settings, Settled, SourceVoid, UnixMillis,
-    Void, VoidResult,
+    Amounts, AttemptId, Claim, ClaimId, FenceState, HistoryEntry, InvalidField, Item, OrderId,
+    PaymentAttempt, PaymentStart, PlayerId, PlayerIdType, Receipt, RewardRecord, RewardResult, Settings,
+    Settled, SourceVoid, UnixMillis, Void, VoidResult,
 };
 
 /// The answer of a store, later.
@@ -110,7 +110,7 @@ pub trait Store: Sealed + fmt::Debug + Send + Sync + 'static {
 
     /// Grants unfenced claims in one transaction, rolls it back, and returns what the wallet function did.
     #[doc(hidden)]
-    #[cfg(feature = "server")]
+    #[cfg(feature = "service")]
     fn check_wallet(&self, _request: BatchRequest) -> StoreFuture<'_, WalletCheck> {
         Box::pin(async { Ok(WalletCheck::no_wallet()) })
     }
@@ -168,6 +168,18 @@ pub trait Store: Sealed + fmt::Debug + Send + Sync + 'static {
 
     #[doc(hidden)]
     fn balance(&self, player: PlayerId, item: Item) -> StoreFuture<'_, Decided<i64>>;
+
+    #[doc(hidden)]
+    fn balances(&self, player: PlayerId) -> StoreFuture<'_, Decided<Amounts>>;
+
+    /// Returns the newest entries before an id. Each comes with its player, since two players can have the same key.
+    #[doc(hidden)]
+    fn history(
+        &self,
+        player: PlayerId,
+        before: ClaimId,
+        rows_max: usize,
+    ) -> StoreFuture<'_, Vec<(PlayerId, HistoryEntry)>>;
 
     #[doc(hidden)]
     fn keep_balances(&self) -> StoreFuture<'_, ()>;

@@ -269,7 +269,7 @@ impl PaymentQuery {
     }
 
     /// The query for a status name; all attempts for any other text.
-    #[cfg(feature = "server")]
+    #[cfg(feature = "service")]
     pub(crate) fn named(status: Option<&str>) -> Self {
         let mut queries = [
             Self::Ready,
@@ -434,7 +434,7 @@ pub enum Restored {
 }
 
 /// The result of passing claims to the wallet function in a transaction that is rolled back.
-#[cfg(feature = "server")]
+#[cfg(feature = "service")]
 #[derive(Debug)]
 pub enum WalletCheck {
     /// For each claim, the function's error, if any.
@@ -443,7 +443,7 @@ pub enum WalletCheck {
     NotAsked(String),
 }
 
-#[cfg(feature = "server")]
+#[cfg(feature = "service")]
 impl WalletCheck {
     pub(super) fn no_wallet() -> Self {
         Self::NotAsked("the ledger has no wallet function".to_owned())

@@ -47,7 +47,7 @@ impl Receipt {
     }
 
     /// Corrects a receipt that was read from JSON, which does not show the type of its player id.
-    #[cfg(feature = "server")]
+    #[cfg(feature = "service")]
     pub(crate) fn rekeyed(self, id_type: super::PlayerIdType) -> Self {
         let player = id_type.rekey(self.player());
         if player == self.player() {

@@ -103,7 +103,7 @@ impl Item {
     }
 
     /// The inverse of [`Item::to_cost`]; `None` for any other name.
-    #[cfg(feature = "server")]
+    #[cfg(feature = "service")]
     pub(crate) fn cost_item(&self) -> Option<Self> {
         self.0.strip_prefix(COST_PREFIX).map(|name| Self(Arc::from(name)))
     }

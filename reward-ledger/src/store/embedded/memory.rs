@@ -13,8 +13,9 @@ use crate::core::Protections;
 use crate::error::{StorageFailure, StoreError};
 use crate::limits::{MEMORY_ROWS_MAX, PAGE_ROWS_MAX};
 use crate::mutex::lock;
-use crate::store::schema::{Key, Range, Row};
+use crate::store::schema::{Key, PlayerKey, Range, Row};
 use crate::store::{ArchivePage, ArchiveTable, Cursor, Health, Sealed, Snapshot, StoreFuture};
+use crate::types::ClaimId;
 
 /// An in-memory store whose claims are lost when the process exits. All other guarantees match the durable stores.
 #[derive(Debug)]
@@ -164,6 +165,17 @@ impl Rows for MemoryRows {
     fn get(&self, key: &Key) -> Result<Option<Row>, StorageFailure> {
         let key = key.encode();
         Ok(self.0.get(&key).map(|value| Row::decode(&key, value)))
+    }
+
+    fn ledger_before(
+        &self,
+        player: PlayerKey,
+        before: ClaimId,
+        rows_max: usize,
+    ) -> Result<Vec<Row>, StorageFailure> {
+        let keys = Range::Ledger(Some(player)).prefix()..Key::Ledger(player, before).encode();
+        let newest = self.0.range(keys).rev().take(rows_max);
+        Ok(newest.map(|(key, value)| Row::decode(key, value)).collect())
     }
 
     fn scan(&self, range: &Range, after: Option<&Key>, rows_max: usize) -> Result<Vec<Row>, StorageFailure> {

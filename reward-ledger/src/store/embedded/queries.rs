@@ -1,12 +1,14 @@
 //! Claims and outbox rows, found by what people know of them; a bounded page at a time, going on from a key.
 
 use super::rows::Rows;
-use super::transaction::{claim_of, join_delivery, join_record, listed_outbox_row, listed_payment};
+use super::transaction::{
+    claim_of, join_delivery, join_record, listed_outbox_row, listed_payment, read_reversal,
+};
 use crate::error::StorageFailure;
 use crate::store::outbox_records::SubjectRow;
 use crate::store::schema::{Index, Key, Range, Row};
 use crate::store::{ClaimRecord, Cursor, Deliveries, OutboxQuery, PaymentQuery, Payments, Query, Records};
-use crate::types::{AttemptId, ClaimId};
+use crate::types::{AttemptId, ClaimId, HistoryEntry, PlayerId};
 
 /// The next claims of a query. A page may be short, or empty, and not be the last.
 pub(crate) fn find(
@@ -40,6 +42,26 @@ pub(crate) fn find(
         records.retain(|record| record.receipt.player().is(*player));
     }
     Ok(Records { records, next })
+}
+
+/// The newest entries under a player's key before an id, each with its player.
+pub(crate) fn history(
+    rows: &dyn Rows,
+    player: PlayerId,
+    before: ClaimId,
+    rows_max: usize,
+) -> Result<Vec<(PlayerId, HistoryEntry)>, StorageFailure> {
+    let mut entries = Vec::new();
+    for row in rows.ledger_before(player.key(), before, rows_max)? {
+        let Row::Ledger(key, id, line) = &row else {
+            return Err(row.unreadable());
+        };
+        let claim = claim_of(rows, *id, *key, &line.event)?;
+        let claim = claim.ok_or_else(|| row.key().corrupt("its claim is missing"))?;
+        let reversal = read_reversal(rows, &claim)?;
+        entries.push((claim.player(), HistoryEntry::new(*id, &claim, reversal.as_ref())));
+    }
+    Ok(entries)
 }
 
 /// The matches among the next `rows_max` payment attempts. Unresolved and unrecorded ones share an index, but

@@ -1,5 +1,6 @@
 //! Every store over ordered rows is a [`Store`]: what it adds is how one transaction is run and made durable.
 
+use std::convert::identity;
 use std::fmt;
 use std::pin::Pin;
 
@@ -25,9 +26,9 @@ use crate::store::{
     Snapshot, Standing, Store, StoreFuture, Table, TablePages, split_failure,
 };
 use crate::types::{
-    AttemptId, Claim, ClaimId, FenceState, Item, OrderId, PaymentAttempt, PaymentStart, PlayerId,
-    PlayerIdType, Receipt, RewardRecord, RewardResult, Settings, Settled, SourceVoid, UnixMillis, Void,
-    VoidResult,
+    Amounts, AttemptId, Claim, ClaimId, FenceState, HistoryEntry, Item, OrderId, PaymentAttempt,
+    PaymentStart, PlayerId, PlayerIdType, Receipt, RewardRecord, RewardResult, Settings, Settled, SourceVoid,
+    UnixMillis, Void, VoidResult,
 };
 
 /// A store over ordered rows.
@@ -73,13 +74,13 @@ impl<S: RowStore> Store for S {
 
     fn claim_each(&self, request: BatchRequest) -> StoreFuture<'_, Vec<ClaimOutcome>> {
         self.run(request.claims.len(), move |transaction| {
-            transaction.claim_each(&request)
+            transaction.claim_each(&request, identity)
         })
     }
 
     fn claim_all(&self, request: BatchRequest) -> StoreFuture<'_, BatchOutcome> {
         self.run(request.claims.len(), move |transaction| {
-            transaction.claim_all(&request)
+            transaction.claim_all(&request, identity)
         })
     }
 
@@ -326,6 +327,19 @@ impl<S: RowStore> Store for S {
 
     fn balance(&self, player: PlayerId, item: Item) -> StoreFuture<'_, Decided<i64>> {
         self.serve(move |it| it.balance(player, &item))
+    }
+
+    fn balances(&self, player: PlayerId) -> StoreFuture<'_, Decided<Amounts>> {
+        self.serve(move |it| it.all_balances(player))
+    }
+
+    fn history(
+        &self,
+        player: PlayerId,
+        before: ClaimId,
+        rows_max: usize,
+    ) -> StoreFuture<'_, Vec<(PlayerId, HistoryEntry)>> {
+        self.serve(move |it| queries::history(it.rows(), player, before, rows_max))
     }
 
     fn keep_balances(&self) -> StoreFuture<'_, ()> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use crate::error::StorageFailure;
-use crate::store::schema::{Index, Key, Range, Row, Tables};
+use crate::store::schema::{Index, Key, PlayerKey, Range, Row, Tables};
 use crate::types::{ClaimId, Partition, Receipt};
 
 /// A change to one row.
@@ -46,6 +46,14 @@ pub(crate) trait Rows {
 
     /// The first `rows_max` rows of a range, or of its part after a key.
     fn scan(&self, range: &Range, after: Option<&Key>, rows_max: usize) -> Result<Vec<Row>, StorageFailure>;
+
+    /// A player's last `rows_max` ledger rows before an id, newest first. An overlay's writes do not count.
+    fn ledger_before(
+        &self,
+        player: PlayerKey,
+        before: ClaimId,
+        rows_max: usize,
+    ) -> Result<Vec<Row>, StorageFailure>;
 
     /// The lowest id of an open outbox row. An overlay's writes do not count.
     fn first_open(&self) -> Result<Option<ClaimId>, StorageFailure> {
@@ -187,6 +195,15 @@ impl Rows for Overlay<'_> {
         // Every removed row may hide one of the base, so that many more are read.
         let base = self.base.scan(range, after, rows_max.saturating_add(removed))?;
         Ok(merge(base, written, rows_max))
+    }
+
+    fn ledger_before(
+        &self,
+        player: PlayerKey,
+        before: ClaimId,
+        rows_max: usize,
+    ) -> Result<Vec<Row>, StorageFailure> {
+        self.base.ledger_before(player, before, rows_max)
     }
 
     fn first_open(&self) -> Result<Option<ClaimId>, StorageFailure> {

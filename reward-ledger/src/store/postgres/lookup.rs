@@ -8,13 +8,15 @@ use crate::event_id::RewardEventId;
 use crate::store::schema::{Index, Key};
 use crate::store::{ClaimRecord, Cursor, Query, Records, corrupt};
 use crate::types::{
-    ClaimId, Delivery, DeliveryProgress, DeliveryState, Doubt, Note, PlayerId, PublisherId, Reason, Receipt,
-    Reversal,
+    ClaimId, Delivery, DeliveryProgress, DeliveryState, Doubt, HistoryEntry, Note, PlayerId, PublisherId,
+    Reason, Receipt, Reversal,
 };
 
 const ALL: &str = "SELECT claim_id FROM reward_claim WHERE claim_id > $1 ORDER BY claim_id LIMIT $2";
 const BY_PLAYER: &str = "SELECT id FROM reward_ledger WHERE (player_id, id) > ($3, $1) AND player_id <= $3 AND amount > 0 \
      ORDER BY player_id, id LIMIT $2";
+const HISTORY: &str = "SELECT id FROM reward_ledger WHERE (player_id, id) < ($3, $1) AND player_id >= $3 \
+     ORDER BY player_id DESC, id DESC LIMIT $2";
 const BY_EVENT: &str = "SELECT claim_id FROM reward_claim WHERE (reward_event_id, claim_id) > ($3, $1) \
      AND reward_event_id <= $3 ORDER BY reward_event_id, claim_id LIMIT $2";
 const BY_PREFIX: &str = "SELECT claim_id FROM (SELECT * FROM reward_claim WHERE (reward_event_id, claim_id) > ($3, $1) \
@@ -183,6 +185,25 @@ pub(super) async fn record(
         .filter(|found| found.is_of(wanted.0))
         .map(Found::record)
         .transpose()?)
+}
+
+pub(super) async fn history(
+    link: &Link,
+    (player, before, rows_max): &(PlayerId, ClaimId, usize),
+) -> Result<Vec<(PlayerId, HistoryEntry)>, Trouble> {
+    let params: Params<'_> = &[&signed(before.get()), &signed(*rows_max), &player.key()];
+    let mut entries = Vec::new();
+    for Found {
+        id,
+        receipt,
+        reversal,
+        ..
+    } in Found::all(link, HISTORY, params).await?
+    {
+        let claim = receipt.ok_or_else(|| corrupt("ledger", id, "its claim is missing"))?;
+        entries.push((claim.player(), HistoryEntry::new(id, &claim, reversal.as_ref())));
+    }
+    Ok(entries)
 }
 
 /// A corrupt receipt counts as missing, because the audit names it.

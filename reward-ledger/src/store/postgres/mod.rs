@@ -100,7 +100,7 @@ mod trouble;
 mod turns;
 #[cfg(test)]
 mod wait_tests;
-#[cfg(feature = "server")]
+#[cfg(feature = "service")]
 mod wallet_check;
 mod wallet_players;
 #[cfg(test)]

@@ -29,9 +29,9 @@ use crate::store::{
     Snapshot, Standing, Store, StoreFuture, WalletDifferences,
 };
 use crate::types::{
-    AttemptId, Claim, ClaimId, FenceState, Item, OrderId, PaymentAttempt, PaymentStart, PlayerId,
-    PlayerIdType, Receipt, RewardRecord, RewardResult, Settings, Settled, SourceVoid, UnixMillis, Void,
-    VoidResult,
+    Amounts, AttemptId, Claim, ClaimId, FenceState, HistoryEntry, Item, OrderId, PaymentAttempt,
+    PaymentStart, PlayerId, PlayerIdType, Receipt, RewardRecord, RewardResult, Settings, Settled, SourceVoid,
+    UnixMillis, Void, VoidResult,
 };
 
 /// The sequence may be behind the stored rows.
@@ -81,6 +81,8 @@ impl Store for PostgresStore {
         refund_event(void: Void) -> Decided<VoidResult> = Write, rewards::refund_event;
         refund_source(void: SourceVoid) -> Decided<VoidResult> = Write, rewards::refund_source;
         reward(player: PlayerId, event: RewardEventId) -> Decided<Option<RewardRecord>> = Read, rewards::get;
+        history(player: PlayerId, before: ClaimId, rows_max: usize) -> Vec<(PlayerId, HistoryEntry)> =
+            Read, lookup::history;
     }
 
     fn apply_reward(&self, request: BatchRequest) -> StoreFuture<'_, Decided<RewardResult>> {
@@ -88,6 +90,10 @@ impl Store for PostgresStore {
     }
 
     fn balance(&self, _: PlayerId, _: Item) -> StoreFuture<'_, Decided<i64>> {
+        Box::pin(async { Ok(Err(rewards::no_balances())) })
+    }
+
+    fn balances(&self, _: PlayerId) -> StoreFuture<'_, Decided<Amounts>> {
         Box::pin(async { Ok(Err(rewards::no_balances())) })
     }
 
@@ -129,7 +135,7 @@ impl Store for PostgresStore {
         self.run(mode, claims, |link, it| Box::pin(claims::preview(link, it)))
     }
 
-    #[cfg(feature = "server")]
+    #[cfg(feature = "service")]
     fn check_wallet(&self, request: BatchRequest) -> StoreFuture<'_, crate::store::WalletCheck> {
         Box::pin(super::wallet_check::check(self, request))
     }

@@ -59,7 +59,7 @@ pub(super) enum Mode {
     /// A write that locks the rows that it depends on.
     Write,
     /// Like `Write`, but always rolled back.
-    #[cfg_attr(not(feature = "server"), expect(dead_code, reason = "only payouts use it"))]
+    #[cfg_attr(not(feature = "service"), expect(dead_code, reason = "only payouts use it"))]
     Trial,
     /// A correction, which excludes all other writes but claims.
     Exclusive,

@@ -189,6 +189,11 @@ async fn sled_answers_and_holds_what_a_store_without_packing_does() {
                     operate(&memory, seed, now).await,
                     "{seed}, {now}"
                 );
+                let (player, before) = (PlayerId::new((now % 5).cast_signed() - 2), ClaimId::new(now));
+                assert_eq!(
+                    sled.history(player, before, 4).await.unwrap(),
+                    memory.history(player, before, 4).await.unwrap()
+                );
             }
             let killed = killed(dir.path());
             Store::close(&sled).await.unwrap();

@@ -208,3 +208,24 @@ async fn a_stored_spend_is_not_reversed_into_the_outbox() {
     assert!(!void.await.unwrap_err().is_retryable());
     assert_eq!(ledger.standing().await.unwrap().last.get(), 2);
 }
+
+#[cfg(unix)]
+#[tokio::test]
+async fn files_that_root_creates_belong_to_the_ledgers_owner() {
+    use std::os::unix::fs::{MetadataExt as _, chown};
+    let dir = tempfile::tempdir().unwrap();
+    if rustix::process::geteuid().is_root() {
+        chown(dir.path(), Some(65_534), Some(65_534)).unwrap();
+    }
+    let owner = dir.path().metadata().unwrap().uid();
+    for name in ["a", "b"] {
+        let ledger = open(dir.path());
+        grant(&ledger, name).await;
+        ledger.close().await.unwrap();
+        let files = super::tests::image_of(dir.path()).into_keys();
+        for path in files.chain(["index".into(), "sled".into(), "sled/blobs".into()]) {
+            let found = dir.path().join(&path).metadata().unwrap();
+            assert_eq!((found.uid(), found.mode() & 0o077), (owner, 0), "{path:?}");
+        }
+    }
+}

@@ -5,7 +5,8 @@ use ::sled::IVec;
 use super::failed;
 use crate::error::StorageFailure;
 use crate::store::embedded::rows::{Batch, Rows, scan_start};
-use crate::store::schema::{Key, Range, Row};
+use crate::store::schema::{Key, PlayerKey, Range, Row};
+use crate::types::ClaimId;
 
 const WRITE: &str = "write to the database";
 const READ: &str = "read from the database";
@@ -62,6 +63,18 @@ impl Rows for Tree {
     fn get(&self, key: &Key) -> Result<Option<Row>, StorageFailure> {
         let key = key.encode();
         Ok(self.get(&key)?.map(|value| Row::decode(&key, &value)))
+    }
+
+    fn ledger_before(
+        &self,
+        player: PlayerKey,
+        before: ClaimId,
+        rows_max: usize,
+    ) -> Result<Vec<Row>, StorageFailure> {
+        let keys = Range::Ledger(Some(player)).prefix()..Key::Ledger(player, before).encode();
+        let newest = self.0.range(keys).rev().take(rows_max);
+        let rows = newest.map(|found| found.map(|(key, value)| Row::decode(&key, &value)));
+        rows.collect::<Result<_, _>>().map_err(failed(READ))
     }
 
     fn scan(&self, range: &Range, after: Option<&Key>, rows_max: usize) -> Result<Vec<Row>, StorageFailure> {

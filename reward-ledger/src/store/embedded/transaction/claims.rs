@@ -1,5 +1,7 @@
 //! Claims: the view of one, its decision, its rows.
 
+use std::convert::identity;
+
 use lease_core::FenceToken;
 
 use super::Transaction;
@@ -18,9 +20,21 @@ use crate::store::schema::{Index, Key, Range, Row, Tables as _};
 use crate::store::{BatchRequest, ReversalRequest};
 use crate::types::{AttemptId, Claim, ClaimId, DeliveryProgress, Reason, Receipt, Reversal, UnixMillis};
 
+/// Selects the effects of a decision that are written.
+type Stored = fn(Effects) -> Effects;
+
 impl Transaction<'_> {
     /// Answers one claim.
     pub(crate) fn claim(&mut self, claim: &Claim, at: UnixMillis) -> Result<ClaimOutcome, StorageFailure> {
+        self.claim_storing(claim, at, identity)
+    }
+
+    fn claim_storing(
+        &mut self,
+        claim: &Claim,
+        at: UnixMillis,
+        stored: Stored,
+    ) -> Result<ClaimOutcome, StorageFailure> {
         self.check_player(claim.player())?;
         let view = self.view(claim, at)?;
         let decision = decide(&view, claim, self.protections);
@@ -34,7 +48,7 @@ impl Transaction<'_> {
         if let Some(rejected) = self.overflow(decision.effects.insert.as_ref())? {
             return Ok(rejected);
         }
-        self.write(claim, &decision.effects, at)?;
+        self.write(claim, &stored(decision.effects), at)?;
         self.with_reversal(decision.outcome)
     }
 
@@ -55,18 +69,28 @@ impl Transaction<'_> {
     }
 
     /// Answers claims, each on top of those before it.
-    pub(crate) fn claim_each(&mut self, request: &BatchRequest) -> Result<Vec<ClaimOutcome>, StorageFailure> {
+    pub(crate) fn claim_each(
+        &mut self,
+        request: &BatchRequest,
+        stored: Stored,
+    ) -> Result<Vec<ClaimOutcome>, StorageFailure> {
         self.refuse_unfinished_import()?;
         self.forget_refusals(request.forget_before)?;
         let claims = request.claims.iter();
-        claims.map(|claim| self.claim(claim, request.at)).collect()
+        claims
+            .map(|claim| self.claim_storing(claim, request.at, stored))
+            .collect()
     }
 
     /// Answers claims, all of which are granted or nothing is written.
-    pub(crate) fn claim_all(&mut self, request: &BatchRequest) -> Result<BatchOutcome, StorageFailure> {
+    pub(crate) fn claim_all(
+        &mut self,
+        request: &BatchRequest,
+        stored: Stored,
+    ) -> Result<BatchOutcome, StorageFailure> {
         self.savepoint(
             |outcome| matches!(outcome, BatchOutcome::Accepted(_)),
-            |this| this.claim_each(request).map(BatchOutcome::of),
+            |this| this.claim_each(request, stored).map(BatchOutcome::of),
         )
     }
 

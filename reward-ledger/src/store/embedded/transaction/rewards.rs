@@ -6,11 +6,12 @@ use super::read::{
     find_receipt, join_reversal, listed_outbox_row, read_receipt, read_redeemer, read_reversal, read_void,
 };
 use crate::core::spend::{self, Balances, Refusal};
-use crate::core::{BatchOutcome, ClaimOutcome, ConflictSubject, VoidOutcome, VoidRefusal};
+use crate::core::{BatchOutcome, ClaimOutcome, ConflictSubject, Effects, VoidOutcome, VoidRefusal};
 use crate::error::StorageFailure;
 use crate::event_id::RewardEventId;
 use crate::reward_error::RewardError;
-use crate::store::schema::Key;
+use crate::store::embedded::rows::Rows as _;
+use crate::store::schema::{Key, Range, Row};
 use crate::store::{BatchRequest, Decided};
 use crate::types::missing_value::check_complete;
 use crate::types::{
@@ -30,7 +31,7 @@ impl Transaction<'_> {
     }
 
     fn grant(&mut self, request: &BatchRequest) -> Answer<RewardResult> {
-        let outcomes = match self.claim_all(request)? {
+        let outcomes = match self.claim_all(request, Effects::of_anonymous_attempt)? {
             BatchOutcome::Accepted(outcomes) => outcomes,
             BatchOutcome::Refused(refused) => {
                 return Ok(match refused.first().map(|first| &first.outcome) {
@@ -81,8 +82,8 @@ impl Transaction<'_> {
             Err(refusal) => return Ok(Err(spend_refusal(first.event(), refusal))),
         };
 
-        for (claim, effects) in request.claims.iter().zip(&spent.effects) {
-            self.write(claim, effects, request.at)?;
+        for (claim, effects) in request.claims.iter().zip(spent.effects) {
+            self.write(claim, &effects.of_anonymous_attempt(), request.at)?;
         }
         Ok(Ok(match earlier {
             Some(earlier) => result_of(request, RewardOutcome::Replayed, Some(earlier.claim_id())),
@@ -199,6 +200,25 @@ impl Transaction<'_> {
             true => self.balance_of(player, item).map(Ok),
             false => Ok(Err(no_balances())),
         }
+    }
+
+    pub(crate) fn all_balances(&self, player: PlayerId) -> Answer<Amounts> {
+        if !self.keeps_balances {
+            return Ok(Err(no_balances()));
+        }
+        let (wanted, mut balances) = (player.canonical().to_string(), Amounts::new());
+        for row in self
+            .rows
+            .scan(&Range::Balances(Some(player.key())), None, usize::MAX)?
+        {
+            let Row::Balance(_, owner, item, balance) = row else {
+                return Err(row.unreadable());
+            };
+            if owner == wanted {
+                balances.insert(item, balance.amount);
+            }
+        }
+        Ok(Ok(balances))
     }
 
     /// The delivery of the entry that is furthest from being applied.

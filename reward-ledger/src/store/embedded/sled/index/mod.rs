@@ -12,6 +12,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::ops::ControlFlow;
@@ -23,6 +24,7 @@ use smallvec::SmallVec;
 pub(super) use layers::Layers;
 pub(super) use run_writer::BLOCK_BYTES;
 
+use super::block::BlockReader;
 use super::permissions::create_private_dir;
 use super::{SledConfig, failed};
 use crate::error::StorageFailure;
@@ -153,6 +155,32 @@ impl DiskIndex {
         });
         merged.map_err(failed(READ))?;
         Ok(found)
+    }
+
+    /// The last `rows_max` entries in `from..to`, in key order. They must be of one kind, which is never changed or removed.
+    pub(super) fn last_between(
+        &self,
+        from: &[u8],
+        to: &[u8],
+        rows_max: usize,
+    ) -> Result<Vec<(Vec<u8>, Value)>, StorageFailure> {
+        let (stack, mut found) = (lock(&self.layers.stack), BTreeMap::new());
+        for table in self.tables(&stack, from) {
+            let last = table.entries_between(from, to).rev().take(rows_max);
+            found.extend(last.filter_map(|(key, value)| Some((key.bytes.to_vec(), value.clone()?))));
+        }
+        for run in stack.runs.iter().filter(|run| run.may_contain(from, None)) {
+            let (enough, mut numbers) = (found.len() + rows_max, run.block_for(from)..=run.block_for(to));
+            while let Some(number) = numbers.next_back().filter(|_| found.len() < enough) {
+                let mut block = BlockReader::new(self.cache.block(run, number).map_err(failed(READ))?);
+                while block.advance().map_err(failed(READ))? {
+                    let value = block.value().filter(|_| (from..to).contains(&block.key()));
+                    found.extend(value.map(|value| (block.key().to_vec(), Value::from_slice(value))));
+                }
+            }
+        }
+        let surplus = found.len().saturating_sub(rows_max);
+        Ok(found.into_iter().skip(surplus).collect())
     }
 
     /// The tables that may have keys with this prefix. The newest is first.

@@ -46,6 +46,10 @@ impl Table {
         self.entries.get(&TableKey::new(key))
     }
 
+    pub(super) fn entries_between(&self, from: &[u8], to: &[u8]) -> Entries<'_> {
+        self.entries.range(TableKey::new(from)..TableKey::new(to))
+    }
+
     /// The entries that are not below `key`.
     pub(super) fn entries_from(&self, key: &[u8]) -> Entries<'_> {
         self.entries.range(TableKey::new(key)..)

@@ -20,7 +20,7 @@ use crate::error::StorageFailure;
 use crate::store::codec::{self, Record};
 use crate::store::embedded::rows::{Packed, Rows, merge};
 use crate::store::records::{BalanceRow, FenceRow};
-use crate::store::schema::{Key, Range, Row};
+use crate::store::schema::{Key, PlayerKey, Range, Row};
 use crate::types::{ClaimId, Receipt};
 use lists::Lists;
 
@@ -196,6 +196,22 @@ impl Rows for SledRows {
             )?
         };
         Ok(merge(derived, stored_rows(stored), rows_max))
+    }
+
+    fn ledger_before(
+        &self,
+        player: PlayerKey,
+        before: ClaimId,
+        rows_max: usize,
+    ) -> Result<Vec<Row>, StorageFailure> {
+        let (from, to) = (
+            Range::Ledger(Some(player)).prefix(),
+            Key::Ledger(player, before).encode(),
+        );
+        let stored = stored_rows(self.index.last_between(&from, &to, rows_max)?);
+        let derived = self.index.last_between(&derived(from), &derived(to), rows_max)?;
+        let all = merge(self.derived_rows(derived)?, stored, usize::MAX);
+        Ok(all.into_iter().rev().take(rows_max).collect())
     }
 
     fn packed(&self, id: ClaimId) -> Result<Option<Packed>, StorageFailure> {

@@ -1,0 +1,169 @@
+//! The backend for a ledger service. Each call is one request, and the service decides it.
+
+mod calls;
+mod replies;
+#[cfg(all(test, feature = "service"))]
+mod tests;
+
+use std::time::Duration;
+
+use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue};
+use reqwest::{Client, Url};
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use crate::error::Certainty;
+use crate::outbox::{http_client, parse_roots};
+use crate::reward_error::RewardError;
+use replies::{Problem, unavailable};
+
+/// The service itself gives up on a request after 30 s.
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(35);
+
+/// A ledger that another process serves over HTTP. Clones share their connections.
+///
+/// ```
+/// # use reward_ledger::{RemoteLedger, RewardError, Rewards};
+/// # fn example(token: &str) -> Result<(), RewardError> {
+/// let ledger = RemoteLedger::builder("https://game-1.internal:7430").bearer_token(token).build()?;
+/// # Ok(())
+/// # }
+/// ```
+///
+/// Pass it to `Rewards::new`. If a reply is lost, the error [may have applied](RewardError::may_have_applied); repeat the
+/// call to learn its outcome. Calls without a lease need a service whose ledger
+/// [allows them](crate::LedgerBuilder::allow_unfenced).
+#[derive(Clone, derive_more::Debug)]
+#[debug("RemoteLedger({})", url.origin().ascii_serialization())]
+pub struct RemoteLedger {
+    client: Client,
+    url: Url,
+}
+
+/// Builds a [`RemoteLedger`].
+#[derive(Clone, derive_more::Debug)]
+#[debug("RemoteLedgerBuilder {{ .. }}")]
+#[must_use = "a builder makes nothing until `build`"]
+pub struct RemoteLedgerBuilder {
+    url: String,
+    token: Option<String>,
+    ca: Option<Vec<u8>>,
+    timeout: Duration,
+}
+
+impl RemoteLedger {
+    /// Uses the service at `url`, without a token. It connects at the first call.
+    ///
+    /// # Errors
+    /// See [`RemoteLedgerBuilder::build`].
+    pub fn new(url: impl Into<String>) -> Result<Self, RewardError> {
+        Self::builder(url).build()
+    }
+
+    /// Returns a builder for the service at `url`, such as `http://127.0.0.1:7430`.
+    pub fn builder(url: impl Into<String>) -> RemoteLedgerBuilder {
+        RemoteLedgerBuilder {
+            url: url.into(),
+            token: None,
+            ca: None,
+            timeout: DEFAULT_TIMEOUT,
+        }
+    }
+
+    /// Ids go into the query, with `-` in their place in `route`, because a path cannot carry all of them unchanged.
+    fn url(&self, route: &str, query: &[(&str, String)]) -> Url {
+        let mut url = self.url.clone();
+        url.set_path(&format!("{}/v1/{route}", self.url.path().trim_end_matches('/')));
+        for (name, value) in query {
+            url.query_pairs_mut().append_pair(name, value);
+        }
+        url
+    }
+
+    async fn get<T: DeserializeOwned>(&self, url: Url) -> Result<Result<T, Problem>, RewardError> {
+        exchange(self.client.get(url), Certainty::NotApplied).await
+    }
+
+    async fn post<T: DeserializeOwned>(&self, url: Url, body: Value) -> Result<T, RewardError> {
+        let request = self.client.post(url).header(CONTENT_TYPE, "application/json");
+        Ok(exchange(request.body(body.to_string()), Certainty::Unknown).await??)
+    }
+}
+
+/// `once_sent` is what is known of a request that gets no reply from the ledger itself.
+async fn exchange<T: DeserializeOwned>(
+    request: reqwest::RequestBuilder,
+    once_sent: Certainty,
+) -> Result<Result<T, Problem>, RewardError> {
+    let failed = |error: reqwest::Error| {
+        let certainty = if error.is_connect() {
+            Certainty::NotApplied
+        } else {
+            once_sent
+        };
+        unavailable(certainty, error.without_url())
+    };
+    let response = request.send().await.map_err(failed)?;
+    let (status, body) = (response.status(), response.bytes().await.map_err(failed)?);
+    let reply = match status.is_success() {
+        true => serde_json::from_slice(&body).ok().map(Ok),
+        false => Problem::parse(&body).map(Err),
+    };
+    reply.ok_or_else(|| {
+        unavailable(
+            once_sent,
+            format!("the reply ({status}) is not a ledger's; check the URL and any proxy"),
+        )
+    })
+}
+
+impl RemoteLedgerBuilder {
+    /// Sets the service's token. White space and a byte order mark around it are ignored.
+    pub fn bearer_token(mut self, token: impl AsRef<str>) -> Self {
+        self.token = Some(token.as_ref().trim_start_matches('\u{feff}').trim().to_owned());
+        self
+    }
+
+    /// Trusts the authorities in a PEM bundle, in addition to the system's.
+    pub fn ca_pem(mut self, pem: impl Into<Vec<u8>>) -> Self {
+        self.ca = Some(pem.into());
+        self
+    }
+
+    /// Sets how long a call waits for its reply. Default: 35 s.
+    pub const fn timeout(mut self, timeout: Duration) -> Self {
+        self.timeout = timeout;
+        self
+    }
+
+    /// Builds the ledger.
+    ///
+    /// # Errors
+    /// [`RewardError::Invalid`] if the URL, the token or the bundle is invalid.
+    pub fn build(self) -> Result<RemoteLedger, RewardError> {
+        let invalid = |problem: &str| RewardError::Invalid {
+            problem: problem.to_owned(),
+        };
+        let is_usable = |url: &Url| matches!(url.scheme(), "http" | "https") && url.query().is_none();
+        let url = Url::parse(&self.url).ok().filter(is_usable);
+        let url = url.ok_or_else(|| {
+            invalid("the ledger's URL must look like http://HOST:PORT or https://HOST:PORT")
+        })?;
+        let roots = self.ca.as_deref().map(parse_roots).transpose();
+        let roots = roots.map_err(|problem| invalid(&format!("the CA bundle is invalid: {problem}")))?;
+
+        let mut headers = HeaderMap::new();
+        if let Some(token) = &self.token {
+            let value = HeaderValue::try_from(format!("Bearer {token}"));
+            let mut value = value.map_err(|_| invalid("the bearer token contains a control character"))?;
+            value.set_sensitive(true);
+            headers.insert(AUTHORIZATION, value);
+        }
+        let client = http_client(&url, roots.unwrap_or_default()).default_headers(headers);
+        let client = client
+            .timeout(self.timeout)
+            .build()
+            .map_err(RewardError::invalid)?;
+        Ok(RemoteLedger { client, url })
+    }
+}

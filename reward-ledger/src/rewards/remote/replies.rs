@@ -1,0 +1,234 @@
+//! Reads the service's replies. Unknown fields are ignored, so that the service can be newer.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::str::FromStr;
+use std::sync::Arc;
+
+use serde::{Deserialize, Deserializer};
+
+use crate::core::ConflictSubject;
+use crate::error::{Cause, Certainty, StorageFailure, StoreError};
+use crate::reward_error::RewardError;
+use crate::types::{
+    Amounts, Authority, ClaimId, HistoryEntry, HistoryPage, RewardDelivery, RewardOutcome, RewardRecord,
+    RewardResult, UnixMillis, VoidResult,
+};
+
+/// An integer in a string.
+struct Decimal<T>(T);
+
+impl<'de, T: FromStr<Err: Display>> Deserialize<'de> for Decimal<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let text = String::deserialize(deserializer)?;
+        text.parse().map(Self).map_err(serde::de::Error::custom)
+    }
+}
+
+type DecimalAmounts = BTreeMap<String, Decimal<i64>>;
+
+fn amounts(amounts: DecimalAmounts) -> Amounts {
+    amounts
+        .into_iter()
+        .map(|(item, amount)| (item, amount.0))
+        .collect()
+}
+
+const fn claim_id(id: Decimal<u64>) -> ClaimId {
+    ClaimId::new(id.0)
+}
+
+#[derive(Deserialize)]
+pub(super) struct Reward {
+    outcome: RewardOutcome,
+    claim_id: Option<Decimal<u64>>,
+    delivery: Option<RewardDelivery>,
+    balances: DecimalAmounts,
+}
+
+impl Reward {
+    pub(super) fn into_result(self, authority: &Authority) -> RewardResult {
+        RewardResult {
+            outcome: self.outcome,
+            claim_id: self.claim_id.map(claim_id),
+            delivery: self.delivery,
+            balances: amounts(self.balances),
+            fenced: *authority != Authority::Unfenced,
+        }
+    }
+}
+
+#[derive(Deserialize)]
+pub(super) struct Refund {
+    was_granted: bool,
+    reversals: Decimal<u64>,
+    delivery: Option<RewardDelivery>,
+    balances: DecimalAmounts,
+    owed: DecimalAmounts,
+    problem: Option<String>,
+}
+
+impl From<Refund> for VoidResult {
+    fn from(reply: Refund) -> Self {
+        Self {
+            was_granted: reply.was_granted,
+            reversals: reply.reversals.0,
+            delivery: reply.delivery,
+            balances: amounts(reply.balances),
+            owed: amounts(reply.owed),
+            problem: reply.problem,
+        }
+    }
+}
+
+#[derive(Deserialize)]
+pub(super) struct Record {
+    voided: bool,
+    claim_id: Option<Decimal<u64>>,
+    items: DecimalAmounts,
+    cost: DecimalAmounts,
+    source_key: Option<String>,
+    metadata: BTreeMap<String, String>,
+    granted_at_ms: Option<Decimal<u64>>,
+    delivery: Option<RewardDelivery>,
+    reason: Option<String>,
+    owed: DecimalAmounts,
+}
+
+impl From<Record> for RewardRecord {
+    fn from(reply: Record) -> Self {
+        Self {
+            voided: reply.voided,
+            claim_id: reply.claim_id.map(claim_id),
+            items: amounts(reply.items),
+            cost: amounts(reply.cost),
+            source_key: reply.source_key,
+            metadata: reply.metadata,
+            granted_at: reply.granted_at_ms.map(|at| UnixMillis::new(at.0)),
+            delivery: reply.delivery,
+            reason: reply.reason,
+            owed: amounts(reply.owed),
+        }
+    }
+}
+
+#[derive(Deserialize)]
+pub(super) struct Balance {
+    balance: Decimal<i64>,
+}
+
+impl From<Balance> for i64 {
+    fn from(reply: Balance) -> Self {
+        reply.balance.0
+    }
+}
+
+#[derive(Deserialize)]
+pub(super) struct Balances {
+    balances: DecimalAmounts,
+}
+
+impl From<Balances> for Amounts {
+    fn from(reply: Balances) -> Self {
+        amounts(reply.balances)
+    }
+}
+
+#[derive(Deserialize)]
+pub(super) struct History {
+    entries: Vec<Entry>,
+    next: Option<Decimal<u64>>,
+}
+
+#[derive(Deserialize)]
+struct Entry {
+    id: Decimal<u64>,
+    reward_event_id: String,
+    item: String,
+    amount: Decimal<i64>,
+    recorded_at_ms: Decimal<u64>,
+    reverses: Option<Decimal<u64>>,
+    reason: Option<String>,
+}
+
+impl From<History> for HistoryPage {
+    fn from(reply: History) -> Self {
+        let entries = reply.entries.into_iter().map(|entry| HistoryEntry {
+            id: claim_id(entry.id),
+            event: entry.reward_event_id,
+            item: entry.item,
+            amount: entry.amount.0,
+            recorded_at: UnixMillis::new(entry.recorded_at_ms.0),
+            reverses: entry.reverses.map(claim_id),
+            reason: entry.reason,
+        });
+        Self {
+            entries: entries.collect(),
+            next: reply.next.map(claim_id),
+        }
+    }
+}
+
+/// A refusal or a failure that the ledger's service reported.
+#[derive(Deserialize)]
+pub(super) struct Problem {
+    #[serde(rename = "type")]
+    kind: String,
+    status: u16,
+    detail: String,
+    item: Option<String>,
+    subject: Option<String>,
+    may_have_applied: Option<bool>,
+}
+
+impl Problem {
+    /// `None` for anything else, such as a proxy's error.
+    pub(super) fn parse(body: &[u8]) -> Option<Self> {
+        let problem: Self = serde_json::from_slice(body).ok()?;
+        let kind = problem
+            .kind
+            .strip_prefix("urn:reward-ledger:problem:")?
+            .to_owned();
+        Some(Self { kind, ..problem })
+    }
+
+    /// A wrong URL has the same type.
+    pub(super) fn is_unknown_event(&self) -> bool {
+        self.kind == "not-found" && self.detail == "no such event"
+    }
+}
+
+impl From<Problem> for RewardError {
+    fn from(reply: Problem) -> Self {
+        let problem = reply.detail;
+        match (reply.kind.as_str(), reply.status) {
+            ("bad-field", _) => Self::Invalid { problem },
+            ("insufficient-balance", _) => Self::InsufficientBalance {
+                item: reply.item.unwrap_or_default(),
+            },
+            ("conflict", _) => {
+                let mut subjects = [ConflictSubject::Attempt, ConflictSubject::SourceKey].into_iter();
+                let subject = subjects.find(|subject| Some(subject.name()) == reply.subject.as_deref());
+                Self::Conflict {
+                    subject: subject.unwrap_or(ConflictSubject::Event),
+                    problem,
+                }
+            }
+            ("voided", _) => Self::Voided { problem },
+            ("rejected", _) => Self::Rejected { problem },
+            ("no-balances", _) => Self::NoBalances { problem },
+            ("stale-token", _) => Self::StaleToken { problem },
+            ("request-timeout", _) => unavailable(Certainty::NotApplied, problem),
+            (_, 400..500) => StoreError::of_one_request(StorageFailure::ServiceRefused { problem }).into(),
+            _ if reply.may_have_applied == Some(false) => unavailable(Certainty::NotApplied, problem),
+            _ => unavailable(Certainty::Unknown, problem),
+        }
+    }
+}
+
+pub(super) fn unavailable(certainty: Certainty, source: impl Into<Cause>) -> RewardError {
+    let failure = Arc::new(StorageFailure::Service {
+        source: source.into(),
+    });
+    RewardError::Store(StoreError::Unavailable { certainty, failure })
+}

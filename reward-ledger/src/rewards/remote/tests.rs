@@ -1,0 +1,204 @@
+use std::net::SocketAddr;
+
+use lease_core::error_chain;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
+
+use super::*;
+use crate::rewards::read_tests::{check_balances, check_history, check_replays};
+use crate::rewards::tests::Case;
+use crate::{
+    Access, Clock as _, Fence, FenceToken, LeaseName, Ledger, MemoryStore, RewardOutcome, Rewards, Service,
+};
+
+const GOLD: [(&str, i64); 1] = [("gold", 500)];
+
+async fn bind(ledger: &Ledger, access: Access) -> Service {
+    Service::bind(ledger.clone(), ([127, 0, 0, 1], 0).into(), access)
+        .await
+        .unwrap()
+}
+
+fn open() -> Ledger {
+    Ledger::builder(MemoryStore::with_balances())
+        .allow_unfenced()
+        .open()
+}
+
+fn at(address: SocketAddr) -> Rewards<RemoteLedger> {
+    Rewards::unfenced(RemoteLedger::new(format!("http://{address}/")).unwrap())
+}
+
+async fn served(ledger: &Ledger) -> Rewards<RemoteLedger> {
+    at(bind(ledger, Access::LoopbackOnly).await.spawn())
+}
+
+#[tokio::test]
+async fn the_cases_hold_through_a_service() {
+    for case in Case::all() {
+        let ledger = open();
+        let (remote, local) = (served(&ledger).await, Rewards::unfenced(ledger.clone()));
+        for step in &case.steps {
+            step.run(&remote).await;
+            let (player, event) = (&step.player, &step.event);
+            assert_eq!(
+                remote.get(player, event).await.ok(),
+                local.get(player, event).await.ok()
+            );
+        }
+        case.check_balances(&ledger).await;
+        assert_eq!(
+            remote.history(42).await.unwrap(),
+            local.history(42).await.unwrap()
+        );
+    }
+}
+
+#[tokio::test]
+async fn reads_and_replays_are_the_same_through_a_service() {
+    let ledger = open();
+    check_replays(&served(&ledger).await, &ledger).await;
+    check_history(&served(&open()).await).await;
+    check_balances(&served(&open()).await).await;
+}
+
+#[tokio::test]
+async fn ids_that_a_url_would_change_arrive_as_text() {
+    let rewards = served(&open()).await;
+    for id in ["a/../b", "a%2Fb", "a+b&c=d?e", "황금"] {
+        rewards.grant(42, id, [(id, i64::MAX)]).await.unwrap();
+        assert_eq!(rewards.balance(42, id).await.unwrap(), i64::MAX);
+        assert_eq!(rewards.void_event(42, id, "test").await.unwrap().balances[id], 0);
+    }
+}
+
+#[tokio::test]
+async fn a_service_refuses_stale_tokens_and_by_default_unfenced_calls() {
+    let rewards = served(&Ledger::in_memory()).await;
+    let fence = |token| {
+        Fence::new(
+            LeaseName::new(b"lock\xff").unwrap(),
+            FenceToken::new(token).unwrap(),
+        )
+    };
+    assert!(
+        rewards
+            .grant(42, "first", GOLD)
+            .fence(fence(2))
+            .await
+            .unwrap()
+            .fenced
+    );
+    let late = rewards.grant(42, "late", GOLD).fence(fence(1)).await;
+    assert!(matches!(late, Err(RewardError::StaleToken { .. })));
+    let unfenced = rewards.grant(42, "late", GOLD).await.unwrap_err();
+    assert!(
+        !unfenced.is_retryable() && error_chain(&unfenced).contains("unfenced"),
+        "{unfenced:?}"
+    );
+    assert_eq!(rewards.balance(42, "gold").await.unwrap(), 500);
+}
+
+/// Passes one request to the service, and sends `reply` in place of its response.
+async fn lose_reply(proxy: TcpListener, service: SocketAddr, reply: &str) {
+    let (mut caller, _) = proxy.accept().await.unwrap();
+    let (mut response, mut request) = TcpStream::connect(service).await.unwrap().into_split();
+    tokio::select! {
+        _ = tokio::io::copy(&mut caller, &mut request) => unreachable!("the caller waits"),
+        _ = response.read_u8() => caller.write_all(reply.as_bytes()).await.unwrap(),
+    }
+}
+
+#[tokio::test]
+async fn a_lost_reply_is_an_unknown_outcome_and_its_retry_is_a_replay() {
+    for reply in [
+        "",
+        "HTTP/1.1 201 Created\r\ncontent-length: 90\r\n\r\n{",
+        "HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\n{}",
+        "HTTP/1.1 504 Gateway Timeout\r\ncontent-length: 0\r\n\r\n",
+    ] {
+        let service = bind(&open(), Access::LoopbackOnly).await.spawn();
+        let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let grant = at(proxy.local_addr().unwrap()).grant(42, "welcome", GOLD);
+        let (lost, ()) = tokio::join!(grant.into_future(), lose_reply(proxy, service, reply));
+        let lost = lost.unwrap_err();
+        assert!(lost.may_have_applied() && lost.is_retryable(), "{lost:?}");
+
+        let retry = at(service).grant(42, "welcome", GOLD).await.unwrap();
+        assert_eq!(retry.outcome, RewardOutcome::Replayed);
+        assert_eq!(at(service).balance(42, "gold").await.unwrap(), 500);
+    }
+}
+
+#[tokio::test]
+async fn a_silent_service_times_out_and_a_wrong_path_is_not_a_missing_event() {
+    let service = bind(&open(), Access::LoopbackOnly).await;
+    let impatient =
+        RemoteLedger::builder(format!("http://{}", service.address())).timeout(Duration::from_millis(50));
+    let silent = Rewards::unfenced(impatient.build().unwrap())
+        .grant(42, "welcome", GOLD)
+        .await;
+    assert!(silent.unwrap_err().may_have_applied());
+
+    let lost = RemoteLedger::new(format!("http://{}/v1", service.spawn())).unwrap();
+    assert!(
+        !Rewards::unfenced(lost)
+            .get(42, "welcome")
+            .await
+            .unwrap_err()
+            .is_retryable()
+    );
+}
+
+#[tokio::test]
+async fn it_needs_the_token_and_checks_the_certificate() {
+    let now = std::time::UNIX_EPOCH + Duration::from_millis(crate::SystemClock.now().get());
+    let issuer = lease_tls::issue::Issuer::new(lease_tls::issue::Times::beginning(
+        now,
+        Duration::from_secs(3_600),
+    ))
+    .unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let identity = issuer
+        .issue(vec!["127.0.0.1".to_owned()])
+        .unwrap()
+        .write(dir.path(), "game");
+    let service = bind(&open(), Access::Token("secret".to_owned())).await;
+    let address = service
+        .encrypted_by(lease_tls::Server::open(&identity.unwrap()).unwrap())
+        .spawn();
+
+    let builder = || RemoteLedger::builder(format!("https://{address}")).bearer_token("secret\r\n");
+    let trusting = || builder().ca_pem(issuer.certificate());
+    for (wrong, cause) in [
+        (builder(), "certificate"),
+        (trusting().bearer_token("other"), "bearer token"),
+    ] {
+        let refused = Rewards::unfenced(wrong.build().unwrap())
+            .grant(42, "welcome", GOLD)
+            .await
+            .unwrap_err();
+        assert!(
+            !refused.may_have_applied() && error_chain(&refused).contains(cause),
+            "{refused:?}"
+        );
+    }
+    let rewards = Rewards::unfenced(trusting().build().unwrap());
+    assert_eq!(
+        rewards.grant(42, "welcome", GOLD).await.unwrap().balances["gold"],
+        500
+    );
+    assert!(!format!("{rewards:?} {:?}", builder()).contains("secret"));
+}
+
+#[test]
+fn invalid_settings_are_refused() {
+    let valid = || RemoteLedger::builder("http://127.0.0.1:7430");
+    let urls = ["", "127.0.0.1:7430", "sled:data"].map(RemoteLedger::builder);
+    for builder in urls
+        .into_iter()
+        .chain([valid().bearer_token("a\nb"), valid().ca_pem("ca.pem")])
+    {
+        assert!(matches!(builder.build(), Err(RewardError::Invalid { .. })));
+    }
+}

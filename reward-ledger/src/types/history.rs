@@ -1,0 +1,52 @@
+//! The result of [`Rewards::history`](crate::Rewards::history).
+
+use serde::{Deserialize, Serialize};
+
+use super::{Bundle, ClaimId, Receipt, Reversal, UnixMillis};
+
+/// A page of a player's entries.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct HistoryPage {
+    /// The newest is first.
+    pub entries: Vec<HistoryEntry>,
+    /// If older entries exist, pass this to [`History::before`](crate::History::before) to read them.
+    pub next: Option<ClaimId>,
+}
+
+/// One change of one balance. A grant or spend with several items has an entry for each.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct HistoryEntry {
+    /// The id of the claim or reversal.
+    pub id: ClaimId,
+    /// The event id that was passed to the grant or spend.
+    pub event: String,
+    /// The item.
+    pub item: String,
+    /// The change of the balance. It is negative for a cost, and for the reversal of a grant.
+    pub amount: i64,
+    /// When it was recorded.
+    pub recorded_at: UnixMillis,
+    /// The entry that this one takes back, if it is a reversal.
+    pub reverses: Option<ClaimId>,
+    /// The reason, if it is a reversal.
+    pub reason: Option<String>,
+}
+
+impl HistoryEntry {
+    /// The entry `id`, which is either the claim or its reversal.
+    pub(crate) fn new(id: ClaimId, claim: &Receipt, reversal: Option<&Reversal>) -> Self {
+        let reversal = reversal.filter(|reversal| reversal.id == id);
+        let amount = claim.signed_amount();
+        Self {
+            id,
+            event: Bundle::event_of(claim.event(), claim.extras()).to_owned(),
+            item: claim.item().to_string(),
+            amount: if reversal.is_some() { -amount } else { amount },
+            recorded_at: reversal.map_or(claim.recorded_at(), |reversal| reversal.recorded_at),
+            reverses: reversal.map(|reversal| reversal.claim_id),
+            reason: reversal.map(|reversal| reversal.reason.to_string()),
+        }
+    }
+}
