@@ -1,0 +1,140 @@
+//! Runs one workload on a sled ledger with balances, and prints its cost as JSON. `run.py` builds it against two releases.
+
+#[path = "../src/rewards.rs"]
+mod rewards;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::time::{Duration, Instant};
+
+use reward_ledger::{
+    ArchiveTable, Claim, ClaimOutcome, Fence, FenceToken, LeaseName, Ledger, RewardEventId, RewardOutcome, Rewards,
+    SledStore, Snapshot, Store,
+};
+use tokio::task::JoinSet;
+
+use crate::rewards::{GOLD, Reward};
+
+type Error = Box<dyn std::error::Error + Send + Sync>;
+
+const USAGE: &str = "usage: probe fill|fill-fenced|open|new|returning|audit|export DIR CLAIMS CALLERS SECONDS";
+const BATCH_CLAIMS: u32 = 250;
+const FIRST_EVENT: &str = "season-34:rank-3";
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> Result<(), Error> {
+    let arguments = Vec::from_iter(std::env::args());
+    let [_, command, dir, claims, callers, seconds] = arguments.as_slice() else {
+        return Err(USAGE.into());
+    };
+    let (claims, seconds): (u32, u64) = (claims.parse()?, seconds.parse()?);
+    let opened_at = Instant::now();
+    let store = SledStore::open(dir)?;
+    let snapshot = match command.as_str() {
+        "export" => Some(store.snapshot().await?),
+        _ => None,
+    };
+    let ledger = Ledger::builder(store).allow_unfenced().open();
+    ledger.keep_balances().await?;
+
+    let traffic = Arc::new(Traffic {
+        rewards: Rewards::unfenced(ledger.clone()),
+        next: AtomicU32::new(ledger.standing().await?.last.get().try_into()?),
+        returning: (command == "returning").then_some(claims),
+        has_ended: AtomicBool::new(false),
+    });
+    let start = if command == "open" { opened_at } else { Instant::now() };
+    let callers: JoinSet<_> = (0..callers.parse()?).map(|_: u32| Arc::clone(&traffic).call()).collect();
+    match (command.as_str(), snapshot) {
+        (_, Some(snapshot)) => export(snapshot).await?,
+        ("fill", _) => fill(&ledger, claims, unfenced).await?,
+        ("fill-fenced", _) => fill(&ledger, claims, fenced).await?,
+        ("open", _) => assert!(traffic.rewards.balance(Reward::number(claims - 1).player, "gold").await? >= GOLD),
+        ("new" | "returning", _) => tokio::time::sleep(Duration::from_secs(seconds)).await,
+        ("audit", _) => {
+            let report = ledger.audit().await?;
+            assert!(report.is_clean() && report.wallet_checked && report.claims >= claims.into());
+        }
+        _ => return Err(USAGE.into()),
+    }
+    let seconds = start.elapsed().as_secs_f64();
+    traffic.has_ended.store(true, Ordering::Relaxed);
+
+    let mut times = callers.join_all().await.into_iter().collect::<Result<Vec<_>, _>>()?.concat();
+    times.sort_unstable();
+    let rate = times.len() as f64 / seconds;
+    let p999 = times.get(times.len() * 999 / 1_000).map_or(0.0, Duration::as_secs_f64) * 1e3;
+    let peak = peak_kibibytes()? / 1_024;
+    println!(r#"{{"seconds": {seconds}, "peak_mib": {peak}, "rate": {rate}, "p999_ms": {p999}}}"#);
+    // The ledger is not closed, as in a crash.
+    std::process::exit(0)
+}
+
+struct Traffic {
+    rewards: Rewards,
+    next: AtomicU32,
+    /// The number of existing players to choose from. Without it, every player is new.
+    returning: Option<u32>,
+    has_ended: AtomicBool,
+}
+
+impl Traffic {
+    /// Grants one reward after another, and returns the time of each.
+    async fn call(self: Arc<Self>) -> Result<Vec<Duration>, Error> {
+        let mut times = Vec::new();
+        while !self.has_ended.load(Ordering::Relaxed) {
+            let number = self.next.fetch_add(1, Ordering::Relaxed);
+            let (player, event) = match self.returning {
+                Some(players) => (number.wrapping_mul(0x85eb_ca6b) % players, format!("quest-{number}")),
+                None => (number, FIRST_EVENT.to_owned()),
+            };
+            let start = Instant::now();
+            let result = self.rewards.grant(Reward::number(player).player, event, [("gold", GOLD)]).await?;
+            times.push(start.elapsed());
+            assert_eq!(result.outcome, RewardOutcome::Applied);
+            assert_eq!(result.balances["gold"] > GOLD, self.returning.is_some());
+        }
+        Ok(times)
+    }
+}
+
+async fn fill(ledger: &Ledger, claims: u32, claim: fn(Reward) -> Result<Claim, Error>) -> Result<(), Error> {
+    for from in (0..claims).step_by(BATCH_CLAIMS as usize) {
+        let batch = (from..claims.min(from + BATCH_CLAIMS)).map(Reward::number).map(claim);
+        for outcome in ledger.claim_each(batch.collect::<Result<_, _>>()?).await? {
+            assert!(matches!(outcome, ClaimOutcome::Applied(_)), "{outcome:?}");
+        }
+    }
+    Ok(())
+}
+
+/// The claim that `Rewards::unfenced` makes.
+fn unfenced(reward: Reward) -> Result<Claim, Error> {
+    let claim = Claim::unfenced_builder(reward.player, RewardEventId::parse(FIRST_EVENT)?, GOLD);
+    Ok(claim.item("gold").build()?)
+}
+
+/// A claim whose resource and event both contain the player's id.
+fn fenced(reward: Reward) -> Result<Claim, Error> {
+    let fence = Fence::new(LeaseName::new(reward.resource)?, FenceToken::new(1)?);
+    let event = RewardEventId::parse_for(reward.player, reward.event)?;
+    let claim = Claim::builder(fence, reward.player, event, GOLD).item("gold");
+    Ok(claim.attempt(reward.attempt).build()?)
+}
+
+/// Reads all rows of an export, without formatting them.
+async fn export(mut snapshot: Box<dyn Snapshot>) -> Result<(), Error> {
+    for table in ArchiveTable::ALL {
+        let mut after = snapshot.archive(table, None).await?.next;
+        while after.is_some() {
+            after = snapshot.archive(table, after).await?.next;
+        }
+    }
+    Ok(())
+}
+
+fn peak_kibibytes() -> Result<u64, Error> {
+    let status = std::fs::read_to_string("/proc/self/status")?;
+    let mut words = status.split_whitespace().skip_while(|word| *word != "VmHWM:");
+    Ok(words.nth(1).ok_or("the system reports no peak memory")?.parse()?)
+}
