@@ -95,6 +95,18 @@ for (const size of [3, 10]) {
         assertServed(poolOf(t, size), AT_START.playerTransaction, [grant, AT_START.playerTransaction, inWork], 2));
 }
 
+test("a transaction without a player need not outwait a turn on a pool of two", async (t) => {
+    const ledger = new Ledger(client, poolOf(t, 2));
+    const buyer = newId();
+    const waits = `${LOCK_WAITS} AND query_start <= now() - interval '1.2 s'`;
+    let waiting: Promise<unknown> | undefined;
+    await whileFrozen([buyer], async () => {
+        waiting = AT_START.playerTransaction(ledger, buyer);
+        await until(async () => (await game.pool.query(waits)).rows.length > 0);
+        assert.equal((await ledger.withoutLease((tx) => tx.query(waits))).length, 1);
+    }).finally(() => waiting);
+});
+
 test("a transaction's wait for its player ends after callTimeoutMs", async () => {
     const ledger = new Ledger(client, game.pool, { callTimeoutMs: 2000 });
     const buyers = newPlayers(3);
@@ -119,32 +131,90 @@ test("a busy player's transactions wait for their turns beyond callTimeoutMs", a
     assert.equal(await goldOf(game, player), 40 * 500);
 });
 
-for (const { sessions, callTimeoutMs } of [
-    { sessions: 3, callTimeoutMs: 4000 },
-    { sessions: 20, callTimeoutMs: 15_000 },
-]) {
-    test(`a busy player's transaction gets its turn among ${sessions} sessions that wait in the database`, async (t) => {
-        const others = new Ledger(null, poolOf(t, sessions));
-        const player = newId();
-        let turns = 0;
-        let isServed = false;
-        const stream = async (): Promise<void> => {
-            while (!isServed) {
-                await others.withoutLease(async (tx) => {
-                    await tx.lockPlayer(player);
-                    turns++;
-                    if (!isServed) await tx.query("SELECT pg_sleep(0.2)");
-                });
-            }
-        };
-        const streams = Promise.all(Array.from({ length: sessions }, stream));
-        await until(() => turns >= 2);
-        const ledger = new Ledger(client, game.pool, { callTimeoutMs });
-        await AT_START.playerTransaction(ledger, player).finally(() => (isServed = true));
+/** Other sessions keep a player's queue full until the ledger is served. Each holds the player for half a second. */
+async function assertGetsTurn(t: TestContext, ledger: Ledger, sessions: number): Promise<void> {
+    const others = new Ledger(null, poolOf(t, sessions + 1));
+    const player = newId();
+    let turns = 0;
+    let isServed = false;
+    const stream = async (): Promise<void> => {
+        while (!isServed) {
+            await others.withoutLease(async (tx) => {
+                await tx.lockPlayer(player);
+                turns++;
+                if (!isServed) await tx.query("SELECT pg_sleep(0.5)");
+            });
+        }
+    };
+    const streams = Promise.all(Array.from({ length: sessions }, stream));
+    await until(() => turns >= 2);
+    try {
+        await AT_START.playerTransaction(ledger, player);
+    } finally {
+        isServed = true;
         await streams;
-        assert.equal(await goldOf(game, player), 500);
-    });
+    }
+    assert.equal(await goldOf(game, player), 500);
 }
+
+describe("a busy player's transaction gets through the database's queue", { concurrency: true }, () => {
+    test("with a short callTimeoutMs", (t) =>
+        assertGetsTurn(t, new Ledger(client, game.pool, { callTimeoutMs: 4000 }), 3));
+
+    for (const size of [1, 2, 10]) {
+        test(`on a pool of ${size}`, (t) => assertGetsTurn(t, new Ledger(client, poolOf(t, size)), 9));
+    }
+
+    test("in most of Prisma's default timeout", async (t) => {
+        const driver = await DRIVERS["Prisma 7"](game.url);
+        t.after(() => driver.close());
+        await assertGetsTurn(t, new Ledger(client, driver.db), 9);
+    });
+});
+
+test("a busy player's transaction gets through while the waiters for frozen orders have the long waits", async (t) => {
+    const ledger = new Ledger(client, poolOf(t, 10), { callTimeoutMs: 8000 });
+    const buyers = newPlayers(8);
+    let waiting: Promise<unknown> | undefined;
+    await whileFrozen(buyers, async () => {
+        waiting = tally(buyers.map((buyer) => AT_START.playerTransaction(ledger, buyer)));
+        const waits = `${LOCK_WAITS} AND query_start <= now() - interval '1.2 s'`;
+        await until(async () => (await game.pool.query(waits)).rows.length >= 4);
+        await assertGetsTurn(t, ledger, 11);
+    }).finally(() => waiting);
+});
+
+test("more waiters than the pool lets queue all give up, and other players are served meanwhile", async (t) => {
+    const ledger = new Ledger(client, poolOf(t, 10), { callTimeoutMs: 3000 });
+    const buyers = newPlayers(10);
+    await whileFrozen(buyers, async () => {
+        let hasEnded = false;
+        const calls = buyers.map((buyer) => AT_START.playerTransaction(ledger, buyer));
+        const waiting = tally(calls).finally(() => (hasEnded = true));
+        await until(async () => {
+            await Promise.all([grant, AT_START.playerTransaction, inWork].map((call) => call(ledger, newId())));
+            return hasEnded;
+        });
+        assert.deepEqual(await waiting, { TakeoverFailedError: 10 });
+    });
+});
+
+test("a long wait leaves the work the whole of Prisma's timeout", async (t) => {
+    const driver = await DRIVERS["Prisma 7"](game.url);
+    t.after(() => driver.close());
+    const buyer = newId();
+    let waiting: Promise<unknown> | undefined;
+    await whileFrozen([buyer], async () => {
+        waiting = new Ledger(client, driver.db).playerTransaction(buyer, async (tx) => {
+            await sleep(3000);
+            await tx.grant(quest(buyer));
+        });
+        const waits = `${LOCK_WAITS} AND query_start <= now() - interval '2.2 s'`;
+        await until(async () => (await game.pool.query(waits)).rows.length > 0);
+    });
+    await waiting;
+    assert.equal(await goldOf(game, buyer), 1000);
+});
 
 test("the work runs once, with the session's own lock_timeout", async () => {
     const pool = new pg.Pool({ connectionString: game.url, lock_timeout: 30, allowExitOnIdle: true });

@@ -7,42 +7,63 @@ import { shortWaitMs, untilUnblocked } from "./rewards/blocked.js";
 import { Gate } from "./rewards/gate.js";
 
 const LONG_WAIT_AFTER_MS = 1000;
-const TURN_MS = 3000;
-/** The rest of a driver's limit on a transaction is left for the work. */
-const WAIT_SHARE = 0.6;
+const FIRST_TURN_MS = 3000;
+/** A wait ends this long before its statement would time out. */
+const REPLY_MS = 1000;
 /** `ledger_take_over` takes this for its default, which does not limit the wait for the player. */
 const DEFAULT_WAIT_MS = 5000;
+const TIMER_MS_MAX = 2 ** 31 - 1;
 
-/** One transaction. It waits `waitMs` for its first locks, and calls `onEntered` before it starts its work. */
-type Attempt<T> = (waitMs: number, onEntered: () => void) => Promise<T>;
+export interface Wait {
+    readonly ms: number;
+    /** Replaces the driver's limit on the transaction, so that a long wait does not use up the work's time. */
+    readonly transactionMs?: number | undefined;
+}
+
+/** One transaction. It waits for its first locks, and calls `onEntered` before it starts its work. */
+type Attempt<T> = (wait: Wait, onEntered: () => void) => Promise<T>;
 
 /** The transactions in progress that need the same lock. */
 interface Rivals {
     count: number;
     enteredAt: number;
-    /** The one that stays in the database's queue until its deadline, and the pool that allowed it. */
+    /** When a full wait last failed. */
+    refusedAt: number;
+    turnMs: number;
+    /** The one that stays in the database's queue for a full wait, and the pool that allowed it. */
     queued?: { waiter: object; share: PoolShare } | undefined;
 }
 
-/** Begins a transaction again while another has its fence or its player. The waiters take turns on few connections. */
+/**
+ * Begins a transaction again while another has its fence or its player. The waiters take turns on few connections.
+ *
+ * Only a full wait tells a long queue from a frozen holder. Until its lock has had one, a waiter has twice the time.
+ */
 export class Restarts {
     readonly #retries = new Gate(2);
     readonly #rivals = new Map<string, Rivals>();
-    /** Of the transactions that the pool does not let stay in a queue, the one that waits there for `TURN_MS`. */
+    /** Of the transactions that the pool does not let stay in a queue, the one that has its turn there. */
     #longWaiter: object | undefined;
+    /** The longest wait that the timeouts allow one transaction. */
+    readonly #fullWaitMs: number;
 
     constructor(
         private readonly driver: Driver,
         private readonly blockedMsMax: number,
-    ) {}
+    ) {
+        const statementMs = Math.max(blockedMsMax - REPLY_MS, blockedMsMax / 2);
+        this.#fullWaitMs = Math.min(statementMs, driver.transactionMsMax ?? Infinity);
+    }
 
     /** @param lock Names what the transaction waits for. Its wait starts anew whenever another one gets that. */
     async untilEntered<T>(lock: string, attempt: Attempt<T>): Promise<T> {
-        const rivals = this.#rivals.get(lock) ?? { count: 0, enteredAt: 0 };
+        const rivals = this.#rivals.get(lock) ?? { count: 0, enteredAt: 0, refusedAt: 0, turnMs: FIRST_TURN_MS };
         this.#rivals.set(lock, rivals);
         rivals.count++;
-        const progressAt = (): number => rivals.enteredAt;
-        const schedule = { retries: this.#retries, blockedMsMax: this.blockedMsMax, progressAt };
+        const startedAt = now();
+        const progressAt = (): number => Math.max(startedAt, rivals.enteredAt);
+        const blockedMsMax = (): number => this.blockedMsMax * (rivals.refusedAt > progressAt() ? 1 : 2);
+        const schedule = { retries: this.#retries, blockedMsMax, progressAt };
         const progress: { hasEntered?: true; refusal?: unknown } = {};
         try {
             const { result } = await untilUnblocked("begin a transaction", schedule, async (blockedMs, leaveGate) => {
@@ -53,13 +74,15 @@ export class Restarts {
                     leaveGate();
                 };
                 const stuckMs = Math.min(blockedMs, now() - rivals.enteredAt);
-                const waitMs = Math.max(shortWaitMs(blockedMs), this.#longWaitMs(progress, rivals, stuckMs));
+                const longMs = Math.min(this.#longWaitMs(progress, rivals, stuckMs), blockedMsMax() - stuckMs);
                 if (rivals.queued?.waiter === progress) leaveGate();
                 try {
-                    return { result: await attempt(waitMs, onEntered) };
+                    return { result: await attempt(this.#wait(shortWaitMs(blockedMs), longMs), onEntered) };
                 } catch (error) {
                     if (progress.hasEntered || !isStillLocked(error)) throw error;
                     progress.refusal = error;
+                    if (longMs === this.#fullWaitMs) rivals.refusedAt = now();
+                    else if (this.#longWaiter === progress) rivals.turnMs *= 2;
                     return undefined;
                 } finally {
                     this.#endWait(progress, rivals);
@@ -77,16 +100,25 @@ export class Restarts {
     /** A short wait never reaches the front of the lock's queue while other sessions keep joining that. */
     #longWaitMs(waiter: object, rivals: Rivals, stuckMs: number): number {
         if (stuckMs < LONG_WAIT_AFTER_MS || rivals.queued) return 0;
-        const driverMsMax = WAIT_SHARE * (this.driver.transactionMsMax ?? Infinity);
-        const leftMs = Math.floor(Math.min(driverMsMax, this.blockedMsMax - stuckMs));
         const share = PoolShare.of(this.driver);
         if (share?.beginLockWait(waiter)) {
             rivals.queued = { waiter, share };
-            return leftMs === DEFAULT_WAIT_MS ? leftMs - 1 : leftMs;
+            return this.#fullWaitMs;
         }
         if (this.#longWaiter) return 0;
         this.#longWaiter = waiter;
-        return Math.min(TURN_MS, leftMs);
+        const isLastTurn = stuckMs + rivals.turnMs >= this.blockedMsMax;
+        return isLastTurn ? this.#fullWaitMs : Math.min(rivals.turnMs, this.#fullWaitMs);
+    }
+
+    #wait(shortMs: number, longMs: number): Wait {
+        const ms = Math.floor(longMs);
+        if (ms <= shortMs) return { ms: shortMs };
+        const { transactionMsMax } = this.driver;
+        return {
+            ms: ms === DEFAULT_WAIT_MS ? ms - 1 : ms,
+            transactionMs: transactionMsMax && Math.min(transactionMsMax + ms, TIMER_MS_MAX),
+        };
     }
 
     #endWait(waiter: object, rivals: Rivals): void {

@@ -83,14 +83,15 @@ export class Runner<Db> {
         const locksPlayer = locks.some(isPlayerLease);
         const endWait = this.#open.watchWait(fences, (warning) => this.telemetry.warn(warning));
         try {
-            return await this.#restarts.untilEntered(locks.join(), (waitMs, onEntered) => {
+            return await this.#restarts.untilEntered(locks.join(), (wait, onEntered) => {
                 const scope = new Scope(statements, this.schema.timeoutMs, lease);
                 const enter = async (): Promise<void> => {
-                    await scope.enter(entry, waitMs);
+                    await scope.enter(entry, wait.ms);
                     onEntered();
                     endWait?.();
                 };
-                return this.#attempt(transact, { scope, locksPlayer, isNested }, enter, work);
+                const timed: Transact = (run, plan) => transact(run, { ...plan, timeoutMs: wait.transactionMs });
+                return this.#attempt(timed, { scope, locksPlayer, isNested }, enter, work);
             });
         } finally {
             endWait?.();

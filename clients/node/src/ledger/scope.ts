@@ -66,6 +66,7 @@ export class Scope {
     /** The id of a fenced transaction, as its takeover returned it. */
     #fencedId: string | undefined;
     #running = 0;
+    #hasEntered = false;
     readonly #results: WatchedPromise<unknown>[] = [];
     #firstFailure: unknown;
     readonly #expiry: Expiry = {};
@@ -92,8 +93,9 @@ export class Scope {
         return this.#lease !== undefined && "isValid" in this.#lease && !this.#lease.isValid;
     }
 
+    /** The wait in `enter` does not count, because it ends with the return of the connection or the start of the work. */
     isInStatement(): boolean {
-        return this.#running > 0;
+        return this.#hasEntered && this.#running > 0;
     }
 
     /**
@@ -154,6 +156,7 @@ export class Scope {
             this.#call(this.statements.withLockTimeout(name), [...values, wait], this.statements);
         await this.#takeOver(entry, wait, lock);
         if (entry.player !== undefined) await lock("lock_player", [entry.player]);
+        this.#hasEntered = true;
     }
 
     /** For a caller's own transaction. That cannot begin again, so it has one attempt, with the whole wait. */

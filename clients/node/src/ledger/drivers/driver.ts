@@ -62,7 +62,7 @@ export interface Driver {
     readonly autocommit?: Call;
     /** The driver's own default isolation level, if one is configured. */
     readonly isolation?: string;
-    /** The driver's own limit on a transaction's length, if it has one. */
+    /** The driver's own limit on a transaction's length, if it is known to have one. */
     readonly transactionMsMax?: number;
     /** Absent if the object is a transaction, or can only run single statements. */
     readonly transact?: Transact;

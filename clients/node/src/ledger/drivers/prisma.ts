@@ -25,7 +25,6 @@ export interface Prisma {
 
 /** The default of pg, with which the adapter creates its pool. */
 const PG_POOL_SIZE = 10;
-const DEFAULT_TRANSACTION_MS = 5000;
 
 /** Whether it is the object that the constructor returned, without extensions, middleware or a replaced method. */
 function isUnchanged(client: Prisma): boolean {
@@ -70,7 +69,7 @@ export function prisma(client: Prisma): Driver {
         client.$transaction((tx) => work(connectionOf(tx)), { isolationLevel: "ReadCommitted", timeout: timeoutMs });
     return {
         isolation: client._engineConfig?.transactionOptions?.isolationLevel,
-        transactionMsMax: client._engineConfig?.transactionOptions?.timeout ?? DEFAULT_TRANSACTION_MS,
+        transactionMsMax: client._engineConfig?.transactionOptions?.timeout,
         isPlain: () => isPlain(client),
         source: () => sourceOf(client),
         // Its pools reuse the latest connection first.

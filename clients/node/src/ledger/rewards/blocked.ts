@@ -17,7 +17,7 @@ interface Schedule {
     readonly retries?: Gate;
     /** When another call last got the same locks. Until then, this one was only waiting for its turn. */
     readonly progressAt?: () => number;
-    readonly blockedMsMax?: number;
+    readonly blockedMsMax?: () => number;
 }
 
 function blockedError(action: string, cause?: unknown): BlockedError {
@@ -38,7 +38,7 @@ export function shortWaitMs(blockedMs: number): number {
 
 /** Repeats a blocked attempt. */
 export async function untilUnblocked<T>(action: string, schedule: Schedule, attempt: Attempt<T>): Promise<T> {
-    const { blockedMsMax = BLOCKED_MS_MAX } = schedule;
+    const { blockedMsMax = () => BLOCKED_MS_MAX } = schedule;
     let firstSentAt: number | undefined;
     const send = async (leaveGate: () => void): Promise<T | undefined> => {
         // Measured at the send, so that a call gets another attempt after a queue or a pause of this process.
@@ -46,7 +46,7 @@ export async function untilUnblocked<T>(action: string, schedule: Schedule, atte
         const blockedMs = sentAt - (firstSentAt ??= sentAt);
         const result = await attempt(blockedMs, leaveGate);
         const stuckSince = Math.max(firstSentAt, schedule.progressAt?.() ?? 0);
-        if (result === undefined && sentAt - stuckSince >= blockedMsMax) throw blockedError(action);
+        if (result === undefined && sentAt - stuckSince >= blockedMsMax()) throw blockedError(action);
         return result;
     };
     for (let gate = schedule.first; ; gate = schedule.retries) {
