@@ -73,6 +73,18 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_check_wallet_filled() RETURNS void
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF EXISTS (SELECT FROM reward_setting WHERE name = 'balances') THEN
+        RAISE 'the imported balances are not in the wallet yet; as the ledger''s owner, register the wallet function, and run '
+            'SELECT %.ledger_fill_wallet(''wallet'') with the name of your table',
+            (SELECT relnamespace::regnamespace FROM pg_catalog.pg_class WHERE oid = 'reward_setting'::regclass)
+            USING ERRCODE = '55000', CONSTRAINT = 'wallet_function';
+    END IF;
+END
+$$;
+
 CREATE OR REPLACE FUNCTION reward_check_sequence(highest bigint) RETURNS void
 LANGUAGE plpgsql AS $$
 BEGIN
@@ -90,7 +102,7 @@ $$;
 CREATE OR REPLACE FUNCTION reward_check_numbering() RETURNS void
 LANGUAGE plpgsql AS $$
 BEGIN
-    PERFORM (SELECT reward_check_import() FROM reward_import WHERE one AND NOT is_finished),
+    PERFORM (SELECT CASE WHEN is_finished THEN reward_check_wallet_filled() ELSE reward_check_import() END FROM reward_import WHERE one),
         reward_check_sequence((SELECT id FROM reward_ledger ORDER BY id DESC LIMIT 1));
 END
 $$;
@@ -3443,6 +3455,76 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_fill_balance(wallet text, player text, item text, balance bigint, path text) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    -- The types integer and uuid may refuse players from before they were set.
+    id_type pg_catalog.text := CASE reward_player_id_type() WHEN 'text' THEN 'text' ELSE 'auto' END;
+    key     bigint := (reward_player(player, id_type)).key;
+    last_id bigint;
+    result  pg_catalog.record;
+BEGIN
+    IF wallet IS NULL THEN
+        RAISE 'no wallet function is registered; call ledger_set_wallet first' USING ERRCODE = '55000', CONSTRAINT = 'wallet_function';
+    END IF;
+    -- The grouping keeps the planner from scanning all claims in the order of their ids.
+    SELECT max(c.claim_id) INTO last_id FROM reward_claim c
+    WHERE c.player_id = key AND reward_item_name(c.item) = reward_fill_balance.item GROUP BY c.player_id;
+    result := reward_wallet_apply(wallet, ARRAY[ROW(last_id, player, 'imported-balance:' || item, item, balance)::ledger_entry],
+        ARRAY[CASE WHEN balance > 0 THEN 'grant' ELSE 'reversal' END], path, NULL);
+    IF result.error_code IS NOT NULL THEN
+        RAISE 'nothing was filled: player % has % of %, and %', player, balance, to_json(item), result.error_message
+            USING ERRCODE = result.error_code, CONSTRAINT = result.error_constraint;
+    ELSIF result.balances[1] NOT IN (balance, greatest(balance, 0)) THEN
+        RAISE 'nothing was filled: player % has % of %, but the wallet function returned %; check that the query lists every balance',
+            player, balance, to_json(item), result.balances[1] USING ERRCODE = '55000', CONSTRAINT = 'balances';
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_fill_wallet(balances text, path text) RETURNS bigint
+LANGUAGE plpgsql SET enable_seqscan = off SET jit = off AS $$
+DECLARE
+    wallet      pg_catalog.text := reward_wallet();
+    wallet_path pg_catalog.text := reward_wallet_path(wallet, path);
+    filled      bigint := 0;
+    gap         pg_catalog.record;
+BEGIN
+    FOR gap IN SELECT * FROM reward_wallet_findings(balances, path) f WHERE f.wallet_rows = 0 LOOP
+        PERFORM reward_fill_balance(wallet, gap.player, gap.item, gap.ledger::bigint, wallet_path);
+        filled := filled + 1;
+    END LOOP;
+    SELECT * INTO gap FROM reward_wallet_findings(balances, path) f WHERE f.wallet_rows > 0 OR f.ledger > 0 LIMIT 1;
+    IF FOUND THEN
+        RAISE 'nothing was filled: player % has % of %, but the wallet shows % in % rows; correct the wallet or its query',
+            gap.player, gap.ledger, to_json(gap.item), gap.wallet, gap.wallet_rows USING ERRCODE = '55000', CONSTRAINT = 'balances';
+    END IF;
+    RETURN filled;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_fill_wallet(balances text, OUT filled ledger_number)
+LANGUAGE plpgsql AS $$
+DECLARE
+    path    text := current_setting('search_path');
+    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(filled), 0)).schema || ', pg_temp', true);
+    limited boolean := reward_limit_lock_waits();
+BEGIN
+    filled := 0;
+    -- A program may call this at every start, which must not stall the other writers.
+    IF EXISTS (SELECT FROM reward_setting WHERE name = 'balances') THEN
+        PERFORM reward_lock_settings(), reward_begin(true);
+        PERFORM reward_check_import();
+        DELETE FROM reward_setting WHERE name = 'balances';
+        IF FOUND AND balances IS NOT NULL THEN
+            filled := reward_fill_wallet(balances, path);
+        END IF;
+    END IF;
+    unused := reward_lift_lock_limit(limited);
+    unused := set_config('search_path', path, true);
+END
+$$;
+
 DO $$
 DECLARE
     is_new  boolean := to_regclass('ledger_history') IS NULL;
@@ -3508,6 +3590,7 @@ BEGIN
     LOOP
         EXECUTE format('DELETE FROM %s WHERE true', relation);
     END LOOP;
+    DELETE FROM reward_setting WHERE name = 'balances';
     unused := reward_lift_lock_limit(limited);
 END
 $$;

@@ -26,6 +26,7 @@ BEGIN
     LOOP
         EXECUTE format('DELETE FROM %s WHERE true', relation);
     END LOOP;
+    DELETE FROM reward_setting WHERE name = 'balances';
     unused := reward_lift_lock_limit(limited);
 END
 $$;

@@ -106,6 +106,16 @@ pub(super) async fn import(args: ImportArgs, common: &Common) -> Result<Ended, F
     let ledger = common.store.open().await?.open();
     super::operator::log_direct_write();
     let rows = import_from(&ledger, reader, progress_every(PROGRESS_ROWS)).await;
+    #[cfg(feature = "postgres")]
+    if rows.is_ok()
+        && common.store.postgres_config().is_some()
+        && ledger.settings().await.is_ok_and(|it| it.keeps_balances())
+    {
+        say_progress(
+            "warning: the ledger refuses entries until its balances are in your wallet; \
+             register the wallet function, and call ledger_fill_wallet",
+        );
+    }
     let closed = ledger.close().await;
     let rows = rows.map_err(cannot_import)?;
     closed?;

@@ -33,11 +33,12 @@ pub(super) async fn set_player_id_type(link: &Link, id_type: &PlayerIdType) -> R
 }
 
 /// Writes only what differs, so that only an import that changes a setting requires the owner.
+///
+/// The setting `balances` makes the ledger refuse entries until `ledger_fill_wallet` deletes it.
 pub(super) async fn restore(link: &Link, settings: &Settings) -> Result<(), Trouble> {
     let stored = read(link).await?.values();
     for (name, value) in BTreeMap::from(settings.clone()) {
-        // Only an embedded ledger keeps its own balances.
-        if name != Settings::BALANCES && stored.get(&name) != Some(&value) {
+        if stored.get(&name) != Some(&value) {
             link.rows(ACTION, PUT, &[&name, &value]).await?;
         }
     }

@@ -6,6 +6,7 @@ mod default_schemas;
 mod health;
 mod migrate;
 mod migration_locks;
+mod moving;
 mod older_schemas;
 mod other_ledgers;
 mod owed;

@@ -1,0 +1,79 @@
+-- Moves imported balances into the application's wallet.
+--
+-- The export of a ledger that keeps balances has the setting `balances`. While it is stored here, reward_check_wallet_filled
+-- refuses new entries. The transaction that fills the wallet deletes it. Imports by version 0.5.0 did not store it.
+
+-- Passes a whole balance to the wallet function. The result proves that the wallet had none, even if the caller's query of
+-- the balances is wrong. The entry has the id of the item's last claim, in case the function requires unique ids.
+CREATE OR REPLACE FUNCTION reward_fill_balance(wallet text, player text, item text, balance bigint, path text) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    -- The types integer and uuid may refuse players from before they were set.
+    id_type pg_catalog.text := CASE reward_player_id_type() WHEN 'text' THEN 'text' ELSE 'auto' END;
+    key     bigint := (reward_player(player, id_type)).key;
+    last_id bigint;
+    result  pg_catalog.record;
+BEGIN
+    IF wallet IS NULL THEN
+        RAISE 'no wallet function is registered; call ledger_set_wallet first' USING ERRCODE = '55000', CONSTRAINT = 'wallet_function';
+    END IF;
+    -- The grouping keeps the planner from scanning all claims in the order of their ids.
+    SELECT max(c.claim_id) INTO last_id FROM reward_claim c
+    WHERE c.player_id = key AND reward_item_name(c.item) = reward_fill_balance.item GROUP BY c.player_id;
+    result := reward_wallet_apply(wallet, ARRAY[ROW(last_id, player, 'imported-balance:' || item, item, balance)::ledger_entry],
+        ARRAY[CASE WHEN balance > 0 THEN 'grant' ELSE 'reversal' END], path, NULL);
+    IF result.error_code IS NOT NULL THEN
+        RAISE 'nothing was filled: player % has % of %, and %', player, balance, to_json(item), result.error_message
+            USING ERRCODE = result.error_code, CONSTRAINT = result.error_constraint;
+    ELSIF result.balances[1] NOT IN (balance, greatest(balance, 0)) THEN
+        RAISE 'nothing was filled: player % has % of %, but the wallet function returned %; check that the query lists every balance',
+            player, balance, to_json(item), result.balances[1] USING ERRCODE = '55000', CONSTRAINT = 'balances';
+    END IF;
+END
+$$;
+
+-- Fills the balances that are zero or missing, and fails if any difference remains other than a debt that stopped at zero.
+-- The wallet function's plans are made while its table is empty, so they are forced to use indexes.
+CREATE OR REPLACE FUNCTION reward_fill_wallet(balances text, path text) RETURNS bigint
+LANGUAGE plpgsql SET enable_seqscan = off SET jit = off AS $$
+DECLARE
+    wallet      pg_catalog.text := reward_wallet();
+    wallet_path pg_catalog.text := reward_wallet_path(wallet, path);
+    filled      bigint := 0;
+    gap         pg_catalog.record;
+BEGIN
+    FOR gap IN SELECT * FROM reward_wallet_findings(balances, path) f WHERE f.wallet_rows = 0 LOOP
+        PERFORM reward_fill_balance(wallet, gap.player, gap.item, gap.ledger::bigint, wallet_path);
+        filled := filled + 1;
+    END LOOP;
+    SELECT * INTO gap FROM reward_wallet_findings(balances, path) f WHERE f.wallet_rows > 0 OR f.ledger > 0 LIMIT 1;
+    IF FOUND THEN
+        RAISE 'nothing was filled: player % has % of %, but the wallet shows % in % rows; correct the wallet or its query',
+            gap.player, gap.ledger, to_json(gap.item), gap.wallet, gap.wallet_rows USING ERRCODE = '55000', CONSTRAINT = 'balances';
+    END IF;
+    RETURN filled;
+END
+$$;
+
+-- `balances` is as in ledger_audit_wallet, or null to accept the wallet unchecked. `filled` counts the entries passed to it.
+CREATE OR REPLACE FUNCTION ledger_fill_wallet(balances text, OUT filled ledger_number)
+LANGUAGE plpgsql AS $$
+DECLARE
+    path    text := current_setting('search_path');
+    unused  text := @ENTER_SCHEMA_OF(filled)@;
+    limited boolean := reward_limit_lock_waits();
+BEGIN
+    filled := 0;
+    -- A program may call this at every start, which must not stall the other writers.
+    IF EXISTS (SELECT FROM reward_setting WHERE name = 'balances') THEN
+        PERFORM reward_lock_settings(), reward_begin(true);
+        PERFORM reward_check_import();
+        DELETE FROM reward_setting WHERE name = 'balances';
+        IF FOUND AND balances IS NOT NULL THEN
+            filled := reward_fill_wallet(balances, path);
+        END IF;
+    END IF;
+    unused := reward_lift_lock_limit(limited);
+    unused := set_config('search_path', path, true);
+END
+$$;

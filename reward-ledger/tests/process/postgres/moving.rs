@@ -1,0 +1,175 @@
+//! The balances of a sled ledger reach a PostgreSQL wallet exactly once.
+
+use reward_ledger::testing::server::execute;
+use serde_json::json;
+use tempfile::TempDir;
+
+use super::transactions_page::blocks;
+use super::{PostgresServer, Service, claim, empty_database, fails, run, sql};
+use crate::done;
+use crate::program::Exit;
+
+const REWARDS_PAGE: &str = include_str!("../../../../docs/ledger/rewards.md");
+const ADOPTING_PAGE: &str = include_str!("../../../../docs/ledger/adopting.md");
+const FILL: &str = "SELECT ledger.ledger_fill_wallet('wallet')";
+const SPEND: &str =
+    r#"SELECT outcome FROM ledger.ledger_spend(42, 'shop', '{"gold": 100}', unfenced => true)"#;
+const REFUND: &str = "void 42 pack --reason refund";
+const BALANCES: &str = "SELECT player || ' ' || balance FROM wallet ORDER BY balance DESC";
+const MOVED: [&str; 2] = ["42 600", "44 -50"];
+const UNFILLED: &str = "ledger_fill_wallet";
+
+fn wallet_sql() -> &'static str {
+    let [wallet, _grants] = blocks(REWARDS_PAGE, "Registering the wallet");
+    wallet
+}
+
+async fn database() -> String {
+    let server = PostgresServer::shared().await;
+    server.uri("postgres", &empty_database(server).await)
+}
+
+struct Export(TempDir);
+
+impl Export {
+    fn of(store: &str) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        done(
+            &run(store, &format!("export --to {}/export", dir.path().display())),
+            "",
+        );
+        Self(dir)
+    }
+
+    /// The three players have 600, 0 and -50 gold.
+    fn of_sled([rich, broke, debtor]: [&str; 3]) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let sled = format!("sled:{}/ledger", dir.path().display());
+        let service = Service::start(&sled, "--keep-balances --allow-unfenced");
+        for (path, player, event, field, gold) in [
+            ("/v1/grants", rich, "quest", "items", 400),
+            ("/v1/grants", rich, "pack", "items", 200),
+            ("/v1/grants", broke, "pack", "items", 50),
+            ("/v1/spends", broke, "shop", "cost", 50),
+            ("/v1/grants", debtor, "pack", "items", 50),
+            ("/v1/spends", debtor, "shop", "cost", 50),
+        ] {
+            let body = json!({"player_id": player, "reward_event_id": event, field: {"gold": gold}, "unfenced": true});
+            let (status, text) = service.http.post(path, &body.to_string());
+            assert_eq!(status, 201, "{text}");
+        }
+        let void = format!("/v1/rewards/{debtor}/pack/void");
+        assert_eq!(service.http.post(&void, r#"{"reason": "refund"}"#).0, 200);
+        Self::of(&format!("http://{}", service.http.address))
+    }
+
+    fn import(&self, store: &str) -> Exit {
+        let dir = self.0.path().display();
+        let exit = run(store, &format!("import --schema ledger --from {dir}/export"));
+        done(&exit, "rows imported");
+        exit
+    }
+}
+
+/// A ledger that was imported from sled, and has the manual's wallet, which is still empty.
+async fn imported() -> (String, Export) {
+    let (store, export) = (database().await, Export::of_sled(["42", "43", "44"]));
+    assert!(export.import(&store).stderr.contains(UNFILLED));
+    sql(&store, wallet_sql()).await;
+    (store, export)
+}
+
+async fn assert_refused(store: &str, statement: &str, text: &str) {
+    let error = format!("{:?}", execute(store, statement).await.unwrap_err());
+    assert!(error.contains(text), "{error}");
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn entries_are_refused_until_the_wallet_is_filled_once() {
+    let (store, export) = imported().await;
+    let [opening] = blocks(ADOPTING_PAGE, "5. Record the opening balances");
+    let opening = opening.replace("id, 'points', points FROM member", "* FROM wallet");
+    assert_refused(&store, &opening, UNFILLED).await;
+    assert_refused(&store, SPEND, UNFILLED).await;
+    fails(run(&store, REFUND), &[UNFILLED]);
+    fails(run(&store, &claim(1)), &[UNFILLED]);
+
+    assert_eq!(sql(&store, FILL).await, ["2"]);
+    assert_eq!(sql(&store, BALANCES).await, MOVED);
+    assert_eq!(sql(&store, SPEND).await, ["applied"]);
+    done(&run(&store, REFUND), "reversed");
+
+    assert!(!export.import(&store).stderr.contains(UNFILLED));
+    sql(&store, wallet_sql()).await;
+    assert_eq!(sql(&store, FILL).await, ["0"]);
+    assert_eq!(sql(&store, BALANCES).await, ["42 300", "44 -50"]);
+    done(&run(&store, "audit --wallet wallet"), "no violation");
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_wallet_with_text_ids_can_be_registered_before_the_import() {
+    let (store, uuid) = (database().await, "5f0c4a7e-8a44-4c0e-9a53-0d8f5c9b2a11");
+    done(&run(&store, "migrate --schema ledger"), "up to date");
+    let wallet = wallet_sql().replace("player bigint", "player text");
+    sql(&store, &wallet.replace("::bigint", "")).await;
+    Export::of_sled(["Alice", "43", uuid]).import(&store);
+    fails(run(&store, &claim(1)), &[UNFILLED]);
+    sql(&store, FILL).await;
+    assert_eq!(
+        sql(&store, BALANCES).await,
+        ["Alice 600".to_owned(), format!("{uuid} -50")]
+    );
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_balance_that_was_filled_by_hand_is_not_doubled() {
+    let (store, _) = imported().await;
+    sql(
+        &store,
+        "SELECT ledger.ledger_guard_balance('wallet', 'balance', enabled => false)",
+    )
+    .await;
+    sql(&store, "INSERT INTO wallet VALUES (42, 'gold', 7)").await;
+    assert_refused(&store, FILL, "the wallet shows 7").await;
+    sql(&store, "UPDATE wallet SET balance = 600").await;
+    let wrong_query = "SELECT ledger.ledger_fill_wallet('SELECT * FROM wallet WHERE false')";
+    assert_refused(&store, wrong_query, "returned 1200").await;
+    assert_eq!(sql(&store, FILL).await, ["1"]);
+    assert_eq!(sql(&store, BALANCES).await, MOVED);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_rejected_balance_rolls_back_the_whole_fill() {
+    let (store, _) = imported().await;
+    sql(
+        &store,
+        "ALTER TABLE wallet ADD CONSTRAINT no_debt CHECK (balance >= 0)",
+    )
+    .await;
+    assert_refused(&store, FILL, "player 44 has -50").await;
+    assert!(sql(&store, BALANCES).await.is_empty());
+    assert_refused(&store, SPEND, UNFILLED).await;
+    sql(&store, "ALTER TABLE wallet DROP CONSTRAINT no_debt").await;
+    sql(&store, FILL).await;
+    assert_eq!(sql(&store, BALANCES).await, MOVED);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn an_export_needs_a_fill_only_if_its_source_did() {
+    let (store, _) = imported().await;
+    let before = Export::of(&store);
+    sql(&store, FILL).await;
+    for (export, balances) in [(before, MOVED.to_vec()), (Export::of(&store), Vec::new())] {
+        let copy = database().await;
+        export.import(&copy);
+        sql(&copy, wallet_sql()).await;
+        sql(&copy, FILL).await;
+        assert_eq!(sql(&copy, BALANCES).await, balances);
+        done(&run(&copy, &claim(1)), "applied");
+    }
+}
