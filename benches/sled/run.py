@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Compares the time to open a large sled ledger, and its memory, with those of an earlier release."""
+"""Compares the speed, memory and disk use of a large sled ledger with those of release 0.5.0 or later."""
 
 import argparse
 import json
@@ -27,11 +27,7 @@ edition = "2024"
 name = "probe"
 path = "{source}"
 
-[features]
-balances = []
-
 [dependencies]
-lease-core.path = "{tree}/lease-core"
 reward-ledger = {{ path = "{tree}/reward-ledger", default-features = false, features = ["sled"] }}
 tokio = "1"
 
@@ -47,66 +43,103 @@ package."*".codegen-units = 1
 class Cost:
     seconds: float
     peak_mib: int
+    rate: float
+    p999_ms: float
+
+
+@dataclass
+class Subject:
+    """A build of the probe, and the size of its ledger."""
+
+    home: Path
+    claims: int
+
+    @property
+    def ledger(self) -> Path:
+        return self.home / f"ledger-{self.claims}"
+
+    def probe(self, command: str, ledger: Path, callers: int = 0, seconds: int = 0) -> Cost:
+        os.sync()
+        arguments = map(str, [self.home / "probe", command, ledger, self.claims, callers, seconds])
+        return Cost(**json.loads(subprocess.check_output(list(arguments))))
+
+    def run(self, command: str, callers: int, seconds: int) -> Cost:
+        """Uses a copy, because sled replays its whole log only at the first start."""
+        with tempfile.TemporaryDirectory(dir=self.home) as scratch:
+            if self.claims:
+                shutil.copytree(self.ledger, scratch, dirs_exist_ok=True)
+            return self.probe(command, Path(scratch), callers, seconds)
+
+    def bytes_per_claim(self) -> float:
+        return sum(path.stat().st_size for path in self.ledger.rglob("*")) / self.claims
+
+
+@dataclass
+class Rounds:
+    count: int
+    seconds: int
+
+    def run(self, subjects: list[Subject], command: str, callers: int = 0) -> list[list[Cost]]:
+        """Returns each subject's costs. The order alternates."""
+        results: list[tuple[Subject, list[Cost]]] = [(subject, []) for subject in subjects]
+        for number in range(self.count):
+            for subject, costs in reversed(results) if number % 2 else results:
+                costs.append(subject.run(command, callers, self.seconds))
+        return [costs for _, costs in results]
 
 
 def build(home: Path, tree: Path) -> None:
-    """Builds home/probe against a source tree, with balances if the tree has them."""
-    home.mkdir(parents=True, exist_ok=True)
+    """Builds home/probe against a source tree."""
+    shutil.rmtree(home, ignore_errors=True)
+    home.mkdir(parents=True)
     (home / "Cargo.toml").write_text(MANIFEST.format(source=HERE / "probe.rs", tree=tree))
     shutil.copy(tree / "Cargo.lock", home)
     target = ROOT / "target"
-    features = ["--features", "balances"] if (tree / "reward-ledger/src/rewards").is_dir() else []
-    subprocess.run(
-        ["cargo", "build", "--release", "--target-dir", str(target), *features], cwd=home, check=True
-    )
+    subprocess.run(["cargo", "build", "--release", "--target-dir", str(target)], cwd=home, check=True)
     shutil.copy(target / "release/probe", home)
 
 
-def probe(home: Path, command: str, ledger: Path, claims: int) -> str:
-    return subprocess.check_output([home / "probe", command, ledger, str(claims)], text=True)
+def fill(subject: Subject, command: str) -> None:
+    if not subject.ledger.exists():
+        print(subject.ledger, subject.probe(command, subject.ledger), file=sys.stderr)
 
 
-def fill(home: Path, claims: int) -> None:
-    shutil.rmtree(home / "ledger", ignore_errors=True)
-    (home / "fill.json").write_text(probe(home, "fill", home / "ledger", claims))
+def report(what: str, costs: list[list[Cost]], figure: str) -> float:
+    """Prints and returns the median of the rounds' ratios."""
+    ours, theirs = ([float(getattr(cost, figure)) for cost in side] for side in costs)
+    ratios = [one / other for one, other in zip(ours, theirs, strict=True)]
+    spread, medians = f"{min(ratios):.2f} to {max(ratios):.2f}", f"{median(ours):.1f} / {median(theirs):.1f}"
+    print(f"| {what} | {median(ratios):.2f} | {spread} | {medians} |", flush=True)
+    return median(ratios)
 
 
-def open_copy(home: Path, claims: int) -> Cost:
-    """Uses a copy, because sled replays its whole log only at the first start."""
-    with tempfile.TemporaryDirectory(dir=home) as scratch:
-        shutil.copytree(home / "ledger", scratch, dirs_exist_ok=True)
-        os.sync()
-        return Cost(**json.loads(probe(home, "open", Path(scratch), claims)))
+def compare(subjects: list[Subject], rounds: Rounds) -> bool:
+    """Returns whether this tree is within the tolerances."""
+    empty = [Subject(subject.home, 0) for subject in subjects]
+    slowdowns = []
+    for callers in (1, 64):
+        costs = rounds.run(empty, "new", callers)
+        slowdowns.append(1 / report(f"Grants per second, callers: {callers}", costs, "rate"))
+        report("Their p99.9, in ms", costs, "p999_ms")
+    opened = rounds.run(subjects, "open")
+    slowdowns.append(report("Opening, in s", opened, "seconds"))
+    memory = report("Its peak MiB", opened, "peak_mib")
+    slowdowns.append(report("Audit, in s", Rounds(1, 0).run(subjects, "audit"), "seconds"))
+    ours, theirs = (subject.bytes_per_claim() for subject in subjects)
+    print(f"| Bytes per claim | {ours / theirs:.2f} | | {ours:.0f} / {theirs:.0f} |")
+    for task in ("audit", "export"):
+        print(f"| An {task} with 8 callers | | | {subjects[0].run(task, 8, 0)} |", flush=True)
+    return max(slowdowns) <= RATIO and max(memory, ours / theirs) <= SIZE
 
 
-def read_balance_us(home: Path, claims: int) -> float:
-    with tempfile.TemporaryDirectory(dir=home) as scratch:
-        return Cost(**json.loads(probe(home, "read", Path(scratch), claims))).seconds * 1e6
-
-
-def report(what: str, ours: list[float], theirs: list[float], limit: float) -> bool:
-    """Prints the median of the rounds' ratios, and returns whether it is within the limit."""
-    ratio = median(one / other for one, other in zip(ours, theirs, strict=True))
-    verdict = "" if ratio <= limit else f", **above {limit}**"
-    print(f"| {what} | {ratio:.2f}{verdict} | {median(ours):.1f} / {median(theirs):.1f} |", flush=True)
-    return ratio <= limit
-
-
-def compare(homes: list[Path], claims: int, rounds: int) -> bool:
-    opened: dict[Path, list[Cost]] = {home: [] for home in homes}
-    for number in range(rounds):
-        for home in reversed(homes) if number % 2 else homes:
-            opened[home].append(open_copy(home, claims))
-    ours, theirs = opened.values()
-    our_fill, their_fill = (Cost(**json.loads((home / "fill.json").read_text())) for home in homes)
-
-    print(f"| {claims:,} claims | Ratio | This tree / the release |\n|---|--:|---|")
-    verdicts = [
-        report("Opening, in s", [it.seconds for it in ours], [it.seconds for it in theirs], RATIO),
-        report("Peak MiB after opening", [it.peak_mib for it in ours], [it.peak_mib for it in theirs], SIZE),
-        report("Peak MiB while filling", [our_fill.peak_mib], [their_fill.peak_mib], SIZE),
-    ]
-    return all(verdicts)
+def compare_sizes(large: Subject, small: Subject, rounds: Rounds) -> None:
+    """Compares a large ledger with one that has only enough players for some to return."""
+    print(f"| Opening {large.claims:,} claims | | | {large.run('open', 0, 0)} |")
+    print(f"| Bytes per claim | | | {large.bytes_per_claim():.0f} |")
+    for players in ("new", "returning"):
+        costs = rounds.run([large, small], players, 64)
+        report(f"Grants per second to {players} players, large / small", costs, "rate")
+        report("Their peak MiB", costs, "peak_mib")
 
 
 def main() -> int:
@@ -114,21 +147,30 @@ def main() -> int:
     source = parser.add_mutually_exclusive_group(required=True)
     source.add_argument("--release", type=Path, help="source tree of the earlier release")
     source.add_argument("--reuse", action="store_true", help="use the programs and ledgers of the last run")
-    parser.add_argument("--dir", type=Path, default=ROOT / "target/tmp/opening", help="directory for both")
+    parser.add_argument("--dir", type=Path, default=ROOT / "target/tmp/sled", help="directory for both")
     parser.add_argument("--claims", type=int, default=1_000_000)
+    parser.add_argument("--large", type=int, help="also measure this tree with this many claims")
+    parser.add_argument("--fenced", action="store_true", help="fill with fenced claims that have long ids")
     parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--seconds", type=int, default=5, help="length of a round of grants")
     options = parser.parse_args()
-    if min(options.claims, options.rounds) < 1:
-        parser.error("--claims and --rounds must be positive")
+    if min(options.claims, options.rounds, options.seconds) < 1:
+        parser.error("--claims, --rounds and --seconds must be positive")
 
     current, release = (options.dir.resolve() / name for name in ("current", "release"))
     if options.release:
-        for home, tree in [(release, options.release.resolve()), (current, ROOT)]:
-            build(home, tree)
-            fill(home, options.claims)
-    holds = compare([current, release], options.claims, options.rounds)
-    few, many = (read_balance_us(current, claims) for claims in (10, 100_000))
-    print(f"\nReading a balance: {few:.1f} us after 10 claims of the player, {many:.1f} us after 100,000.")
+        build(release, options.release.resolve())
+        build(current, ROOT)
+    subjects = [Subject(current, options.claims), Subject(release, options.claims)]
+    sizes = [Subject(current, options.large), Subject(current, 10_000)] if options.large else []
+    for subject in subjects + sizes:
+        fill(subject, "fill-fenced" if options.fenced else "fill")
+
+    rounds = Rounds(options.rounds, options.seconds)
+    print("| Figure | Ratio | Range | This tree / the release |\n|---|--:|---|---|")
+    holds = compare(subjects, rounds)
+    if sizes:
+        compare_sizes(sizes[0], sizes[1], rounds)
     return 0 if holds else 1
 
 
