@@ -32,12 +32,12 @@ test("four processes credit players who share 200 guild rows", async (t) => {
     const runs = [0, 1, 2, 3].map((n) =>
         promisify(execFile)(process.execPath, [worker, servers, url, `${n * each}`, `${each}`]),
     );
-    const failures = (await Promise.all(runs)).map(({ stdout }) => Number(stdout));
+    const failures = (await Promise.all(runs)).map(({ stdout }) => stdout.trim());
 
     const totals = "SELECT sum(gold)::int AS paid, nextval('ledger.reward_claim_number')::int - 1 AS drawn FROM guild";
     const [{ paid, drawn }] = (await pool.query<{ paid: number; drawn: number }>(totals)).rows;
     t.diagnostic(`${drawn} claim numbers for ${paid} grants`);
-    assert.deepEqual([failures, paid], [[0, 0, 0, 0], 4 * each]);
+    assert.deepEqual([failures, paid], [["", "", "", ""], 4 * each]);
     // A claim is written with its group, by itself within that statement, and in a statement of its own.
     assert(drawn <= 3 * paid);
 });

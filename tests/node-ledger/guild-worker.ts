@@ -1,4 +1,4 @@
-// Grants to a range of players at once, and prints the number of failures.
+// Grants to a range of players at once, and prints the first errors.
 //
 // Arguments: the store's address, the database's URL, the first player and the number of players.
 
@@ -13,6 +13,7 @@ const players = Array.from({ length: Number(count) }, (_, n) => `member-${Number
 const results = await Promise.allSettled(
     players.map((player) => ledger.grant({ player, event: "raid-1", items: { gold: 1 } })),
 );
-console.log(results.filter(({ status }) => status === "rejected").length);
+const errors = results.flatMap((result) => (result.status === "rejected" ? [String(result.reason)] : []));
+console.log(errors.slice(0, 3).join("; "));
 await client.close();
 await pool.end();
