@@ -36,6 +36,9 @@ shop() {
     need_python "it sends the shop's requests" || return 0
     printf '\n>>> the shop, with dropped requests and kills\n'
     bounded python3 -B tests/clients/shop.py "$LEASE_TEST_PROGRAMS/examples/shop"
+    need_postgres "the shop moves to it" && need curl curl "the page's commands use it" || return 0
+    printf '\n>>> docs/ledger/sled.md, under traffic\n'
+    PATH=$LEASE_TEST_PROGRAMS:$LEASE_TEST_PROGRAMS/examples:$PATH bounded with-postgres python3 -B tests/clients/sled_page.py
 }
 
 # The page that protection_ladder writes and a node's dashboard, in a browser: narrow and wide, light and dark.

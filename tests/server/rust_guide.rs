@@ -25,6 +25,17 @@ async fn play(rewards: &Rewards) -> Result<i64, RewardError> {
     rewards.balance(42, "gold").await
 }
 
+async fn run(rewards: &Rewards, game: impl Future<Output = ()>) -> Result<(), Box<dyn Error>> {
+    tokio::select! {
+        () = game => {}
+        health = rewards.ledger().ended() => return Err(format!("{health:?}").into()),
+    }
+    if let Some(client) = rewards.client() {
+        client.settle(std::time::Duration::from_secs(5)).await;
+    }
+    Ok(rewards.ledger().close().await?)
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_paused_worker_is_refused() -> Result<(), Box<dyn Error>> {
     let (rewards, store) = Rewards::for_test().await;
@@ -54,7 +65,7 @@ async fn the_guides_code_grants_a_reward() {
     let (node, dir) = (tests::Launch::in_memory().start(), tempfile::tempdir().unwrap());
     for _ in 0..2 {
         let rewards = open(&node.resp().to_string(), dir.path()).await.unwrap();
-        assert_eq!(play(&rewards).await.unwrap(), 400);
-        rewards.ledger().close().await.unwrap();
+        let game = async { assert_eq!(play(&rewards).await.unwrap(), 400) };
+        run(&rewards, game).await.unwrap();
     }
 }
