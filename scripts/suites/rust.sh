@@ -61,6 +61,12 @@ build_rust_tests() {
     cargo nextest list --locked --workspace --all-features --list-type binaries-only --message-format json >"$binaries"
 }
 
+tidy_tests() {
+    local program
+    program=$(grep -o '[^"]*/deps/tidy-[0-9a-f]*' "$binaries")
+    (cd tests && "$program" --quiet --include-ignored)
+}
+
 # rust_tests PROFILE [OPTION..]: runs the tests of a profile in .config/nextest.toml.
 rust_tests() {
     local run=(cargo nextest run --binaries-metadata "$binaries" --profile "$@") code=0

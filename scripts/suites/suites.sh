@@ -32,6 +32,7 @@ need_programs_of_rust_tests() {
 
 run_rust() {
     need_programs_of_rust_tests
+    tidy_tests
     with_redis_8 rust_tests rust --test-threads "$TEST_THREADS"
 }
 
