@@ -311,7 +311,7 @@ pub enum StorageFailure {
         /// The connection's or the service's error.
         source: Cause,
     },
-    /// The ledger's service does not accept the token, the URL, or calls without a lease. A retry does not help.
+    /// The ledger's service needs a change before it can accept the request, such as another token or a repair.
     #[error("the ledger's service refused the request: {problem}")]
     ServiceRefused {
         /// The service's message.

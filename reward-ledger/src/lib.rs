@@ -66,6 +66,8 @@ mod error;
 mod event_id;
 #[cfg(feature = "service")]
 mod http;
+#[cfg(feature = "http-target")]
+mod http_client;
 #[cfg(feature = "service")]
 mod json;
 mod ledger;

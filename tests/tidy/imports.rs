@@ -67,7 +67,7 @@ const TLS: Confined = Confined {
     homes: &[
         "lease-tls/",
         "reward-ledger/src/store/postgres/",
-        "reward-ledger/src/outbox/http_target.rs",
+        "reward-ledger/src/http_client.rs",
         "reward-ledger/src/http/tests.rs",
         "reward-ledger/tests/",
     ],

@@ -10,8 +10,8 @@ use serde_json::Value;
 use super::watched::{self, Watched};
 use super::{BadArguments, Failure};
 use crate::http::OPERATOR_HEADER;
+use crate::http_client::{http_client, parse_roots};
 use crate::json::Fields;
-use crate::outbox::{http_client, parse_roots};
 
 /// The service answers or reports progress within 30 s, but an export waits for the one before it.
 const SILENCE_MAX: Duration = Duration::from_secs(600);

@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 
 use lease_core::text::{self, Lines};
 
-use crate::outbox::{parse_header, parse_roots};
+use crate::http_client::parse_roots;
+use crate::outbox::parse_header;
 
 /// Bytes of a token at the least: 16 random ones as text are more.
 const TOKEN_BYTES_MIN: usize = 16;

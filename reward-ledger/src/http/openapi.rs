@@ -219,6 +219,7 @@ fn problem() -> Value {
             "detail": { "type": "string" },
             "field": { "type": "string", "description": "The invalid field" },
             "may_have_applied": { "type": "boolean" },
+            "retryable": { "type": "boolean" },
             "earlier_reward_event_id": { "type": "string", "description": "The spelling under which the event was granted" },
         },
     })

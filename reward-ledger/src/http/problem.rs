@@ -118,8 +118,10 @@ impl From<StoreError> for Problem {
             Some(trouble) => format!("{error}: {trouble}"),
             None => error.to_string(),
         };
+        // A ledger that has ended serves again after a restart.
+        let can_succeed = error.is_retryable() || error.must_stop() || matches!(error, StoreError::Closed);
         Self::unavailable("store-unavailable", &detail)
-            .with(json!({ "may_have_applied": error.may_have_applied() }))
+            .with(json!({ "may_have_applied": error.may_have_applied(), "retryable": can_succeed }))
     }
 }
 

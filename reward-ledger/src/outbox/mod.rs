@@ -41,8 +41,6 @@ pub use decide::{Answer, Reply, Status};
 pub use guard::LeaseGuard;
 #[cfg(feature = "server")]
 pub(crate) use http_target::parse_header;
-#[cfg(any(feature = "server", feature = "remote"))]
-pub(crate) use http_target::{http_client, parse_roots};
 pub use memory_target::{MemoryTarget, Mood};
 pub use policy::{PublishPolicy, PublishPolicyBuilder};
 #[cfg(feature = "service")]

@@ -52,7 +52,7 @@ pub(super) async fn check_history(rewards: &Rewards<impl RewardReader>) {
 
 pub(super) async fn check_balances(rewards: &Rewards<impl RewardReader>) {
     let uuid = "0f8fad5b-d9cb-469f-a165-70867728950e";
-    for (gold, player) in (1..).zip(["-7", "18446744073709551615", "auth0|a/b", uuid]) {
+    for (gold, player) in (1..).zip(["-7", "18446744073709551615", "auth0|a+b", uuid]) {
         assert_eq!(rewards.balances(player).await.unwrap(), Amounts::new());
         rewards
             .grant(player, "welcome", [("gold", gold), ("gems", 2)])

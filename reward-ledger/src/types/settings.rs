@@ -19,7 +19,7 @@ pub struct Settings {
 
 impl Settings {
     /// Present if an embedded ledger keeps balances.
-    pub(crate) const BALANCES: &str = "balances";
+    const BALANCES: &str = "balances";
 
     /// Returns the type of player id.
     #[must_use]
@@ -35,7 +35,8 @@ impl Settings {
         values
     }
 
-    /// Returns whether the ledger [keeps balances](crate::Ledger::keep_balances).
+    /// Returns whether the ledger [keeps balances](crate::Ledger::keep_balances). On PostgreSQL, it is true from the import of
+    /// such a ledger until the wallet is filled.
     #[must_use]
     pub fn keeps_balances(&self) -> bool {
         self.others.contains_key(Self::BALANCES)

@@ -13,14 +13,14 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::error::Certainty;
-use crate::outbox::{http_client, parse_roots};
+use crate::http_client::{http_client, parse_roots};
 use crate::reward_error::RewardError;
 use replies::{Problem, unavailable};
 
 /// The service itself gives up on a request after 30 s.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(35);
 
-/// A ledger that another process serves over HTTP. Clones share their connections.
+/// A ledger that another process serves over HTTP. Clones share their connections, and ignore proxy variables.
 ///
 /// ```
 /// # use reward_ledger::{RemoteLedger, RewardError, Rewards};
@@ -161,6 +161,7 @@ impl RemoteLedgerBuilder {
         }
         let client = http_client(&url, roots.unwrap_or_default()).default_headers(headers);
         let client = client
+            .no_proxy()
             .timeout(self.timeout)
             .build()
             .map_err(RewardError::invalid)?;

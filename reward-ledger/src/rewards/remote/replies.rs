@@ -179,6 +179,7 @@ pub(super) struct Problem {
     item: Option<String>,
     subject: Option<String>,
     may_have_applied: Option<bool>,
+    retryable: Option<bool>,
 }
 
 impl Problem {
@@ -200,7 +201,7 @@ impl Problem {
 
 impl From<Problem> for RewardError {
     fn from(reply: Problem) -> Self {
-        let problem = reply.detail;
+        let (problem, is_unapplied) = (reply.detail, reply.may_have_applied == Some(false));
         match (reply.kind.as_str(), reply.status) {
             ("bad-field", _) => Self::Invalid { problem },
             ("insufficient-balance", _) => Self::InsufficientBalance {
@@ -219,11 +220,16 @@ impl From<Problem> for RewardError {
             ("no-balances", _) => Self::NoBalances { problem },
             ("stale-token", _) => Self::StaleToken { problem },
             ("request-timeout", _) => unavailable(Certainty::NotApplied, problem),
-            (_, 400..500) => StoreError::of_one_request(StorageFailure::ServiceRefused { problem }).into(),
-            _ if reply.may_have_applied == Some(false) => unavailable(Certainty::NotApplied, problem),
+            (_, 400..500) => refused(problem),
+            _ if is_unapplied && reply.retryable == Some(false) => refused(problem),
+            _ if is_unapplied => unavailable(Certainty::NotApplied, problem),
             _ => unavailable(Certainty::Unknown, problem),
         }
     }
+}
+
+fn refused(problem: String) -> RewardError {
+    StoreError::of_one_request(StorageFailure::ServiceRefused { problem }).into()
 }
 
 pub(super) fn unavailable(certainty: Certainty, source: impl Into<Cause>) -> RewardError {

@@ -99,6 +99,15 @@ async fn a_service_refuses_stale_tokens_and_by_default_unfenced_calls() {
     assert_eq!(rewards.balance(42, "gold").await.unwrap(), 500);
 }
 
+#[tokio::test]
+async fn a_failure_that_needs_a_repair_is_not_retryable() {
+    let full = Ledger::builder(MemoryStore::new().rows_max(1))
+        .allow_unfenced()
+        .open();
+    let error = served(&full).await.grant(42, "welcome", GOLD).await.unwrap_err();
+    assert!(!error.is_retryable() && !error.may_have_applied(), "{error:?}");
+}
+
 /// Passes one request to the service, and sends `reply` in place of its response.
 async fn lose_reply(proxy: TcpListener, service: SocketAddr, reply: &str) {
     let (mut caller, _) = proxy.accept().await.unwrap();
