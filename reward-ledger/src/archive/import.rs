@@ -141,7 +141,11 @@ pub(crate) async fn import_from(
     ledger.store().restore_settings(reader.settings.clone()).await?;
     let mut done = 0;
     while let Some(Batch { lines, rows }) = reader.batch()? {
-        match ledger.store().restore(rows, exported_at).await? {
+        let restored = match reader.sums {
+            Some(_) => ledger.store().restore_verified(rows, exported_at),
+            None => ledger.store().restore(rows, exported_at),
+        };
+        match restored.await? {
             Restored::Done => done += lines.len() as u64,
             Restored::Refused { index, problem } => {
                 let line = lines.get(index).copied().unwrap_or(reader.line);

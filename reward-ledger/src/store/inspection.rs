@@ -15,9 +15,9 @@ use crate::types::{
 pub(crate) enum Table {
     /// Claims, by player.
     Claims,
-    /// Ledger rows, by player.
+    /// Ledger rows, by player. A store that derives an outbox row from the same receipt lists it here too.
     Ledger,
-    /// Outbox rows, by claim.
+    /// The other outbox rows, by claim.
     Outbox,
     /// Stored results of claim attempts.
     Attempts,

@@ -101,7 +101,7 @@ impl Range {
             Self::Ledger(Some(key)) => join(b'l', &[&player(*key)]),
             Self::Balances(None) => vec![b'b'],
             Self::Balances(Some(key)) => join(b'b', &[&player(*key)]),
-            Self::Outbox => vec![b'o'],
+            Self::Outbox | Self::StoredOutbox => vec![b'o'],
             Self::Attempts | Self::StoredAttempts => vec![b'a'],
             Self::AttemptsOf(attempt) => join(b'a', &[&counted(attempt.as_str())]),
             Self::Payments => vec![b'p'],

@@ -298,6 +298,12 @@ pub trait Store: Sealed + fmt::Debug + Send + Sync + 'static {
     /// since, and are marked accordingly.
     fn restore(&self, rows: Vec<Archived>, exported_at: UnixMillis) -> StoreFuture<'_, Restored>;
 
+    /// Like `restore`, for an export whose checksums prove that no row is missing.
+    #[doc(hidden)]
+    fn restore_verified(&self, rows: Vec<Archived>, exported_at: UnixMillis) -> StoreFuture<'_, Restored> {
+        self.restore(rows, exported_at)
+    }
+
     /// Marks the import as complete.
     fn finish_import(&self) -> StoreFuture<'_, ()>;
 

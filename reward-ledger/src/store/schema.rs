@@ -119,6 +119,7 @@ pub(crate) enum Range {
     StoredLedger,
     Balances(Option<PlayerKey>),
     Outbox,
+    StoredOutbox,
     Attempts,
     StoredAttempts,
     AttemptsOf(AttemptId),

@@ -3,7 +3,7 @@
 use std::io;
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::os::unix::net::UnixStream;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use std::sync::{Arc, Mutex};
 
@@ -144,32 +144,17 @@ fn with_short_files(store: &str, blocks: u64) -> Command {
     command
 }
 
-fn longest_file(dir: &Path) -> u64 {
-    let files = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap());
-    let lengths = files.map(|entry| match entry.file_type().unwrap().is_dir() {
-        true => longest_file(&entry.path()),
-        false => entry.metadata().unwrap().len(),
-    });
-    lengths.max().unwrap_or(0)
-}
-
 /// A disk that takes no more: what cannot be kept is not granted, the service ends with an error, and what it granted
 /// is there.
 #[test]
 fn a_disk_that_takes_no_more_gives_503_ends_the_service_and_loses_nothing() {
     const CLAIMS_MAX: usize = 20_000;
-    // Sled opens its file two MiB longer than what is in it; as much again is soon full.
-    const BLOCKS_MORE: u64 = 4 * 1_024 * 1_024 / 512;
+    // The journal grows by 256 KiB, so it reaches this limit at its second step.
+    const BLOCKS: u64 = 384 * 1_024 / 512;
     let dir = tempfile::tempdir().unwrap();
     let store = format!("sled:{}", dir.path().display());
-    let serving = Serving::start(&store);
+    let serving = Serving::spawn(with_short_files(&store, BLOCKS));
     assert_eq!(serving.post("/v1/claims", &numbered(0)).0, 201);
-    assert_eq!(serving.stop(), Some(0));
-
-    let serving = Serving::spawn(with_short_files(
-        &store,
-        longest_file(dir.path()) / 512 + BLOCKS_MORE,
-    ));
     let mut granted = vec![0];
     let refused = (1..CLAIMS_MAX).find_map(|number| {
         let answer = serving.ask("POST", "/v1/claims", "", &numbered(number));

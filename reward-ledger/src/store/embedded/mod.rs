@@ -4,6 +4,7 @@ mod balance_audit;
 pub(super) mod memory;
 mod pages;
 mod queries;
+mod read_ahead;
 mod row_store;
 mod rows;
 #[cfg(feature = "sled")]

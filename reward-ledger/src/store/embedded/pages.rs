@@ -2,8 +2,8 @@
 
 use super::rows::Rows;
 use super::transaction::{
-    claim_of, has_answer, join_delivery, listed_payment, read_fence_state, read_payments, read_redeemer,
-    read_reversal, read_void_against,
+    has_answer, join_delivery, listed_payment, read_fence_state, read_payments, read_redeemer, read_reversal,
+    read_void_against,
 };
 use crate::error::StorageFailure;
 use crate::event_id::RewardEventId;
@@ -23,15 +23,34 @@ pub(crate) fn page(
     let range = match table {
         Table::Claims => Range::Claims,
         Table::Ledger => Range::Ledger(None),
-        Table::Outbox => Range::Outbox,
+        Table::Outbox => Range::StoredOutbox,
         Table::Attempts => Range::StoredAttempts,
         Table::Payments => Range::Payments,
     };
     let after = after.and_then(|cursor| cursor.key_in(&range));
     let found = rows.scan(&range, after.as_ref(), PAGE_ROWS_MAX)?;
     let next = Cursor::after(&found, PAGE_ROWS_MAX);
-    let entries = found.into_iter().map(|row| table.entry(entry(rows, row)));
-    Ok((entries.collect::<Result<_, _>>()?, next))
+    let mut entries = Vec::with_capacity(2 * found.len());
+    for row in found {
+        let entry = table.entry(entry(rows, row))?;
+        let outbox = derived_outbox(rows, &entry).transpose();
+        entries.push(entry);
+        entries.extend(outbox.map(|outbox| Table::Outbox.entry(outbox)).transpose()?);
+    }
+    Ok((entries, next))
+}
+
+/// A derived outbox row follows its ledger row, so that its grant is read only once.
+fn derived_outbox(rows: &dyn Rows, entry: &Entry) -> Result<Option<Entry>, StorageFailure> {
+    let Entry::Ledger(LedgerEntry { claim_id, claim, .. }) = entry else {
+        return Ok(None);
+    };
+    if rows.packed(*claim_id)?.is_none() {
+        return Ok(None);
+    }
+    let row = rows.outbox(*claim_id)?;
+    row.map(|row| outbox(rows, *claim_id, row, claim.clone()))
+        .transpose()
 }
 
 type Joined = Result<Entry, StorageFailure>;
@@ -40,7 +59,10 @@ fn entry(rows: &dyn Rows, row: Row) -> Joined {
     match row {
         Row::Claim(player, event, receipt) => claim(rows, player, event, receipt),
         Row::Ledger(player, id, row) => ledger(rows, player, id, row),
-        Row::Outbox(id, row) => outbox(rows, id, row),
+        Row::Outbox(id, row) => {
+            let claim = rows.claim(row.player, row.event.clone())?;
+            outbox(rows, id, row, claim)
+        }
         Row::Attempt(id, token, row) => match row.archived(&id, token) {
             Ok(stored) => Ok(Entry::Attempt(stored, rows.claim(row.player, row.event)?)),
             Err(source) => Err(Key::Attempt(id, token).corrupt(source)),
@@ -116,9 +138,8 @@ fn ledger(rows: &dyn Rows, player: PlayerKey, claim_id: ClaimId, row: LedgerRow)
     }))
 }
 
-fn outbox(rows: &dyn Rows, id: ClaimId, row: OutboxRow) -> Joined {
+fn outbox(rows: &dyn Rows, id: ClaimId, row: OutboxRow, claim: Option<Receipt>) -> Joined {
     let about = row.claim_id(id);
-    let claim = claim_of(rows, id, row.player, &row.event)?;
     let delivery = match (claim.filter(|claim| claim.claim_id() == about), row.subject) {
         (None, _) => None,
         (Some(claim), SubjectRow::Grant) => Some(Delivery::new(id, claim, None, row.progress())),

@@ -8,6 +8,7 @@ use lease_core::LeaseName;
 use tokio::sync::watch;
 
 use super::balance_audit::BalanceAudit;
+use super::read_ahead::read_ahead;
 use super::rows::Rows as _;
 use super::transaction::{
     Transaction, find_receipt, join_record, read_fence_state, read_payments, read_receipt, read_redeemer,
@@ -246,8 +247,8 @@ impl<S: RowStore> Store for S {
                 derived_attempts,
                 sequence_fault: None,
                 warning: None,
-                balances: keeps_balances.then(|| Box::new(BalanceAudit::new(self)) as Box<_>),
-                tables: tables.map(|table| Box::new(Pages(self, table, None)) as Box<dyn TablePages + '_>),
+                balances: keeps_balances.then(|| read_ahead(BalanceAudit::new(self))),
+                tables: tables.map(|table| read_ahead(Pages(self, table, None))),
             })
         })
     }
@@ -280,6 +281,10 @@ impl<S: RowStore> Store for S {
 
     fn restore(&self, rows: Vec<Archived>, exported_at: UnixMillis) -> StoreFuture<'_, Restored> {
         self.run(1, move |transaction| transaction.restore(&rows, exported_at))
+    }
+
+    fn restore_verified(&self, rows: Vec<Archived>, exported_at: UnixMillis) -> StoreFuture<'_, Restored> {
+        self.run(1, move |it| it.restore_verified(&rows, exported_at))
     }
 
     fn finish_import(&self) -> StoreFuture<'_, ()> {

@@ -71,11 +71,11 @@ pub(super) struct BlockReader<B> {
 }
 
 impl<B: AsRef<[u8]>> BlockReader<B> {
-    pub(super) const fn new(bytes: B) -> Self {
+    pub(super) fn new(bytes: B) -> Self {
         Self {
             bytes,
             next: 0,
-            key: Vec::new(),
+            key: Vec::with_capacity(64),
             value: None,
         }
     }

@@ -6,13 +6,12 @@
 use std::io;
 use std::mem::ManuallyDrop;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Arc, mpsc};
+use std::sync::Arc;
 use std::thread;
 
-use ::sled::IVec;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 
-use super::database::{Database, STEP_ROWS};
+use super::database::{Database, Verification};
 use super::directory::panic_text;
 use super::failed;
 use super::index::Layers;
@@ -22,15 +21,17 @@ use super::watchdog::set_health;
 use crate::error::StorageFailure;
 use crate::store::Health;
 
+/// The writer has one task at a time, and so has each audit.
+const TASKS_MAX: usize = 8;
+
 enum Task {
     Checkpoint(Vec<Commit>),
-    Verify(IVec, oneshot::Sender<Option<IVec>>),
+    Verify(Verification, oneshot::Sender<Option<Verification>>),
     Close,
 }
 
 /// The writer's handle.
 pub(super) struct Checkpointer {
-    /// It holds at most one task of the writer, and one of each audit.
     tasks: mpsc::Sender<Task>,
     finished: mpsc::Receiver<()>,
     is_busy: bool,
@@ -41,13 +42,13 @@ pub(super) struct Checkpointer {
 pub(super) struct Verifier(mpsc::Sender<Task>);
 
 impl Verifier {
-    /// Reads every row, between checkpoints. A checksum error stops the ledger.
+    /// Reads every row, between checkpoints. Damage stops the ledger.
     pub(super) async fn read_all(&self) {
-        let mut after = Some(IVec::default());
-        while let Some(from) = after {
-            let (reply, last) = oneshot::channel();
-            drop(self.0.send(Task::Verify(from, reply)));
-            after = last.await.ok().flatten();
+        let mut unfinished = Some(Verification::default());
+        while let Some(verification) = unfinished {
+            let (reply, next) = oneshot::channel();
+            drop(self.0.send(Task::Verify(verification, reply)).await);
+            unfinished = next.await.ok().flatten();
         }
     }
 }
@@ -67,8 +68,8 @@ impl Checkpointer {
         progress: Arc<Progress>,
         health: watch::Sender<Health>,
     ) -> io::Result<Self> {
-        let (tasks, inbox) = mpsc::channel();
-        let (report, finished) = mpsc::channel();
+        let (tasks, inbox) = mpsc::channel(TASKS_MAX);
+        let (report, finished) = mpsc::channel(1);
         let worker = Worker {
             database: ManuallyDrop::new(database),
             layers,
@@ -76,7 +77,7 @@ impl Checkpointer {
             health,
         };
         let thread = thread::Builder::new().name("ledger-checkpoint".to_owned());
-        thread.spawn(move || worker.run(&inbox, &report))?;
+        thread.spawn(move || worker.run(inbox, &report))?;
         Ok(Self {
             tasks,
             finished,
@@ -95,7 +96,7 @@ impl Checkpointer {
 
     /// Waits for the checkpoint in progress, if there is one.
     pub(super) fn wait(&mut self) -> Result<(), StorageFailure> {
-        if std::mem::take(&mut self.is_busy) && self.finished.recv().is_err() {
+        if std::mem::take(&mut self.is_busy) && self.finished.blocking_recv().is_none() {
             return Err(failed("finish a checkpoint")("the database has stopped"));
         }
         Ok(())
@@ -110,28 +111,26 @@ impl Checkpointer {
 
     fn send(&mut self, task: Task) {
         self.is_busy = true;
-        let _reported_by_wait = self.tasks.send(task);
+        let _reported_by_wait = self.tasks.blocking_send(task);
     }
 }
 
 impl Worker {
     /// Returns `None` if it ends without closing the database.
-    fn run(mut self, inbox: &mpsc::Receiver<Task>, report: &mpsc::Sender<()>) -> Option<()> {
+    fn run(mut self, mut inbox: mpsc::Receiver<Task>, report: &mpsc::Sender<()>) -> Option<()> {
         let health = self.health.clone();
         loop {
-            match inbox.recv().ok()? {
+            match inbox.blocking_recv()? {
                 Task::Checkpoint(commits) => {
                     or_stop(&health, || self.checkpoint(&commits))?;
-                    report.send(()).ok()?;
+                    report.blocking_send(()).ok()?;
                 }
-                Task::Verify(after, reply) => {
-                    let read = || self.database.held(|tree| tree.scan(&[], Some(&after), STEP_ROWS));
-                    let rows = or_stop(&health, read)?;
-                    let _gone = reply.send(rows.get(STEP_ROWS - 1).map(|(key, _)| key.clone()));
+                Task::Verify(verification, reply) => {
+                    let _gone = reply.send(or_stop(&health, || self.database.verify(verification))?);
                 }
                 Task::Close => {
                     or_stop(&health, || self.close())?;
-                    return report.send(()).ok();
+                    return report.blocking_send(()).ok();
                 }
             }
         }

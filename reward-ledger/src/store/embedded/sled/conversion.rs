@@ -5,6 +5,7 @@
 //! and the marker is removed last.
 
 use super::database::Database;
+use super::recovery::LOGGED_ROWS;
 use crate::error::StorageFailure;
 use crate::event_id::RewardEventId;
 use crate::store::embedded::rows::{Overlay, encode_writes};
@@ -25,10 +26,15 @@ pub(super) fn convert(database: &mut Database) -> Result<(), StorageFailure> {
         Ok(())
     };
     let steps: [(u8, Convert); 3] = [(b'c', index_spelling), (b'p', index_order), (b'h', remove)];
+    let mut converted = 0;
     for (kind, convert) in steps {
         database.walk(kind..=kind, |tree, found| {
             let mut changed = Overlay::new(tree);
             for (key, value) in &found {
+                converted += 1;
+                if converted % LOGGED_ROWS == 0 {
+                    tracing::info!(rows = converted, "still converting the ledger");
+                }
                 // A corrupt row stays as it is, and the audit reports it.
                 let _corrupt = split_failure(convert(&mut changed, Row::decode(key, value)))?;
             }

@@ -55,6 +55,14 @@ impl Checkpoint {
     }
 }
 
+/// The progress of a pass over all rows.
+#[derive(Debug, Default)]
+pub(super) struct Verification {
+    after: IVec,
+    /// How many more grants it must find. Checkpoints can add others meanwhile.
+    grants_left: u64,
+}
+
 #[derive(Debug)]
 pub(super) struct Database {
     pub(super) tree: Tree,
@@ -109,6 +117,29 @@ impl Database {
             })?;
         }
         Ok(())
+    }
+
+    /// Reads the next rows, and fails if the index could not be rebuilt from them. Returns `None` after the last.
+    pub(super) fn verify(&mut self, progress: Verification) -> Result<Option<Verification>, StorageFailure> {
+        let Verification {
+            after,
+            mut grants_left,
+        } = progress;
+        self.held(|tree| {
+            if after.is_empty() {
+                grants_left = grant_pages::count(tree)?;
+            }
+            let found = tree.scan(&[], Some(&after), STEP_ROWS)?;
+            for (key, value) in found.iter().filter(|(key, _)| key.starts_with(grant::GRANTS)) {
+                grants_left = grants_left.saturating_sub(grant_pages::read(key, value)?.len() as u64);
+            }
+            match found.into_iter().nth(STEP_ROWS - 1) {
+                Some((after, _)) => Ok(Some(Verification { after, grants_left })),
+                None if grants_left == 0 => Ok(None),
+                None => Err(Key::decode(grant_pages::GRANT_COUNT)
+                    .corrupt(format!("{grants_left} grants are missing"))),
+            }
+        })
     }
 
     /// Stores the first of `commits` and some that follow it, atomically. Returns the others.

@@ -13,7 +13,8 @@ use super::barrier::Barrier;
 use super::config::SledConfig;
 use super::database::{Checkpoint, Database};
 use super::hold::LogHold;
-use super::journal::{Journal, Position, Recovered};
+use super::index::INDEX;
+use super::journal::{self, Journal, Position, Recovered};
 use super::rows::SledRows;
 use super::tree::Tree;
 use super::witness::Witness;
@@ -65,6 +66,7 @@ pub(super) fn open(config: &SledConfig) -> Result<Opened, OpenError> {
     let dir = config.dir.as_path();
     let database = dir.join(DATABASE);
     permissions::create_private_dir(&database).map_err(files(dir, "create the directory"))?;
+    permissions::create_private_dir(&dir.join(INDEX)).map_err(files(dir, "create the directory"))?;
     let lock = lock(dir)?;
     let opened = open_locked(config, &database);
     permissions::restrict(dir);
@@ -124,6 +126,12 @@ fn remove_torn_snapshots(database: &Path) -> io::Result<()> {
 /// Checks that no acknowledged commit is lost, completes the database and the index, and starts a new journal.
 fn recover(config: &SledConfig, tree: Tree) -> Result<Parts, OpenError> {
     let dir = config.dir.as_path();
+    let accepts_loss = dir.join(ACCEPT_LOSS).exists();
+    if tree.0.is_empty() && journal::was_written(dir) && !accepts_loss {
+        return Err(corrupt(dir)(
+            "the journal has commits, but the database is missing or empty",
+        ));
+    }
     check_format(dir, &tree)?;
     let is_converting = tree.get(conversion::CONVERTING).map_err(corrupt(dir))?.is_some();
     let checkpoint = read_checkpoint(dir, &tree)?;
@@ -134,7 +142,6 @@ fn recover(config: &SledConfig, tree: Tree) -> Result<Parts, OpenError> {
         .unwrap_or_default();
     let (mut witness, acknowledged) =
         Witness::open(&dir.join(WITNESS)).map_err(files(dir, "open the witness"))?;
-    let accepts_loss = dir.join(ACCEPT_LOSS).exists();
     match check_complete(dir, &checkpoint, &journal, acknowledged) {
         Err(error) if accepts_loss => {
             tracing::warn!(%error, "opening the ledger because {ACCEPT_LOSS} exists")
@@ -160,6 +167,7 @@ fn recover(config: &SledConfig, tree: Tree) -> Result<Parts, OpenError> {
 
     let id = random_id().map_err(files(dir, "create the journal"))?;
     let journal = Journal::create(dir, id, position.digest).map_err(files(dir, "create the journal"))?;
+    permissions::restrict(dir);
     database.set_journal(Some(id)).map_err(unrecoverable(dir))?;
     Ok((rows, database, journal, witness))
 }

@@ -115,6 +115,13 @@ impl Journal {
     }
 }
 
+/// Whether the last journal in `dir` received a commit.
+pub(super) fn was_written(dir: &Path) -> bool {
+    JOURNAL_FILES
+        .iter()
+        .any(|name| dir.join(name).metadata().is_ok_and(|file| file.len() > ID_BYTES))
+}
+
 /// What the files hold of one journal.
 #[derive(Debug, Default)]
 pub(super) struct Recovered {

@@ -133,3 +133,16 @@ async fn after_a_clean_close_sled_alone_has_every_claim() {
     image.retain(|name, _| name.starts_with("sled"));
     assert_paid(dir_of(&image).path(), 70, "sled alone").await;
 }
+
+#[tokio::test]
+async fn a_journal_without_its_database_is_not_taken_for_a_new_ledger() {
+    let mut image = with(&history().await[3], "witness", None);
+    image.retain(|name, _| !name.starts_with("sled"));
+    let dir = dir_of(&image);
+    for _start in 0..2 {
+        assert!(matches!(
+            SledStore::open(dir.path()),
+            Err(OpenError::Corrupt { .. })
+        ));
+    }
+}

@@ -230,6 +230,8 @@ async fn claims_share_a_stored_row_and_the_index_is_not_rebuilt_without_it() {
             .unwrap();
         db.flush().unwrap();
         drop(db);
+        let indexed = killed(dir.path());
+        assert!(open(indexed.path()).audit().await.unwrap_err().must_stop());
         std::fs::remove_dir_all(dir.path().join("index")).unwrap();
         let refused = SledStore::open(dir.path()).unwrap_err();
         assert!(matches!(refused, OpenError::Corrupt { .. }), "{refused:?}");

@@ -11,12 +11,13 @@ pub(super) fn create_private_dir(dir: &Path) -> io::Result<()> {
     builder.recursive(true).create(dir)
 }
 
-/// Creates or empties a file.
+/// Creates or replaces a file. The old one may be that of an interrupted process of root.
 pub(super) fn create_private_file(path: &Path) -> io::Result<File> {
+    let _absent = fs::remove_file(path);
     let mut options = File::options();
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    options.write(true).create(true).truncate(true).open(path)
+    options.write(true).create_new(true).open(path)
 }
 
 /// Removes group and other access from the ledger's files, and gives those that root has created to the ledger's owner.

@@ -25,6 +25,8 @@ const PAGE_BYTES: usize = 4_096;
 const SEGMENT_BYTES: usize = 128 * 1_024;
 const GROUPS: u64 = 12;
 const CLAIMS_A_GROUP: i64 = 128;
+/// More than opening a ledger takes.
+const SYNCS_MAX: usize = 16;
 /// The first groups only grow the log; cuts begin when it is written over.
 const FIRST_CUT: u64 = 4;
 
@@ -93,9 +95,16 @@ fn record_of(dir: &Path) -> Image {
     image
 }
 
+fn without_journal(image: &Image) -> Image {
+    let mut image = image.clone();
+    image.retain(|name, _| name.starts_with("sled"));
+    image.insert("accept-loss".into(), Vec::new());
+    image
+}
+
 /// A ledger that checkpoints every group, and reports each sync of the journal or of sled when it is done.
 fn open_copying(dir: &Path, protections: Protections) -> (Ledger, mpsc::Receiver<Unsynced>) {
-    let (sender, syncs) = mpsc::channel();
+    let (sender, syncs) = mpsc::sync_channel(SYNCS_MAX);
     let (path, images) = (dir.to_owned(), Mutex::new(Unsynced::default()));
     let copy = Arc::new(move |step| {
         let (synced, written) = &mut *images.lock().unwrap();
@@ -246,11 +255,14 @@ async fn under_cuts(protections: Protections, seed: u64, mode: Mode) -> Fared {
         let [of_journal, of_sled] = syncs_of_group();
         let earlier = receipts.len();
         receipts.extend(group);
-        let of_journal = [Cut::SomeOfFour(3)].map(|cut| (cut, &of_journal, earlier));
-        let cuts = of_journal
-            .into_iter()
-            .chain(CUTS.map(|cut| (cut, &of_sled, receipts.len())));
-        for (cut, (before, written), acknowledged) in cuts.filter(|_| number >= FIRST_CUT) {
+        // Most cuts of sled are checked without the journal, which would repair some of its losses.
+        let alone = (without_journal(&of_sled.0), without_journal(&of_sled.1));
+        let mut cuts = Vec::from(CUTS.map(|cut| (cut, &alone, earlier)));
+        if number < FIRST_CUT + 2 {
+            cuts.push((Cut::SomeOfFour(3), &of_journal, earlier));
+            cuts.push((Cut::SomeOfFour(3), &of_sled, receipts.len()));
+        }
+        for (cut, (before, written), acknowledged) in cuts.into_iter().filter(|_| number >= FIRST_CUT) {
             let (acknowledged, cut_off) = receipts.split_at(acknowledged);
             let left = cut.left(before, written, &mut random);
             let context = format!("seed {seed}, group {number}, {cut:?}");

@@ -5,7 +5,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use super::corrupt_tests::tamper;
 use super::progress::Step;
@@ -191,7 +190,7 @@ async fn a_full_disk_at_any_step_of_a_checkpoint_or_a_merge_loses_nothing() {
 async fn grants_continue_during_a_checkpoint_until_the_other_journal_file_is_full() {
     let (dir, gate) = (tempfile::tempdir().unwrap(), Gate::default());
     let held = gate.clone();
-    let config = eager(dir.path()).stuck_after(Duration::from_secs(2));
+    let config = eager(dir.path());
     let ledger = open_acting(config, Step::SyncingDatabase, move || {
         held.wait_in_writer();
         Ok(())

@@ -8,8 +8,8 @@ use super::{SledConfig, failed, random_id};
 use crate::error::StorageFailure;
 use crate::store::schema::Key;
 
-/// A rebuild logs its progress after this many rows.
-const LOGGED_ROWS: u64 = 250_000;
+/// A conversion or a rebuild logs its progress after this many rows.
+pub(super) const LOGGED_ROWS: u64 = 250_000;
 
 /// The last commit that the database and the journal hold without a gap.
 pub(super) fn last_position(checkpoint: &Checkpoint, journal: &Recovered) -> Position {

@@ -36,6 +36,27 @@ impl Transaction<'_> {
         )
     }
 
+    /// Also writes the answer that each claim implies, which follows much later in the export. Written with its claim, it
+    /// needs no row of its own on sled.
+    pub(crate) fn restore_verified(
+        &mut self,
+        archived: &[Archived],
+        exported_at: UnixMillis,
+    ) -> Result<Restored, StorageFailure> {
+        let restored = self.restore(archived, exported_at)?;
+        for row in archived.iter().filter(|_| restored == Restored::Done) {
+            if let Archived::Claim(ArchivedClaim::Granted(ArchivedGrant { receipt, .. })) = row
+                && self
+                    .rows
+                    .attempt(receipt.attempt().clone(), receipt.token())?
+                    .is_none()
+            {
+                self.put_attempt(receipt.attempt(), receipt.token(), AttemptRow::of_grant(receipt));
+            }
+        }
+        Ok(restored)
+    }
+
     fn restore_row(&mut self, row: &Archived, exported_at: UnixMillis) -> Result<Problem, StorageFailure> {
         match row {
             Archived::Claim(ArchivedClaim::Granted(claim)) => self.restore_claim(claim, exported_at),
@@ -67,17 +88,7 @@ impl Transaction<'_> {
             }
             Some(_) => {}
             None if self.is_taken(id)? => return Ok(Some(format!("claim id {id} is already in use"))),
-            None => {
-                self.put_claim(receipt, &delivery::restored(&claim.progress, exported_at))?;
-                // The answer follows much later in the export. Written with its claim, it needs no row of its own on sled.
-                if self
-                    .rows
-                    .attempt(receipt.attempt().clone(), receipt.token())?
-                    .is_none()
-                {
-                    self.put_attempt(receipt.attempt(), receipt.token(), AttemptRow::of_grant(receipt));
-                }
-            }
+            None => self.put_claim(receipt, &delivery::restored(&claim.progress, exported_at))?,
         }
         let Some((reversal, progress)) = &claim.reversal else {
             return Ok(None);

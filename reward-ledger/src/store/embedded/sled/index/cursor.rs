@@ -66,11 +66,15 @@ impl<'a> Cursor<'a> {
 
     /// The first entry of a run that is not below `from`.
     pub(super) fn in_run(run: &'a Run, cache: &'a BlockCache, from: &[u8]) -> io::Result<Option<Self>> {
+        if run.blocks() == 0 {
+            return Ok(None);
+        }
+        let first = run.block_for(from);
         let mut cursor = Self::Run {
             run,
             cache,
-            block: BlockReader::new(Arc::default()),
-            next_block: run.block_for(from),
+            block: BlockReader::new(cache.block(run, first)?),
+            next_block: first + 1,
         };
         while cursor.advance()? {
             if cursor.key() >= from {

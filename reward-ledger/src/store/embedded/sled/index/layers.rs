@@ -51,11 +51,11 @@ impl Stack {
         None
     }
 
-    fn end_merge(&mut self, inputs: &[Arc<Run>], merged: Option<Run>) {
+    fn end_merge(&mut self, inputs: &[Arc<Run>], merged: Run) {
         let is_input = |id: u64| inputs.iter().any(|run| run.footer.id == id);
         self.merging.retain(|id| !is_input(*id));
         let first = self.runs.iter().position(|run| is_input(run.footer.id));
-        if let Some((first, merged)) = first.zip(merged) {
+        if let Some(first) = first {
             self.runs.splice(first..first + inputs.len(), [Arc::new(merged)]);
         }
     }
@@ -124,7 +124,7 @@ impl Layers {
                         Ok(()) => due = lock(&layers.stack).begin_merge(),
                         Err(error) if error.kind() == io::ErrorKind::Interrupted => return,
                         Err(error) => {
-                            return tracing::warn!(%error, "could not merge the ledger's index files");
+                            return tracing::warn!(%error, "could not merge some index files until a restart");
                         }
                     }
                 }
@@ -135,12 +135,10 @@ impl Layers {
         Ok(())
     }
 
-    /// Replaces runs with their merger. After an error they stay in use.
+    /// Merges runs into one. After an error they stay in use and reserved, so that retries do not keep filling the disk.
     fn replace(&self, inputs: &[Arc<Run>]) -> io::Result<()> {
-        let merged = self
-            .merged(inputs)
-            .inspect_err(|_| lock(&self.stack).end_merge(inputs, None))?;
-        lock(&self.stack).end_merge(inputs, Some(merged));
+        let merged = self.merged(inputs)?;
+        lock(&self.stack).end_merge(inputs, merged);
         for run in inputs {
             self.hook.at(Step::RemovingRun)?;
             fs::remove_file(&run.path)?;

@@ -26,7 +26,7 @@ use lists::Lists;
 
 const TOTALS_KEY: &[u8] = b"Mtotals";
 /// Decoded grants that are kept, since the rows of one are usually read together. A prime spreads regular ids.
-const RECENT_GRANTS: u16 = 2_039;
+const RECENT_GRANTS: u16 = 1_021;
 
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 struct Totals {
@@ -186,7 +186,7 @@ impl Rows for SledRows {
             self.derived_outbox(after.as_deref(), rows_max)?
         } else if matches!(
             range,
-            Range::StoredClaims | Range::StoredLedger | Range::StoredAttempts
+            Range::StoredClaims | Range::StoredLedger | Range::StoredOutbox | Range::StoredAttempts
         ) {
             Vec::new()
         } else {
