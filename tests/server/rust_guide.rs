@@ -28,7 +28,7 @@ async fn play(rewards: &Rewards) -> Result<i64, RewardError> {
 async fn run(rewards: &Rewards, game: impl Future<Output = ()>) -> Result<(), Box<dyn Error>> {
     tokio::select! {
         () = game => {}
-        health = rewards.ledger().ended() => return Err(format!("{health:?}").into()),
+        health = rewards.ledger().ended() => return Err(format!("ledger ended: {health:?}").into()),
     }
     if let Some(client) = rewards.client() {
         client.settle(std::time::Duration::from_secs(5)).await;

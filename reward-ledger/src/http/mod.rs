@@ -185,7 +185,6 @@ impl Service {
     /// Serves in a background task until the ledger is closed or stops, and returns the bound address.
     ///
     /// The task keeps the ledger open, so call [`Ledger::close`] to release its directory.
-    #[expect(clippy::must_use_candidate, reason = "most callers know the address")]
     pub fn spawn(self) -> SocketAddr {
         let address = self.address;
         crate::outbox::spawn(self.run(std::future::pending()));

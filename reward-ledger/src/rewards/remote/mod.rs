@@ -2,7 +2,8 @@
 
 mod calls;
 mod replies;
-#[cfg(all(test, feature = "service"))]
+#[cfg(test)]
+#[cfg(feature = "service")]
 mod tests;
 
 use std::time::Duration;

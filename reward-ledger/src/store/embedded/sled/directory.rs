@@ -65,7 +65,7 @@ impl Drop for Lock {
 pub(super) fn open(config: &SledConfig) -> Result<Opened, OpenError> {
     let dir = config.dir.as_path();
     let database = dir.join(DATABASE);
-    permissions::create_private_dir(&database).map_err(files(dir, "create the directory"))?;
+    permissions::create_private_dir(&database).map_err(files(dir, "create or enter the directory"))?;
     permissions::create_private_dir(&dir.join(INDEX)).map_err(files(dir, "create the directory"))?;
     let lock = lock(dir)?;
     let opened = open_locked(config, &database);
@@ -142,6 +142,9 @@ fn recover(config: &SledConfig, tree: Tree) -> Result<Parts, OpenError> {
         .unwrap_or_default();
     let (mut witness, acknowledged) =
         Witness::open(&dir.join(WITNESS)).map_err(files(dir, "open the witness"))?;
+    if acknowledged == 0 && !journal.commits.is_empty() {
+        tracing::warn!("the witness is missing or empty, so an older copy of the journal cannot be detected");
+    }
     match check_complete(dir, &checkpoint, &journal, acknowledged) {
         Err(error) if accepts_loss => {
             tracing::warn!(%error, "opening the ledger because {ACCEPT_LOSS} exists")

@@ -14,7 +14,7 @@ use lease_core::{Fence, FenceToken, LeaseName};
 
 use super::progress::Step;
 use super::tests::{Image, dir_of, event, image_of, numbers};
-use super::{SledConfig, SledStore, Stage};
+use super::{SledConfig, SledStore, Stage, directory};
 use crate::core::{BatchOutcome, Protection, Protections};
 use crate::ledger::Ledger;
 use crate::types::{Claim, Receipt};
@@ -103,7 +103,7 @@ fn without_journal(image: &Image) -> Image {
 }
 
 /// A ledger that checkpoints every group, and reports each sync of the journal or of sled when it is done.
-fn open_copying(dir: &Path, protections: Protections) -> (Ledger, mpsc::Receiver<Unsynced>) {
+fn open_copying(dir: &Path) -> (Ledger, mpsc::Receiver<Unsynced>) {
     let (sender, syncs) = mpsc::sync_channel(SYNCS_MAX);
     let (path, images) = (dir.to_owned(), Mutex::new(Unsynced::default()));
     let copy = Arc::new(move |step| {
@@ -118,7 +118,6 @@ fn open_copying(dir: &Path, protections: Protections) -> (Ledger, mpsc::Receiver
     });
     let of_journal = Arc::clone(&copy);
     let config = config(dir)
-        .protections(protections)
         .checkpoint_bytes(1)
         .on_step(move |step| copy(step))
         .on_stage(move |stage| match stage {
@@ -232,9 +231,9 @@ async fn judge(
 }
 
 /// Cuts the power in every group once it is written and not yet synced, until something is broken.
-async fn under_cuts(protections: Protections, seed: u64, mode: Mode) -> Fared {
+async fn under_cuts(seed: u64, mode: Mode) -> Fared {
     let dir = tempfile::tempdir().unwrap();
-    let (ledger, syncs) = open_copying(dir.path(), protections);
+    let (ledger, syncs) = open_copying(dir.path());
     let syncs_of_group = || [(); 2].map(|()| syncs.recv().unwrap());
     if mode == Mode::Balances {
         ledger.keep_balances().await.unwrap();
@@ -278,7 +277,7 @@ async fn under_cuts(protections: Protections, seed: u64, mode: Mode) -> Fared {
 
 #[tokio::test]
 async fn a_power_cut_loses_nothing_acknowledged_and_tears_no_group() {
-    let fared = under_cuts(Protections::ALL, 11_030, Mode::Outbox).await;
+    let fared = under_cuts(11_030, Mode::Outbox).await;
     assert_eq!(fared.broken, Vec::<String>::new());
     // An answer that had not waited for its barrier would have been a lie.
     assert!(fared.without_it > 0, "the cuts were real: {fared:?}");
@@ -286,19 +285,54 @@ async fn a_power_cut_loses_nothing_acknowledged_and_tears_no_group() {
 
 #[tokio::test]
 async fn a_power_cut_leaves_each_balance_equal_to_its_claims() {
-    let fared = under_cuts(Protections::ALL, 11_030, Mode::Balances).await;
+    let fared = under_cuts(11_030, Mode::Balances).await;
     assert_eq!(fared.broken, Vec::<String>::new());
     assert!(fared.without_it > 0, "the cuts were real: {fared:?}");
 }
 
+/// Writes several segments in separate batches between two barriers, which a checkpoint does only now and then. Returns what
+/// is broken if a cut loses one of those segments.
+fn after_losing_a_segment(protections: Protections) -> Vec<String> {
+    let dir = tempfile::tempdir().unwrap();
+    let config = config(dir.path()).protections(protections).build().unwrap();
+    let mut opened = directory::open(&config).unwrap();
+    let row = |number: u64| format!("z{number:04}").into_bytes();
+    opened.database.held(|tree| tree.insert(b"synced", &[])).unwrap();
+    let synced = image_of(dir.path());
+    let work = opened.database.held(|tree| {
+        for number in 0..400 {
+            tree.apply(vec![(row(number), Some(vec![1; 1_000]))])?;
+            // Lets sled's threads catch up, as they do on an idle host. Under the hold, this would wait for ever.
+            if !protections.are_with(Protection::LogHold) {
+                tree.0.flush().unwrap();
+            }
+        }
+        Ok(())
+    });
+    work.unwrap();
+    let (written, log) = (image_of(dir.path()), Path::new("sled/db"));
+
+    let mut broken = Vec::new();
+    for lost in synced[log].len().div_ceil(SEGMENT_BYTES)..written[log].len() / SEGMENT_BYTES {
+        // The cut also loses everything after the next segment.
+        let mut left = written.clone();
+        let bytes = left.get_mut(log).unwrap();
+        bytes[lost * SEGMENT_BYTES..][..SEGMENT_BYTES].fill(0);
+        bytes.truncate((lost + 2) * SEGMENT_BYTES);
+        let dir = dir_of(&left);
+        let found = directory::open(&self::config(dir.path()).build().unwrap());
+        match found.map(|opened| opened.database.tree.get(b"synced")) {
+            Ok(Ok(Some(_))) => {}
+            other => broken.push(format!("segment {lost}: {other:?}")),
+        }
+    }
+    broken
+}
+
 /// The negative control: sled takes what it flushed for durable.
-#[tokio::test]
-async fn without_the_hold_a_power_cut_loses_what_was_acknowledged() {
-    let fared = under_cuts(
-        Protections::all_without(Protection::LogHold),
-        11_030,
-        Mode::Outbox,
-    )
-    .await;
-    assert!(!fared.broken.is_empty(), "{fared:?}");
+#[test]
+fn without_the_hold_a_power_cut_loses_what_was_acknowledged() {
+    assert_eq!(after_losing_a_segment(Protections::ALL), Vec::<String>::new());
+    let unheld = Protections::all_without(Protection::LogHold);
+    assert!(!after_losing_a_segment(unheld).is_empty());
 }

@@ -66,28 +66,17 @@ impl SledRows {
     pub(crate) fn load_lists(&mut self) -> Result<(), StorageFailure> {
         let (mut keys, mut open) = (Vec::new(), Vec::new());
         for prefix in [b"k", b"r", OPEN, &derived(OPEN.to_vec())] {
-            let mut after = None;
-            while let found @ [.., (last, _)] = self
-                .index
-                .scan(prefix, after.as_deref(), LOADED_ENTRIES)?
-                .as_slice()
-            {
-                for (key, value) in found {
-                    let key = super::underived(key.clone());
-                    if let Key::Index(Index::Open(player, id)) = Key::decode(&key) {
-                        let due = if prefix == OPEN {
-                            self.stored_due(id)?
-                        } else {
-                            number(value)
-                        };
-                        open.push((player, id, due));
-                        self.lists.open.insert(id);
-                    }
-                    keys.push(ListKey::from_slice(&key));
+            self.visit(prefix, |key, value| {
+                let key = super::underived(key.to_vec());
+                if let Key::Index(Index::Open(player, id)) = Key::decode(&key) {
+                    let stored = (prefix == OPEN).then(|| self.stored_due(id)).transpose()?;
+                    open.push((player, id, stored.unwrap_or_else(|| number(value))));
                 }
-                after = Some(last.clone());
-            }
+                keys.push(ListKey::from_slice(&key));
+                Ok(())
+            })?;
         }
+        open.iter().for_each(|(_, id, _)| self.lists.open.insert(*id));
         open.sort_unstable();
         open.dedup_by_key(|(player, ..)| *player);
         for (player, _, due) in open {
@@ -96,6 +85,20 @@ impl SledRows {
             ));
         }
         self.lists.keys = keys.into_iter().collect();
+        Ok(())
+    }
+
+    /// Visits all entries of the index that have this prefix.
+    fn visit(
+        &self,
+        prefix: &[u8],
+        mut visit: impl FnMut(&[u8], &[u8]) -> Result<(), StorageFailure>,
+    ) -> Result<(), StorageFailure> {
+        let mut found = self.index.scan(prefix, None, LOADED_ENTRIES)?;
+        while let Some((last, _)) = found.last() {
+            found.iter().try_for_each(|(key, value)| visit(key, value))?;
+            found = self.index.scan(prefix, Some(last), LOADED_ENTRIES)?;
+        }
         Ok(())
     }
 
