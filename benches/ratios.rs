@@ -337,7 +337,11 @@ impl Run {
     fn scale_on_sled(&self, options: &Options, findings: &mut Findings) -> Result<(), Error> {
         let dir = self.scratch.child("scale");
         let scale = self.scale(options, "on sled", &format!("sled:{}", dir.display()))?;
-        let files = std::fs::read_dir(dir.join("sled"))?.map(|file| Ok(file?.metadata()?.len()));
+        let [top, database, index] = ["", "sled", "index"].map(|name| std::fs::read_dir(dir.join(name)));
+        let files = top?
+            .chain(database?)
+            .chain(index?)
+            .map(|file| Ok(file?.metadata()?.len()));
         let bytes = files.sum::<Result<u64, Error>>()? / u64::from(self.effort.pick(CLAIMS.0, CLAIMS.1));
         println!("{bytes} bytes of disk per claim.\n");
         self.note_at_full_size(
