@@ -22,6 +22,7 @@ use crate::testing::{Observed, Observer, TestKit};
 use crate::transport::Transport;
 use crate::transport::caller::Caller;
 use crate::transport::in_flight::InFlight;
+use crate::transport::pending_releases::PendingReleases;
 use crate::transport::tcp::Tcp;
 use crate::transport::tcp::addresses::AddressOrder;
 use crate::transport::tcp::cluster_id::ClusterGuard;
@@ -252,13 +253,14 @@ impl ClientBuilder {
     /// # Errors
     /// A setting is invalid, or there is no tokio runtime.
     #[cfg(any(test, feature = "embedded"))]
-    pub fn embedded(self, store: lease_store::LeaseStore) -> Result<FenceClient, ConnectError> {
+    pub fn embedded(mut self, store: lease_store::LeaseStore) -> Result<FenceClient, ConnectError> {
         let clock = self.clock_or(Clock::of_runtime());
         let embedded = crate::transport::embedded::Embedded {
             store: store.clone(),
             database: self.settings.database(),
             clock: clock.clone(),
         };
+        self.settings.is_embedded = true;
         let mut client = self.waits_max(usize::MAX).assemble(Arc::new(embedded), clock)?;
         client.events = Events::Embedded(store);
         Ok(client)
@@ -308,6 +310,7 @@ impl ClientBuilder {
             operation_timeout: settings.operation_timeout,
             backoff: settings.backoff,
             in_flight: Arc::new(InFlight::new()),
+            pending: Arc::new(PendingReleases::new()),
         };
         Ok(FenceClient {
             core: Core::start(settings, caller, clock, owner),

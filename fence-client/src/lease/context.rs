@@ -6,6 +6,7 @@ use tokio::sync::Notify;
 
 use crate::config::Settings;
 use crate::config::unavailable::Outage;
+use crate::lease::contended::Contended;
 use crate::lease::queue::Queues;
 use crate::lease::wait_limit::WaitLimit;
 use crate::runtime::clock::Clock;
@@ -26,6 +27,7 @@ pub(crate) struct Core {
     /// Acquires have their own bound, so that a release never waits for a backlog of them.
     pub(super) acquires: InFlight,
     pub(super) queues: Queues,
+    pub(super) contended: Contended,
     pub(super) waits: WaitLimit,
     /// Tells the calls that wait in the client, and give up in an outage, that one may have begun.
     pub(super) wait_failed: Notify,
@@ -41,6 +43,7 @@ impl Core {
         Arc::new(Self {
             acquires: InFlight::new(),
             queues: Queues::default(),
+            contended: Contended::default(),
             waits: WaitLimit::new(settings.waits_max),
             wait_failed: Notify::new(),
             settings,

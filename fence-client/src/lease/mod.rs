@@ -1,4 +1,5 @@
 mod acquire;
+mod contended;
 pub(crate) mod context;
 mod denial;
 pub(crate) mod multi;
@@ -37,6 +38,8 @@ pub struct Lease {
     /// The hold has the holder's own token, which differs from this one if the name is shared.
     fencing_token: FenceToken,
     part: Arc<Mutex<Part>>,
+    /// How long the release may wait for another request, if this handle is dropped last.
+    release_delay: Duration,
 }
 
 impl Lease {
@@ -46,6 +49,7 @@ impl Lease {
             hold,
             fencing_token,
             part: Arc::new(Mutex::new(Part::Open)),
+            release_delay: Duration::ZERO,
         }
     }
 
@@ -255,6 +259,17 @@ impl Lease {
         }))
     }
 
+    fn release_in_background(&self) {
+        let (core, fence) = (&self.core, self.hold.fence.clone());
+        if core.settings.is_embedded {
+            core.cleanup.release(fence);
+        } else if core.queues.has_calls_for(self.name()) {
+            core.cleanup.release_within(fence, Duration::ZERO);
+        } else {
+            core.cleanup.release_within(fence, self.release_delay);
+        }
+    }
+
     fn already_over(&self) -> Result<Released, ReleaseError> {
         match self.hold.phase() {
             Phase::Lost(reason) => Err(ReleaseError::Lost {
@@ -293,7 +308,7 @@ impl Drop for Lease {
             return;
         }
         match self.hold.drop_handle() {
-            Left::Last => self.core.cleanup.release(self.hold.fence.clone()),
+            Left::Last => self.release_in_background(),
             Left::Shared => return,
             Left::Over => {}
         }

@@ -71,6 +71,10 @@ impl Queues {
         }
     }
 
+    pub(super) fn has_calls_for(&self, name: &LeaseName) -> bool {
+        self.lock().queues.contains_key(name)
+    }
+
     fn lock(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

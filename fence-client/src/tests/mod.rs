@@ -10,6 +10,7 @@ mod fake_server;
 mod hold_cases;
 mod locks;
 mod machine_store;
+mod pending_releases;
 pub(crate) mod real_store;
 mod release_cases;
 mod tcp_cases;

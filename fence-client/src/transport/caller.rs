@@ -3,9 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
 use lease_core::Fence;
 use lease_core::wire::{AnswerError, LeaseCommand, LossReason as EndReason, ReleaseReply, Reply};
 use tokio::sync::OwnedSemaphorePermit;
+use tokio::task::unconstrained;
 use tokio::time::Instant;
 
 use crate::runtime::backoff::Backoff;
@@ -13,7 +16,8 @@ use crate::runtime::clock::{Moment, timer_now};
 use crate::runtime::random::jitter;
 use crate::transport::error::CallError;
 use crate::transport::in_flight::InFlight;
-use crate::transport::{Command, Lane, Request, Transport};
+use crate::transport::pending_releases::PendingReleases;
+use crate::transport::{Answered, Command, Lane, Request, Transport};
 
 /// What came of several attempts: the last failure, and whether any of them may have been applied.
 #[derive(Debug)]
@@ -53,6 +57,7 @@ pub(crate) struct Caller {
     pub(crate) backoff: Backoff,
     /// Bounds all requests other than acquires and the watchdog's renewals.
     pub(crate) in_flight: Arc<InFlight>,
+    pub(crate) pending: Arc<PendingReleases>,
 }
 
 impl Caller {
@@ -63,8 +68,40 @@ impl Caller {
         request: Request,
         read: Read<R>,
     ) -> Result<(R, Moment), CallError> {
-        let answered = self.transport.call(lane, request).await?;
+        let answered = if lane == Lane::Control {
+            self.call_after_releases(request).await?
+        } else {
+            self.pending.expedite();
+            self.transport.call(lane, request).await?
+        };
         Ok((read(answered.reply)?, answered.sent))
+    }
+
+    /// Pipelines the pending releases before `request`. Replies come in order, so theirs arrive first.
+    async fn call_after_releases(&self, request: Request) -> Result<Answered, CallError> {
+        let mut call = self.transport.call(Lane::Control, request);
+        let releases = self.pending.carry();
+        if releases.is_empty() {
+            return call.await;
+        }
+        let attempts = FuturesUnordered::new();
+        for release in releases {
+            attempts.push(release.attempt(|fence| self.release_once(fence)));
+        }
+        tokio::select! {
+            biased;
+            // Tokio's task budget would let the request overtake some of the releases.
+            _ = unconstrained(attempts.count()) => call.await,
+            answered = &mut call => answered,
+        }
+    }
+
+    /// Returns whether the lease is known to have ended.
+    async fn release_once(&self, fence: Fence) -> bool {
+        let (name, token) = (fence.resource, fence.token);
+        let request = Request::new(LeaseCommand::Release { name, token }, self.request_timeout);
+        let answered = self.transport.call(Lane::Control, request).await;
+        answered.is_ok_and(|answered| ReleaseReply::from_reply(answered.reply).is_ok())
     }
 
     /// Sends `command` until it is answered, within the time of one operation.

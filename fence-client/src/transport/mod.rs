@@ -8,6 +8,7 @@ pub(crate) mod caller;
 pub(crate) mod embedded;
 pub(crate) mod error;
 pub(crate) mod in_flight;
+pub(crate) mod pending_releases;
 pub(crate) mod tcp;
 
 use std::fmt;

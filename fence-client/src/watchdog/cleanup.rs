@@ -8,9 +8,9 @@
 
 use std::time::Duration;
 
-use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
 use lease_core::wire::{CancelReply, LeaseCommand};
 use lease_core::{Fence, LeaseName, OwnerId, RequestId};
 use tokio::sync::{mpsc, oneshot};
@@ -40,18 +40,23 @@ pub(crate) struct CleanupHandle {
 impl CleanupHandle {
     pub(crate) fn spawn(caller: Caller) -> Self {
         let (mailbox, inbox) = mpsc::channel(MAILBOX_DEPTH);
-        tasks::spawn(info_span!("cleanup"), run(inbox));
+        tasks::spawn(info_span!("cleanup"), run(caller.clone(), inbox));
         Self { caller, mailbox }
     }
 
     /// Releases a grant by its token.
     pub(crate) fn release(&self, fence: Fence) {
-        let caller = self.caller.clone();
-        self.send(async move {
-            if let Err(failure) = caller.release(&fence, caller.operation_timeout).await {
-                tracing::warn!(lease = %fence, error = %failure.error, "background release failed; the lease will expire");
-            }
-        });
+        self.send(release(self.caller.clone(), fence));
+    }
+
+    /// Releases a grant with the client's next request, or by itself after `delay`.
+    pub(crate) fn release_within(&self, fence: Fence, delay: Duration) {
+        if self.mailbox.is_closed() {
+            return self.release(fence);
+        }
+        if let Err(fence) = self.caller.pending.add(fence, delay) {
+            self.release(fence);
+        }
     }
 
     /// Gives a request up: ends its wait, or its lease if it was granted.
@@ -70,6 +75,11 @@ impl CleanupHandle {
     pub(crate) async fn settle(&self, limit: Duration) {
         let (reply, settled) = oneshot::channel();
         let _ = tokio::time::timeout(limit, async {
+            tokio::select! {
+                biased;
+                () = self.mailbox.closed() => {}
+                () = self.caller.pending.flush() => {}
+            }
             if self.mailbox.send(Message::Settle(reply)).await.is_ok() {
                 let _ = settled.await;
             }
@@ -87,7 +97,19 @@ impl CleanupHandle {
     }
 }
 
-async fn run(mut inbox: mpsc::Receiver<Message>) {
+async fn release(caller: Caller, fence: Fence) {
+    if let Err(failure) = caller.release(&fence, caller.operation_timeout).await {
+        tracing::warn!(lease = %fence, error = %failure.error, "background release failed; the lease will expire");
+    }
+}
+
+async fn run(caller: Caller, mut inbox: mpsc::Receiver<Message>) {
+    let take_pending = || {
+        caller
+            .pending
+            .drain()
+            .map(|fence| release(caller.clone(), fence).boxed())
+    };
     let mut running = FuturesUnordered::new();
     loop {
         tokio::select! {
@@ -101,7 +123,14 @@ async fn run(mut inbox: mpsc::Receiver<Message>) {
                 }
                 None => break,
             },
+            () = caller.pending.due(), if running.len() < UNDER_WAY_MAX => running.extend(take_pending()),
         }
     }
-    while running.next().await.is_some() {}
+    loop {
+        // A task may have carried releases that failed.
+        running.extend(take_pending());
+        if running.next().await.is_none() {
+            break;
+        }
+    }
 }

@@ -248,6 +248,9 @@ impl Acquiring {
                 // Without a deadline in the store the lease is renewed as it was asked for.
                 let remaining = remaining_ms.map_or(self.lock.ttl.as_duration(), Duration::from_millis);
                 self.waited = Duration::from_millis(waited_ms);
+                if waited_ms > 0 {
+                    self.record_contention();
+                }
                 let window = self.caution.granted(sent, self.waited, remaining);
                 self.on_grant(&reply.tokens, window).await
             }
@@ -259,6 +262,7 @@ impl Acquiring {
                 waiters,
             } => {
                 self.owed = self.owed_if_held;
+                self.record_contention();
                 let holder = Holder {
                     owner,
                     token,
@@ -275,6 +279,12 @@ impl Acquiring {
                 }
                 Err(AcquireError::Ended { token, reason })
             }
+        }
+    }
+
+    fn record_contention(&self) {
+        for name in self.lock.names.iter() {
+            self.core.contended.record(name, timer_now());
         }
     }
 

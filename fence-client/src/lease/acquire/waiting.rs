@@ -11,17 +11,13 @@ use crate::error::AcquireError;
 use crate::lease::queue::Place;
 use crate::transport::Lane;
 use crate::transport::caller::Attempts;
+use crate::transport::pending_releases::RELEASE_DELAY;
 
 impl Acquiring {
     /// Waits until the call is first in the client's queues, and then at the store.
     pub(super) async fn wait_in_turn(&mut self, place: &Place<'_>) -> Acquired {
         let core = Arc::clone(&self.core);
-        // A burst of calls for free names must not open a connection for each.
-        if core.waits.exceeds_pool()
-            && !place.may_try()
-            && place.is_first()
-            && let Some(result) = self.try_now(self.attempts()).await
-        {
+        if let Some(result) = self.try_on_shared_connection(place).await {
             return result;
         }
         loop {
@@ -64,6 +60,28 @@ impl Acquiring {
             };
         }
         self.ask(Lane::Wait, self.attempts()).await
+    }
+
+    /// Tries for a name that is probably free, if that saves a log entry or a connection.
+    async fn try_on_shared_connection(&mut self, place: &Place<'_>) -> Option<Acquired> {
+        if place.may_try() || !place.is_first() {
+            return None;
+        }
+        let core = &self.core;
+        let is_contended = |name| core.contended.contains(name, self.called_at);
+        if core.caller.pending.is_client_busy() && !self.lock.names.iter().any(is_contended) {
+            let mut result = self.try_now(self.attempts()).await?;
+            // Another request will probably follow these leases as closely, and carry their releases.
+            for lease in result.iter_mut().flatten() {
+                lease.release_delay = RELEASE_DELAY;
+            }
+            Some(result)
+        } else if core.waits.exceeds_pool() {
+            // A burst of calls for free names must not open a connection for each.
+            self.try_now(self.attempts()).await
+        } else {
+            None
+        }
     }
 
     async fn try_with_co_holders(&mut self, place: &Place<'_>) -> Option<Acquired> {

@@ -1,0 +1,150 @@
+//! When the release of a dropped lease waits for the next request, and when it must not.
+
+use futures_util::FutureExt as _;
+use tokio::task::{JoinSet, yield_now};
+use tokio::time::sleep;
+
+use super::*;
+use crate::Lease;
+use crate::transport::pending_releases::RELEASE_DELAY;
+
+const LONG: Duration = Duration::from_secs(600);
+
+async fn acquire(side: &Side, name: &str) -> Lease {
+    side.client.lease(name).wait(LONG).acquire().await.unwrap()
+}
+
+/// Acquires `name` right after dropping another lease, as a loop of grants does.
+async fn acquire_while_busy(side: &Side, name: &str) -> Lease {
+    drop(acquire(side, "previous").await);
+    acquire(side, name).await
+}
+
+/// Lets all tasks run, without advancing the paused clock.
+async fn run_tasks() {
+    for _ in 0..20 {
+        yield_now().await;
+    }
+}
+
+/// Returns a client whose release of "l" is pending.
+async fn with_pending_release() -> (Arc<MachineStore>, Side) {
+    let store = MachineStore::start();
+    let side = Side::new(&store);
+    drop(acquire_while_busy(&side, "l").await);
+    run_tasks().await;
+    assert!(store.holder_of("l").is_some());
+    (store, side)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pending_release_precedes_the_next_request() {
+    let (store, side) = with_pending_release().await;
+    let again = side.client.lease("l").try_acquire().await.unwrap();
+    side.client.settle(LONG).await;
+    assert_eq!(store.holder_of("l"), Some(again.token()));
+    assert_eq!(side.kit.sent(LeaseVerb::Release), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pending_release_is_sent_alone_after_its_delay() {
+    let (store, _side) = with_pending_release().await;
+    sleep(RELEASE_DELAY).await;
+    run_tasks().await;
+    assert_eq!(store.leases(), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn settling_or_dropping_the_client_sends_a_pending_release_at_once() {
+    let (store, side) = with_pending_release().await;
+    side.client.settle(LONG).await;
+    assert_eq!((store.leases(), side.clock.elapsed()), (0, Duration::ZERO));
+
+    let (store, side) = with_pending_release().await;
+    drop(side);
+    run_tasks().await;
+    assert_eq!(store.leases(), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_carried_release_is_retried_if_it_fails_or_its_request_is_dropped() {
+    let (store, side) = with_pending_release().await;
+    side.kit.lose_next_request(LeaseVerb::Release);
+    side.client.get("other").await.unwrap();
+    side.client.settle(LONG).await;
+    assert_eq!(store.leases(), 0);
+
+    let (store, side) = with_pending_release().await;
+    side.kit.pause();
+    assert!(side.client.get("other").now_or_never().is_none());
+    side.kit.resume();
+    side.client.settle(LONG).await;
+    assert_eq!(store.leases(), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_idle_client_delays_no_release() {
+    let store = MachineStore::start();
+    let side = Side::new(&store);
+    for _ in 0..3 {
+        drop(acquire(&side, "l").await);
+        run_tasks().await;
+        assert_eq!(store.leases(), 0);
+        sleep(RELEASE_DELAY).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_awaited_release_is_not_delayed() {
+    let store = MachineStore::start();
+    let side = Side::new(&store);
+    acquire_while_busy(&side, "l").await.release().await.unwrap();
+    assert_eq!((store.leases(), side.clock.elapsed()), (0, Duration::ZERO));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_release_is_not_delayed_while_another_call_of_the_client_waits() {
+    let store = MachineStore::start();
+    let side = Side::new(&store);
+    let held = acquire_while_busy(&side, "l").await;
+    sleep(RELEASE_DELAY).await;
+    let mut waiter = JoinSet::from_iter([side.client.lease("l").wait(LONG).acquire()]);
+    run_tasks().await;
+    drop(held);
+    run_tasks().await;
+    assert!(waiter.try_join_next().unwrap().unwrap().is_ok());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_contended_name_is_handed_over_at_once_and_without_extra_requests() {
+    const TURNS: u64 = 10;
+    let store = MachineStore::start();
+    let (a, b) = (Side::new(&store), Side::new(&store));
+    let take_turns = async |side: &Side| {
+        for _ in 0..TURNS {
+            let _lease = acquire(side, "l").await;
+            run_tasks().await;
+        }
+    };
+    tokio::join!(take_turns(&a), take_turns(&b));
+    run_tasks().await;
+    assert_eq!((store.leases(), a.clock.elapsed()), (0, Duration::ZERO));
+    // One denial tells each client that the name is contended.
+    assert_eq!(
+        [&a, &b].map(|side| side.kit.sent(LeaseVerb::Acquire)),
+        [TURNS + 1; 2]
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn all_of_many_dropped_leases_are_released() {
+    let store = MachineStore::start();
+    let side = Side::new(&store);
+    let mut leases = Vec::new();
+    for number in 0..1_000 {
+        leases.push(acquire_while_busy(&side, &format!("l{number}")).await);
+    }
+    drop(leases);
+    side.client.settle(LONG).await;
+    assert_eq!(store.leases(), 0);
+}
