@@ -15,7 +15,7 @@ use crate::embedded::Flavour;
 use crate::rewards::{GOLD, Reward};
 use crate::stopwatch::Stopwatch;
 
-pub(crate) const TABLES: &str = "
+const TABLES: &str = "
     CREATE TABLE resource_fence (resource text PRIMARY KEY, token bigint NOT NULL);
     CREATE TABLE reward_claim (
         claim_id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, player_id bigint NOT NULL, reward_event_id text NOT NULL,
@@ -28,12 +28,12 @@ pub(crate) const TABLES: &str = "
         id bigint PRIMARY KEY, player_id bigint NOT NULL, reward_event_id text NOT NULL,
         state text NOT NULL DEFAULT 'pending');
     CREATE INDEX ON reward_outbox (id) WHERE state = 'pending'";
-pub(crate) const RAISE_FENCE: &str = "INSERT INTO resource_fence AS f (resource, token) VALUES ($1, $2)
+const RAISE_FENCE: &str = "INSERT INTO resource_fence AS f (resource, token) VALUES ($1, $2)
     ON CONFLICT (resource) DO UPDATE SET token = excluded.token WHERE f.token <= excluded.token RETURNING token";
-pub(crate) const INSERT_CLAIM: &str =
+const INSERT_CLAIM: &str =
     "INSERT INTO reward_claim (player_id, reward_event_id, fence_token) VALUES ($1, $2, $3)
     ON CONFLICT DO NOTHING RETURNING claim_id";
-pub(crate) const INSERT_LEDGER: &str =
+const INSERT_LEDGER: &str =
     "INSERT INTO reward_ledger (player_id, reward_event_id, amount) VALUES ($1, $2, $3)";
 const INSERT_OUTBOX: &str = "INSERT INTO reward_outbox (id, player_id, reward_event_id) VALUES ($1, $2, $3)";
 

@@ -1,4 +1,4 @@
-//! A whole reward from Rust: `Rewards::grant` on three nodes and sled, against a Redis lock and a PostgreSQL transaction.
+//! A whole reward from Rust: `Rewards::grant` on three nodes and sled, against a Redis lock and one SQL statement.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -32,7 +32,7 @@ pub(super) fn run(
 ) -> Result<String, Error> {
     let database = Database::start()?;
     let mut out = table(
-        "`grant` on three nodes and sled / Redis lock and PostgreSQL transaction",
+        "`grant` on three nodes and sled / Redis lock and one SQL statement",
         "Callers | Ratio | Range of the rounds | Per second | Median | p99",
     );
     for &callers in &options.grants {
@@ -107,6 +107,7 @@ fn figures(turns: &[Vec<Turn>; 2]) -> String {
 #[derive(Clone)]
 struct Granter {
     rewards: Rewards,
+    client: FenceClient,
     next: Arc<AtomicU32>,
 }
 
@@ -117,17 +118,19 @@ impl Granter {
         };
         let ledger = Ledger::open(SledStore::open(nodes.files.child("ledger"))?);
         ledger.keep_balances().await?;
+        let client = FenceClient::connect(endpoints).await?;
         Ok(Self {
-            rewards: Rewards::new(ledger, FenceClient::connect(endpoints).await?),
+            rewards: Rewards::new(ledger, client.clone()),
+            client,
             next: Arc::default(),
         })
     }
 
     async fn check_balances(&self, paid: u32) -> Result<(), Error> {
-        for Reward { player, .. } in (0..paid).map(Reward::number) {
+        for (player, expected) in Reward::balances_after(paid) {
             let balance = self.rewards.balance(player, "gold").await?;
-            if balance != GOLD {
-                return Err(format!("player {player} has {balance} gold instead of {GOLD}").into());
+            if balance != expected {
+                return Err(format!("player {player} has {balance} gold instead of {expected}").into());
             }
         }
         Ok(())
@@ -136,11 +139,12 @@ impl Granter {
 
 impl Load for Granter {
     async fn step(&mut self, seen: &mut Samples) -> Result<(), Error> {
-        let Reward { player, event, .. } = Reward::number(self.next.fetch_add(1, Ordering::Relaxed));
+        let Reward { player, event, .. } =
+            Reward::of_returning_player(self.next.fetch_add(1, Ordering::Relaxed));
         let asked = Stopwatch::start();
         let result = self.rewards.grant(player, event, [("gold", GOLD)]).await?;
         seen.push(asked.elapsed());
-        if !result.fenced || result.balances.get("gold") != Some(&GOLD) {
+        if !result.fenced || !result.balances.contains_key("gold") {
             return Err(format!("unexpected result of a grant: {result:?}").into());
         }
         Ok(())
@@ -148,7 +152,7 @@ impl Load for Granter {
 
     /// The last leases are released in the background, which must not take time from the other side's turn.
     async fn clean_up(self) -> Result<(), Error> {
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        self.client.settle(Duration::from_secs(5)).await;
         Ok(())
     }
 }

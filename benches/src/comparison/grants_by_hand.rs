@@ -1,5 +1,6 @@
-//! A reward as a service writes it by hand: a Redis lock with a token, and a transaction that credits a wallet.
+//! A reward as a service writes it by hand: a Redis lock with a token, and one statement that credits a wallet.
 
+use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -12,14 +13,29 @@ use super::generator::Load;
 use super::redis::{self, RELEASE, WAIT_MS};
 use super::resp::{Connection, unexpected};
 use crate::Error;
-use crate::hand_written::{INSERT_CLAIM, INSERT_LEDGER, RAISE_FENCE, TABLES, connect};
+use crate::hand_written::connect;
 use crate::rewards::{GOLD, Reward};
 use crate::samples::Samples;
 use crate::stopwatch::Stopwatch;
 
-const WALLET: &str = "CREATE TABLE wallet (player bigint PRIMARY KEY, gold bigint NOT NULL)";
-const CREDIT: &str =
-    "INSERT INTO wallet VALUES ($1, $2) ON CONFLICT (player) DO UPDATE SET gold = wallet.gold + $2";
+const TABLES: &str = "
+    CREATE TABLE fence (resource text PRIMARY KEY, token bigint NOT NULL);
+    CREATE TABLE event (player bigint, event text, gold bigint NOT NULL, PRIMARY KEY (player, event));
+    CREATE TABLE wallet (player bigint PRIMARY KEY, gold bigint NOT NULL)";
+/// Returns the new balance, or no row for a stale token or a repeated event.
+const PAY: &str = "
+    WITH raised AS (
+        INSERT INTO fence VALUES ($1, $2)
+        ON CONFLICT (resource) DO UPDATE SET token = excluded.token WHERE fence.token <= excluded.token
+        RETURNING token
+    ), inserted AS (
+        INSERT INTO event SELECT $3::bigint, $4::text, $5::bigint FROM raised
+        ON CONFLICT DO NOTHING
+        RETURNING player, gold
+    )
+    INSERT INTO wallet SELECT player, gold FROM inserted
+    ON CONFLICT (player) DO UPDATE SET gold = wallet.gold + excluded.gold
+    RETURNING gold";
 /// The default of fence-client.
 const TTL_MS: &str = "10000";
 
@@ -34,16 +50,15 @@ struct Session {
     redis: Connection,
     release: String,
     postgres: Client,
-    statements: [Statement; 4],
+    pay: Statement,
+    /// Whether a release is in the output buffer, or its reply is unread.
+    is_releasing: bool,
 }
 
 impl ByHand {
     /// Creates the tables, and connects each caller to both servers.
     pub(super) async fn open(primary: SocketAddr, url: &str, callers: usize) -> Result<Vec<Self>, Error> {
-        connect(url)
-            .await?
-            .batch_execute(&format!("{TABLES}; {WALLET}"))
-            .await?;
+        connect(url).await?.batch_execute(TABLES).await?;
         let (mut connected, next) = (Vec::new(), Arc::default());
         for _ in 0..callers {
             connected.push(Self {
@@ -55,10 +70,13 @@ impl ByHand {
     }
 
     pub(super) async fn check_balances(url: &str, paid: u32) -> Result<(), Error> {
-        let query = "SELECT count(*) FROM wallet WHERE gold = $1";
-        let right: i64 = connect(url).await?.query_one(query, &[&GOLD]).await?.try_get(0)?;
-        if right != i64::from(paid) {
-            return Err(format!("{right} wallets have {GOLD} gold after {paid} rewards").into());
+        let rows = connect(url)
+            .await?
+            .query("SELECT player, gold FROM wallet", &[])
+            .await?;
+        let balances: HashMap<i64, i64> = rows.iter().map(|row| (row.get(0), row.get(1))).collect();
+        if balances != Reward::balances_after(paid) {
+            return Err(format!("the wallets are wrong after {paid} rewards").into());
         }
         Ok(())
     }
@@ -66,18 +84,18 @@ impl ByHand {
 
 impl Load for ByHand {
     async fn step(&mut self, seen: &mut Samples) -> Result<(), Error> {
-        let reward = Reward::number(self.next.fetch_add(1, Ordering::Relaxed));
+        let reward = Reward::of_returning_player(self.next.fetch_add(1, Ordering::Relaxed));
         let mut session = self.session.lock().await;
         let asked = Stopwatch::start();
         let token = session.acquire(&reward).await?;
         session.pay(&reward, token).await?;
-        session.release(&reward).await?;
+        session.queue_release(&reward);
         seen.push(asked.elapsed());
         Ok(())
     }
 
     async fn clean_up(self) -> Result<(), Error> {
-        Ok(())
+        self.session.lock().await.send().await
     }
 }
 
@@ -86,12 +104,8 @@ impl Session {
         let (mut redis, postgres) = (Connection::open(primary).await?, connect(url).await?);
         Ok(Self {
             release: redis::load(&mut redis, RELEASE).await?,
-            statements: [
-                postgres.prepare(RAISE_FENCE).await?,
-                postgres.prepare(INSERT_CLAIM).await?,
-                postgres.prepare(INSERT_LEDGER).await?,
-                postgres.prepare(CREDIT).await?,
-            ],
+            pay: postgres.prepare(PAY).await?,
+            is_releasing: false,
             redis,
             postgres,
         })
@@ -103,7 +117,8 @@ impl Session {
         redis.add(&["SET", &reward.resource, &reward.attempt, "NX", "PX", TTL_MS]);
         redis.add(&["INCR", "fencing-token"]);
         redis.add(&["WAIT", "1", WAIT_MS]);
-        redis.send().await?;
+        self.send().await?;
+        let redis = &mut self.redis;
         match [
             redis.receive().await?,
             redis.receive().await?,
@@ -114,23 +129,35 @@ impl Session {
         }
     }
 
-    async fn pay(&mut self, reward: &Reward, token: i64) -> Result<(), Error> {
-        let [fence, claim, ledger, credit] = &self.statements;
-        let (player, event) = (&reward.player, &reward.event);
-        let transaction = self.postgres.transaction().await?;
-        let raised = transaction.query_opt(fence, &[&reward.resource, &token]).await?;
-        raised.ok_or("the token is stale")?;
-        let claimed = transaction.query_opt(claim, &[player, event, &token]).await?;
-        claimed.ok_or("granted before")?;
-        transaction.execute(ledger, &[player, event, &GOLD]).await?;
-        transaction.execute(credit, &[player, &GOLD]).await?;
-        Ok(transaction.commit().await?)
+    async fn pay(&self, reward: &Reward, token: i64) -> Result<(), Error> {
+        let Reward {
+            resource,
+            player,
+            event,
+            ..
+        } = reward;
+        let balance = self
+            .postgres
+            .query_opt(&self.pay, &[resource, &token, player, event, &GOLD])
+            .await?;
+        balance.ok_or("the token is stale, or the event was paid before")?;
+        Ok(())
     }
 
-    /// Does not wait for a replica, since a lost release only delays the next holder.
-    async fn release(&mut self, reward: &Reward) -> Result<(), Error> {
-        let command = ["EVALSHA", &self.release, "1", &reward.resource, &reward.attempt];
-        match self.redis.call(&command).await? {
+    /// As in fence-client, the release is not awaited, and shares a write and a sync with the next acquire.
+    fn queue_release(&mut self, reward: &Reward) {
+        self.redis
+            .add(&["EVALSHA", &self.release, "1", &reward.resource, &reward.attempt]);
+        self.is_releasing = true;
+    }
+
+    /// Sends the buffered commands, and checks the reply to the release at their head.
+    async fn send(&mut self) -> Result<(), Error> {
+        self.redis.send().await?;
+        if !std::mem::take(&mut self.is_releasing) {
+            return Ok(());
+        }
+        match self.redis.receive().await? {
             Reply::Integer(1) => Ok(()),
             other => Err(unexpected("the release", &other)),
         }
