@@ -22,7 +22,6 @@ use crate::testing::{Observed, Observer, TestKit};
 use crate::transport::Transport;
 use crate::transport::caller::Caller;
 use crate::transport::in_flight::InFlight;
-use crate::transport::pending_releases::PendingReleases;
 use crate::transport::tcp::Tcp;
 use crate::transport::tcp::addresses::AddressOrder;
 use crate::transport::tcp::cluster_id::ClusterGuard;
@@ -225,6 +224,11 @@ impl ClientBuilder {
     fn dialer(&mut self, endpoints: &str) -> Result<Dialer, ConnectError> {
         let endpoints = parse_servers(endpoints, &mut self.settings)
             .map_err(|source| ConnectError::Endpoint { source })?;
+        #[cfg(any(test, feature = "test-util"))]
+        if self.kit.is_some() {
+            // A release that the kit holds back would be sent again when the request that carries it ends.
+            self.settings.carries_releases = false;
+        }
         let resolvers = endpoints.iter().map(|endpoint| {
             (
                 Resolver::new(&endpoint.host, endpoint.port),
@@ -260,7 +264,7 @@ impl ClientBuilder {
             database: self.settings.database(),
             clock: clock.clone(),
         };
-        self.settings.is_embedded = true;
+        self.settings.carries_releases = false;
         let mut client = self.waits_max(usize::MAX).assemble(Arc::new(embedded), clock)?;
         client.events = Events::Embedded(store);
         Ok(client)
@@ -310,7 +314,7 @@ impl ClientBuilder {
             operation_timeout: settings.operation_timeout,
             backoff: settings.backoff,
             in_flight: Arc::new(InFlight::new()),
-            pending: Arc::new(PendingReleases::new()),
+            pending: Arc::default(),
         };
         Ok(FenceClient {
             core: Core::start(settings, caller, clock, owner),

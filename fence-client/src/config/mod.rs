@@ -46,8 +46,8 @@ pub(crate) struct Settings {
     pub(crate) operation_timeout: Duration,
     pub(crate) backoff: Backoff,
     pub(crate) waits_max: usize,
-    /// Whether the store is in this process, so that requests use no connection.
-    pub(crate) is_embedded: bool,
+    /// Whether other requests may carry the releases of dropped leases.
+    pub(crate) carries_releases: bool,
     pub(crate) unavailable: UnavailablePolicy,
 }
 
@@ -70,7 +70,7 @@ impl Default for Settings {
                 cap: Duration::from_secs(1),
             },
             waits_max: 256,
-            is_embedded: false,
+            carries_releases: true,
             unavailable: UnavailablePolicy::closed(),
         }
     }

@@ -1,13 +1,13 @@
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use lease_core::OwnerId;
 use tokio::sync::Notify;
 
 use crate::config::Settings;
 use crate::config::unavailable::Outage;
-use crate::lease::contended::Contended;
 use crate::lease::queue::Queues;
+use crate::lease::traffic::Traffic;
 use crate::lease::wait_limit::WaitLimit;
 use crate::runtime::clock::Clock;
 use crate::transport::caller::Caller;
@@ -27,7 +27,7 @@ pub(crate) struct Core {
     /// Acquires have their own bound, so that a release never waits for a backlog of them.
     pub(super) acquires: InFlight,
     pub(super) queues: Queues,
-    pub(super) contended: Contended,
+    traffic: Mutex<Traffic>,
     pub(super) waits: WaitLimit,
     /// Tells the calls that wait in the client, and give up in an outage, that one may have begun.
     pub(super) wait_failed: Notify,
@@ -43,7 +43,7 @@ impl Core {
         Arc::new(Self {
             acquires: InFlight::new(),
             queues: Queues::default(),
-            contended: Contended::default(),
+            traffic: Mutex::default(),
             waits: WaitLimit::new(settings.waits_max),
             wait_failed: Notify::new(),
             settings,
@@ -55,6 +55,10 @@ impl Core {
             outage,
             holds: AtomicU64::new(0),
         })
+    }
+
+    pub(super) fn traffic(&self) -> MutexGuard<'_, Traffic> {
+        self.traffic.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn next_hold(&self) -> HoldId {

@@ -1,11 +1,11 @@
 mod acquire;
-mod contended;
 pub(crate) mod context;
 mod denial;
 pub(crate) mod multi;
 mod queue;
 pub(crate) mod release;
 pub(crate) mod request;
+mod traffic;
 mod wait_limit;
 
 use std::fmt;
@@ -21,6 +21,7 @@ use crate::error::ReleaseError;
 use crate::error::loss::{LossReason, Lost};
 use crate::lease::context::Core;
 use crate::lease::release::{Part, Released, Releasing};
+use crate::runtime::clock::timer_now;
 use crate::runtime::tasks;
 use crate::transport::error::CallError;
 use crate::watchdog::hold::{Hold, Left, Phase};
@@ -261,13 +262,19 @@ impl Lease {
 
     fn release_in_background(&self) {
         let (core, fence) = (&self.core, self.hold.fence.clone());
-        if core.settings.is_embedded {
-            core.cleanup.release(fence);
-        } else if core.queues.has_calls_for(self.name()) {
-            core.cleanup.release_within(fence, Duration::ZERO);
-        } else {
-            core.cleanup.release_within(fence, self.release_delay);
+        if !core.settings.carries_releases {
+            return core.cleanup.release(fence);
         }
+        let now = timer_now();
+        core.traffic().record_drop(now);
+        let is_wanted =
+            core.queues.has_calls_for(self.name()) || core.traffic().is_contended(self.name(), now);
+        let delay = if is_wanted {
+            Duration::ZERO
+        } else {
+            self.release_delay
+        };
+        core.cleanup.release_within(fence, delay);
     }
 
     fn already_over(&self) -> Result<Released, ReleaseError> {

@@ -148,3 +148,62 @@ async fn all_of_many_dropped_leases_are_released() {
     side.client.settle(LONG).await;
     assert_eq!(store.leases(), 0);
 }
+
+#[tokio::test(start_paused = true)]
+async fn settling_does_not_wait_for_a_request_that_is_no_longer_polled() {
+    let (store, side) = with_pending_release().await;
+    side.kit.pause();
+    let mut parked = Box::pin(side.client.get("other"));
+    assert!(parked.as_mut().now_or_never().is_none());
+    side.kit.resume();
+    side.client.settle(LONG).await;
+    assert_eq!((store.leases(), side.clock.elapsed()), (0, Duration::ZERO));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_busy_client_does_not_take_a_slow_store_for_an_outage() {
+    let store = MachineStore::start();
+    let side = Side::new(&store);
+    drop(acquire(&side, "previous").await);
+    for _ in 0..10 {
+        side.kit.delay_next_answer(LeaseVerb::Acquire, ms(3_000));
+    }
+    // Only the first call tries the shared connection.
+    for (name, sent) in [("a", 3), ("b", 4)] {
+        let request = side.client.lease(name).wait(LONG).until_outage();
+        let lease = request.acquire().await.unwrap();
+        assert_eq!(store.holder_of(name), Some(lease.token()));
+        assert_eq!(side.kit.sent(LeaseVerb::Acquire), sent);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_first_try_that_arrives_late_leaves_no_lease() {
+    let store = MachineStore::start();
+    let (a, b) = (Side::new(&store), Side::new(&store));
+    let held = acquire(&b, "l").await;
+    drop(acquire(&a, "previous").await);
+    let gate = a.kit.hold_next_request(LeaseVerb::Acquire);
+    a.client.lease("l").wait(ms(500)).acquire().await.unwrap_err();
+    a.client.settle(LONG).await;
+    held.release().await.unwrap();
+    gate.open();
+    eventually("arrived", || store.seen(LeaseVerb::Acquire) == 4).await;
+    assert_eq!(store.leases(), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_first_try_that_arrives_late_does_not_end_the_wait() {
+    let store = MachineStore::start();
+    let (a, b) = (Side::new(&store), Side::new(&store));
+    let held = acquire(&b, "l").await;
+    drop(acquire(&a, "previous").await);
+    let gate = a.kit.hold_next_request(LeaseVerb::Acquire);
+    let (lease, ()) = tokio::join!(acquire(&a, "l"), async {
+        eventually("queued", || store.waiters() == 1).await;
+        gate.open();
+        sleep(ms(1_000)).await;
+        held.release().await.unwrap();
+    });
+    assert_eq!(store.holder_of("l"), Some(lease.token()));
+}

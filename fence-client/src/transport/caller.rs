@@ -16,7 +16,7 @@ use crate::runtime::clock::{Moment, timer_now};
 use crate::runtime::random::jitter;
 use crate::transport::error::CallError;
 use crate::transport::in_flight::InFlight;
-use crate::transport::pending_releases::PendingReleases;
+use crate::transport::pending_releases::{Carried, PendingReleases};
 use crate::transport::{Answered, Command, Lane, Request, Transport};
 
 /// What came of several attempts: the last failure, and whether any of them may have been applied.
@@ -84,10 +84,10 @@ impl Caller {
         if releases.is_empty() {
             return call.await;
         }
-        let attempts = FuturesUnordered::new();
-        for release in releases {
-            attempts.push(release.attempt(|fence| self.release_once(fence)));
-        }
+        let attempts: FuturesUnordered<_> = releases
+            .into_iter()
+            .map(|release| self.release_once(release))
+            .collect();
         tokio::select! {
             biased;
             // Tokio's task budget would let the request overtake some of the releases.
@@ -96,12 +96,13 @@ impl Caller {
         }
     }
 
-    /// Returns whether the lease is known to have ended.
-    async fn release_once(&self, fence: Fence) -> bool {
-        let (name, token) = (fence.resource, fence.token);
+    async fn release_once(&self, release: Carried<'_>) {
+        let (name, token) = (release.fence.resource.clone(), release.fence.token);
         let request = Request::new(LeaseCommand::Release { name, token }, self.request_timeout);
         let answered = self.transport.call(Lane::Control, request).await;
-        answered.is_ok_and(|answered| ReleaseReply::from_reply(answered.reply).is_ok())
+        if answered.is_ok_and(|answered| ReleaseReply::from_reply(answered.reply).is_ok()) {
+            release.confirm();
+        }
     }
 
     /// Sends `command` until it is answered, within the time of one operation.

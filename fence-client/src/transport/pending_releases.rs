@@ -3,125 +3,108 @@
 //! A release and the request that carries it share one write and one log entry. The cleanup worker sends those that no
 //! request has carried in time, and retries those whose first attempt failed.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::collections::BTreeMap;
+use std::mem;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::OptionFuture;
 use lease_core::Fence;
-use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
+use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
 use crate::runtime::clock::timer_now;
 
 /// How long a release may wait for a request, before the timer's own rounding.
 pub(crate) const RELEASE_DELAY: Duration = Duration::from_millis(1);
-/// Releases that are pending or being carried.
-const PENDING_MAX: u32 = 128;
+/// Releases that are unsent or being carried.
+const PENDING_MAX: usize = 128;
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct PendingReleases {
     state: Mutex<State>,
-    slots: Arc<Semaphore>,
-    due_earlier: Notify,
+    changed: Notify,
 }
 
 #[derive(Debug, Default)]
 struct State {
-    releases: Vec<Release>,
-    /// The earliest time at which one of `releases` is due.
-    due: Option<Instant>,
-    last_added: Option<Instant>,
+    unsent: Vec<Fence>,
+    /// The shortest delay among the unsent releases.
+    delay: Option<Duration>,
+    /// When the cleanup worker first saw them. A lease may be dropped on a runtime with another clock.
+    seen_at: Option<Instant>,
+    carried: BTreeMap<u64, Fence>,
+    last_id: u64,
 }
 
-#[derive(Debug)]
-struct Release {
-    fence: Fence,
-    _slot: OwnedSemaphorePermit,
-}
-
-/// A release that a request carries. It becomes pending again unless its attempt succeeds.
+/// A release that a request carries. Unless it is confirmed, dropping it returns it to the cleanup worker.
 pub(crate) struct Carried<'a> {
     pending: &'a PendingReleases,
-    release: Option<Release>,
+    id: u64,
+    pub(crate) fence: Fence,
 }
 
 impl PendingReleases {
-    pub(crate) fn new() -> Self {
-        Self {
-            state: Mutex::default(),
-            slots: Arc::new(Semaphore::new(PENDING_MAX as usize)),
-            due_earlier: Notify::new(),
-        }
-    }
-
     /// Adds a release that is due after `delay`. Returns the fence if there is no room for it.
     pub(crate) fn add(&self, fence: Fence, delay: Duration) -> Result<(), Fence> {
-        let Ok(slot) = Arc::clone(&self.slots).try_acquire_owned() else {
+        let mut state = self.lock();
+        if state.unsent.len() + state.carried.len() >= PENDING_MAX {
             return Err(fence);
-        };
-        let (mut state, now) = (self.lock(), timer_now());
-        state.releases.push(Release { fence, _slot: slot });
-        state.last_added = Some(now);
-        self.send_by(&mut state, now + delay);
+        }
+        state.unsent.push(fence);
+        self.send_within(&mut state, delay);
         Ok(())
     }
 
-    /// Whether a request made now is early enough to carry the latest release, had that been delayed.
-    pub(crate) fn is_client_busy(&self) -> bool {
-        let last_added = self.lock().last_added;
-        last_added.is_some_and(|added| timer_now() < added + RELEASE_DELAY)
-    }
-
-    /// Takes all pending releases, for a request that is about to be sent.
+    /// Takes the unsent releases, for a request that is about to be sent.
     pub(crate) fn carry(&self) -> Vec<Carried<'_>> {
-        let carried = |release| Carried {
-            pending: self,
-            release: Some(release),
-        };
-        self.take().into_iter().map(carried).collect()
+        let mut state = self.lock();
+        let mut carried = Vec::new();
+        for fence in state.take_unsent() {
+            state.last_id += 1;
+            let id = state.last_id;
+            state.carried.insert(id, fence.clone());
+            carried.push(Carried {
+                pending: self,
+                id,
+                fence,
+            });
+        }
+        carried
     }
 
-    /// Makes all pending releases due.
+    /// Makes the unsent releases due.
     pub(crate) fn expedite(&self) {
-        self.send_by(&mut self.lock(), timer_now());
+        self.send_within(&mut self.lock(), Duration::ZERO);
     }
 
-    /// Waits until every release so far has succeeded, or has been taken by the cleanup worker.
-    pub(crate) async fn flush(&self) {
-        self.expedite();
-        let _all = self.slots.acquire_many(PENDING_MAX).await;
-    }
-
-    /// Waits until a release is due. Cancel safe.
-    pub(crate) async fn due(&self) {
+    /// Waits until the unsent releases are due, and takes them. Cancel safe.
+    pub(crate) async fn take_when_due(&self) -> Vec<Fence> {
         loop {
-            let due = self.lock().due;
+            let due = self.lock().due_at();
             if due.is_some_and(|due| due <= timer_now()) {
-                return;
+                return self.lock().take_unsent();
             }
             tokio::select! {
                 biased;
-                () = self.due_earlier.notified() => {}
+                () = self.changed.notified() => {}
                 Some(()) = OptionFuture::from(due.map(sleep_until)) => {}
             }
         }
     }
 
-    /// Takes all pending releases, for the cleanup worker.
-    pub(crate) fn drain(&self) -> impl Iterator<Item = Fence> {
-        self.take().into_iter().map(|release| release.fence)
-    }
-
-    fn take(&self) -> Vec<Release> {
+    /// Takes the carried releases too, because their requests may no longer be polled. A second release is harmless.
+    pub(crate) fn take_all(&self) -> Vec<Fence> {
         let mut state = self.lock();
-        state.due = None;
-        std::mem::take(&mut state.releases)
+        let mut all = state.take_unsent();
+        all.extend(mem::take(&mut state.carried).into_values());
+        all
     }
 
-    fn send_by(&self, state: &mut State, time: Instant) {
-        if !state.releases.is_empty() && state.due.is_none_or(|due| time < due) {
-            state.due = Some(time);
-            self.due_earlier.notify_one();
+    fn send_within(&self, state: &mut State, delay: Duration) {
+        if !state.unsent.is_empty() && state.delay.is_none_or(|current| delay < current) {
+            state.delay = Some(delay);
+            self.changed.notify_one();
         }
     }
 
@@ -130,23 +113,31 @@ impl PendingReleases {
     }
 }
 
+impl State {
+    fn due_at(&mut self) -> Option<Instant> {
+        let delay = self.delay?;
+        Some(*self.seen_at.get_or_insert_with(timer_now) + delay)
+    }
+
+    fn take_unsent(&mut self) -> Vec<Fence> {
+        (self.delay, self.seen_at) = (None, None);
+        mem::take(&mut self.unsent)
+    }
+}
+
 impl Carried<'_> {
-    /// Makes the first attempt, which returns whether it succeeded.
-    pub(crate) async fn attempt<F: Future<Output = bool>>(mut self, send: impl FnOnce(Fence) -> F) {
-        if let Some(release) = &self.release
-            && send(release.fence.clone()).await
-        {
-            self.release = None;
-        }
+    /// Records that the lease has ended.
+    pub(crate) fn confirm(self) {
+        self.pending.lock().carried.remove(&self.id);
     }
 }
 
 impl Drop for Carried<'_> {
     fn drop(&mut self) {
-        if let Some(release) = self.release.take() {
-            let mut state = self.pending.lock();
-            state.releases.push(release);
-            self.pending.send_by(&mut state, timer_now());
+        let mut state = self.pending.lock();
+        if let Some(fence) = state.carried.remove(&self.id) {
+            state.unsent.push(fence);
+            self.pending.send_within(&mut state, Duration::ZERO);
         }
     }
 }

@@ -75,11 +75,6 @@ impl CleanupHandle {
     pub(crate) async fn settle(&self, limit: Duration) {
         let (reply, settled) = oneshot::channel();
         let _ = tokio::time::timeout(limit, async {
-            tokio::select! {
-                biased;
-                () = self.mailbox.closed() => {}
-                () = self.caller.pending.flush() => {}
-            }
             if self.mailbox.send(Message::Settle(reply)).await.is_ok() {
                 let _ = settled.await;
             }
@@ -104,10 +99,9 @@ async fn release(caller: Caller, fence: Fence) {
 }
 
 async fn run(caller: Caller, mut inbox: mpsc::Receiver<Message>) {
-    let take_pending = || {
-        caller
-            .pending
-            .drain()
+    let releases = |fences: Vec<Fence>| {
+        fences
+            .into_iter()
             .map(|fence| release(caller.clone(), fence).boxed())
     };
     let mut running = FuturesUnordered::new();
@@ -118,19 +112,15 @@ async fn run(caller: Caller, mut inbox: mpsc::Receiver<Message>) {
             message = inbox.recv(), if running.len() < UNDER_WAY_MAX => match message {
                 Some(Message::Run(task)) => running.push(task),
                 Some(Message::Settle(reply)) => {
+                    running.extend(releases(caller.pending.take_all()));
                     while running.next().await.is_some() {}
                     let _ = reply.send(());
                 }
                 None => break,
             },
-            () = caller.pending.due(), if running.len() < UNDER_WAY_MAX => running.extend(take_pending()),
+            due = caller.pending.take_when_due(), if running.len() < UNDER_WAY_MAX => running.extend(releases(due)),
         }
     }
-    loop {
-        // A task may have carried releases that failed.
-        running.extend(take_pending());
-        if running.next().await.is_none() {
-            break;
-        }
-    }
+    running.extend(releases(caller.pending.take_all()));
+    while running.next().await.is_some() {}
 }

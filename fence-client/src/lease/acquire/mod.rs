@@ -1,5 +1,6 @@
 //! Acquiring a lease: one request id over all attempts, and nothing left behind when it is given up.
 
+mod first_try;
 mod waiting;
 
 use std::sync::Arc;
@@ -101,7 +102,7 @@ impl Acquiring {
         })
     }
 
-    /// Returns a lease for each name. A wait whose grant ended before it arrived goes on, as a new request.
+    /// Returns a lease for each name. A wait that ends early goes on, as a new request.
     pub(crate) async fn run(mut self) -> Result<Vec<Lease>, AcquireError> {
         if left_until(self.wait_until).is_zero() {
             return self.ask(Lane::Control, self.attempts()).await;
@@ -114,10 +115,7 @@ impl Acquiring {
         let place = core.queues.join(self.lock.names.clone(), self.lock.sharing);
         loop {
             match self.wait_in_turn(&place).await {
-                Err(
-                    error @ (AcquireError::Ended { token: Some(_), .. }
-                    | AcquireError::AnsweredTooLate { .. }),
-                ) if !left_until(self.wait_until).is_zero() => {
+                Err(error) if self.has_ended_early(&error) => {
                     tracing::warn!(lease = %self.lock.names.first(), %error, "waiting for the lease again");
                     self.give_up();
                     (self.lock.request, self.owed_if_held) = (random_request()?, Owed::Nothing);
@@ -127,6 +125,17 @@ impl Acquiring {
         }
     }
 
+    /// Whether the wait has time left, and ended only because a reply or an earlier attempt was late.
+    fn has_ended_early(&self, error: &AcquireError) -> bool {
+        let is_grant_over = matches!(
+            error,
+            AcquireError::Ended { token: Some(_), .. } | AcquireError::AnsweredTooLate { .. }
+        );
+        // An attempt without a wait removes its request from the store's queue.
+        let may_be_dequeued = matches!(error, AcquireError::Held { .. }) && self.owed_if_held == Owed::Cancel;
+        (is_grant_over || may_be_dequeued) && !left_until(self.wait_until).is_zero()
+    }
+
     fn attempts(&self) -> Attempts {
         Attempts::new(self.core.settings.operation_timeout, self.core.settings.backoff)
     }
@@ -134,10 +143,7 @@ impl Acquiring {
     /// Asks under one request id until there is an answer, or the time for it is over. Only [`Lane::Wait`] joins the
     /// store's queue.
     async fn ask(&mut self, lane: Lane, mut attempts: Attempts) -> Acquired {
-        let read: Read<LockReply> = match self.is_plain() {
-            true => |reply| AcquireReply::from_reply(reply).map(LockReply::from),
-            false => LockReply::from_reply,
-        };
+        let read = self.reader();
         let settings = &self.core.settings;
         let was_in_doubt = self.owed == Owed::Cancel;
         let mut warn_at = None;
@@ -200,6 +206,13 @@ impl Acquiring {
     /// Whether `LEASE.ACQUIRE`, which every server knows, can express the request.
     fn is_plain(&self) -> bool {
         self.lock.sharing.is_none() && self.lock.names.others().is_empty()
+    }
+
+    fn reader(&self) -> Read<LockReply> {
+        match self.is_plain() {
+            true => |reply| AcquireReply::from_reply(reply).map(LockReply::from),
+            false => LockReply::from_reply,
+        }
     }
 
     /// The next request: what is left of the wait, with the patience for it.
@@ -284,7 +297,7 @@ impl Acquiring {
 
     fn record_contention(&self) {
         for name in self.lock.names.iter() {
-            self.core.contended.record(name, timer_now());
+            self.core.traffic().record_contention(name, timer_now());
         }
     }
 

@@ -11,7 +11,6 @@ use crate::error::AcquireError;
 use crate::lease::queue::Place;
 use crate::transport::Lane;
 use crate::transport::caller::Attempts;
-use crate::transport::pending_releases::RELEASE_DELAY;
 
 impl Acquiring {
     /// Waits until the call is first in the client's queues, and then at the store.
@@ -62,28 +61,6 @@ impl Acquiring {
         self.ask(Lane::Wait, self.attempts()).await
     }
 
-    /// Tries for a name that is probably free, if that saves a log entry or a connection.
-    async fn try_on_shared_connection(&mut self, place: &Place<'_>) -> Option<Acquired> {
-        if place.may_try() || !place.is_first() {
-            return None;
-        }
-        let core = &self.core;
-        let is_contended = |name| core.contended.contains(name, self.called_at);
-        if core.caller.pending.is_client_busy() && !self.lock.names.iter().any(is_contended) {
-            let mut result = self.try_now(self.attempts()).await?;
-            // Another request will probably follow these leases as closely, and carry their releases.
-            for lease in result.iter_mut().flatten() {
-                lease.release_delay = RELEASE_DELAY;
-            }
-            Some(result)
-        } else if core.waits.exceeds_pool() {
-            // A burst of calls for free names must not open a connection for each.
-            self.try_now(self.attempts()).await
-        } else {
-            None
-        }
-    }
-
     async fn try_with_co_holders(&mut self, place: &Place<'_>) -> Option<Acquired> {
         if !place.may_try() {
             return None;
@@ -98,7 +75,7 @@ impl Acquiring {
     }
 
     /// Asks without joining the store's queue. Returns `None` if the wait goes on.
-    async fn try_now(&mut self, attempts: Attempts) -> Option<Acquired> {
+    pub(super) async fn try_now(&mut self, attempts: Attempts) -> Option<Acquired> {
         let result = self.ask(Lane::Control, attempts).await;
         self.ends_wait(&result).then_some(result)
     }
@@ -115,7 +92,7 @@ impl Acquiring {
         self.ask(Lane::Control, attempts).await
     }
 
-    fn ends_wait(&self, result: &Acquired) -> bool {
+    pub(super) fn ends_wait(&self, result: &Acquired) -> bool {
         !matches!(result, Err(AcquireError::Held { .. })) || left_until(self.wait_until).is_zero()
     }
 }
