@@ -35,10 +35,15 @@ pub(super) fn restrict(_dir: &Path) {}
 
 #[cfg(unix)]
 mod unix {
-    use std::fs::{self, Metadata, Permissions};
+    use std::ffi::OsStr;
+    use std::fs::{self, File, Metadata, Permissions};
     use std::io;
-    use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, lchown};
+    use std::os::unix::ffi::OsStrExt as _;
+    use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown};
     use std::path::Path;
+
+    use rustix::fs::{Dir, Mode, OFlags, openat};
+    use rustix::io::Errno;
 
     use super::super::directory::{DATABASE, LOCK, WITNESS};
     use super::super::index::INDEX;
@@ -53,33 +58,63 @@ mod unix {
             ROOT => fs::metadata(dir)?,
             _ => database,
         };
+        let parent = File::open(dir)?;
         let mut names = [DATABASE, INDEX, LOCK, WITNESS].into_iter().chain(JOURNAL_FILES);
-        names.try_for_each(|name| restrict_if_present(&dir.join(name), &owner))
+        names.try_for_each(|name| restrict_tree(&parent, name.as_ref(), &owner))
     }
 
-    /// A merge can remove a file at any time.
-    fn restrict_if_present(path: &Path, owner: &Metadata) -> io::Result<()> {
-        match restrict_tree(path, owner) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            result => result,
-        }
-    }
-
-    fn restrict_tree(path: &Path, owner: &Metadata) -> io::Result<()> {
-        let found = fs::symlink_metadata(path)?;
-        // A link may lead to a file that is not the ledger's.
-        if found.is_symlink() || (found.is_file() && found.nlink() > 1) {
+    /// Skips links, which may lead to files that are not the ledger's. Each file is checked and changed through one
+    /// descriptor, so that the directory's owner cannot replace it with a link in between.
+    fn restrict_tree(parent: &File, name: &OsStr, owner: &Metadata) -> io::Result<()> {
+        let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+        let file = match openat(parent, name, flags, Mode::empty()) {
+            // A merge can remove a file at any time.
+            Err(Errno::NOENT | Errno::LOOP) => return Ok(()),
+            opened => File::from(opened?),
+        };
+        let found = file.metadata()?;
+        if !found.is_dir() && found.nlink() > 1 {
             return Ok(());
         }
         if found.mode() & 0o077 != 0 {
-            fs::set_permissions(path, Permissions::from_mode(found.mode() & !0o077))?;
+            file.set_permissions(Permissions::from_mode(found.mode() & !0o077))?;
         }
         if found.uid() == ROOT && owner.uid() != ROOT {
-            lchown(path, Some(owner.uid()), Some(owner.gid()))?;
+            fchown(&file, Some(owner.uid()), Some(owner.gid()))?;
         }
-        if found.is_dir() {
-            fs::read_dir(path)?.try_for_each(|entry| restrict_if_present(&entry?.path(), owner))?;
+        if !found.is_dir() {
+            return Ok(());
+        }
+        for entry in Dir::read_from(&file)? {
+            match entry?.file_name().to_bytes() {
+                b"." | b".." => {}
+                name => restrict_tree(&file, OsStr::from_bytes(name), owner)?,
+            }
         }
         Ok(())
+    }
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, symlink};
+
+    use super::*;
+
+    #[test]
+    fn files_behind_links_keep_their_permissions() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = |name: &str| dir.path().join(name);
+        fs::create_dir(path("sled")).unwrap();
+        let names = ["witness", "symbolic", "hard"];
+        for name in names {
+            fs::write(path(name), "").unwrap();
+            fs::set_permissions(path(name), fs::Permissions::from_mode(0o644)).unwrap();
+        }
+        symlink(path("symbolic"), path("sled/symbolic")).unwrap();
+        fs::hard_link(path("hard"), path("sled/hard")).unwrap();
+        restrict(dir.path());
+        let modes = names.map(|name| path(name).metadata().unwrap().mode() & 0o777);
+        assert_eq!(modes, [0o600, 0o644, 0o644]);
     }
 }
