@@ -182,11 +182,12 @@ async fn whatever_was_acknowledged_survives_kill_9_at_any_moment() {
     let dir = tempfile::tempdir().unwrap();
     let mut told = Told::default();
     let mut random = numbers(SEED);
-    for round in 0..12 {
+    for round in 0..13 {
         let kill_after = 1 + usize::try_from(random() % 800).unwrap();
         let mut child = child_command(dir.path(), round, None).spawn().unwrap();
         told.read(&mut child, |child, acknowledged| {
-            if acknowledged == 1 {
+            // Only once, because the child runs ahead of the kill while this waits for the lock.
+            if (round, acknowledged) == (12, 1) {
                 let second = SledStore::open(dir.path());
                 assert!(matches!(second, Err(OpenError::InUse { .. })), "{second:?}");
             }

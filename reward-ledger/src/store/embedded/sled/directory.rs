@@ -36,9 +36,9 @@ const CONVERTED_FORMAT: u32 = 5;
 pub(super) const FORMAT_KEY: &[u8] = b"mformat";
 /// The oldest format that is converted when it is opened.
 const OLDEST_FORMAT: u32 = 2;
-/// sled's own threads may hold its file for a moment after the ledger that used it is closed.
-const SLED_LOCK_TRIES: u32 = 200;
-const SLED_LOCK_PAUSE: Duration = Duration::from_millis(10);
+/// A dropped ledger holds the directory until its last checkpoint ends, and sled's threads hold their file a little longer.
+const LOCK_TRIES: u32 = 200;
+const LOCK_PAUSE: Duration = Duration::from_millis(10);
 
 /// An open directory, held until the lock is dropped.
 #[derive(Debug)]
@@ -234,17 +234,20 @@ fn lock(dir: &Path) -> Result<Lock, OpenError> {
         .truncate(false)
         .open(dir.join(LOCK))
         .map_err(files(dir, "open the lock"))?;
-    match file.try_lock() {
-        Ok(()) => Ok(Lock(file)),
-        Err(TryLockError::WouldBlock) => Err(OpenError::InUse { dir: dir.to_owned() }),
-        Err(TryLockError::Error(source)) => Err(files(dir, "lock the directory")(source)),
+    for _ in 0..LOCK_TRIES {
+        match file.try_lock() {
+            Ok(()) => return Ok(Lock(file)),
+            Err(TryLockError::WouldBlock) => thread::park_timeout(LOCK_PAUSE),
+            Err(TryLockError::Error(source)) => return Err(files(dir, "lock the directory")(source)),
+        }
     }
+    Err(OpenError::InUse { dir: dir.to_owned() })
 }
 
 /// Opens sled, waiting briefly for its lock. A panic over damaged files is caught.
 fn open_sled(config: &SledConfig, database: &Path) -> Result<::sled::Db, OpenError> {
     let dir = config.dir.as_path();
-    for _ in 0..SLED_LOCK_TRIES {
+    for _ in 0..LOCK_TRIES {
         let sled = ::sled::Config::new()
             .path(database)
             .segment_size(config.segment_bytes)
@@ -255,7 +258,7 @@ fn open_sled(config: &SledConfig, database: &Path) -> Result<::sled::Db, OpenErr
             .print_profile_on_drop(false);
         let opened = catch_unwind(AssertUnwindSafe(|| sled.open()));
         match opened.map_err(|panic| corrupt(dir)(panic_text(&*panic)))? {
-            Err(error) if is_locked(&error) => thread::park_timeout(SLED_LOCK_PAUSE),
+            Err(error) if is_locked(&error) => thread::park_timeout(LOCK_PAUSE),
             Err(::sled::Error::Io(source)) if source.kind() != io::ErrorKind::UnexpectedEof => {
                 return Err(files(dir, "open the database")(source));
             }

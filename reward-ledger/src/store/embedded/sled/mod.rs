@@ -84,6 +84,7 @@ pub struct SledStore {
 
 impl SledStore {
     /// Opens the ledger in `dir`, creating it if necessary. Blocks during recovery, and while it rebuilds the index.
+    /// Waits up to two seconds for a ledger that is still closing there.
     ///
     /// # Errors
     /// [`OpenError`]: the ledger is in use, unreadable, corrupt, truncated or in another format. No claim was applied.

@@ -217,22 +217,20 @@ async fn a_second_ledger_on_the_directory_is_refused_until_the_first_is_closed()
     open(dir.path()).close().await.unwrap();
 }
 
-#[tokio::test]
-async fn a_ledger_whose_handles_are_dropped_closes_by_itself() {
-    let dir = tempfile::tempdir().unwrap();
-    let ledger = open(dir.path());
-    let receipt = grant(&ledger, "week-34").await;
-    let store = ledger.clone();
-    drop(ledger);
-    drop(store);
-    let reopened = loop {
-        match SledStore::open(dir.path()) {
-            Ok(store) => break Ledger::open(store),
-            Err(OpenError::InUse { .. }) => tokio::task::yield_now().await,
-            Err(error) => panic!("{error:?}"),
-        }
-    };
-    assert_eq!(reopened.get(42, receipt.event()).await.unwrap(), Some(receipt));
+mod timed {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_ledger_whose_handles_are_dropped_closes_by_itself() {
+        let dir = tempfile::tempdir().unwrap();
+        let ledger = open(dir.path());
+        let receipt = grant(&ledger, "week-34").await;
+        let store = ledger.clone();
+        drop(ledger);
+        drop(store);
+        let reopened = open(dir.path());
+        assert_eq!(reopened.get(42, receipt.event()).await.unwrap(), Some(receipt));
+    }
 }
 
 #[test]
