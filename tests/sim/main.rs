@@ -163,6 +163,11 @@ fn a_member_that_missed_a_replacement_learns_of_it_from_its_peers() {
 }
 
 #[test]
+fn a_member_that_the_successor_cannot_reach_learns_of_it_from_pongs() {
+    expect_played(Scene::ReplacedOutOfReach);
+}
+
+#[test]
 fn followers_take_over_although_one_has_a_stale_address_for_the_other() {
     expect_played(Scene::StaleAddress);
 }

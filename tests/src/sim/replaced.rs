@@ -81,11 +81,7 @@ async fn others_stop_in_turn(stage: &Stage, node: u64, [informed, stale]: [u64; 
     stage.crash(informed);
     stage.crash(node);
     stage.start(stale);
-    if wait_until(ELECTIONS, || stage.store(stale).is_some()).await {
-        stage
-            .notes()
-            .wrong(format!("node {stale} has a quorum with a replaced process"));
-    }
+    expect_no_quorum(stage, stale).await;
     stage.start(informed);
     stage.start(node);
     leader_and_others(stage).await?;
@@ -95,8 +91,16 @@ async fn others_stop_in_turn(stage: &Stage, node: u64, [informed, stale]: [u64; 
     Some(())
 }
 
-/// A member is down during the replacement. It returns while the successor leads, and has the old address.
-pub(super) async fn during_absence(stage: &Stage) -> Option<()> {
+async fn expect_no_quorum(stage: &Stage, stale: u64) {
+    if wait_until(ELECTIONS, || stage.store(stale).is_some()).await {
+        stage
+            .notes()
+            .wrong(format!("node {stale} has a quorum with a replaced process"));
+    }
+}
+
+/// Replaces a node while a member with its old address is down, and makes the successor lead.
+async fn replace_in_absence(stage: &Stage) -> Option<(Replaced, [u64; 3])> {
     let (informed, [node, stale]) = leader_and_others(stage).await?;
     stage.crash(stale);
     stage.net().hide_address(stale, node);
@@ -105,12 +109,39 @@ pub(super) async fn during_absence(stage: &Stage) -> Option<()> {
     NodeRt::sleep(ELECTIONS).await;
     let store = stage.store(informed)?;
     at_node(informed, async move { store.hand_leadership_to(node).await }).await?;
+    Some((replaced, [node, informed, stale]))
+}
+
+/// A member is down during the replacement. It returns while the successor leads, and has the old address.
+pub(super) async fn during_absence(stage: &Stage) -> Option<()> {
+    let (replaced, [node, _, stale]) = replace_in_absence(stage).await?;
     replaced.resume(stage);
     NodeRt::sleep(ELECTIONS).await;
     let held = BTreeMap::from([("job".to_owned(), take(stage, node, "job", LONG).await?)]);
 
     stage.start(stale);
     wait_until_serving(stage, &[stale]).await?;
+    all_see(stage, &held).await;
+    replaced.stop(stage);
+    Some(())
+}
+
+/// The returning member gets neither a call nor a log entry from the successor, only the other follower's pongs.
+pub(super) async fn out_of_reach(stage: &Stage) -> Option<()> {
+    let (replaced, [node, informed, stale]) = replace_in_absence(stage).await?;
+    let held = BTreeMap::from([("job".to_owned(), take(stage, node, "job", LONG).await?)]);
+    stage.net().cut(node, stale);
+    stage.start(stale);
+    NodeRt::sleep(ELECTIONS).await;
+
+    stage.crash(informed);
+    stage.crash(node);
+    stage.net().mend(node, stale);
+    replaced.resume(stage);
+    expect_no_quorum(stage, stale).await;
+    stage.start(informed);
+    stage.start(node);
+    leader_and_others(stage).await?;
     all_see(stage, &held).await;
     replaced.stop(stage);
     Some(())

@@ -74,6 +74,8 @@ pub enum Scene {
     ReplacedProcess,
     /// The member with that address was down during the replacement.
     ReplacedDuringAbsence,
+    /// That member returns cut off from the successor.
+    ReplacedOutOfReach,
     /// All disks are restored from earlier images.
     AllRolledBack,
     /// The same, while one wall clock is behind and another node starts late.
@@ -109,6 +111,7 @@ pub(super) async fn act(scene: Scene, stage: &Stage) {
         Scene::Copies => complete(stage, copies::beside_originals(stage)).await,
         Scene::CopyOfStoppedMember => complete(stage, copies::of_stopped_member(stage)).await,
         Scene::ReplacedProcess => complete(stage, replaced::meets_stale_member(stage)).await,
+        Scene::ReplacedOutOfReach => complete(stage, replaced::out_of_reach(stage)).await,
         Scene::ReplacedDuringAbsence => complete(stage, replaced::during_absence(stage)).await,
         Scene::AllRolledBack => complete(stage, rollback::all_disks(stage)).await,
         Scene::LateVoter => complete(stage, rollback::late_voter(stage)).await,
