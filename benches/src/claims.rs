@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use lease_core::{Fence, FenceToken, LeaseName};
-use reward_ledger::{Claim, ClaimOutcome, Ledger, PostgresStore, RewardEventId, SledStore};
+use reward_ledger::{Claim, ClaimOutcome, Ledger, RewardEventId, SledStore};
 use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
 
@@ -33,20 +33,6 @@ impl Claims {
         Ok(Self {
             runtime: Flavour::CurrentThread.runtime()?,
             ledger: Ledger::open(SledStore::open(directory)?),
-            next: Arc::default(),
-        })
-    }
-
-    /// A ledger in a database.
-    ///
-    /// # Errors
-    /// It cannot be opened.
-    pub fn on_postgres(url: &str) -> Result<Self, Error> {
-        let runtime = Flavour::CurrentThread.runtime()?;
-        let store = runtime.block_on(PostgresStore::open(url))?;
-        Ok(Self {
-            runtime,
-            ledger: Ledger::open(store),
             next: Arc::default(),
         })
     }

@@ -12,7 +12,6 @@ use tokio::task::JoinSet;
 
 use crate::Error;
 use crate::population::{name, owner};
-use crate::samples::Samples;
 use crate::stopwatch::Stopwatch;
 
 /// How long leases last that are released at once.
@@ -61,15 +60,6 @@ pub struct Embedded {
     store: LeaseStore,
 }
 
-/// What one caller saw who asked alone.
-#[derive(Debug, Default)]
-pub struct OneCaller {
-    /// Times of its acquires.
-    pub acquire: Samples,
-    /// Times of its releases.
-    pub release: Samples,
-}
-
 impl Embedded {
     /// A store that forgets everything.
     ///
@@ -91,24 +81,6 @@ impl Embedded {
         let runtime = flavour.runtime()?;
         let store = runtime.block_on(async { runtime.spawn(LeaseStore::start(config)).await })??;
         Ok(Self { runtime, store })
-    }
-
-    /// One caller that acquires and releases, one after the other, for about `time`.
-    ///
-    /// # Errors
-    /// The store refuses.
-    pub fn one_caller(&self, time: Duration) -> Result<OneCaller, Error> {
-        let mut caller = Caller::new(self.store.clone(), 0)?;
-        self.run(async move {
-            let mut seen = OneCaller::default();
-            let watch = Stopwatch::start();
-            while watch.elapsed() < time {
-                let (acquire, release) = caller.round().await?;
-                seen.acquire.push(acquire);
-                seen.release.push(release);
-            }
-            Ok(seen)
-        })
     }
 
     /// One caller that acquires and releases so many times; answers with the time of all its acquires, and of all its

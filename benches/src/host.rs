@@ -23,18 +23,6 @@ pub fn load() -> String {
     load.split(' ').next().unwrap_or_default().to_owned()
 }
 
-/// Bytes of memory that this process holds now.
-#[must_use]
-pub fn resident_bytes() -> u64 {
-    status_bytes("self", "VmRSS:")
-}
-
-/// The most that a process has held so far.
-#[must_use]
-pub fn peak_resident_bytes_of(process: u32) -> u64 {
-    status_bytes(&process.to_string(), "VmHWM:")
-}
-
 /// The total resident memory of these processes, in bytes.
 #[must_use]
 pub fn resident_bytes_of(processes: &[u32]) -> u64 {

@@ -34,17 +34,6 @@ pub fn apply(machine: &mut LeaseMachine, at: Timestamp, body: EntryBody) -> Resu
     }
 }
 
-/// The entry that holds these commands.
-#[must_use]
-pub fn body(commands: &[Command]) -> EntryBody {
-    let mut body = EntryBody::default();
-    body.operations = commands
-        .iter()
-        .map(|command| (None, command.clone().into()))
-        .collect();
-    body
-}
-
 /// The name of lease `n`, 24 bytes long.
 ///
 /// # Errors
@@ -215,12 +204,6 @@ impl Population {
     #[must_use]
     pub const fn machine(&self) -> &LeaseMachine {
         &self.machine
-    }
-
-    /// Bytes that this holds beside the machine.
-    #[must_use]
-    pub fn own_bytes(&self) -> u64 {
-        (self.live.len() as u64).saturating_mul(size_of::<Live>() as u64)
     }
 
     /// Commands go through the log's encoding, so that every name is memory of its own, as in a store.

@@ -2,7 +2,6 @@
 
 use crate::comparison::rows::ROWS;
 use crate::comparison::sustained::{GROWTH_LIMIT, TAIL_LIMIT};
-use crate::findings::{Figure, Findings};
 use crate::limit::{Limit, RATIO, SIZE};
 
 const MANUAL: &str = include_str!("../../docs/operate/performance.md");
@@ -51,15 +50,6 @@ fn check_row(name: &str, value: f64, regression: f64) {
     check_limit(name, row.unwrap().limit, value, regression);
 }
 
-#[track_caller]
-fn check_figure(figure: Figure, value: f64, regression: f64) {
-    let mut findings = Findings::default();
-    findings.note(figure, value);
-    assert!(findings.all_hold(), "{}", findings.table());
-    findings.note(figure, value * regression);
-    assert!(!findings.all_hold(), "{}", findings.table());
-}
-
 #[test]
 fn comparison_limits_fit_the_published_figures() {
     let failover = published("`kill -9`")[0];
@@ -81,16 +71,6 @@ fn sustained_limits_fit_the_published_figures() {
         assert!(GROWTH_LIMIT.allows(percent), "{label}");
     }
     assert!(!GROWTH_LIMIT.allows(10.5));
-}
-
-#[test]
-fn ledger_limits_fit_the_published_figures() {
-    let memory = published("Peak service memory");
-    check_figure(Figure::MemoryOfSled, memory[0].max(memory[1]), LARGER_SIZE);
-    check_figure(Figure::MemoryOfPostgres, memory[3], LARGER_SIZE);
-    let disk = published("Disk per claim");
-    check_figure(Figure::ClaimBytes, disk[0], LARGER_SIZE);
-    check_figure(Figure::ClaimBytesInPostgres, disk[1], LARGER_SIZE);
 }
 
 #[test]

@@ -14,7 +14,6 @@ const IN_MEMORY: [&str; 2] = ["tmpfs", "ramfs"];
 #[derive(Debug)]
 pub struct Scratch {
     dir: TempDir,
-    file_system: String,
 }
 
 impl Scratch {
@@ -24,9 +23,9 @@ impl Scratch {
     /// It cannot be made, or it would lie in memory.
     pub fn below(dir: &Path) -> Result<Self, Error> {
         let dir = tempfile::Builder::new().prefix("bench-").tempdir_in(dir)?;
-        let file_system = on_a_disk(dir.path())
+        check_on_disk(dir.path())
             .map_err(|in_memory| format!("{in_memory}: set --dir to a directory on a disk"))?;
-        Ok(Self { dir, file_system })
+        Ok(Self { dir })
     }
 
     /// A folder in it, not made yet.
@@ -34,24 +33,14 @@ impl Scratch {
     pub fn child(&self, name: &str) -> PathBuf {
         self.dir.path().join(name)
     }
-
-    /// The name of the file system, such as `ext4`.
-    #[must_use]
-    pub fn file_system(&self) -> &str {
-        &self.file_system
-    }
 }
 
-/// The file system of `path`.
-///
-/// # Errors
-/// It keeps files in memory.
-pub fn on_a_disk(path: &Path) -> Result<String, Error> {
+fn check_on_disk(path: &Path) -> Result<(), Error> {
     let file_system = file_system_of(path);
     if IN_MEMORY.contains(&file_system.as_str()) {
         return Err(format!("{} is in memory ({file_system})", path.display()).into());
     }
-    Ok(file_system)
+    Ok(())
 }
 
 /// What the mount table says of the longest mount point above `path`.

@@ -2,7 +2,9 @@
 //!
 //! Another caller acquires and releases all the while; its longest acquire is the figure.
 
+use std::fmt::Write as _;
 use std::ops::Range;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -12,9 +14,11 @@ use lease_core::{Metadata, Ttl};
 use lease_store::LeaseStore;
 use tokio::task::JoinSet;
 
-use crate::embedded::{Caller, Embedded, acquire, plain_acquire};
-use crate::population::{name, owner};
-use crate::samples::Samples;
+use crate::embedded::{Caller, Embedded, Flavour, acquire, plain_acquire};
+use crate::population::{LEASES, name, owner};
+use crate::progress::say;
+use crate::samples::{Samples, millis};
+use crate::scratch::Scratch;
 use crate::stopwatch::Stopwatch;
 use crate::{Error, host};
 
@@ -31,24 +35,50 @@ const MARGIN: Duration = Duration::from_millis(200);
 /// Longest run of one measurement.
 const AT_MOST: Duration = Duration::from_secs(300);
 
+type Event = fn(&Embedded, u64) -> Result<Stall, Error>;
+
+/// Measures each event on new stores under `data`, and returns a Markdown table with a row for each round.
+pub(crate) fn run(data: &Path, rounds: usize) -> Result<String, Error> {
+    let mut out =
+        "| Event | Longest acquire | Median | Duration | CPU wait |\n|---|--:|--:|--:|--:|\n".to_owned();
+    let events: [(&str, Event); 2] = [("Mass expiry", expiry), ("Snapshot", snapshot)];
+    for (title, event) in events {
+        for round in 1..=rounds {
+            say(format_args!("{title}, round {round} of {rounds}"));
+            let scratch = Scratch::below(data)?;
+            let embedded = Embedded::in_directory(Flavour::CurrentThread, &scratch.child("store"))?;
+            let stall = event(&embedded, LEASES)?;
+            embedded.stop()?;
+            writeln!(
+                out,
+                "| {title} | {:.1} ms | {:.2} ms | {:.1} s | {:.0}% |",
+                millis(stall.acquires.max()),
+                millis(stall.acquires.median()),
+                stall.lasted.as_secs_f64(),
+                stall.disturbance() * 100.0,
+            )?;
+        }
+    }
+    Ok(out)
+}
+
 /// What the probe saw.
 #[derive(Debug)]
-pub struct Stall {
+struct Stall {
     /// Times of its acquires.
-    pub acquires: Samples,
+    acquires: Samples,
     /// How long the event lasted.
-    pub lasted: Duration,
+    lasted: Duration,
     /// How long others kept us from running in the time in which these acquires were made.
-    pub kept_from_running: Duration,
+    kept_from_running: Duration,
     /// That time.
-    pub watched: Duration,
+    watched: Duration,
 }
 
 impl Stall {
     /// How far others on the machine disturbed the round: the part of its time for which a thread of ours was kept from
     /// running. Above 1 if several were at once.
-    #[must_use]
-    pub fn disturbance(&self) -> f64 {
+    fn disturbance(&self) -> f64 {
         self.kept_from_running.as_secs_f64() / self.watched.as_secs_f64().max(f64::EPSILON)
     }
 }
@@ -57,7 +87,7 @@ impl Stall {
 ///
 /// # Errors
 /// The store refuses, or is too slow to be filled before they end.
-pub fn expiry(embedded: &Embedded, leases: u64) -> Result<Stall, Error> {
+fn expiry(embedded: &Embedded, leases: u64) -> Result<Stall, Error> {
     let store = embedded.store().clone();
     embedded.run(async move {
         let trial = leases / TRIAL_PART;
@@ -112,7 +142,7 @@ async fn probe_the_end(
 ///
 /// # Errors
 /// The store refuses.
-pub fn snapshot(embedded: &Embedded, leases: u64) -> Result<Stall, Error> {
+fn snapshot(embedded: &Embedded, leases: u64) -> Result<Stall, Error> {
     let store = embedded.store().clone();
     embedded.run(async move {
         fill(&store, 0..leases, Ends::After(LONG)).await?;

@@ -37,12 +37,6 @@
         <module>../../examples/java/from-redis</module>
       </modules>
     </profile>
-    <profile>
-      <id>benchmark</id>
-      <modules>
-        <module>../../benches/whole-job/java</module>
-      </modules>
-    </profile>
   </profiles>
 
   <properties>

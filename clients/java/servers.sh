@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Starts servers on loopback ports for the Java tests and benchmark. They stop, and `dir` is removed, when the script exits.
+# Starts servers on loopback ports for the Java tests. They stop, and `dir` is removed, when the script exits.
 
 dir=$(mktemp -d)
 servers=()

@@ -17,28 +17,23 @@ use super::servers::{Build, Running, Starter, Target};
 use super::slow::Speed;
 use super::systems::System;
 use super::work::{Turn, Work};
-use crate::Error;
-use crate::database::Database;
 use crate::progress::say;
 use crate::rewards::{GOLD, Reward};
 use crate::samples::{Samples, median};
 use crate::stopwatch::Stopwatch;
+use crate::{Error, database};
 
 /// Measures each number of callers on new servers and an empty database, and returns a Markdown table.
-pub(super) fn run(
-    runtime: &tokio::runtime::Runtime,
-    starter: &Starter,
-    options: &Options,
-) -> Result<String, Error> {
-    let database = Database::start()?;
+pub(super) async fn run(starter: &Starter, options: &Options) -> Result<String, Error> {
+    let postgres = database::start(&starter.directory).await?;
     let mut out = table(
         "`grant` on three nodes and sled / Redis lock and one SQL statement",
         "Callers | Ratio | Range of the rounds | Per second | Median | p99",
     );
     for &callers in &options.grants {
         say(format_args!("grants, {callers} at a time"));
-        let url = database.create()?;
-        let turns = runtime.block_on(rounds(starter, options, &url, callers))?;
+        let url = postgres.database().await;
+        let turns = rounds(starter, options, &url, callers).await?;
         writeln!(out, "| {callers} | {} |", figures(&turns))?;
     }
     Ok(out)

@@ -13,7 +13,7 @@ use super::generator::Load;
 use super::redis::{self, RELEASE, WAIT_MS};
 use super::resp::{Connection, unexpected};
 use crate::Error;
-use crate::hand_written::connect;
+use crate::database::connect;
 use crate::rewards::{GOLD, Reward};
 use crate::samples::Samples;
 use crate::stopwatch::Stopwatch;

@@ -21,6 +21,7 @@ const TURN_MAX: Duration = Duration::from_millis(TTL_MS / 6);
 /// Compares lease-store with Redis and etcd.
 #[derive(Debug, Clone, Parser)]
 #[command(args_override_self = true)]
+#[expect(clippy::struct_excessive_bools, reason = "they are command-line flags")]
 pub struct Options {
     /// Group or row to run; repeatable (default: all)
     #[arg(long = "row", value_name = "NAME", value_delimiter = ',', value_parser = group_or_row())]
@@ -40,6 +41,9 @@ pub struct Options {
     #[arg(long, value_name = "N", value_delimiter = ',', value_parser = positive())]
     #[arg(conflicts_with_all = ["rows", "only", "connections", "sustained", "baseline"])]
     pub(super) grants: Vec<usize>,
+    /// Instead of rows, measure an embedded store's longest acquire during mass expiry and during a snapshot
+    #[arg(long, conflicts_with_all = ["rows", "only", "connections", "sustained", "baseline", "grants"])]
+    pub(super) stalls: bool,
     /// Requests per second in the sustained run (default: half of the measured maximum)
     #[arg(long, value_name = "N", requires = "sustained", value_parser = positive())]
     pub rate: Option<usize>,

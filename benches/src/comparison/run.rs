@@ -13,7 +13,7 @@ use super::servers::{Build, Starter};
 use super::slow::Speed;
 use super::{chart, failover, grants, memory, sustained, trial};
 use crate::progress::say;
-use crate::{Error, host};
+use crate::{Error, host, stalls};
 
 /// Prints the report, and writes it as Markdown, JSON and a chart. `files` is the default directory for data and reports.
 /// The exit code tells whether every figure is within its limit.
@@ -25,7 +25,8 @@ pub fn main(options: &Options, files: &Path) -> Result<ExitCode, Error> {
     if !options.bench {
         return Ok(ExitCode::SUCCESS);
     }
-    let starter = Starter::new(options, options.dir.as_deref().unwrap_or(files))?;
+    let data = options.dir.as_deref().unwrap_or(files);
+    let starter = Starter::new(options, data)?;
     let mut report = Report {
         machine: host::describe(),
         versions: [("Redis", "redis-server"), ("etcd", "etcd")]
@@ -39,7 +40,11 @@ pub fn main(options: &Options, files: &Path) -> Result<ExitCode, Error> {
     let measured = if let Some(system) = options.sustained() {
         runtime.block_on(sustained::run(&starter, options, system, &mut report))
     } else if !options.grants.is_empty() {
-        grants::run(&runtime, &starter, options).map(|table| report.appendix = table)
+        runtime
+            .block_on(grants::run(&starter, options))
+            .map(|table| report.appendix = table)
+    } else if options.stalls {
+        stalls::run(data, options.rounds).map(|table| report.appendix = table)
     } else if let Some(cells) = options.combinations() {
         runtime.block_on(combinations(&starter, options, cells, &mut report))
     } else {

@@ -78,7 +78,7 @@ impl Running {
 pub(super) struct Starter {
     server: PathBuf,
     baseline: Option<PathBuf>,
-    directory: PathBuf,
+    pub(super) directory: PathBuf,
 }
 
 impl Starter {

@@ -39,7 +39,7 @@ class DeprecationTest {
     @Test
     void onlyUsesOfJUnitAndJedisSilenceTheCompiler() throws IOException {
         var silenced = new TreeSet<String>();
-        for (String directory : List.of("clients/java", "examples/java", "benches/whole-job/java")) {
+        for (String directory : List.of("clients/java", "examples/java")) {
             for (Path file : mainSources(directory)) {
                 if (Files.readString(file).contains("\"deprecation\"")) {
                     silenced.add(file.getFileName().toString());
