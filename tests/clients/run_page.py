@@ -43,7 +43,8 @@ def run(script: str) -> str:
 
 def main(page: Path) -> None:
     host = "127." + ".".join(map(str, os.getpid().to_bytes(3, "big")))
-    blocks: dict[str, list[str]] = {"js": [], "sh": [], "text": []}
+    # tutorial_page.py checks the Rust and TOML blocks.
+    blocks: dict[str, list[str]] = {"js": [], "rust": [], "sh": [], "text": [], "toml": []}
     for language, code in BLOCK.findall(page.read_text().replace("127.0.0.1", host)):
         blocks[language].append(code)
     if not blocks["text"]:
