@@ -2,9 +2,9 @@
 
 use lease_core::wire::Reply;
 use tests::Client;
+use tests::redis_server::Redis;
 use tests::resp::words;
 
-use crate::differential::Redis;
 use crate::users::Guarded;
 
 /// The digests of `test` and `test2`.

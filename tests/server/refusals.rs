@@ -6,10 +6,9 @@
 use std::net::SocketAddr;
 
 use lease_core::wire::Reply;
+use tests::redis_server::{Redis, as_in_redis_8};
 use tests::show::show;
 use tests::{Client, Launch};
-
-use crate::differential::{Redis, as_in_redis_8};
 
 /// Bytes of a line that is one byte too long. No more is sent: what a server leaves unread would reset the connection, and
 /// the reset may overtake the answer.

@@ -26,6 +26,7 @@ pub mod node;
 pub mod output;
 pub mod proxy;
 pub mod random;
+pub mod redis_server;
 pub mod resp;
 pub mod service;
 pub mod show;

@@ -11,16 +11,15 @@
 mod author;
 mod collections;
 mod conditions;
-mod redis;
 
 use lease_core::wire::Protocol;
 use tests::clock::wait_until;
 use tests::random::Random;
+use tests::redis_server::{Redis, as_in_redis_8};
 use tests::resp::encoded;
 use tests::{Client, Launch};
 
 use self::author::Author;
-pub(crate) use self::redis::{Redis, as_in_redis_8};
 
 /// Sequences of commands, each from its own seed.
 const SEQUENCES: u64 = 200;

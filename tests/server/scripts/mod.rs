@@ -8,11 +8,11 @@ mod crowded;
 
 use lease_core::wire::Reply;
 use tests::random::Random;
+use tests::redis_server::Redis;
 use tests::resp::encoded;
 use tests::{Client, Launch};
 
 use crate::admin::metrics;
-use crate::differential::Redis;
 
 /// How often each shape is compared, in another state and with other arguments each time.
 const ROUNDS: usize = 60;

@@ -14,12 +14,12 @@ use lease_core::wire::{ErrorReply, Reply};
 use tests::Client;
 use tests::effort::Effort;
 use tests::random::Random;
+use tests::redis_server::Redis;
 use tests::resp::encoded;
 
 use self::machine::{Call, Key, Machine};
 use self::words::Bender;
 use super::{agree, corpus};
-use crate::differential::Redis;
 
 /// Scripts in the usual run.
 const CASES: u64 = 3_000;

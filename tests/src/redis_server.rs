@@ -1,27 +1,29 @@
 //! A real redis-server.
 
-use std::io::Write as _;
 use std::net::SocketAddr;
 use std::process::{Child, Command, Stdio};
 
-use tests::Client;
-use tests::clock::wait_until;
+use reward_ledger::testing::server::skip;
 
-/// A redis-server process, which ends with this.
-pub(crate) struct Redis {
+use crate::Client;
+use crate::clock::wait_until;
+use crate::cluster::free_address;
+
+/// A redis-server process. Dropping it kills the process.
+#[derive(Debug)]
+pub struct Redis {
     child: Child,
-    pub(crate) address: SocketAddr,
+    /// Where it listens.
+    pub address: SocketAddr,
     _directory: tempfile::TempDir,
 }
 
 impl Redis {
-    /// Starts one, if there is one.
-    pub(crate) fn start() -> Option<Self> {
-        let directory = tempfile::tempdir().unwrap();
-        // A port that was free a moment ago: Redis has none of its own choice.
-        let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let address = free.local_addr().unwrap();
-        drop(free);
+    /// Starts a server. If Redis is not installed, reports a skip and returns `None`.
+    #[must_use]
+    pub fn start() -> Option<Self> {
+        let directory = tempfile::tempdir().unwrap_or_else(|error| panic!("harness: no directory: {error}"));
+        let address = free_address();
         let child = Command::new("redis-server")
             .args([
                 "--port",
@@ -40,7 +42,7 @@ impl Redis {
         let child = match child {
             Ok(child) => child,
             Err(error) => {
-                skipped(&error);
+                skip(&format!("redis-server does not start: {error}"));
                 return None;
             }
         };
@@ -57,22 +59,18 @@ impl Redis {
     }
 
     /// Whether it is the major version that this server follows.
-    pub(crate) fn is_version_8(&self) -> bool {
+    #[must_use]
+    pub fn is_version_8(&self) -> bool {
         Client::connect(self.address)
             .say("INFO server")
             .contains("redis_version:8.")
     }
 
     /// Whether it knows the conditions on values, which came with 8.4.
-    pub(crate) fn has_conditions(&self) -> bool {
+    #[must_use]
+    pub fn has_conditions(&self) -> bool {
         Client::connect(self.address).say("DIGEST none") == "nil"
     }
-}
-
-/// Past the capture of the test harness: a check that is left out must be seen.
-fn skipped(why: &std::io::Error) {
-    let text = format!("\n!!! SKIPPED: the comparison with Redis (redis-server does not start: {why})\n");
-    let _ = std::io::stderr().write_all(text.as_bytes());
 }
 
 impl Drop for Redis {
@@ -83,6 +81,7 @@ impl Drop for Redis {
 }
 
 /// Removes what Redis 7.0 appends to the error for an unknown command without arguments, and Redis 8.8 does not.
-pub(crate) fn as_in_redis_8(line: &str) -> &str {
+#[must_use]
+pub fn as_in_redis_8(line: &str) -> &str {
     line.strip_suffix(", with args beginning with: ").unwrap_or(line)
 }
