@@ -1,10 +1,8 @@
 # shellcheck shell=bash
-# Runs the Rust examples, and checks the project's pages in a browser.
+# Runs the Rust examples, and checks the dashboard in a browser.
 
 # Each must finish within EXAMPLE_SECONDS_MAX. tests/tidy compares the lists with examples/.
 EXAMPLES=(duplicate_reward embedded_store guarded_worker item_trade)
-# The suite browser runs this one, and the suite timed checks its table.
-LADDER=protection_ladder
 # Examples that serve until they are stopped.
 SERVERS=(item_server payment_gateway shop)
 EXAMPLE_SECONDS_MAX=120
@@ -41,16 +39,11 @@ shop() {
     PATH=$LEASE_TEST_PROGRAMS:$LEASE_TEST_PROGRAMS/examples:$PATH bounded with-postgres python3 -B tests/clients/sled_page.py
 }
 
-# The page that protection_ladder writes and a node's dashboard, in a browser: narrow and wide, light and dark.
+# A node's dashboard in a browser: narrow and wide, light and dark.
 run_browser() {
-    need chromium chromium "the pages are tested in a browser" || return 0
+    need chromium chromium "the dashboard is tested in a browser" || return 0
     need python3 python3 "it drives the browser" || return 0
-    need_postgres "the protection ladder runs on it" || true
-    need redis-server redis-server "the protection ladder runs on it" || true
     mkdir -p "$PAGES"
-    printf '\n>>> the page of protection_ladder, in chromium\n'
-    bounded "$LEASE_TEST_PROGRAMS/examples/$LADDER" --html "$PAGES/ladder.html"
-    bounded python3 tests/browser/ladder.py "$PAGES/ladder.html" "$PAGES"
     printf '\n>>> the dashboard of a node, in chromium\n'
     bounded python3 -B tests/browser/dashboard.py "$PAGES"
 }

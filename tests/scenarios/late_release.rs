@@ -8,6 +8,7 @@ use lease_core::wire::{LossReason as EndReason, ReleaseReply};
 
 use crate::books::{applied, hold_exactly};
 use crate::desk::Place;
+use crate::ladder::{Failures, Rung, Trial};
 use crate::stage::{GOLD, LOCK, PLAYER, Stage, TTL, key, name, rank_3};
 
 #[tokio::test(start_paused = true)]
@@ -57,4 +58,24 @@ async fn s10_with_a_bare_delete_as_release_two_hold_the_lock() {
     assert!(stage.store.delete(key(LOCK)).await.unwrap());
     let third = c.client.lease(LOCK).ttl(TTL).try_acquire().await.unwrap();
     assert!(next.is_valid() && third.is_valid(), "two workers hold the lease");
+}
+
+/// Ladder: A releases between B's check and B's write, and C then tries to acquire the lock.
+pub(crate) async fn ladder_row(trial: Trial) -> Failures {
+    let mut a = trial.start_a().await;
+    a.pause();
+    let b = trial.worker("b").acquire().await;
+    assert!(!trial.records.is_paid(&rank_3()).await);
+
+    a.resume();
+    a.release().await;
+    if let Some(c) = trial.worker("c").try_acquire().await {
+        assert_eq!(trial.rung, Rung::PlainLock, "A released B's lock");
+        trial.pay_if_unpaid(&c).await;
+        c.release().await;
+    }
+    trial.pay(&b).await;
+    b.release().await;
+    trial.take_over("c").await;
+    trial.failures(&[rank_3()]).await
 }

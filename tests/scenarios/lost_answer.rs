@@ -12,6 +12,7 @@ use tests::child;
 
 use crate::books::{applied, broken, granted_twice, hold_exactly, replayed};
 use crate::desk::{Home, Opening, Place, Point};
+use crate::ladder::{Failures, Trial};
 use crate::stage::{GOLD, PLAYER, claim, fence, gold, rank_3};
 
 const HOME: &str = "SCENARIO_CHILD_HOME";
@@ -136,4 +137,12 @@ async fn s07_without_the_unique_key_the_retry_pays_twice() {
         assert!(granted_twice(&broken(&ledger).await));
         ledger.close().await;
     }
+}
+
+/// Ladder: A gets no reply to its commit, and retries under the same lock.
+pub(crate) async fn ladder_row(trial: Trial) -> Failures {
+    let a = trial.start_a().await;
+    let _lost = trial.pay(&a).await;
+    let reply = trial.pay(&a).await;
+    trial.failures(&[rank_3()]).await.with_replies(&[reply])
 }

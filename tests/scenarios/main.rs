@@ -12,6 +12,7 @@ mod books;
 mod cases;
 mod desk;
 mod horizon;
+mod ladder;
 mod late_release;
 mod ledger_cases;
 mod lost_answer;

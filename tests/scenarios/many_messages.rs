@@ -5,6 +5,7 @@ use reward_ledger::{ClaimOutcome, Receipt};
 
 use crate::books::{broken, granted_twice, hold_exactly, stale};
 use crate::desk::Place;
+use crate::ladder::{Failures, Trial};
 use crate::stage::{GOLD, PLAYER, Stage, claim, gold, rank_3};
 
 const MESSAGES: usize = 24;
@@ -87,4 +88,11 @@ async fn s06_without_the_unique_key_each_message_pays() {
             i128::from(GOLD) * i128::try_from(MESSAGES).unwrap()
         );
     }
+}
+
+/// Ladder: the holder handles several copies of one message at once.
+pub(crate) async fn ladder_row(trial: Trial) -> Failures {
+    let a = trial.start_a().await;
+    let replies = trial.pay_concurrently(&a).await;
+    trial.failures(&[rank_3()]).await.with_replies(&replies)
 }

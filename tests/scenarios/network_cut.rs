@@ -12,7 +12,8 @@ use tests::proxy::Proxy;
 
 use crate::books::{applied, hold_exactly, stale};
 use crate::desk::{Desk, Place};
-use crate::stage::{GOLD, LOCK, PLAYER, claim, gold, name, owner, rank_3};
+use crate::ladder::{Failures, Trial};
+use crate::stage::{GOLD, LOCK, PLAYER, claim, gold, name, owner, quest_9, rank_3};
 
 /// Scaled down from five seconds; a busy machine must not decide these tests.
 const TTL: Duration = Duration::from_millis(1_500);
@@ -101,6 +102,24 @@ async fn cut_and_heal(net: &Net) -> ClaimOutcome {
     assert!(again.token() > next.token());
     again.release().await.unwrap();
     late
+}
+
+/// Ladder: both workers find two rewards unpaid. A's partition heals between B's two payments.
+pub(crate) async fn ladder_row(trial: Trial) -> Failures {
+    trial.records.enqueue(&quest_9()).await;
+    let a = trial.start_a().await;
+    trial.proxies.iter().for_each(Proxy::cut);
+    let b = trial.take_over("b").await;
+    assert!(!trial.records.is_paid(&quest_9()).await);
+
+    trial.proxies.iter().for_each(Proxy::heal);
+    trial.pay_late(&a).await;
+    trial.records.pay(a.fence(), &quest_9()).await;
+    let reply = trial.records.pay(b.fence(), &quest_9()).await;
+    trial
+        .failures(&[rank_3(), quest_9()])
+        .await
+        .with_replies(&[reply])
 }
 
 /// Tests that depend on a short TTL.

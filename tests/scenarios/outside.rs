@@ -11,6 +11,7 @@ use tests::clock::SOON;
 
 use crate::books::{applied, hold_exactly, replayed};
 use crate::desk::{Desk, Opening, Place, Point};
+use crate::ladder::{Failures, Trial};
 use crate::lost_answer::{child_main, claimed_and_killed_at};
 use crate::outside_server::OutsideServer;
 use crate::stage::{GOLD, PLAYER, claim, fence, gold, quest_9, rank_3};
@@ -75,6 +76,45 @@ async fn a_second_reward_arrives_once(place: Place, switches: Switches) {
     assert_eq!((report.delivered, report.outbox_open), (2, 0));
 }
 
+/// Ladder: the item server's first reply is lost. Without an outbox, the worker retries under a new key.
+pub(crate) async fn lost_reply_row(trial: Trial) -> Failures {
+    let items = OutsideServer::of_items().await;
+    items.switch(Switches {
+        lose_answers: 1,
+        ..Switches::default()
+    });
+    let a = trial.start_a().await;
+    trial.pay(&a).await;
+    if let Some(ledger) = trial.records.outbox() {
+        deliver_one(ledger, &items).await;
+    } else if items.post("request-1", None, PATIENCE).await.is_none() {
+        items.post("request-2", None, SOON).await.unwrap();
+    }
+    Failures::of_effect(items.effects().len())
+}
+
+/// Ladder: A pays, and crashes before it calls the item server. The message is redelivered to B.
+pub(crate) async fn crash_row(trial: Trial) -> Failures {
+    let items = OutsideServer::of_items().await;
+    let mut a = trial.start_a().await;
+    trial.pay(&a).await;
+    a.pause();
+    let b = trial.worker("b").acquire().await;
+    if trial.pay_if_unpaid(&b).await {
+        items.post(&key(), None, SOON).await.unwrap();
+    }
+    if let Some(ledger) = trial.records.outbox() {
+        deliver_one(ledger, &items).await;
+    }
+    Failures::of_effect(items.effects().len())
+}
+
+async fn deliver_one(ledger: &Desk, items: &OutsideServer) {
+    let publisher = publisher(ledger, items);
+    until(&publisher, |published| published.delivered == 1).await;
+    publisher.stop().await;
+}
+
 /// Tests that depend on a worker's or publisher's request timeout.
 mod timed {
     use super::*;
@@ -86,9 +126,7 @@ mod timed {
             let home = claimed_and_killed_at(Point::Durable, place).await;
             let items = OutsideServer::of_items().await;
             let ledger = home.open(Opening::usual()).await;
-            let publisher = publisher(&ledger, &items);
-            until(&publisher, |published| published.delivered == 1).await;
-            publisher.stop().await;
+            deliver_one(&ledger, &items).await;
             assert_eq!(items.effects(), [key()], "{place:?}");
             both_agree(&ledger, &items).await;
         }
@@ -163,9 +201,7 @@ mod timed {
                 forget_keys: true,
                 ..Switches::default()
             });
-            let publisher = publisher(&ledger, &items);
-            until(&publisher, |published| published.delivered == 1).await;
-            publisher.stop().await;
+            deliver_one(&ledger, &items).await;
             assert_eq!(items.effects(), [key(), key()], "{place:?}");
             let report = ledger.audit_with(items.books()).await;
             let found: Vec<_> = report.violations.iter().map(|found| found.check()).collect();

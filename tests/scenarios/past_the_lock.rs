@@ -8,6 +8,7 @@ use tokio::sync::Barrier;
 
 use crate::books::{broken, granted_twice, hold_exactly};
 use crate::desk::{Desk, Opening, Place};
+use crate::ladder::{Failures, Trial};
 use crate::stage::{GOLD, PLAYER, claim, fence, gold, rank_3};
 
 const AT_ONCE: usize = 16;
@@ -71,4 +72,12 @@ async fn s11_without_the_unique_key_each_pays() {
             assert!(granted_twice(&broken(&ledger).await), "{place:?}");
         }
     }
+}
+
+/// Ladder: a script bypasses the queue and the lock. If it needs a token, it reuses a former holder's.
+pub(crate) async fn ladder_row(trial: Trial) -> Failures {
+    let former = trial.worker("b").acquire().await;
+    former.release().await;
+    trial.pay_concurrently(&former).await;
+    trial.failures(&[rank_3()]).await
 }

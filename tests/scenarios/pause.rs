@@ -8,6 +8,7 @@ use reward_ledger::{Claim, ClaimBuilder, ClaimOutcome};
 
 use crate::books::{applied, broken, granted_twice, hold_exactly, stale};
 use crate::desk::{Desk, Place};
+use crate::ladder::{Failures, Trial};
 use crate::stage::{GOLD, PLAYER, Stage, TTL, claim, fence, gold, in_background, quest_9, rank_3};
 
 /// What both workers were told.
@@ -127,4 +128,14 @@ async fn s01_without_fencing_a_stale_holder_writes_on() {
             "accepted tokens fell"
         );
     }
+}
+
+/// Ladder: A pauses between its check and its write.
+pub(crate) async fn ladder_row(trial: Trial) -> Failures {
+    let mut a = trial.start_a().await;
+    a.pause();
+    trial.take_over("b").await;
+    a.resume();
+    trial.pay_late(&a).await;
+    trial.failures(&[rank_3()]).await
 }

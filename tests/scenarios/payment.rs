@@ -11,6 +11,7 @@ use reward_ledger::{
 use tests::clock::SOON;
 
 use crate::desk::{Desk, Place};
+use crate::ladder::{Failures, Trial};
 use crate::outside_server::OutsideServer;
 use crate::stage::{LOCK, Stage, Worker, fence};
 
@@ -28,7 +29,7 @@ fn attempt(id: &str) -> AttemptId {
     AttemptId::new(id).unwrap()
 }
 
-async fn start(ledger: &Desk, id: &str, fence: Fence) -> PaymentOutcome {
+pub(crate) async fn start(ledger: &Desk, id: &str, fence: Fence) -> PaymentOutcome {
     let (currency, amount) = (Item::new("EUR-cent").unwrap(), Amount::new(1_999).unwrap());
     let start = PaymentStart::new(order(), attempt(id), fence, currency, amount);
     ledger
@@ -189,6 +190,22 @@ async fn s14_a_refused_charge_makes_room_for_another_attempt() {
         assert_eq!(attempts(&ledger).await, expected);
         assert_eq!(gateway.effects(), ["try-2"], "{place:?}");
     }
+}
+
+/// Ladder: A pauses before it records its payment attempt, so B finds none and starts its own.
+pub(crate) async fn ladder_row(trial: Trial) -> Failures {
+    let gateway = OutsideServer::of_payments().await;
+    let mut a = trial.start_a().await;
+    a.pause();
+    let b = trial.worker("b").acquire().await;
+    if trial.records.start_payment_attempt(b.fence(), "try-b").await {
+        charge(&gateway, "try-b", None).await;
+    }
+    a.resume();
+    if trial.records.start_payment_attempt(a.fence(), "try-a").await {
+        charge(&gateway, "try-a", None).await;
+    }
+    Failures::of_effect(gateway.effects().len())
 }
 
 /// Tests that depend on a worker's or publisher's request timeout.

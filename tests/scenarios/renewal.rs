@@ -10,11 +10,12 @@ use lease_core::{Database, Ttl};
 use lease_store::Stored;
 use reward_ledger::ClaimOutcome;
 use reward_ledger::testing::Protection;
-
+use tests::proxy::Proxy;
 use tokio::task::JoinHandle;
 
 use crate::books::{applied, hold_exactly, stale};
 use crate::desk::Place;
+use crate::ladder::{Failures, Rung, SHORT_TTL, Trial};
 use crate::stage::{GOLD, LOCK, PLAYER, Stage, TTL, Worker, in_background, key, name, owner, rank_3};
 
 /// What B saw and was told.
@@ -240,4 +241,34 @@ async fn s03_with_a_bare_set_as_renewal_the_late_packet_takes_the_lock_back() {
     ));
     let holder = stage.holder().await.unwrap();
     assert_eq!(holder.0, "a", "A has the lock that B was granted");
+}
+
+/// Ladder: no renewal arrives during a job that takes five ordinary TTLs.
+pub(crate) async fn failed_renewal_row(trial: Trial) -> Failures {
+    let a = trial.start_a().await;
+    trial.proxies.iter().for_each(Proxy::cut);
+    if let Some(b) = trial.worker("b").wait_for_lock(5 * SHORT_TTL).await {
+        trial.pay_if_unpaid(&b).await;
+        trial.pay_late(&a).await;
+    } else {
+        trial.pay(&a).await;
+        trial.take_over("b").await;
+    }
+    trial.failures(&[rank_3()]).await
+}
+
+/// Ladder: A's renewal is delayed until B has the lock, and A pays without waiting for the reply.
+pub(crate) async fn late_renewal_row(trial: Trial) -> Failures {
+    let a = trial.start_a().await;
+    trial.proxies.iter().for_each(Proxy::slow_down);
+    let race = async {
+        let b = trial.take_over("b").await;
+        trial.pay_late(&a).await;
+        trial.proxies.iter().for_each(Proxy::heal);
+        b
+    };
+    let (renewed, _b) = tokio::join!(a.renew(), race);
+    // Only an unconditional SET takes the lock back from B.
+    assert_eq!(renewed, trial.rung == Rung::PlainLock);
+    trial.failures(&[rank_3()]).await
 }

@@ -7,6 +7,7 @@ use reward_ledger::ClaimOutcome;
 
 use crate::books::{applied, hold_exactly};
 use crate::desk::Place;
+use crate::ladder::{Failures, Trial};
 use crate::stage::{GOLD, LOCK, PLAYER, Stage, TTL, WAIT, Worker, key, owner, rank_3};
 
 /// The published bound, beside the ttl: a change of leaders, and one commit.
@@ -66,4 +67,12 @@ async fn s05_without_a_ttl_nobody_takes_over() {
     let refused = b.client.lease(LOCK).ttl(TTL).wait(WAIT).acquire().await;
     assert!(refused.is_err());
     assert_eq!(stage.ledger.get(PLAYER, &rank_3()).await, None);
+}
+
+/// Ladder: A crashes before it pays.
+pub(crate) async fn ladder_row(trial: Trial) -> Failures {
+    let mut a = trial.start_a().await;
+    a.pause();
+    trial.take_over("b").await;
+    trial.failures(&[rank_3()]).await
 }

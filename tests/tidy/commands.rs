@@ -136,7 +136,6 @@ fn every_example_is_run_or_said_to_be_a_server() {
     let listed: BTreeSet<&str> = array(&script, "EXAMPLES")
         .into_iter()
         .chain(array(&script, "SERVERS"))
-        .chain(script.lines().filter_map(|line| line.strip_prefix("LADDER=")))
         .collect();
     let examples = METADATA
         .targets("example")
@@ -144,7 +143,7 @@ fn every_example_is_run_or_said_to_be_a_server() {
     let there: BTreeSet<&str> = examples.map(|(_, target)| target.name.as_str()).collect();
     assert_eq!(
         listed, there,
-        "left: EXAMPLES, SERVERS and LADDER of scripts/suites/examples.sh; right: the targets of examples/"
+        "left: EXAMPLES and SERVERS of scripts/suites/examples.sh; right: the targets of examples/"
     );
 }
 

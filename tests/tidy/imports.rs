@@ -36,8 +36,7 @@ const CODEC: Confined = Confined {
     homes: &["*/codec.rs"],
 };
 
-/// tests/ and benches/ look into the tables from outside, as a service in another language does; the ladder's published
-/// transaction is such a service.
+/// tests/ and benches/ look into the tables from outside, as a service in another language does.
 const SQL: Confined = Confined {
     crates: &["sqlx", "tokio_postgres", "postgres", "deadpool_postgres"],
     homes: &[
@@ -46,7 +45,6 @@ const SQL: Confined = Confined {
         "reward-ledger/src/testing/server/",
         "tests/",
         "benches/",
-        "examples/protection_ladder/",
     ],
 };
 
