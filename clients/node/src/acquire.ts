@@ -105,7 +105,7 @@ export class Acquire {
                 blocking = this.#request.sharing.length === 0 && this.#claimSlot().isGranted();
             }
             const waited = blocking ? await this.#waitAtStore() : undefined;
-            if (waited) return waited;
+            if (waited && !this.#hasEndedEarly(waited)) return waited;
 
             const answer = await acquireSender.send(() => this.#command(0), this.#attempts, this.task);
             if ((answer.reply as unknown[])[0] !== "held" || this.#waitLeftMs === 0) return answer;
@@ -117,6 +117,11 @@ export class Acquire {
                 blocking = slot.isGranted();
             }
         }
+    }
+
+    /** An earlier attempt without a wait removes the request from the store's queue, if it arrives late. */
+    #hasEndedEarly({ reply }: Answer): boolean {
+        return (reply as unknown[])[0] === "held" && this.#attempts.mayHaveApplied && this.#waitLeftMs > 0;
     }
 
     /** Returns false if the wait ends first. */

@@ -189,3 +189,19 @@ test("during an outage, queued acquires fail although endless waits have all the
     relay.resume();
     await Promise.all(waits);
 });
+
+test("an unanswered attempt that arrives after its retry has queued does not end the wait", async (t) => {
+    const { client, other, relay, redis, waiters } = await fixture(t, { owner: "waiter" });
+    const first = await other.acquire("a", PATIENT);
+    relay.holdReplies();
+    const waiting = client.acquire("a", PATIENT);
+    await waitUntil(() => relay.count("REQ") === 1);
+    relay.breakConnections();
+    relay.resume();
+    await waiters("a", 1);
+
+    const requestId = /REQ\r\n\$\d+\r\n(\S+)/.exec(relay.requests)?.[1] ?? "";
+    await redis.call("LEASE.ACQUIRE", "a", "waiter", LONG, "REQ", requestId);
+    const [lease] = await Promise.all([waiting, first.release()]);
+    assert.ok(lease.token > first.token);
+});
