@@ -16,6 +16,7 @@ run_examples() {
     done
     printf '\n>>> cargo run -p first_reward\n'
     first_reward
+    tutorial
     shop
     printf '\n%d examples ran, and %d servers were built\n' "$((${#EXAMPLES[@]} + 1))" "${#SERVERS[@]}"
 }
@@ -29,6 +30,12 @@ first_reward() (
         printf '%s\n' "refused: worker A's lease is stale" "balance: 500 gold" | diff - "$data/printed"
     done
 )
+
+tutorial() {
+    need_python "it runs the tutorial" || return 0
+    printf '\n>>> docs/start/tutorial.md\n'
+    PATH=$LEASE_TEST_PROGRAMS:$PATH python3 -B tests/clients/tutorial_page.py
+}
 
 shop() {
     need_python "it sends the shop's requests" || return 0

@@ -34,13 +34,6 @@ run_rust() {
     need_programs_of_rust_tests
     tidy_tests
     with_redis_8 rust_tests rust --test-threads "$TEST_THREADS"
-    tutorial
-}
-
-tutorial() {
-    need_python "it runs the tutorial" || return 0
-    printf '\n>>> docs/start/tutorial.md\n'
-    PATH=$LEASE_TEST_PROGRAMS:$PATH python3 -B tests/clients/tutorial_page.py
 }
 
 run_timed() {
