@@ -66,8 +66,7 @@ fn says_that_it_can_do_nothing(trio: &Trio, alone: u64, token: &str, name: &str)
 fn served(trio: &Trio, id: u64, command: &str) -> String {
     let mut client = trio.client(id);
     wait_until("the node serves again", || {
-        let reply = client.call(command);
-        (!has_no_outcome(&reply)).then(|| show(&reply))
+        client.attempt(command).map(|reply| show(&reply))
     })
 }
 
@@ -104,6 +103,22 @@ fn a_cut_between_two_nodes_in_either_direction_or_both_contradicts_nobody_and_th
     load.stop();
     load.expect_no_violation();
     expect_order(&load.history.records());
+}
+
+#[test]
+fn a_client_that_a_cut_off_node_disconnects_is_served_after_the_cut() {
+    let trio = Trio::form_on_wires();
+    let [follower, _] = others(trio.leader());
+    let mut client = trio.client(follower);
+    assert_eq!(
+        show(&wait_until("the node serves", || client.attempt("SET held me"))),
+        "+OK"
+    );
+    trio.wires().isolate(follower);
+    client.expect_end();
+    trio.wires().heal();
+    let reply = wait_until("the node serves again", || client.attempt("EXISTS held"));
+    assert_eq!(show(&reply), ":1");
 }
 
 #[test]

@@ -5,7 +5,6 @@ use std::time::Duration;
 use lease_core::wire::{GetReply, RenewReply};
 use tests::clock::{now, wait_until};
 use tests::cluster::{NODES, Trio, others};
-use tests::load::has_no_outcome;
 
 const ELECTIONS: u32 = 5;
 const TTL: Duration = Duration::from_secs(12);
@@ -23,8 +22,8 @@ fn asked<T>(trio: &Trio, id: u64, mut ask: impl FnMut(&mut tests::Client) -> Opt
 /// What is left of the lease of the dead holder; `None` if it is free.
 fn left_of_dead(trio: &Trio, id: u64) -> Option<Duration> {
     let lease = asked(trio, id, |client| {
-        let reply = client.call("LEASE.GET dead");
-        (!has_no_outcome(&reply)).then(|| GetReply::from_reply(reply).unwrap().lease)
+        let reply = client.attempt("LEASE.GET dead")?;
+        Some(GetReply::from_reply(reply).unwrap().lease)
     });
     Some(Duration::from_millis(lease?.remaining_ms.unwrap()))
 }
@@ -75,8 +74,8 @@ mod timed {
             let mut sent = now();
             let renewed = asked(&trio, one, |client| {
                 sent = now();
-                let reply = client.call(&renew);
-                (!has_no_outcome(&reply)).then(|| RenewReply::from_reply(reply).unwrap())
+                let reply = client.attempt(&renew)?;
+                Some(RenewReply::from_reply(reply).unwrap())
             });
             assert!(
                 matches!(renewed, RenewReply::Renewed { .. }),

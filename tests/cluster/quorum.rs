@@ -84,8 +84,7 @@ fn goes_on(client: &mut Client, new: &str, plain: &str) {
 /// The answer, once there is a leader to give it.
 fn answered(client: &mut Client, command: &str) -> String {
     wait_until("the cluster goes on", || {
-        let reply = client.call(command);
-        (!has_no_outcome(&reply)).then(|| show(&reply))
+        client.attempt(command).map(|reply| show(&reply))
     })
 }
 

@@ -49,8 +49,7 @@ fn c21_fifty_clients_of_a_follower_that_lags_are_each_refused_once_with_the_hold
                 first
             }
             true => wait_until("the follower knows its leader", || {
-                let reply = client.call(&format!("LEASE.ACQUIRE job p{number} 60000 REQ r{number}"));
-                (!has_no_outcome(&reply)).then_some(reply)
+                client.attempt(&format!("LEASE.ACQUIRE job p{number} 60000 REQ r{number}"))
             }),
         };
         match AcquireReply::from_reply(reply).unwrap() {

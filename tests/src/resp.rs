@@ -7,6 +7,7 @@ use bytes::BytesMut;
 use lease_core::wire::{Reply, ReplyDecoder, encode_request};
 
 use crate::clock::{SOON, wait_until};
+use crate::load::has_no_outcome;
 use crate::show::show;
 
 /// One read, in bytes.
@@ -15,6 +16,7 @@ const READ_BYTES: usize = 64 * 1_024;
 /// One connection.
 #[derive(Debug)]
 pub struct Client {
+    address: SocketAddr,
     socket: TcpStream,
     decoder: ReplyDecoder,
     /// Bytes read since the last reply was given out.
@@ -47,6 +49,7 @@ impl Client {
         };
         let socket = connect().map_err(|error: std::io::Error| Gone(error.to_string()))?;
         Ok(Self {
+            address,
             socket,
             decoder: ReplyDecoder::new(),
             raw: Vec::new(),
@@ -63,6 +66,18 @@ impl Client {
     #[track_caller]
     pub fn call(&mut self, command: &str) -> Reply {
         self.call_args(&words(command))
+    }
+
+    /// Makes one attempt at a command that is safe to repeat, and returns its reply if that has an outcome.
+    ///
+    /// Reconnects if the node closes the connection, as it does after three seconds without a quorum.
+    #[track_caller]
+    pub fn attempt(&mut self, command: &str) -> Option<Reply> {
+        let Ok(reply) = self.try_call(&words(command)) else {
+            *self = Self::connect(self.address);
+            return None;
+        };
+        (!has_no_outcome(&reply)).then_some(reply)
     }
 
     /// Sends a request of any bytes, and gives the answer.
