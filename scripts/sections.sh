@@ -121,7 +121,7 @@ there_or_installed() {
 # A seed that follows from the committed code: each change tries new cases, and repeats them whenever it is tested.
 seed_of_the_code() {
     local code
-    code=$(git rev-parse HEAD:{Cargo.lock,lease-core,lease-store,fence-client,reward-ledger,tests/src} 2>/dev/null | cksum) || code=0
+    code=$(git rev-parse HEAD:{Cargo.lock,lease-core,lease-store,fence-client,reward-ledger,tests/src,tests/servers} 2>/dev/null | cksum) || code=0
     printf '%s' "${code%% *}"
 }
 
@@ -146,8 +146,14 @@ close() {
 }
 
 # Sets LEASE_TEST_PROGRAMS to the directory of the programs under test, and builds them unless it was set already.
-build_programs() {
+build_programs() { build_packages lease-store fence-client reward-ledger faults scenario-driver; }
+
+# build_packages [PACKAGE..]: the same for only the launchers and these packages.
+build_packages() {
     [[ -z ${LEASE_TEST_PROGRAMS:-} ]] || return 0
-    (cd "$repository" && cargo build --quiet --locked --profile test --package={lease-store,fence-client,reward-ledger,faults,scenario-driver})
+    (cd "$repository" && cargo build --quiet --locked --profile test --package=test-servers --features=test-servers/harness "${@/#/--package=}")
     export LEASE_TEST_PROGRAMS=$(cd "$repository" && cd "${CARGO_TARGET_DIR:-target}/debug" && pwd)
 }
+
+# with_servers OPTION.. COMMAND..: runs the command beside temporary servers. --help lists the options.
+with_servers() { "$LEASE_TEST_PROGRAMS/with-servers" "$@"; }

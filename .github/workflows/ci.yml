@@ -125,4 +125,4 @@ jobs:
     timeout-minutes: 15
     steps:
       - uses: actions/checkout@v4
-      - run: make advisories
+      - run: scripts/deny check advisories

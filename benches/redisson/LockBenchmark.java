@@ -1,5 +1,3 @@
-import java.nio.file.Files;
-import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collections;
@@ -56,26 +54,18 @@ final class LockBenchmark {
         return new LockBenchmark(servers, name -> () -> client.lease(name).waitUpTo(Duration.ofMinutes(1)).acquire().release());
     }
 
-    /** Arguments: redis-server, data directory, rounds, seconds per round. */
+    /** Arguments: rounds, seconds per round. */
     public static void main(String[] args) throws Exception {
-        Runtime.getRuntime().addShutdownHook(new Thread(() -> ProcessHandle.current().children().forEach(child -> {
-            child.destroyForcibly();
-            child.onExit().join();
-        })));
         Thread.currentThread().setUncaughtExceptionHandler((thread, error) -> {
             error.printStackTrace();
             System.exit(2);
         });
-        Path dir = Path.of(args[1]);
-        if (Files.getFileStore(dir).type().equals("tmpfs")) {
-            throw new IllegalArgumentException(dir + " is on tmpfs, where syncs are free; set BENCH_DIR to a directory on a disk");
-        }
-        int rounds = Integer.parseInt(args[2]);
-        long nanos = (long) (Double.parseDouble(args[3]) * 1e9);
+        int rounds = Integer.parseInt(args[0]);
+        long nanos = (long) (Double.parseDouble(args[1]) * 1e9);
         Servers nodes = Servers.leaseStore();
         var client = fenceClient(nodes);
         var store = redisson(nodes);
-        var redis = redisson(Servers.redis(args[0], dir));
+        var redis = redisson(Servers.redis());
         var systems = new ArrayList<>(List.of(client, store, redis));
 
         for (int round = 0; round < WARM_UP_ROUNDS; round++) {

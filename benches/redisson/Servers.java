@@ -1,21 +1,15 @@
-import java.io.IOException;
-import java.net.InetAddress;
-import java.net.ServerSocket;
-import java.nio.file.Files;
-import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
-import java.util.function.Predicate;
+import java.util.stream.Stream;
 import redis.clients.jedis.Jedis;
-import redis.clients.jedis.exceptions.JedisException;
 
 /** The processes of one replicated system, and the ports on which they answer Sentinel requests. */
 record Servers(List<ProcessHandle> processes, List<Integer> sentinels) {
     static final String HOST = "127.0.0.1";
     static final String SERVICE = "lease-store";
 
-    /** The nodes that tests/clients/cluster.py has started. */
+    /** The nodes that with-servers has started. */
     static Servers leaseStore() throws InterruptedException {
         var servers = new Servers(new ArrayList<>(), new ArrayList<>());
         for (String node : System.getenv("LEASE_NODES").split("\n")) {
@@ -27,20 +21,10 @@ record Servers(List<ProcessHandle> processes, List<Integer> sentinels) {
         return servers;
     }
 
-    static Servers redis(String program, Path dir) throws Exception {
-        List<Integer> ports = freePorts(6);
-        var servers = new Servers(new ArrayList<>(), ports.subList(3, 6));
-        String master = HOST + " " + ports.get(0);
-        for (int i = 0; i < 3; i++) {
-            servers.startRedis(program, dir, ports.get(i), "appendonly yes\nappendfsync always\nsave \"\"\nrepl-diskless-sync-delay 0\n"
-                + (i == 0 ? "" : "replicaof " + master));
-        }
-        await("two Redis replicas", ports.get(0), jedis -> jedis.info("replication").split("state=online", -1).length == 3);
-        for (int port : servers.sentinels) {
-            servers.startRedis(program, dir, port, "sentinel monitor " + SERVICE + " " + master + " 2", "--sentinel");
-        }
-        servers.awaitSentinels();
-        return servers;
+    /** The Redis servers and sentinels that with-servers has started. */
+    static Servers redis() {
+        var processes = numbers("LEASE_TEST_REDIS_PIDS").map(id -> ProcessHandle.of(id).orElseThrow());
+        return new Servers(processes.toList(), numbers("LEASE_TEST_REDIS_SENTINELS").toList());
     }
 
     Jedis master() {
@@ -53,51 +37,23 @@ record Servers(List<ProcessHandle> processes, List<Integer> sentinels) {
         return processes.stream().map(process -> process.info().totalCpuDuration().orElseThrow()).reduce(Duration.ZERO, Duration::plus);
     }
 
-    private void startRedis(String program, Path parent, int port, String settings, String... flags) throws IOException {
-        Path dir = Files.createDirectories(parent.resolve("redis-" + port));
-        Files.writeString(dir.resolve("redis.conf"), "bind " + HOST + "\nport " + port + "\n" + settings + "\n");
-        var command = new ArrayList<>(List.of(program, "redis.conf"));
-        command.addAll(List.of(flags));
-        start(dir, command.toArray(String[]::new));
-    }
-
-    private void start(Path dir, String... command) throws IOException {
-        Files.createDirectories(dir);
-        processes.add(new ProcessBuilder(command)
-            .directory(dir.toFile()).redirectErrorStream(true).redirectOutput(dir.resolve("log").toFile()).start().toHandle());
+    private static Stream<Integer> numbers(String variable) {
+        return Stream.of(System.getenv(variable).split(",")).map(Integer::valueOf);
     }
 
     private void awaitSentinels() throws InterruptedException {
-        for (int port : sentinels) {
-            await("a master and two other sentinels", port, jedis ->
-                jedis.sentinelGetMasterAddrByName(SERVICE) != null && jedis.sentinelSentinels(SERVICE).size() == 2);
-        }
-    }
-
-    private static void await(String what, int port, Predicate<Jedis> condition) throws InterruptedException {
         long deadline = System.nanoTime() + Duration.ofSeconds(30).toNanos();
-        JedisException last = null;
-        while (System.nanoTime() < deadline) {
-            try (var jedis = new Jedis(HOST, port)) {
-                if (condition.test(jedis)) {
-                    return;
-                }
-            } catch (JedisException error) {
-                last = error;
+        while (!sentinels.stream().allMatch(Servers::knowsTheOthers)) {
+            if (System.nanoTime() > deadline) {
+                throw new IllegalStateException("the nodes did not report a leader and each other within 30 s");
             }
             Thread.sleep(100);
         }
-        throw new IllegalStateException("port " + port + " did not report " + what + " within 30 s; see the server logs", last);
     }
 
-    private static List<Integer> freePorts(int count) throws IOException {
-        var sockets = new ArrayList<ServerSocket>();
-        for (int i = 0; i < count; i++) {
-            sockets.add(new ServerSocket(0, 1, InetAddress.getByName(HOST)));
+    private static boolean knowsTheOthers(int port) {
+        try (var jedis = new Jedis(HOST, port)) {
+            return jedis.sentinelGetMasterAddrByName(SERVICE) != null && jedis.sentinelSentinels(SERVICE).size() == 2;
         }
-        for (var socket : sockets) {
-            socket.close();
-        }
-        return sockets.stream().map(ServerSocket::getLocalPort).toList();
     }
 }

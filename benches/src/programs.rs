@@ -42,3 +42,21 @@ pub(crate) fn build(package: &str) -> Result<PathBuf, Error> {
         .next()
         .ok_or_else(|| format!("{package} could not be built").into())
 }
+
+/// A program by its name, as a shell finds it.
+#[must_use]
+pub(crate) fn find(program: &str) -> Option<PathBuf> {
+    let path = std::env::var_os("PATH")?;
+    std::env::split_paths(&path)
+        .map(|folder| folder.join(program))
+        .find(|file| file.is_file())
+}
+
+/// The version number that a program prints for `--version`.
+pub(crate) fn version(program: &str) -> String {
+    let said = Command::new(program).arg("--version").output();
+    let said = said.map(|said| said.stdout).unwrap_or_default();
+    let text = String::from_utf8_lossy(&said);
+    let number = text.split([' ', '=', '\n']).find(|word| word.contains('.'));
+    number.unwrap_or("not installed").to_owned()
+}

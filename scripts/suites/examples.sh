@@ -43,7 +43,8 @@ shop() {
     bounded python3 -B tests/clients/shop.py "$LEASE_TEST_PROGRAMS/examples/shop"
     need_postgres "the shop moves to it" && need curl curl "the page's commands use it" || return 0
     printf '\n>>> docs/ledger/sled.md, under traffic\n'
-    PATH=$LEASE_TEST_PROGRAMS:$LEASE_TEST_PROGRAMS/examples:$PATH bounded with-postgres python3 -B tests/clients/sled_page.py
+    PATH=$LEASE_TEST_PROGRAMS:$LEASE_TEST_PROGRAMS/examples:$PATH \
+        bounded with-servers --shared-postgres python3 -B tests/clients/sled_page.py
 }
 
 # A node's dashboard in a browser: narrow and wide, light and dark.

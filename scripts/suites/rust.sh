@@ -3,10 +3,10 @@
 
 # The named suites build with these options, so that none recompiles a dependency with other features.
 WORKSPACE=(--locked --profile test --workspace --all-features)
-# The default run builds only the published packages, and omits the feature sqlx.
+# The default run builds only the published packages and the launchers, and omits the feature sqlx.
 PRODUCTS=(
     --locked --profile test
-    --package={lease-core,lease-process,lease-tls,lease-store,fence-client,reward-ledger}
+    --package={lease-core,lease-process,lease-tls,lease-store,fence-client,reward-ledger,test-servers}
     --features={lease-store/test-util,reward-ledger/test-store,reward-ledger/test-util}
 )
 CORE_TARGETS=(--lib --bins --test={keepalive,panics,recorded})
@@ -37,7 +37,7 @@ choose_seed() {
 
 # With a test among the targets, the dependencies get the same features as in build_core_tests.
 build_products() {
-    cargo build "${PRODUCTS[@]}" --bin={lease-store,fence,reward-ledger} --test recorded
+    cargo build "${PRODUCTS[@]}" --bin={lease-store,fence,reward-ledger,with-servers} --test recorded
     find_programs
 }
 
@@ -72,7 +72,7 @@ rust_tests() {
     local run=(cargo nextest run --binaries-metadata "$binaries" --profile "$@") code=0
     choose_seed
     if need_postgres "the ledger is tested on it"; then
-        run=("$LEASE_TEST_PROGRAMS/with-postgres" "${run[@]}" --run-ignored all)
+        run=(with_servers --shared-postgres "${run[@]}" --run-ignored all)
     else
         skip "the ignored Rust tests" "most of them need PostgreSQL"
     fi

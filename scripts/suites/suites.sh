@@ -62,7 +62,7 @@ run_drivers() {
 }
 
 workers() {
-    need_node "the guides' programs need it" && need_python "it starts their nodes" &&
+    need_node "the guides' programs need it" && need_python "it runs the guides' commands" &&
         need_postgres "they write to it" || return 0
     printf '\n>>> examples/workers/run %s\n' "$*"
     examples/workers/run "$@"
@@ -88,7 +88,7 @@ run_mysql() {
 
 run_libraries() {
     scripts/clients
-    if need_java "the migration example needs it" && need_python "it starts that example's nodes"; then
+    if need_java "the migration example needs it"; then
         clients/java/test --from-redis
     fi
 }
@@ -144,15 +144,16 @@ run_verify() {
 
 # Takeovers from paused worker processes, on the system's PostgreSQL and on 18.
 run_takeovers() {
-    local why="the takeover tests need it" pgbouncer
+    local why="the takeover tests need it"
     need setpriv util-linux "$why" && need_node "$why" && need_postgres "$why" || return 0
     need_pgbouncer
-    if ! pgbouncer=$(scripts/pgbouncer); then
+    if ! scripts/pgbouncer; then
         skip "the takeover tests" "they need a current PgBouncer"
         return
     fi
     local tests=(
-        env "LEASE_STORE_BIN=$LEASE_TEST_PROGRAMS/lease-store" "PGBOUNCER_BIN=$pgbouncer"
+        with_servers --postgres --pgbouncer current --pgbouncer-setting default_pool_size=20
+        env "LEASE_STORE_BIN=$LEASE_TEST_PROGRAMS/lease-store"
         node --test --test-reporter=spec benches/whole-job/dist/test/takeover.test.js
     )
     benches/whole-job/build

@@ -159,9 +159,9 @@ def slowed(node: Node) -> Iterator[None]:
 
     def hold_traffic() -> None:
         while not done.wait(0.1):
-            node.connected.clear()
+            node.isolate()
             done.wait(0.7)
-            node.connected.set()
+            node.heal()
 
     thread = threading.Thread(target=hold_traffic)
     thread.start()

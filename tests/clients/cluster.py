@@ -1,11 +1,4 @@
-"""Starts lease-store nodes on free ports, for the client tests and the example workers.
-
-Usage: cluster.py COMMAND..
-
-Runs COMMAND against three nodes of $LEASE_TEST_PROGRAMS/lease-store, and sets for it:
-    LEASE_NODES       a line for each node: client address, admin address, process id
-    LEASE_SENTINELS   the client addresses, separated by commas
-"""
+"""Starts lease-store nodes for the client tests, through the program node-control of tests/servers."""
 
 import contextlib
 import json
@@ -19,12 +12,12 @@ import tempfile
 import threading
 import time
 import urllib.request
+from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 HOST = "127.0.0.1"
 WAIT_S = 60
-# The dialing node's id in the peer handshake, as in tests/src/proxy/connection.rs.
-HELLO_SENDER = slice(28, 36)
 
 
 def wait_until(what, condition, within_s=WAIT_S):
@@ -48,7 +41,16 @@ def clean_up_on_sigterm():
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
 
 
-class Port:
+@dataclass
+class Address:
+    host: str
+    number: int
+
+    def __str__(self) -> str:
+        return f"{self.host}:{self.number}"
+
+
+class Port(Address):
     """A port that stays reserved while its server is down: it is bound here, but never listened on."""
 
     def __init__(self):
@@ -61,71 +63,67 @@ class Port:
         self.socket.bind((host, number))
         self.number = self.socket.getsockname()[1]
 
-    def __str__(self):
-        return f"{self.host}:{self.number}"
 
+class Control:
+    """A node-control process. It kills its nodes when its input ends."""
 
-class Relay(Port):
-    """Forwards peer connections to a node, and holds their bytes while either end is partitioned."""
+    def __init__(self, topology: str) -> None:
+        command = [str(program().with_name("node-control")), topology]
+        # In its own session, it survives Ctrl-C and cleans up.
+        self.process = subprocess.Popen(
+            command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, start_new_session=True
+        )
+        self.lock = threading.Lock()
 
-    def __init__(self, node, nodes):
-        super().__init__()
-        self.node, self.nodes = node, nodes
-        self.socket.listen()
-        in_background(self.accept)
-
-    def accept(self):
-        while True:
-            in_background(self.serve, self.socket.accept()[0])
-
-    def serve(self, caller):
-        with caller, contextlib.suppress(OSError):
-            hello = caller.recv(HELLO_SENDER.stop, socket.MSG_PEEK | socket.MSG_WAITALL)
-            sender = int.from_bytes(hello[HELLO_SENDER], "little")
-            ends = [node for node in self.nodes if node.id in (sender, self.node.id)]
-            with socket.create_connection((HOST, self.node.peer.number)) as callee:
-                in_background(self.copy, callee, caller, ends)
-                self.copy(caller, callee, ends)
-
-    @staticmethod
-    def copy(source, target, ends):
-        with contextlib.suppress(OSError):
-            target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            while data := source.recv(65536):
-                for node in ends:
-                    node.connected.wait()
-                target.sendall(data)
-        with contextlib.suppress(OSError):
-            target.shutdown(socket.SHUT_RDWR)
+    def request(self, request: object) -> Any:
+        assert self.process.stdout
+        with self.lock:
+            print(json.dumps(request), file=self.process.stdin, flush=True)
+            reply = self.process.stdout.readline()
+        assert reply, f"node-control failed at {request}"
+        return json.loads(reply)
 
 
 class Node:
-    def __init__(self, node_id, directory, ca):
-        self.id, self.ca = node_id, ca
-        self.client, self.admin, self.peer = Port(), Port(), Port()
-        self.log = directory / f"{node_id}.log"
-        self.arguments = ["--listen", self.client, "--admin", self.admin]
+    """Changes to `client` and `arguments` take effect at the next start."""
+
+    def __init__(self, control: Control, node_id: int, directory: Path, ca: Path | None) -> None:
+        self.control, self.id, self.directory, self.ca = control, node_id, directory, ca
+        self.client = Address(HOST, control.request("free_port"))
+        self.admin = Address(HOST, control.request("free_port"))
+        self.arguments: list[object] = []
         if ca:
             name = ca.with_name(f"node-{node_id}")
             self.arguments += ["--tls-cert", f"{name}.pem", "--tls-key", f"{name}.key", "--tls-ca", ca]
-        self.process = None
-        # Cleared to partition the node from its peers, if the cluster has relays.
-        self.connected = threading.Event()
-        self.connected.set()
+        self.pid: int | None = None
 
-    def start(self):
-        with self.log.open("w") as log:
-            self.process = subprocess.Popen([program(), *map(str, self.arguments)], stdout=log, stderr=log)
+    def spawn(self) -> None:
+        addresses = {"listen": str(self.client), "admin": str(self.admin)}
+        arguments = [str(argument) for argument in self.arguments]
+        self.pid = self.control.request({"spawn": {"id": self.id, "arguments": arguments, **addresses}})
 
-    def kill(self):
-        if self.process:
-            self.process.kill()
-            self.process.wait()
+    def wait_until_ready(self) -> None:
+        self.control.request({"wait_until_ready": self.id})
 
-    def is_ready(self):
-        if self.process.poll() is not None:
-            raise RuntimeError(f"node {self.id} exited:\n{self.log.read_text()}")
-        return "ready resp=" in self.log.read_text()
+    def start(self) -> None:
+        self.spawn()
+        self.wait_until_ready()
+
+    def stop(self) -> None:
+        self.control.request({"stop": self.id})
+        self.pid = None
+
+    def kill(self) -> None:
+        if self.pid:
+            self.control.request({"kill": self.id})
+        self.pid = None
+
+    def isolate(self) -> None:
+        """Holds the node's peer traffic until `heal`. The cluster must have relays."""
+        self.control.request({"isolate": self.id})
+
+    def heal(self) -> None:
+        self.control.request("heal")
 
     def status(self):
         url = f"{'https' if self.ca else 'http'}://{self.admin}/v1/cluster"
@@ -149,7 +147,7 @@ def wait_for_leader(nodes):
 
 def environment(nodes):
     return {
-        "LEASE_NODES": "\n".join(f"{node.client} {node.admin} {node.process.pid}" for node in nodes),
+        "LEASE_NODES": "\n".join(f"{node.client} {node.admin} {node.pid}" for node in nodes),
         "LEASE_SENTINELS": ",".join(str(node.client) for node in nodes),
     }
 
@@ -157,30 +155,19 @@ def environment(nodes):
 @contextlib.contextmanager
 def cluster(size=3, *, flags=(), password=None, relays=False, tls=False):
     """Yields the nodes once they are ready. A single node keeps its data in memory. Relays exclude TLS."""
-    with tempfile.TemporaryDirectory() as name, contextlib.ExitStack() as stack:
+    control = Control({1: "single", 3: "relayed" if relays else "cluster"}[size])
+    with tempfile.TemporaryDirectory() as name, control.process:
         directory = Path(name)
         ca = directory / "ca.pem" if tls else None
         if tls:
             subprocess.run([program(), "certs", "--dir", directory], check=True, stdout=subprocess.DEVNULL)
-        nodes = [Node(node_id, directory, ca) for node_id in range(1, size + 1)]
-        members = ",".join(f"{node.id}={Relay(node, nodes) if relays else node.peer}" for node in nodes)
+        nodes = [Node(control, node_id, directory, ca) for node_id in range(1, size + 1)]
         if password:
             (directory / "password").write_text(password)
             flags = [*flags, "--password-file", directory / "password"]
         for node in nodes:
-            member = ["--node-id", node.id, "--cluster", members, "--peer-listen", node.peer]
-            storage = ["--memory"] if size == 1 else [*member, "--data-dir", directory / str(node.id)]
-            node.arguments += [*storage, *flags]
-            stack.callback(node.kill)
-            node.start()
+            node.arguments += ["--memory", *flags] if size == 1 else flags
+            node.spawn()
         for node in nodes:
-            wait_until(f"node {node.id} is ready", node.is_ready)
+            node.wait_until_ready()
         yield nodes
-
-
-if __name__ == "__main__":
-    if len(sys.argv) < 2:
-        sys.exit(__doc__)
-    clean_up_on_sigterm()
-    with cluster() as started:
-        sys.exit(subprocess.call(sys.argv[1:], env=os.environ | environment(started)))

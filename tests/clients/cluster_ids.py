@@ -26,7 +26,6 @@ def info(node: Node, field: str) -> str:
 def restart(node: Node) -> None:
     node.kill()
     node.start()
-    wait_until("the node is ready", node.is_ready)
 
 
 @contextlib.contextmanager
@@ -102,7 +101,7 @@ def restored_cluster(command: list[str]) -> None:
     dead, frozen = Port(), Port()
     frozen.socket.listen()
     with cluster(1) as (node,):
-        old, new = node.log.with_name("old"), node.log.with_name("new")
+        old, new = node.directory / "old", node.directory / "new"
         node.arguments.remove("--memory")
         node.arguments += ["--data-dir", old]
         restart(node)

@@ -38,7 +38,7 @@ import time
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
-from cluster import WAIT_S, Port, in_background, wait_until
+from cluster import WAIT_S, Address, in_background, wait_until
 
 
 @dataclass
@@ -49,7 +49,7 @@ class Line:
 
 class Driver:
     def __init__(
-        self, command: list[str], ports: Iterable[Port | str], *arguments: str, **environment: str
+        self, command: list[str], ports: Iterable[Address | str], *arguments: str, **environment: str
     ) -> None:
         self.replies: queue.Queue[Line] = queue.Queue()
         self.losses: dict[str, Line] = {}
@@ -132,7 +132,7 @@ class Driver:
 
 @contextlib.contextmanager
 def running(
-    command: list[str], ports: Iterable[Port | str], *arguments: str, **environment: str
+    command: list[str], ports: Iterable[Address | str], *arguments: str, **environment: str
 ) -> Iterator[Driver]:
     """Yields a driver that has connected, and kills it afterwards."""
     driver = Driver(command, ports, *arguments, **environment)

@@ -80,9 +80,9 @@ class Probe:
 
 @contextlib.contextmanager
 def frozen(node):
-    node.process.send_signal(signal.SIGSTOP)
+    os.kill(node.pid, signal.SIGSTOP)
     yield
-    node.process.send_signal(signal.SIGCONT)
+    os.kill(node.pid, signal.SIGCONT)
 
 
 @contextlib.contextmanager
@@ -110,14 +110,13 @@ def killed(node):
     node.kill()
     yield
     node.start()
-    wait_until(f"node {node.id} is ready", node.is_ready)
 
 
 @contextlib.contextmanager
 def partitioned(node):
-    node.connected.clear()
+    node.isolate()
     yield
-    node.connected.set()
+    node.heal()
 
 
 def inject(fault, nodes, probes, repeats=2):

@@ -5,7 +5,7 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from cluster import WAIT_S, Node, program, wait_for_leader, wait_until
+from cluster import WAIT_S, Address, Node, program, wait_for_leader, wait_until
 from driver import Driver
 from store import Store
 from timing import CHECKS_TIMES
@@ -16,18 +16,18 @@ TTL_MS = 10_000 if CHECKS_TIMES else 20_000
 SLOW_LOOKUP_MS = 2500
 
 
-def host_name(node: Node) -> str:
-    return f"node-{node.id}.test"
+def host_name(node_id: int) -> str:
+    return f"node-{node_id}.test"
 
 
 class Resolver:
     """The resolver of the clients' host. Like a cache, it keeps its answers until `refresh`."""
 
-    def __init__(self, directory: str, nodes: list[Node]) -> None:
+    def __init__(self, directory: str, addresses: dict[int, Address]) -> None:
         library = program().with_name("libfaults.so")
         # The loader would only warn, and the names would reach the real resolver.
         assert library.exists(), f"{library} is missing; build the package faults"
-        self.nodes = nodes
+        self.addresses = addresses
         self.orders = Path(directory, "orders")
         self.environment = {
             "LD_PRELOAD": str(library),
@@ -37,7 +37,7 @@ class Resolver:
         self.refresh()
 
     def refresh(self, delay_ms: int = 0) -> None:
-        answers = [f"dns {host_name(node)} {node.client.host}" for node in self.nodes]
+        answers = [f"dns {host_name(node_id)} {address.host}" for node_id, address in self.addresses.items()]
         draft = self.orders.with_suffix(".new")
         draft.write_text("\n".join([f"dns delay {delay_ms}", *answers]))
         draft.replace(self.orders)
@@ -49,8 +49,8 @@ def holders(
 ) -> Iterator[tuple[Resolver, dict[str, Driver]]]:
     """Yields a driver of each client, which holds a lease with the client's name."""
     with tempfile.TemporaryDirectory() as directory, contextlib.ExitStack() as stack:
-        resolver = Resolver(directory, nodes)
-        addresses = [f"{host_name(node)}:{node.client.number}" for node in nodes]
+        resolver = Resolver(directory, {node.id: node.client for node in nodes})
+        addresses = [f"{host_name(node.id)}:{node.client.number}" for node in nodes]
         wait_for_leader(nodes)
         drivers = {}
         for name, command in commands.items():
@@ -66,12 +66,9 @@ def stopped_in_turn(nodes: list[Node]) -> Iterator[Node]:
     """Restarts the followers and then the leader, and yields each while it is down."""
     leader = wait_for_leader(nodes)
     for node in sorted(nodes, key=lambda node: node is leader):
-        assert node.process
-        node.process.terminate()
-        node.process.wait(WAIT_S)
+        node.stop()
         yield node
         node.start()
-        wait_until(f"node {node.id} is ready", node.is_ready)
         wait_for_leader(nodes)
 
 
@@ -84,7 +81,7 @@ def new_addresses(nodes: list[Node], resolver: Resolver) -> None:
     """A node's name has its old address until the next node stops. The last name is never corrected."""
     for node in stopped_in_turn(nodes):
         resolver.refresh()
-        node.client.bind(f"127.0.1.{node.id}", node.client.number)
+        node.client.host = f"127.0.1.{node.id}"
 
 
 def assert_lease_is_kept(node: Node, name: str, driver: Driver) -> None:

@@ -18,7 +18,7 @@ import threading
 from collections.abc import Iterator
 from pathlib import Path
 
-from cluster import WAIT_S, Node, clean_up_on_sigterm, program, wait_until
+from cluster import WAIT_S, Port, clean_up_on_sigterm, program, wait_until
 from driver import Driver, running
 from host_names import Resolver, host_name
 
@@ -38,9 +38,13 @@ kubectl() {
 """
 
 
-class Pod(Node):
+class Pod:
+    """A node with its own resolver, which gets new client and peer addresses at each restart."""
+
     def __init__(self, node_id: int, directory: Path) -> None:
-        super().__init__(node_id, directory, None)
+        self.id, self.log = node_id, directory / f"{node_id}.log"
+        self.client, self.admin, self.peer = Port(), Port(), Port()
+        self.arguments: list[object] = ["--listen", self.client, "--admin", self.admin]
         self.arguments += ["--node-id", node_id, "--peer-listen", self.peer]
         self.arguments += ["--data-dir", directory / str(node_id)]
         self.environment: dict[str, str] = {}
@@ -52,8 +56,15 @@ class Pod(Node):
             environment = os.environ | self.environment
             self.process = subprocess.Popen(command, stdout=log, stderr=log, env=environment)
 
+    def is_ready(self) -> bool:
+        assert self.process.poll() is None, self.log.read_text()
+        return "ready resp=" in self.log.read_text()
+
+    def kill(self) -> None:
+        self.process.kill()
+        self.process.wait()
+
     def replace(self, generation: int) -> None:
-        assert self.process
         self.process.terminate()
         assert self.process.wait(WAIT_S) == 0, self.log.read_text()
         for port in (self.client, self.peer):
@@ -68,7 +79,7 @@ class Pod(Node):
 def dns_cache(pods: list[Pod], cache_s: float) -> Iterator[dict[str, str]]:
     """Yields the environment for a process with a cache of its own."""
     with tempfile.TemporaryDirectory() as directory:
-        resolver, stopped = Resolver(directory, list(pods)), threading.Event()
+        resolver, stopped = Resolver(directory, {pod.id: pod.client for pod in pods}), threading.Event()
 
         def expire(after_s: float) -> None:
             while not stopped.wait(after_s):
@@ -103,15 +114,15 @@ def upgrade(pods: list[Pod], generation: int, cache_s: float) -> None:
 def run(commands: dict[str, list[str]], upgrades: int, cache_s: float) -> None:
     with tempfile.TemporaryDirectory() as directory, contextlib.ExitStack() as stack:
         pods = [Pod(node_id, Path(directory)) for node_id in (1, 2, 3)]
-        members = ",".join(f"{pod.id}={host_name(pod)}:{pod.peer.number}" for pod in pods)
+        members = ",".join(f"{pod.id}={host_name(pod.id)}:{pod.peer.number}" for pod in pods)
         for pod in pods:
             pod.arguments += ["--cluster", members]
             pod.environment = stack.enter_context(dns_cache(pods, cache_s))
-            stack.callback(pod.kill)
             pod.launch(Path(os.environ.get("LEASE_TEST_OLD_SERVER", program())))
+            stack.callback(pod.kill)
         wait_until("the nodes are ready", lambda: all(pod.is_ready() for pod in pods))
 
-        addresses = [f"{host_name(pod)}:{pod.client.number}" for pod in pods]
+        addresses = [f"{host_name(pod.id)}:{pod.client.number}" for pod in pods]
         holders: dict[str, Driver] = {}
         for name, command in commands.items():
             environment = stack.enter_context(dns_cache(pods, cache_s))

@@ -5,7 +5,8 @@ use std::time::Duration;
 use fence_client::{FenceClient, Lease};
 use tests::clock::{now, wait_until};
 use tests::cluster::{NODES, Trio, others};
-use tests::load::{Load, has_no_outcome};
+use tests::load::Load;
+use tests::resp::has_no_outcome;
 use tests::show::show;
 
 use crate::kills::expect_order;

@@ -7,7 +7,7 @@ use tempfile::TempDir;
 use tests::Client;
 use tests::clock::now;
 use tests::cluster::{NODES, Trio};
-use tests::load::has_no_outcome;
+use tests::resp::has_no_outcome;
 use tests::show::show;
 
 /// A node answers after 2 s at the latest; the rest is the machine's, which may be busy.

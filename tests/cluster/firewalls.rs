@@ -4,7 +4,8 @@ mod timed {
     use std::time::Duration;
 
     use tests::clock::now;
-    use tests::cluster::{Holders, Trio, others};
+    use tests::cluster::{Trio, others};
+    use tests::holders::Holders;
 
     /// The codes of the lanes for entries and for votes.
     const RAFT_LANES: [u8; 2] = [1, 2];

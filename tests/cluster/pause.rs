@@ -7,8 +7,9 @@ use tests::Client;
 use tests::clock::{now, wait_until};
 use tests::cluster::{NODES, Trio, others};
 use tests::history::{Op, Outcome, Record};
-use tests::load::{Load, has_no_outcome};
+use tests::load::Load;
 use tests::resp::Gone;
+use tests::resp::has_no_outcome;
 
 use crate::disks::Disks;
 

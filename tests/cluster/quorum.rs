@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use tests::Client;
 use tests::clock::{now, wait_until};
 use tests::cluster::{NODES, Trio, others};
-use tests::load::has_no_outcome;
+use tests::resp::has_no_outcome;
 use tests::resp::{encoded, words};
 use tests::show::show;
 

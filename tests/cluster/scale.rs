@@ -10,8 +10,8 @@ use lease_core::wire::{AcquireReply, RenewReply, Reply};
 use tests::Client;
 use tests::clock::{SOON, now, wait_until, wait_within};
 use tests::cluster::{NODES, Trio, others};
-use tests::load::has_no_outcome;
 use tests::resp::encoded;
+use tests::resp::has_no_outcome;
 use tests::show::show;
 
 use crate::kills::number;

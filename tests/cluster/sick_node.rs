@@ -5,7 +5,8 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use tests::clock::{now, wait_until};
-use tests::cluster::{Holders, NODES, Trio, others};
+use tests::cluster::{NODES, Trio, others};
+use tests::holders::Holders;
 use tests::proxy::Impairment;
 use tests::resp::words;
 use tests::show::show;

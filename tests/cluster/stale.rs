@@ -4,7 +4,7 @@ use lease_core::wire::{AcquireReply, Reply};
 use tests::Client;
 use tests::clock::wait_until;
 use tests::cluster::{NODES, Trio, others};
-use tests::load::has_no_outcome;
+use tests::resp::has_no_outcome;
 
 const CLIENTS: usize = 50;
 

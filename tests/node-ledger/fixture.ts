@@ -57,12 +57,10 @@ export async function supersedeUnnoticed(lease: Lease): Promise<void> {
     execFileSync("psql", [url, "-c", `SELECT ledger.ledger_take_over('${lease.name}', ${lease.token + 1})`]);
 }
 
-export async function freePort(): Promise<number> {
-    const server = createServer().listen(0, "127.0.0.1");
-    await once(server, "listening");
-    const { port } = server.address() as AddressInfo;
-    await once(server.close(), "close");
-    return port;
+export function withPort(href: string, port: number): string {
+    const changed = new URL(href);
+    changed.port = String(port);
+    return changed.href;
 }
 
 /** Returns the URL of a relay to the database, which closes a connection at each reply that `drops` selects. */
@@ -93,16 +91,21 @@ export function terminatingRelay(t: TestContext, when: "before" | "after"): Prom
     });
 }
 
-export async function startRelay(t: TestContext, forward: (front: Socket, back: Socket) => void): Promise<string> {
+type Forward = (front: Socket, back: Socket) => void;
+
+export async function startRelay(t: TestContext, forward: Forward): Promise<string> {
+    return withPort(url, await relayTo(t, Number(new URL(url).port), forward));
+}
+
+/** Returns the port of a relay, in which `forward` moves the data of each connection. */
+export async function relayTo(t: TestContext, port: number, forward: Forward): Promise<number> {
     const server = createServer({ noDelay: true }, (front) => {
-        const back = connect({ host: "127.0.0.1", port: Number(new URL(url).port), noDelay: true });
+        const back = connect({ host: "127.0.0.1", port, noDelay: true });
         forward(front, back);
         back.on("error", () => undefined).on("close", () => front.destroy());
         front.on("error", () => undefined).on("close", () => back.destroy());
     });
     await once(server.listen(0, "127.0.0.1"), "listening");
     t.after(() => server.close());
-    const relayed = new URL(url);
-    relayed.port = String((server.address() as AddressInfo).port);
-    return relayed.href;
+    return (server.address() as AddressInfo).port;
 }

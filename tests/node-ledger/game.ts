@@ -1,14 +1,13 @@
 // A database of its own, with a ledger and a registered wallet.
 
-import { once } from "node:events";
-import { type AddressInfo, connect, createServer, type Socket } from "node:net";
+import type { Socket } from "node:net";
 import type { TestContext } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { Ledger, type Reward, type Spend } from "fence-client";
 import pg from "pg";
 
-import { newId, pool, servers, url } from "./fixture.js";
+import { newId, pool, relayTo, servers, url } from "./fixture.js";
 
 /** It rejects a negative balance, and every entry of a banned player. */
 const WALLET = `
@@ -88,17 +87,12 @@ export async function until(condition: () => boolean | Promise<boolean>): Promis
 export async function storeRelay(t: TestContext): Promise<{ address: string; setDown(down: boolean): void }> {
     const sockets = new Set<Socket>();
     let isDown = false;
-    const server = createServer({ noDelay: true }, (front) => {
-        if (isDown) return void front.destroy();
-        const back = connect({ host: "127.0.0.1", port: Number(servers.split(/[:,]/)[1]), noDelay: true });
-        sockets.add(front.pipe(back).pipe(front));
-        back.on("error", () => undefined).on("close", () => front.destroy());
-        front.on("error", () => undefined).on("close", () => back.destroy());
+    const port = await relayTo(t, Number(servers.split(/[:,]/)[1]), (front, back) => {
+        if (isDown) front.destroy();
+        else sockets.add(front.pipe(back).pipe(front));
     });
-    await once(server.listen(0, "127.0.0.1"), "listening");
-    t.after(() => server.close());
     return {
-        address: `127.0.0.1:${(server.address() as AddressInfo).port}`,
+        address: `127.0.0.1:${port}`,
         setDown(down) {
             isDown = down;
             if (down) for (const socket of sockets) socket.destroy();

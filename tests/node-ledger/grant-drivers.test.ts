@@ -1,16 +1,15 @@
 // Grants and voids on every driver, and through a query function.
 
 import assert from "node:assert/strict";
-import { existsSync } from "node:fs";
 import { test, type TestContext } from "node:test";
 
 import { type Database, Ledger, OutcomeUnknownError, type QueryFunction, WalletRejectedError } from "fence-client";
 
 import { DRIVERS, prisma6, QUERY_DRIVERS } from "./drivers.js";
-import { client, newId, oddSchema, relay, url as sharedUrl } from "./fixture.js";
+import { client, newId, oddSchema, relay, url as sharedUrl, withPort } from "./fixture.js";
 import { commitsOf, createGame, goldOf, newPlayers, quest, sword, tally } from "./game.js";
-import { behindPgBouncer, PGBOUNCER } from "./pgbouncer.js";
 
+const PGBOUNCER_PORT = Number(process.env.LEASE_TEST_PGBOUNCER_PORT);
 const BIGINT_MAX = 2n ** 63n - 1n;
 const ALL_DRIVERS: typeof QUERY_DRIVERS = { ...DRIVERS, "Prisma 6": prisma6, ...QUERY_DRIVERS };
 const game = await createGame();
@@ -109,8 +108,8 @@ for (const [name, connect] of Object.entries(ALL_DRIVERS)) {
         assert.equal(await goldOf(game, reward.player), 500);
     });
 
-    test(`${name}: works behind PgBouncer`, { skip: !existsSync(PGBOUNCER) }, async (t) => {
-        const url = await behindPgBouncer(t, game.url);
+    test(`${name}: works behind PgBouncer`, { skip: !PGBOUNCER_PORT }, async (t) => {
+        const url = withPort(game.url, PGBOUNCER_PORT);
         await t.test("with default options", async (t) => {
             for (const ledger of [await open(t, url), await open(t, url)]) {
                 const key = { player: newId(), event: "quest-1" };

@@ -1,17 +1,15 @@
 // Every result passes through JSON.stringify, with its amounts as strings.
 
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
-import { existsSync } from "node:fs";
 import { test, type TestContext } from "node:test";
 
 import { Queue, QueueEvents, Worker } from "bullmq";
 import { type CallMetric, Ledger } from "fence-client";
 
-import { client, freePort, ledger as walletless, newId } from "./fixture.js";
+import { client, ledger as walletless, newId } from "./fixture.js";
 import { createGame, goldOf, quest, sword } from "./game.js";
 
-const REDIS = "/usr/bin/redis-server";
+const REDIS_PORT = Number(process.env.LEASE_TEST_REDIS_PORT);
 const game = await createGame();
 const ledger = new Ledger(client, game.pool);
 const reason = "refunded";
@@ -22,25 +20,21 @@ function viaJson<T>(value: T): T {
 }
 
 /** Returns a function that runs its argument as a BullMQ job, and returns the job's stored result. */
-async function bullMq(t: TestContext): Promise<<T>(handler: () => Promise<T>) => Promise<T>> {
-    const connection = { host: "127.0.0.1", port: await freePort() };
-    const redis = spawn(REDIS, ["--bind", connection.host, "--port", `${connection.port}`, "--save", ""]);
-    for await (const output of redis.stdout.iterator({ destroyOnReturn: false })) {
-        if (String(output).includes("Ready to accept connections")) break;
-    }
+function bullMq(t: TestContext): <T>(handler: () => Promise<T>) => Promise<T> {
+    const connection = { host: "127.0.0.1", port: REDIS_PORT };
     const handlers: (() => Promise<unknown>)[] = [];
     const queue = new Queue<number>("rewards", { connection });
     const events = new QueueEvents("rewards", { connection, lastEventId: "0" });
     const worker = new Worker<number>("rewards", ({ data }) => handlers[data](), { connection });
-    t.after(() => Promise.all([worker.close(), events.close(), queue.close()]).finally(() => redis.kill()));
+    t.after(() => Promise.all([worker.close(), events.close(), queue.close()]));
     return async <T>(handler: () => Promise<T>) => {
         const job = await queue.add("reward", handlers.push(handler) - 1);
         return (await job.waitUntilFinished(events)) as T;
     };
 }
 
-test("a BullMQ handler returns each reward call's result", { skip: !existsSync(REDIS) }, async (t) => {
-    const asJob = await bullMq(t);
+test("a BullMQ handler returns each reward call's result", { skip: !REDIS_PORT }, async (t) => {
+    const asJob = bullMq(t);
     const player = newId();
     const key = { player, event: "shop:1" };
 

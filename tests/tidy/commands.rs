@@ -11,7 +11,6 @@ enum Asked {
     Package(String),
     Target { kind: &'static str, name: String },
     Script(String),
-    Make(String),
 }
 
 fn asked(line: &str) -> Vec<Asked> {
@@ -32,9 +31,6 @@ fn asked(line: &str) -> Vec<Asked> {
             "--bin" if is_cargo => Some(Asked::Target { kind: "bin", name }),
             "--bench" if is_cargo => Some(Asked::Target { kind: "bench", name }),
             "--test" if is_cargo => Some(Asked::Target { kind: "test", name }),
-            "make" if line.contains(&format!("make {name}`")) || line.trim_start().starts_with("make ") => {
-                Some(Asked::Make(name))
-            }
             _ => None,
         }
     });
@@ -51,9 +47,6 @@ fn exists(asked: &Asked) -> bool {
         Asked::Package(name) => METADATA.packages.iter().any(|package| package.name == *name),
         Asked::Target { kind, name } => METADATA.targets(kind).any(|(_, target)| target.name == *name),
         Asked::Script(path) => root().join(path).exists(),
-        Asked::Make(name) => must_read("Makefile")
-            .lines()
-            .any(|line| line.starts_with(&format!("{name}:"))),
     }
 }
 
@@ -179,11 +172,8 @@ mod samples {
             asked("cargo bench -p no_such"),
             [Asked::Package("no_such".to_owned())]
         );
-        assert_eq!(asked("`make verify` reads"), [Asked::Make("verify".to_owned())]);
-        assert_eq!(asked("mkdir -p lease-data; we make sure"), []);
-        assert!(
-            exists(&Asked::Script("scripts/test".to_owned())) && exists(&Asked::Make("verify".to_owned()))
-        );
+        assert_eq!(asked("mkdir -p lease-data"), []);
+        assert!(exists(&Asked::Script("scripts/test".to_owned())));
     }
 
     #[test]

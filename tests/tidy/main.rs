@@ -12,7 +12,6 @@ mod workspace;
 // The rules.
 mod arrows;
 mod commands;
-mod files;
 mod habits;
 mod imports;
 mod manifests;

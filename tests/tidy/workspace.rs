@@ -29,7 +29,7 @@ const TEXT_ENDINGS: [&str; 19] = [
 ];
 
 /// Files without an ending that are text all the same, by name or by folder.
-const TEXT_WITHOUT_ENDING: [&str; 4] = ["Makefile", "Dockerfile", "scripts/", ".ci/"];
+const TEXT_WITHOUT_ENDING: [&str; 3] = ["Dockerfile", "scripts/", ".ci/"];
 
 /// The three products, their core and their TLS. Only packages that are never published may see two products at once.
 pub(crate) const PRODUCTS: [&str; 6] = [
@@ -52,7 +52,6 @@ pub(crate) struct TextFile {
 #[derive(Debug)]
 pub(crate) struct RustFile {
     pub(crate) path: String,
-    pub(crate) lines: usize,
     pub(crate) code: Code,
 }
 
@@ -61,7 +60,6 @@ impl RustFile {
     pub(crate) fn new(path: &str, text: &str) -> Self {
         Self {
             path: path.to_owned(),
-            lines: text.lines().count(),
             code: Code::read(path, text),
         }
     }
@@ -220,7 +218,7 @@ fn is_text(path: &str) -> bool {
 #[test]
 fn the_walk_finds_the_rules_themselves_and_no_build_output() {
     let found = |path: &str| TEXT_FILES.iter().any(|file| file.path == path);
-    assert!(found("tests/tidy/workspace.rs") && found("Makefile") && found("scripts/test"));
+    assert!(found("tests/tidy/workspace.rs") && found("scripts/test"));
     assert!(found(".ci/run") && found(".github/workflows/ci.yml"));
     assert!(!TEXT_FILES.iter().any(|file| file.path.starts_with("target/")));
 }

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::process::find;
 use super::report::{Verdict, mebibytes};
 use super::resp::Connection;
 use super::rows::{Figure, Row};
 use super::servers::{Build, Running, Starter};
 use super::slow::Speed;
 use super::systems::System;
+use crate::programs::find;
 use crate::{Error, host};
 
 const MILLION: u64 = 1_000_000;

@@ -22,7 +22,6 @@ mod lease;
 mod memory;
 pub mod options;
 mod pipelines;
-mod process;
 mod redis;
 mod report;
 mod resp;

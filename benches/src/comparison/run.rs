@@ -5,13 +5,13 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use super::options::Options;
-use super::process::{find, version};
 use super::report::{self, Report};
 use super::results::Cell;
 use super::rows::{Figure, Group, ROWS, Row};
 use super::servers::{Build, Starter};
 use super::slow::Speed;
 use super::{chart, failover, grants, memory, sustained, trial};
+use crate::programs::{find, version};
 use crate::progress::say;
 use crate::{Error, host, stalls};
 

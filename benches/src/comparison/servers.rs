@@ -3,15 +3,18 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
-use lease_core::wire::Reply;
 use lease_store::LeaseStore;
 use lease_tls::{Client, Roots};
+use test_servers::clock::{Deadline, SOON};
+use test_servers::cluster::{free_address, member_arguments, member_list};
+use test_servers::launch::server_command;
+use test_servers::redis_server::RedisLaunch;
+use test_servers::{Launch, Node};
 
 use super::options::Options;
-use super::process::{Process, free_address, wait_until};
 use super::redis::Replicas;
-use super::resp::Connection;
 use super::slow::{Relay, Speed};
 use super::systems::System;
 use super::{embedded, etcd, lease};
@@ -26,7 +29,7 @@ pub(super) struct Running {
     /// The client addresses, in the order of `processes`.
     pub(super) nodes: Vec<SocketAddr>,
     /// The leader is first.
-    pub(super) processes: Vec<Process>,
+    pub(super) processes: Vec<Node>,
     pub(super) relays: Vec<Relay>,
     pub(super) files: Scratch,
 }
@@ -56,14 +59,14 @@ pub(super) enum Build {
 impl Running {
     /// Fails if one of the processes has exited.
     pub(super) fn check(&mut self) -> Result<(), Error> {
-        self.processes.iter_mut().try_for_each(Process::check)
+        Ok(self.processes.iter_mut().try_for_each(Node::check)?)
     }
 
     /// The processes that serve; this one for an embedded store.
     pub(super) fn process_ids(&self) -> Vec<u32> {
         match self.target {
             Target::Embedded(_) => vec![std::process::id()],
-            _ => self.processes.iter().map(Process::id).collect(),
+            _ => self.processes.iter().map(Node::process_id).collect(),
         }
     }
 
@@ -107,7 +110,7 @@ impl Starter {
 
     /// Starts a system and waits until it serves.
     pub(super) async fn start(&self, system: System, build: Build, speed: Speed) -> Result<Running, Error> {
-        let mut launch = Launch {
+        let mut launch = Starting {
             system,
             speed,
             nodes: Vec::new(),
@@ -121,11 +124,11 @@ impl Starter {
                 let data = (system == System::EmbeddedDisk).then(|| launch.files.child("data"));
                 Target::Embedded(Box::pin(embedded::start(data.as_deref())).await?)
             }
-            System::RedisMemory | System::RedisSynced | System::RedisReplicated => launch.redis().await?,
+            System::RedisMemory | System::RedisSynced | System::RedisReplicated => launch.redis()?,
             System::Etcd => launch.etcd().await?,
             _ => launch.lease_store(baseline.unwrap_or(&self.server)).await?,
         };
-        let Launch {
+        let Starting {
             nodes,
             processes,
             relays,
@@ -143,32 +146,23 @@ impl Starter {
 }
 
 /// A system that is starting.
-struct Launch {
+struct Starting {
     system: System,
     speed: Speed,
     nodes: Vec<SocketAddr>,
-    processes: Vec<Process>,
+    processes: Vec<Node>,
     relays: Vec<Relay>,
     files: Scratch,
 }
 
-impl Launch {
-    /// Starts the next node. `arguments` are separated by spaces, and paths are relative to the node's directory.
-    fn spawn(&mut self, program: impl AsRef<Path>, arguments: &str) -> Result<(), Error> {
-        let mut command = self.speed.command(program.as_ref());
-        command.args(arguments.split(' '));
-        let home = self.files.child(&format!("node-{}", self.processes.len() + 1));
-        self.processes.push(Process::start(command, &home)?);
-        Ok(())
-    }
-
+impl Starting {
     /// For each node: its id, the address on which it listens for peers, and the address that they dial.
-    fn peers(&mut self) -> Result<Vec<(usize, SocketAddr, SocketAddr)>, Error> {
+    fn peers(&mut self) -> Result<Vec<(u64, SocketAddr, SocketAddr)>, Error> {
         let peer = |id| {
-            let listen = free_address()?;
+            let listen = free_address();
             Ok((id, listen, self.speed.link(listen, &mut self.relays)?))
         };
-        (1..=self.system.nodes()).map(peer).collect()
+        (1..=self.system.nodes() as u64).map(peer).collect()
     }
 
     /// Waits for a node that `leads`, and moves it to the front.
@@ -176,39 +170,48 @@ impl Launch {
         &mut self,
         leads: impl AsyncFn(SocketAddr) -> Result<bool, Error>,
     ) -> Result<SocketAddr, Error> {
-        let (at, leader) = wait_until("a leader is elected", &mut self.processes, async |_| {
-            for (at, node) in self.nodes.iter().enumerate() {
-                if leads(*node).await.unwrap_or(false) {
-                    return Some((at, *node));
+        let deadline = Deadline::after(SOON);
+        while deadline.left().is_some() {
+            self.processes.iter_mut().try_for_each(Node::check)?;
+            for (at, node) in self.nodes.clone().into_iter().enumerate() {
+                if leads(node).await.unwrap_or(false) {
+                    self.nodes.swap(0, at);
+                    self.processes.swap(0, at);
+                    return Ok(node);
                 }
             }
-            None
-        })
-        .await?;
-        self.nodes.swap(0, at);
-        self.processes.swap(0, at);
-        Ok(leader)
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        Err(format!("no leader was elected within {SOON:?}").into())
     }
 
     async fn lease_store(&mut self, server: &Path) -> Result<Target, Error> {
         let peers = self.peers()?;
-        let members = Vec::from_iter(peers.iter().map(|(id, _, dial)| format!("{id}={dial}"))).join(",");
+        let members = member_list(peers.iter().map(|(id, _, dial)| (id, dial)));
         let mut tls = None;
-        for (id, listen, _) in &peers {
-            let mut arguments = "--listen 127.0.0.1:0 --admin 127.0.0.1:0 --data-dir data".to_owned();
+        for &(id, listen, _) in &peers {
+            let data = self.files.child(&format!("node-{id}"));
+            let mut launch = Launch::in_directory(&data)
+                .binary(server)
+                .under(self.speed.wrapper());
             if self.system == System::OneNodeTls {
-                tls = Some(certify(server, &self.files.child("certs"))?);
-                arguments += " --tls-cert ../certs/node-1.pem --tls-key ../certs/node-1.key";
+                let certificates = self.files.child("certs");
+                tls = Some(certify(server, &certificates)?);
+                launch = launch
+                    .args(["--tls-cert".into(), certificates.join("node-1.pem")])
+                    .args(["--tls-key".into(), certificates.join("node-1.key")]);
             }
             if peers.len() > 1 {
-                arguments += &format!(" --node-id {id} --cluster {members} --peer-listen {listen}");
+                launch = launch
+                    .args(member_arguments(id, listen))
+                    .args(["--cluster", &members]);
             }
-            self.spawn(server, &arguments)?;
+            self.processes.push(launch.spawn());
         }
-        self.nodes = wait_until("lease-store is ready", &mut self.processes, async |nodes| {
-            nodes.iter().map(|node| resp_address(&node.said())).collect()
-        })
-        .await?;
+        for process in &mut self.processes {
+            process.wait_until_ready();
+            self.nodes.push(process.resp());
+        }
         let leader = self
             .elect(async |node| lease::leads(node, tls.as_ref()).await)
             .await?;
@@ -221,51 +224,27 @@ impl Launch {
         })
     }
 
-    async fn redis(&mut self) -> Result<Target, Error> {
-        let append = if self.system == System::RedisMemory {
-            "no"
-        } else {
-            "yes"
+    fn redis(&mut self) -> Result<Target, Error> {
+        let launch = match self.system {
+            System::RedisMemory => RedisLaunch::in_memory(),
+            _ => RedisLaunch::synced(),
         };
-        let primary = free_address()?;
-        let dial = self.speed.link(primary, &mut self.relays)?.port();
-        for at in 0..self.system.nodes() {
-            let node = if at == 0 { primary } else { free_address()? };
-            // The two spaces after --save pass an empty argument.
-            let mut arguments = format!(
-                "--port {} --bind 127.0.0.1 --save  --appendonly {append} --appendfsync always --loglevel warning \
-                 --repl-diskless-sync-delay 0",
-                node.port()
-            );
-            if at > 0 {
-                arguments += &format!(" --replicaof 127.0.0.1 {dial}");
-            }
-            self.spawn("redis-server", &arguments)?;
-            self.nodes.push(node);
+        let launch = launch.below(&self.files.child("")).under(self.speed.wrapper());
+        let primary = launch.start();
+        let mut target = Target::Redis(primary.address, Replicas::None);
+        let mut replicas = Vec::new();
+        if self.system == System::RedisReplicated {
+            let dial = self.speed.link(primary.address, &mut self.relays)?;
+            replicas.extend(launch.start_replicas(&primary, dial));
+            target = Target::Redis(primary.address, Replicas::One);
         }
-        let replicas = self.nodes.len() - 1;
-        wait_until(
-            "Redis and its replicas are ready",
-            &mut self.processes,
-            async |_| {
-                let mut connection = Connection::open(primary).await.ok()?;
-                connection.call(&["SET", "ready", "yes"]).await.ok()?;
-                let reply = connection
-                    .call(&["WAIT", &replicas.to_string(), "100"])
-                    .await
-                    .ok()?;
-                (reply == Reply::count(replicas as u64)).then_some(())
-            },
-        )
-        .await?;
-        Ok(Target::Redis(
-            primary,
-            if replicas > 0 {
-                Replicas::One
-            } else {
-                Replicas::None
-            },
-        ))
+        for mut server in std::iter::once(primary).chain(replicas) {
+            // It is removed with `files`.
+            server.directory.disable_cleanup(true);
+            self.nodes.push(server.address);
+            self.processes.push(server.process);
+        }
+        Ok(target)
     }
 
     async fn etcd(&mut self) -> Result<Target, Error> {
@@ -273,13 +252,17 @@ impl Launch {
         let members =
             Vec::from_iter(peers.iter().map(|(id, _, dial)| format!("m{id}=http://{dial}"))).join(",");
         for (id, listen, dial) in peers {
-            let client = free_address()?;
+            let client = free_address();
             let arguments = format!(
-                "--name m{id} --data-dir data --logger zap --log-level error --listen-client-urls http://{client} \
+                "--name m{id} --data-dir m{id} --logger zap --log-level error --listen-client-urls http://{client} \
                  --advertise-client-urls http://{client} --listen-peer-urls http://{listen} \
                  --initial-advertise-peer-urls http://{dial} --initial-cluster {members} --initial-cluster-state new"
             );
-            self.spawn("etcd", &arguments)?;
+            let mut command = server_command(&self.speed.wrapper(), "etcd");
+            command
+                .args(arguments.split(' '))
+                .current_dir(self.files.child(""));
+            self.processes.push(Node::spawn(&mut command));
             self.nodes.push(client);
         }
         Ok(Target::Etcd(self.elect(etcd::leads).await?))
@@ -295,13 +278,4 @@ fn certify(server: &Path, certificates: &Path) -> Result<Client, Error> {
         return Err(String::from_utf8_lossy(&made.stderr).into());
     }
     Ok(Client::open(&Roots::File(certificates.join("ca.pem")))?)
-}
-
-/// What a node prints when it serves.
-fn resp_address(said: &str) -> Option<SocketAddr> {
-    let line = said
-        .split_inclusive('\n')
-        .find(|line| line.starts_with("ready ") && line.ends_with('\n'))?;
-    line.split_whitespace()
-        .find_map(|word| word.strip_prefix("resp=")?.parse().ok())
 }

@@ -4,8 +4,6 @@
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
-use std::path::Path;
-use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, mpsc};
 use std::thread;
@@ -26,20 +24,19 @@ pub(super) enum Speed {
 }
 
 impl Speed {
-    /// A command that runs `program`. With `strace -D`, the program is still the direct child.
-    pub(super) fn command(self, program: &Path) -> Command {
+    /// The command under which a server runs. With `strace -D`, the server is still the direct child.
+    pub(super) fn wrapper(self) -> Vec<String> {
         if self == Self::Native {
-            return Command::new(program);
+            return Vec::new();
         }
-        let mut command = Command::new("strace");
-        command.args(["-D", "-f", "--seccomp-bpf", "-qq", "-o", "/dev/null"]);
         // strace stops a new thread at every system call until the thread makes a traced one. Threads of glibc begin
         // with set_robust_list, and those of Go with sigaltstack.
-        command.arg("--trace=fsync,fdatasync,set_robust_list,sigaltstack");
-        let micros = SYNC_DELAY.as_micros();
-        command.arg(format!("--inject=fsync,fdatasync:delay_exit={micros}"));
-        command.arg(program);
-        command
+        let command = format!(
+            "strace -D -f --seccomp-bpf -qq -o /dev/null --trace=fsync,fdatasync,set_robust_list,sigaltstack \
+             --inject=fsync,fdatasync:delay_exit={}",
+            SYNC_DELAY.as_micros()
+        );
+        command.split(' ').map(str::to_owned).collect()
     }
 
     /// The address at which other nodes reach `node`.

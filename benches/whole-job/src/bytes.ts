@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 
 import { rewardNumber } from "./reward.js";
-import { query } from "./servers/postgres.js";
+import { query } from "./servers.js";
 import type { Setup } from "./setup.js";
 import { grantSystem, type System, verifyWallets } from "./systems.js";
 

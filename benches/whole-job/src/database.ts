@@ -1,6 +1,6 @@
 import pg from "pg";
 
-import { databaseUrl, query, type SqlServer } from "./servers/postgres.js";
+import { databaseUrl, query, type SqlServer } from "./servers.js";
 
 export const POOL_SIZE = 16;
 

@@ -1,32 +1,26 @@
-// The benchmark's entry point. ../run starts it with three lease-store nodes.
-
-import assert from "node:assert/strict";
+// The benchmark's entry point. ../run starts it with its servers.
 
 import { FenceClient } from "fence-client";
 
 import { parseOptions } from "./options.js";
-import { postgresVersion, startPostgres } from "./servers/postgres.js";
-import { connectRedis, startRedis } from "./servers/redis.js";
+import { connectRedis, preparePostgres, variable } from "./servers.js";
 import type { Setup } from "./setup.js";
 
 const REGRESSION_EXIT_CODE = 3;
 
 const { rows, rounds, seconds, players, release, redisConnections } = parseOptions();
-const { LEASE_NODES, LEASE_SENTINELS } = process.env;
-assert(LEASE_NODES && LEASE_SENTINELS, "start the benchmark with benches/whole-job/run");
-console.log(`${postgresVersion()}\nNode.js ${process.version}`);
+const postgres = await preparePostgres();
+console.log(`${postgres.version}\nNode.js ${process.version}`);
 
-await using postgres = await startPostgres();
-await using primary = await startRedis();
-await using firstReplica = await startRedis(primary);
-await using secondReplica = await startRedis(primary);
-await using leases = await FenceClient.connect(LEASE_SENTINELS);
+await using leases = await FenceClient.connect(variable("LEASE_SENTINELS"));
 const setup: Setup = {
     postgres,
     leases,
-    leasePids: LEASE_NODES.split("\n").map((node) => Number(node.split(" ")[2])),
-    redis: Array.from({ length: redisConnections }, () => connectRedis(primary.port)),
-    redisPids: [primary.pid, firstReplica.pid, secondReplica.pid],
+    leasePids: variable("LEASE_NODES")
+        .split("\n")
+        .map((node) => Number(node.split(" ")[2])),
+    redis: Array.from({ length: redisConnections }, connectRedis),
+    redisPids: variable("LEASE_TEST_REDIS_PIDS").split(",").map(Number),
     rounds,
     seconds,
     players,
@@ -40,3 +34,4 @@ for (const { name, min = 0, max = Infinity, measure } of rows) {
     console.log(`REGRESSION: ${name} is ${ratio > max ? `above ${max}` : `below ${min}`}`);
     process.exitCode = REGRESSION_EXIT_CODE;
 }
+for (const connection of setup.redis) connection.disconnect();

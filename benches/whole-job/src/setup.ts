@@ -1,7 +1,7 @@
 import type { FenceClient } from "fence-client";
 import type { Redis } from "ioredis";
 
-import type { SqlServer } from "./servers/postgres.js";
+import type { SqlServer } from "./servers.js";
 
 /** The servers and options that all rows share. */
 export interface Setup {

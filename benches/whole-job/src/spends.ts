@@ -8,7 +8,7 @@ import { createDatabase } from "./database.js";
 import { ledgerSchema } from "./ledger.js";
 import { GOLD, type Reward, rewardNumber } from "./reward.js";
 import { reportRatio } from "./rounds.js";
-import { query } from "./servers/postgres.js";
+import { query } from "./servers.js";
 import type { Setup } from "./setup.js";
 import type { System } from "./systems.js";
 import { ratesOf } from "./throughput.js";

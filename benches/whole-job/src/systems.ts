@@ -11,7 +11,7 @@ import { createDatabase, type Database, transaction } from "./database.js";
 import { HAND_WRITTEN_SCHEMA, loadByHand, payByHand, payInOneStatement, withRedisLock } from "./hand-written.js";
 import { ledgerSchema, loadLedger, REGISTER_WALLET } from "./ledger.js";
 import { GOLD, type Reward } from "./reward.js";
-import { query } from "./servers/postgres.js";
+import { query } from "./servers.js";
 import type { Setup } from "./setup.js";
 
 export interface System extends Database {

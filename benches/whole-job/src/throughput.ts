@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { treeCpuUs } from "./cpu.js";
 import { rewardNumber } from "./reward.js";
 import { alternate, median, reportRatio } from "./rounds.js";
-import { query } from "./servers/postgres.js";
+import { query } from "./servers.js";
 import type { Setup } from "./setup.js";
 import { baselineSystem, grantSystem, oneStatementSystem, releaseSystem, type System, verifyWallets } from "./systems.js";
 

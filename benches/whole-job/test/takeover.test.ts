@@ -1,16 +1,15 @@
 // A worker is paused with an open transaction, and the next holder of its lease takes over.
-// Needs an idle machine, and the paths of two programs in LEASE_STORE_BIN and PGBOUNCER_BIN.
+// Needs an idle machine. `scripts/test takeovers` starts the servers.
 
 import assert from "node:assert/strict";
-import { after, before, describe, test, type TestContext } from "node:test";
+import { describe, test, type TestContext } from "node:test";
 
 import { type Fence, FenceClient, Ledger, startStore } from "fence-client";
 
 import { createDatabase, POOL_SIZE } from "../src/database.js";
 import { ledgerSchema, payWithLedger } from "../src/ledger.js";
 import { GOLD, type Reward, rewardNumber } from "../src/reward.js";
-import { startPgBouncer } from "../src/servers/pgbouncer.js";
-import { databaseUrl, postgresVersion, query, type SqlServer, startPostgres } from "../src/servers/postgres.js";
+import { databaseUrl, preparePostgres, query, type SqlServer, variable } from "../src/servers.js";
 import { type PausePoint, startPausedWorker } from "./paused-worker.js";
 
 const TAKEOVER_MS_MAX = 2000;
@@ -73,20 +72,15 @@ async function scenario(t: TestContext, postgres: SqlServer, port: number, point
     assert(elapsedMs <= TAKEOVER_MS_MAX, `the takeover took ${elapsedMs} ms`);
 }
 
-describe(`a successor takes over on ${postgresVersion()}`, () => {
-    let postgres: SqlServer;
-    before(async () => {
-        postgres = await startPostgres();
-    });
-    after(() => postgres[Symbol.asyncDispose]());
+const postgres = await preparePostgres();
+const poolerPort = Number(variable("LEASE_TEST_PGBOUNCER_PORT"));
 
+describe(`a successor takes over on ${postgres.version}`, () => {
     for (const point of ["before-commit", "mid-statement"] as const) {
         test(`paused ${point}`, { timeout: TIMEOUT_MS }, (t) => scenario(t, postgres, postgres.port, point));
 
         test(`paused ${point}, behind PgBouncer`, { timeout: TIMEOUT_MS }, async (t) => {
-            assert(process.env.PGBOUNCER_BIN, "set PGBOUNCER_BIN to the output of scripts/pgbouncer");
-            await using pooler = await startPgBouncer(process.env.PGBOUNCER_BIN, postgres);
-            await scenario(t, postgres, pooler.port, point);
+            await scenario(t, postgres, poolerPort, point);
         });
     }
 });

@@ -10,7 +10,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use lease_core::wire::{GetReply, LeaseView, Reply};
+use lease_core::wire::{GetReply, LeaseView};
 
 use self::worker::{Role, Worker};
 use crate::clock::{SOON, Stopwatch};
@@ -19,7 +19,6 @@ use crate::history::{
 };
 use crate::random::Random;
 use crate::resp::Client;
-use crate::show::show;
 
 /// The default for `LEASE_TEST_SEED`.
 const SEED: u64 = 20_261_130;
@@ -242,11 +241,4 @@ pub fn seed() -> u64 {
 #[must_use]
 pub fn owner_prefix(process: u32) -> String {
     format!("p{process}-")
-}
-
-/// Whether a reply says that the outcome is unknown, or that no node could serve.
-#[must_use]
-pub fn has_no_outcome(reply: &Reply) -> bool {
-    let text = show(reply);
-    text.starts_with("-CLUSTERDOWN ") || text.starts_with("-UNKNOWN ")
 }

@@ -7,10 +7,11 @@ use std::time::Duration;
 use lease_core::FenceToken;
 use lease_core::wire::{AcquireReply, ReleaseReply, RenewReply, Reply};
 
-use super::{Load, Shared, has_no_outcome, owner_prefix, seed};
+use super::{Load, Shared, owner_prefix, seed};
 use crate::clock::{Deadline, SOON, Stopwatch};
 use crate::history::{History, Op, Outcome, Record};
 use crate::random::Random;
+use crate::resp::has_no_outcome;
 use crate::resp::{Client, encoded};
 use crate::show::show;
 

@@ -89,8 +89,27 @@ impl PostgresServer {
     /// # Cancel safety
     /// As [`PostgresServer::start`].
     pub async fn start_at(address: SocketAddr) -> io::Result<Self> {
+        Self::listen(address, &[]).await
+    }
+
+    /// Like [`PostgresServer::start_at`], but with PostgreSQL's default connection limit and buffers.
+    ///
+    /// # Errors
+    /// As [`PostgresServer::start`].
+    ///
+    /// # Cancel safety
+    /// As [`PostgresServer::start`].
+    pub async fn start_with_defaults(address: SocketAddr) -> io::Result<Self> {
+        Self::listen(
+            address,
+            &[("max_connections", "100"), ("shared_buffers", "128MB")],
+        )
+        .await
+    }
+
+    async fn listen(address: SocketAddr, settings: &[(&str, &str)]) -> io::Result<Self> {
         let (host, port) = (address.ip().to_string(), address.port().to_string());
-        let settings = [("listen_addresses", host.as_str()), ("port", &port)];
+        let settings = [&[("listen_addresses", host.as_str()), ("port", &port)], settings].concat();
         Self::start_with(&settings, &[], Some(address.port()), None).await
     }
 
@@ -218,6 +237,16 @@ impl PostgresServer {
     pub fn crash(&self) -> io::Result<()> {
         let leash = self.keeper.as_ref().and_then(|keeper| keeper.stdin.as_ref());
         leash.ok_or(io::ErrorKind::BrokenPipe)?.write_all(b"\n")
+    }
+
+    /// The id of the server's main process.
+    ///
+    /// # Errors
+    /// The server is not running.
+    pub fn process_id(&self) -> io::Result<u32> {
+        let file = fs::read_to_string(self.dir.join("data/postmaster.pid"))?;
+        let first_line = file.lines().next().unwrap_or_default();
+        first_line.parse().map_err(io::Error::other)
     }
 
     /// The server's log.

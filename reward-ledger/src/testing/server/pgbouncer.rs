@@ -10,6 +10,7 @@ use super::{PostgresServer, USER, skip, socket_uri, user_of, wait_until_it_answe
 
 /// The first version that tracks prepared statements.
 const CURRENT: (u32, u32) = (1, 21);
+const MISSING: &str = "PgBouncer is missing or too old; run scripts/pgbouncer";
 /// Runs the program until standard input closes, then removes its directory.
 const SUPERVISOR: &str =
     "dir=$1; shift; \"$@\" >\"$dir/log\" 2>&1 & read -r _; kill -KILL $!; wait; rm -rf \"$dir\"";
@@ -18,6 +19,7 @@ const SUPERVISOR: &str =
 #[derive(Debug)]
 pub struct PgBouncer {
     dir: PathBuf,
+    port: u16,
     supervisor: Child,
 }
 
@@ -31,8 +33,7 @@ impl PgBouncer {
     /// # Cancel safety
     /// Safe.
     pub async fn start(server: &PostgresServer) -> Option<Self> {
-        let newest = installed().pop().filter(|(version, _)| *version >= CURRENT);
-        Self::start_or_skip(server, newest, 200).await
+        skip_if_missing(Self::current(server, None, &[]).await)
     }
 
     /// Like [`PgBouncer::start`], but runs the oldest installed version without support for prepared statements.
@@ -40,33 +41,46 @@ impl PgBouncer {
     /// # Cancel safety
     /// Safe.
     pub async fn start_without_prepared_statements(server: &PostgresServer) -> Option<Self> {
-        Self::start_or_skip(server, installed().into_iter().next(), 0).await
+        skip_if_missing(Self::oldest(server, None, &[]).await)
+    }
+
+    /// Like [`PgBouncer::start`], with additional lines of `pgbouncer.ini`. With a `port`, it also listens on loopback.
+    ///
+    /// # Errors
+    /// It is not installed, or does not start.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn current(server: &PostgresServer, port: Option<u16>, lines: &[String]) -> io::Result<Self> {
+        let newest = installed().pop().filter(|(version, _)| *version >= CURRENT);
+        Self::spawn(server, newest, 200, port, lines).await
+    }
+
+    /// Like [`PgBouncer::current`], but runs the oldest installed version without support for prepared statements.
+    ///
+    /// # Errors
+    /// It is not installed, or does not start.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn oldest(server: &PostgresServer, port: Option<u16>, lines: &[String]) -> io::Result<Self> {
+        Self::spawn(server, installed().into_iter().next(), 0, port, lines).await
     }
 
     /// The `postgres://` URI for connecting through the pooler.
     #[must_use]
     pub fn uri(&self, role: &str, database: &str) -> String {
-        socket_uri(&self.dir, 6432, role, database)
+        socket_uri(&self.dir, self.port, role, database)
     }
 
-    #[expect(clippy::expect_used, reason = "a test cannot go on without its pooler")]
-    async fn start_or_skip(
+    async fn spawn(
         server: &PostgresServer,
         program: Option<Program>,
         statements: u32,
-    ) -> Option<Self> {
-        let Some(program) = program else {
-            skip("PgBouncer is missing or too old; run scripts/pgbouncer");
-            return None;
-        };
-        Some(
-            Self::spawn(server, program, statements)
-                .await
-                .expect("PgBouncer starts"),
-        )
-    }
-
-    async fn spawn(server: &PostgresServer, (version, path): Program, statements: u32) -> io::Result<Self> {
+        port: Option<u16>,
+        lines: &[String],
+    ) -> io::Result<Self> {
+        let (version, path) = program.ok_or_else(|| io::Error::new(io::ErrorKind::Unsupported, MISSING))?;
         let dir = tempfile::Builder::new().prefix("ledger-pgbouncer-").tempdir()?;
         let mut settings = format!(
             "[databases]\n* = host={} port={} auth_user={USER}\n[pgbouncer]\nunix_socket_dir = {}\n\
@@ -82,6 +96,10 @@ impl PgBouncer {
             chown(dir.path(), Some(uid), Some(gid))?;
             settings.push_str(&format!("user = {USER}\n"));
         }
+        if let Some(port) = port {
+            settings.push_str(&format!("listen_addr = 127.0.0.1\nlisten_port = {port}\n"));
+        }
+        settings.push_str(&lines.join("\n"));
         fs::write(dir.path().join("pgbouncer.ini"), settings)?;
         fs::write(dir.path().join("users"), format!("\"{USER}\" \"\"\n"))?;
         let dir = dir.keep();
@@ -95,7 +113,11 @@ impl PgBouncer {
             .process_group(0)
             .stdin(Stdio::piped())
             .spawn()?;
-        let pooler = Self { dir, supervisor };
+        let pooler = Self {
+            dir,
+            port: port.unwrap_or(6432),
+            supervisor,
+        };
         wait_until_it_answers(&pooler.uri(USER, USER), &pooler.dir).await?;
         Ok(pooler)
     }
@@ -105,6 +127,17 @@ impl Drop for PgBouncer {
     fn drop(&mut self) {
         // Waiting closes its standard input first.
         let _gone = self.supervisor.wait();
+    }
+}
+
+#[expect(clippy::expect_used, reason = "a test cannot go on without its pooler")]
+fn skip_if_missing(started: io::Result<PgBouncer>) -> Option<PgBouncer> {
+    match started {
+        Err(error) if error.kind() == io::ErrorKind::Unsupported => {
+            skip(MISSING);
+            None
+        }
+        started => Some(started.expect("PgBouncer starts")),
     }
 }
 

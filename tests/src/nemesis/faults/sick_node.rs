@@ -12,7 +12,7 @@ use rustix::process::Signal;
 use super::network::impair_link;
 use super::{Fault, Kind, Nemesis};
 use crate::clock::now;
-use crate::cluster::Holders;
+use crate::holders::Holders;
 use crate::nemesis::failure::Result;
 use crate::nemesis::report::Report;
 use crate::nemesis::system::Member;

@@ -39,7 +39,7 @@ import org.springframework.integration.redis.util.RedisLockRegistry;
 import redis.clients.jedis.HostAndPort;
 import redis.clients.jedis.Jedis;
 
-/** Needs Redis at REDIS_URL and the three nodes of tests/clients/cluster.py. clients/java/test starts them. */
+/** Needs Redis at REDIS_URL and three nodes. clients/java/test starts them. */
 @EnabledIfEnvironmentVariable(named = "LEASE_NODES", matches = "(?s).+")
 @EnabledIfEnvironmentVariable(named = "REDIS_URL", matches = ".+")
 @SpringBootTest(properties = {"locks.nodes=${LEASE_SENTINELS}", "spring.data.redis.url=${REDIS_URL}"})

@@ -8,10 +8,12 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::LazyLock;
 
-/// The server binary `lease-store`.
+/// The server binary `lease-store`, or the one that `LEASE_TEST_SERVER` names.
 #[must_use]
 pub fn server_binary() -> &'static Path {
-    static FILE: LazyLock<PathBuf> = LazyLock::new(|| DIRECTORY.join("lease-store"));
+    static FILE: LazyLock<PathBuf> = LazyLock::new(|| {
+        std::env::var_os("LEASE_TEST_SERVER").map_or_else(|| DIRECTORY.join("lease-store"), Into::into)
+    });
     &FILE
 }
 
@@ -67,7 +69,7 @@ fn build() -> Result<PathBuf, String> {
             "--message-format=json-render-diagnostics",
         ])
         .args(selection)
-        .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))
+        .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."))
         .stdin(Stdio::null());
     // What cargo told this test about its package: the build script of ring would take it for a change.
     for (name, _) in std::env::vars_os() {

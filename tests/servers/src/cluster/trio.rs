@@ -54,13 +54,7 @@ impl Trio {
     /// As [`Trio::form_on_wires`], with extra arguments for each node.
     #[must_use]
     pub fn form_on_wires_with(arguments: &[&str]) -> Self {
-        let on_wires = || {
-            let mut trio = Self::prepare();
-            let nodes = trio.nodes.iter().map(|member| (member.id, member.peer));
-            trio.wires = Some(Wires::before(nodes));
-            trio
-        };
-        Self::form_from(NODES, on_wires, |trio, id| {
+        Self::form_from(NODES, Self::prepare_on_wires, |trio, id| {
             trio.spawn_as(id, trio.launch(id).args(arguments))
         })
     }
@@ -92,6 +86,15 @@ impl Trio {
             nodes: nodes.into(),
             wires: None,
         }
+    }
+
+    /// As [`Trio::prepare`], with relays between the nodes.
+    #[must_use]
+    pub fn prepare_on_wires() -> Self {
+        let mut trio = Self::prepare();
+        let nodes = trio.nodes.iter().map(|member| (member.id, member.peer));
+        trio.wires = Some(Wires::before(nodes));
+        trio
     }
 
     /// The wires between the nodes.

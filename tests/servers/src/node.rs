@@ -149,6 +149,20 @@ impl Node {
         &self.stderr
     }
 
+    /// Checks that the process is still running.
+    ///
+    /// # Errors
+    /// It has exited. The message includes its output.
+    pub fn check(&mut self) -> Result<(), String> {
+        match self.child.try_wait().map_err(|error| error.to_string())? {
+            None => Ok(()),
+            Some(status) => {
+                let Exit { stdout, stderr, .. } = self.reap();
+                Err(format!("a server exited ({status}):\n{stdout}{stderr}"))
+            }
+        }
+    }
+
     /// Bytes of memory that it has resident.
     #[must_use]
     pub fn resident_bytes(&self) -> u64 {

@@ -1,6 +1,5 @@
 //! Starts clusters of real processes on loopback.
 
-mod holders;
 mod ports;
 mod trio;
 mod wires;
@@ -8,7 +7,6 @@ mod wires;
 use std::fmt::Display;
 use std::net::SocketAddr;
 
-pub use holders::Holders;
 pub use ports::{free_address, free_ports};
 pub use trio::{NODES, Trio, others};
 pub use wires::Wires;

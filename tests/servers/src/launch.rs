@@ -1,7 +1,7 @@
 //! How a node is started: its arguments, its environment, its limits. On free ports, unless a test says which.
 
 use std::ffi::{OsStr, OsString};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use crate::artifact;
@@ -10,20 +10,31 @@ use crate::node::{Exit, Node};
 /// Runs another command of the server's binary (`cluster`, `backup`, ..) to its end.
 #[must_use]
 pub fn run_command<A: AsRef<OsStr>>(arguments: impl IntoIterator<Item = A>) -> Exit {
-    let mut command = Command::new(artifact::server_binary());
+    Node::spawn(server_command(&[], artifact::server_binary()).args(arguments)).wait()
+}
+
+/// A command for [`Node::spawn`]. Unless `wrapper` is empty, it is a command that replaces itself with `program`.
+pub fn server_command(wrapper: &[String], program: impl AsRef<OsStr>) -> Command {
+    let mut command = match wrapper.split_first() {
+        None => Command::new(program),
+        Some((first, rest)) => {
+            let mut command = Command::new(first);
+            command.args(rest).arg(program);
+            command
+        }
+    };
     without_settings(&mut command);
     command
-        .args(arguments)
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
-    Node::spawn(&mut command).wait()
+    command
 }
 
 /// What the person who runs the tests has set for a server of theirs is not meant for these.
 pub fn without_settings(command: &mut Command) {
     for (name, _) in std::env::vars_os() {
-        if ["LEASE_STORE_", "REWARD_LEDGER_"]
+        if ["LEASE_STORE_", "REWARD_LEDGER_", "ETCD_"]
             .iter()
             .any(|prefix| name.to_string_lossy().starts_with(prefix))
         {
@@ -39,8 +50,9 @@ pub struct Launch {
     environment: Vec<(OsString, OsString)>,
     listen: Option<String>,
     admin: Option<String>,
-    shell: Option<String>,
-    binary: fn() -> &'static Path,
+    wrapper: Vec<String>,
+    /// `None` for the current server.
+    binary: Option<PathBuf>,
 }
 
 impl Launch {
@@ -85,10 +97,7 @@ impl Launch {
     /// Like [`Launch::ledger`], on `store`.
     #[must_use]
     pub fn ledger_on(store: &str, listen: &str) -> Self {
-        let launch = Self {
-            binary: artifact::ledger_binary,
-            ..Self::from_environment()
-        };
+        let launch = Self::from_environment().binary(artifact::ledger_binary());
         launch.args(["serve", "--store", store, "--listen", listen])
     }
 
@@ -98,15 +107,21 @@ impl Launch {
             environment: Vec::new(),
             listen: Some("127.0.0.1:0".to_owned()),
             admin: Some("127.0.0.1:0".to_owned()),
-            shell: None,
-            binary: artifact::server_binary,
+            wrapper: Vec::new(),
+            binary: None,
         }
     }
 
     /// Runs the server of an earlier release, if `LEASE_TEST_OLD_SERVER` names one.
     #[must_use]
-    pub fn old_server(mut self) -> Self {
-        self.binary = artifact::old_server_binary;
+    pub fn old_server(self) -> Self {
+        self.binary(artifact::old_server_binary())
+    }
+
+    /// Runs this program instead of the current server.
+    #[must_use]
+    pub fn binary(mut self, path: &Path) -> Self {
+        self.binary = Some(path.to_owned());
         self
     }
 
@@ -155,8 +170,15 @@ impl Launch {
 
     /// Runs these shell commands first, to set limits or redirect output.
     #[must_use]
-    pub fn shell(mut self, setup: &str) -> Self {
-        self.shell = Some(setup.to_owned());
+    pub fn shell(self, setup: &str) -> Self {
+        let script = format!("{setup}; exec \"$0\" \"$@\"");
+        self.under(vec!["sh".to_owned(), "-c".to_owned(), script])
+    }
+
+    /// Runs it under a wrapper; see [`server_command`].
+    #[must_use]
+    pub fn under(mut self, wrapper: Vec<String>) -> Self {
+        self.wrapper = wrapper;
         self
     }
 
@@ -189,27 +211,17 @@ impl Launch {
     }
 
     fn command(&self) -> Command {
-        let binary = (self.binary)();
-        let mut command = match &self.shell {
-            None => Command::new(binary),
-            Some(setup) => {
-                let mut command = Command::new("sh");
-                command
-                    .args(["-c", &format!("{setup}; exec \"$0\" \"$@\"")])
-                    .arg(binary);
-                command
-            }
-        };
-        without_settings(&mut command);
+        let binary = self
+            .binary
+            .as_deref()
+            .unwrap_or_else(|| artifact::server_binary());
+        let mut command = server_command(&self.wrapper, binary);
         for (option, address) in [("--listen", &self.listen), ("--admin", &self.admin)] {
             command.args(address.iter().flat_map(|address| [option, address]));
         }
         command
             .args(&self.arguments)
-            .envs(self.environment.iter().map(|(name, value)| (name, value)))
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped());
+            .envs(self.environment.iter().map(|(name, value)| (name, value)));
         command
     }
 }

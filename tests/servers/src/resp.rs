@@ -7,7 +7,6 @@ use bytes::BytesMut;
 use lease_core::wire::{Reply, ReplyDecoder, encode_request};
 
 use crate::clock::{SOON, wait_until};
-use crate::load::has_no_outcome;
 use crate::show::show;
 
 /// One read, in bytes.
@@ -224,4 +223,11 @@ pub fn encoded<A: AsRef<[u8]>>(args: &[A]) -> BytesMut {
     let mut out = BytesMut::new();
     encode_request(args, &mut out);
     out
+}
+
+/// Whether a reply says that the outcome is unknown, or that no node could serve.
+#[must_use]
+pub fn has_no_outcome(reply: &Reply) -> bool {
+    let text = show(reply);
+    text.starts_with("-CLUSTERDOWN ") || text.starts_with("-UNKNOWN ")
 }
