@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use crate::contradictions::is_conflict;
-use crate::program::{Serving, program, run};
+use crate::program::{Serving, run};
 use crate::spellings::{on_each_store, pay, post};
 
 fn top_up(service: &Serving, order: &str, gateway: &str) -> (u16, Value) {
@@ -109,10 +109,7 @@ async fn a_charge_is_listed_until_it_is_recorded_or_closed() {
 async fn each_ledger_makes_its_own_attempt_ids_and_warns_of_a_missing_key_lifetime() {
     let ids = RefCell::new(BTreeSet::new());
     let test = |store: &str| {
-        let log = tempfile::NamedTempFile::new().unwrap();
-        let mut command = program(store, &["serve", "--listen", "127.0.0.1:0"]);
-        command.stderr(log.reopen().unwrap());
-        let service = Serving::spawn(command);
+        let service = Serving::start(store);
         let start = |card: &str| {
             let body = json!({ "order_id": "1", "resource": "a", "fence_token": "7", "amount": "499", "data": card });
             post(&service, "/v1/payments", &body)
@@ -122,8 +119,7 @@ async fn each_ledger_makes_its_own_attempt_ids_and_warns_of_a_missing_key_lifeti
         assert!(ids.borrow_mut().insert(attempt["attempt_id"].to_string()));
         assert_eq!(start("visa"), (200, attempt));
         is_conflict(start("amex"), "order-has-active-attempt");
-        assert_eq!(service.stop(), Some(0));
-        let log = std::fs::read_to_string(log).unwrap();
+        let log = service.stop_and_read_log();
         assert_eq!(log.matches("has no key lifetime").count(), 1, "{log}");
     };
     on_each_store(test).await;

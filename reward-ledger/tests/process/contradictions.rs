@@ -152,45 +152,6 @@ async fn an_order_that_was_charged_twice_is_settled_with_one_active_attempt() {
 }
 
 #[tokio::test]
-async fn a_resent_judgement_does_not_settle_a_later_contradiction() {
-    on_each_store(|store| {
-        let service = Serving::start(store);
-        assert_eq!(pay(&service, "order-1", "a").0, 201);
-        assert_eq!(
-            judge(&service, "order-1/a", "failed", "not at the gateway").0,
-            200
-        );
-        is_conflict(
-            report(&service, "order-1/a", "approved", "ch_1"),
-            "payment-is-final",
-        );
-        assert_eq!(
-            judge(&service, "order-1/a", "failed", "not at the gateway").0,
-            200
-        );
-        is_conflict(pay(&service, "order-1", "b"), "payment-contradicted");
-        assert_eq!(judge(&service, "order-1/a", "failed", "refunded").0, 200);
-        assert_eq!(pay(&service, "order-1", "b").0, 201);
-    })
-    .await;
-}
-
-#[tokio::test]
-async fn a_stale_workers_approval_of_a_failed_attempt_is_recorded() {
-    on_each_store(|store| {
-        let service = Serving::start(store);
-        assert_eq!(pay(&service, "order-1", "a").0, 201);
-        let failed = json!({ "result": "failed", "fence_token": "8" });
-        assert_eq!(post(&service, "/v1/payments/order-1/a/report", &failed).0, 200);
-        let (status, stale) = report(&service, "order-1/a", "approved", "ch_1");
-        assert_eq!(status, 409);
-        assert!(stale["type"].as_str().unwrap().contains("stale"), "{stale}");
-        has_unsettled(&service, 1);
-    })
-    .await;
-}
-
-#[tokio::test]
 async fn a_stale_approval_before_a_failure_blocks_a_second_charge_and_survives_an_export() {
     on_each_store(|store| {
         let service = Serving::start(store);

@@ -1,15 +1,18 @@
 //! The Flask and Express item servers of `tests/clients/targets`, and a ledger service that delivers to one.
 
-use std::io::{BufRead as _, BufReader, Write as _};
-use std::net::TcpStream;
+use std::io::Write as _;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
 use std::time::Duration;
-use std::{env, fs, thread};
+use std::{env, thread};
 
 use serde_json::{Value, json};
+use test_servers::Node;
+use test_servers::clock::Deadline;
+use test_servers::http::Request;
+use test_servers::launch::server_command;
 
-use crate::program::{SOON, Serving, program, read_answer};
+use crate::program::{SOON, Serving, program};
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Framework {
@@ -19,8 +22,8 @@ pub(crate) enum Framework {
 
 /// A running item server. It is killed when this is dropped.
 pub(crate) struct Items {
-    child: Child,
-    pub(crate) address: String,
+    _process: Node,
+    pub(crate) address: SocketAddr,
 }
 
 impl Items {
@@ -48,29 +51,21 @@ impl Items {
             let _gone = writeln!(std::io::stderr(), "!!! SKIPPED: {missing}");
             return None;
         }
-        let mut command = Command::new(interpreter);
+        let mut command = server_command(&[], interpreter);
         command
             .arg(source)
             .args(options)
             .env("NODE_PATH", cache.join("node/node_modules"));
-        let mut items = Self {
-            child: command
-                .stdin(Stdio::null())
-                .stdout(Stdio::piped())
-                .stderr(Stdio::piped())
-                .spawn()
-                .unwrap(),
-            address: String::new(),
-        };
-        // Node.js makes an inherited pipe non-blocking for all processes, and does not undo that when it is killed.
-        let mut log = items.child.stderr.take().unwrap();
-        thread::spawn(move || std::io::copy(&mut log, &mut std::io::stderr()));
-        let mut ready = String::new();
-        BufReader::new(items.child.stdout.as_mut().unwrap())
-            .read_line(&mut ready)
-            .unwrap();
-        items.address = ready.trim_end().strip_prefix("ready http://").unwrap().to_owned();
-        Some(items)
+        let process = Node::spawn(&mut command);
+        let ready = process.stdout().wait_for(Deadline::after(SOON), |text| {
+            text.lines().next()?.strip_prefix("ready http://")?.parse().ok()
+        });
+        let address =
+            ready.unwrap_or_else(|| panic!("{framework:?} did not start:\n{}", process.stderr().text()));
+        Some(Self {
+            _process: process,
+            address,
+        })
     }
 
     pub(crate) fn url(&self) -> String {
@@ -79,34 +74,19 @@ impl Items {
 
     /// Replaces its faults; see `Faults` in `flask_target.py`.
     pub(crate) fn set_faults(&self, faults: &Value) {
-        self.ask("PUT /faults", &faults.to_string());
+        self.ask(Request::new("PUT", "/faults").json(faults));
     }
 
     pub(crate) fn gold(&self, player: i64) -> i64 {
-        self.ask("GET /wallets", "")[player.to_string()]["gold"]
+        self.ask(Request::new("GET", "/wallets"))[player.to_string()]["gold"]
             .as_i64()
             .unwrap_or(0)
     }
 
-    fn ask(&self, route: &str, body: &str) -> Value {
-        let mut socket = TcpStream::connect(&self.address).unwrap();
-        socket.set_read_timeout(Some(SOON)).unwrap();
-        let head = "host: localhost\r\nconnection: close\r\ncontent-type: application/json";
-        let request = format!(
-            "{route} HTTP/1.1\r\n{head}\r\ncontent-length: {}\r\n\r\n{body}",
-            body.len()
-        );
-        socket.write_all(request.as_bytes()).unwrap();
-        let (status, body) = read_answer(&mut socket).unwrap();
-        assert_eq!(status, 200, "{body}");
-        serde_json::from_str(&body).unwrap()
-    }
-}
-
-impl Drop for Items {
-    fn drop(&mut self) {
-        let _gone = self.child.kill();
-        let _gone = self.child.wait();
+    fn ask(&self, request: Request<'_>) -> Value {
+        let answer = request.patience(SOON).send(self.address).unwrap();
+        assert_eq!(answer.status, 200, "{}", answer.body);
+        serde_json::from_str(&answer.body).unwrap()
     }
 }
 
@@ -122,10 +102,9 @@ pub(crate) fn eventually<T>(mut look: impl FnMut() -> Result<T, String>) -> T {
     look().unwrap()
 }
 
-/// A ledger service with its log in a file.
+/// A ledger service and its log.
 pub(crate) struct Logged {
     pub(crate) serving: Serving,
-    log: tempfile::NamedTempFile,
 }
 
 impl Logged {
@@ -135,16 +114,13 @@ impl Logged {
 
     /// As [`Logged::start`], with these environment variables.
     pub(crate) fn start_in(store: &str, options: &[&str], variables: &[(&str, &str)]) -> Self {
-        let log = tempfile::NamedTempFile::new().unwrap();
         let mut command = program(store, &[&["serve", "--listen", "127.0.0.1:0"], options].concat());
         for proxy in ["HTTP_PROXY", "ALL_PROXY", "NO_PROXY"] {
             command.env_remove(proxy).env_remove(proxy.to_lowercase());
         }
-        command
-            .envs(variables.iter().copied())
-            .stderr(log.reopen().unwrap());
+        command.envs(variables.iter().copied());
         let serving = Serving::spawn(command);
-        Self { serving, log }
+        Self { serving }
     }
 
     /// Claims 500 gold.
@@ -183,7 +159,7 @@ impl Logged {
     /// The log, once it contains `text`.
     pub(crate) fn logged(&self, text: &str) -> String {
         eventually(|| {
-            let log = String::from_utf8_lossy(&fs::read(self.log.path()).unwrap()).into_owned();
+            let log = self.serving.process.said();
             if log.contains(text) { Ok(log) } else { Err(log) }
         })
     }

@@ -29,6 +29,7 @@ mod remote;
 mod resolving;
 mod reversals;
 mod roles;
+mod rules;
 mod secrets;
 mod service;
 mod sheet_ids;

@@ -1,13 +1,10 @@
 //! A store that is down: 503, and nothing that was granted is lost.
 
-use std::io;
-use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::os::unix::net::UnixStream;
-use std::path::PathBuf;
 use std::process::Command;
-use std::sync::{Arc, Mutex};
 
 use reward_ledger::testing::server::PostgresServer;
+use test_servers::cluster::free_address;
+use test_servers::proxy::Proxy;
 
 use crate::program::{Serving, program, run};
 use crate::{LOCK, done};
@@ -23,80 +20,21 @@ fn numbered(number: usize) -> String {
     )
 }
 
-/// The way to a server's socket over TCP, that can be cut.
-struct Way {
-    address: SocketAddr,
-    state: Arc<Mutex<State>>,
-}
-
-#[derive(Default)]
-struct State {
-    is_cut: bool,
-    /// Both ends of each connection.
-    open: Vec<(TcpStream, UnixStream)>,
-}
-
-impl Way {
-    fn to(server: PathBuf) -> Self {
-        let socket = TcpListener::bind("127.0.0.1:0").unwrap();
-        let address = socket.local_addr().unwrap();
-        let state = Arc::new(Mutex::new(State::default()));
-        let shared = Arc::clone(&state);
-        std::thread::spawn(move || {
-            for near in socket.incoming().flatten() {
-                let mut state = shared.lock().unwrap();
-                if !state.is_cut {
-                    let far = UnixStream::connect(&server).unwrap();
-                    carry(&near, &far);
-                    state.open.push((near, far));
-                }
-            }
-        });
-        Self { address, state }
-    }
-
-    fn cut(&self) {
-        let mut state = self.state.lock().unwrap();
-        state.is_cut = true;
-        for (near, far) in state.open.drain(..) {
-            // One that its user has closed is gone already.
-            let _gone = near.shutdown(std::net::Shutdown::Both);
-            let _gone = far.shutdown(std::net::Shutdown::Both);
-        }
-    }
-
-    fn mend(&self) {
-        self.state.lock().unwrap().is_cut = false;
-    }
-}
-
-/// Carries bytes both ways until one side ends.
-fn carry(near: &TcpStream, far: &UnixStream) {
-    let (mut from, mut to) = (near.try_clone().unwrap(), far.try_clone().unwrap());
-    std::thread::spawn(move || {
-        let _ended = io::copy(&mut from, &mut to);
-        let _gone = to.shutdown(std::net::Shutdown::Both);
-    });
-    let (mut from, mut to) = (far.try_clone().unwrap(), near.try_clone().unwrap());
-    std::thread::spawn(move || {
-        let _ended = io::copy(&mut from, &mut to);
-        let _gone = to.shutdown(std::net::Shutdown::Both);
-    });
-}
-
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn a_database_that_is_out_of_reach_gives_503_and_is_used_again_when_it_is_back() {
-    let server = PostgresServer::shared().await;
+    // The shared server has no TCP port.
+    let address = free_address();
+    let server = PostgresServer::start_at(address).await.unwrap();
     let url = server.database().await;
     let (_, database) = url.rsplit_once("dbname=").unwrap();
-    let way = Way::to(server.socket_dir().join(".s.PGSQL.5432"));
-    let store = format!("postgres://postgres@{}/{database}", way.address);
+    let proxy = Proxy::before(address);
+    let store = format!("postgres://postgres@{}/{database}", proxy.address());
     let serving = Serving::start(&store);
     let (status, first) = serving.post("/v1/claims", &numbered(1));
     assert_eq!(status, 201, "{first}");
 
-    way.cut();
+    proxy.cut();
     let (status, told) = serving.post("/v1/claims", &numbered(2));
     assert!(
         status == 503 && told.contains("may_have_applied"),
@@ -115,7 +53,7 @@ async fn a_database_that_is_out_of_reach_gives_503_and_is_used_again_when_it_is_
 
     assert_eq!(serving.get("/healthz").0, 503);
 
-    way.mend();
+    proxy.heal();
     // Nobody claims before the probe says so.
     assert!(
         (0..LOOKS_MAX).any(|_| serving.get("/healthz").0 == 200),
@@ -157,7 +95,7 @@ fn a_disk_that_takes_no_more_gives_503_ends_the_service_and_loses_nothing() {
     assert_eq!(serving.post("/v1/claims", &numbered(0)).0, 201);
     let mut granted = vec![0];
     let refused = (1..CLAIMS_MAX).find_map(|number| {
-        let answer = serving.ask("POST", "/v1/claims", "", &numbered(number));
+        let answer = serving.ask("POST", "/v1/claims", None, &numbered(number));
         match answer {
             Ok((201, _)) => {
                 granted.push(number);
@@ -171,7 +109,11 @@ fn a_disk_that_takes_no_more_gives_503_ends_the_service_and_loses_nothing() {
         status == 503 && told.contains("may_have_applied"),
         "{status} {told}"
     );
-    assert_eq!(serving.wait(), Some(1), "the first storage error is the end");
+    assert_eq!(
+        serving.process.wait().code,
+        Some(1),
+        "the first storage error is the end"
+    );
 
     let serving = Serving::start(&store);
     for number in granted {

@@ -1,43 +1,39 @@
-//! The program as a process: run to its end, or served and asked.
+//! Commands for the program that Cargo built for these tests, and shorthands for requests to its service.
 
-use std::io::{BufRead as _, BufReader, Read, Write as _};
-use std::net::TcpStream;
-use std::process::{Child, Command, Stdio};
-use std::sync::Mutex;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+use std::io::Read;
+use std::net::{SocketAddr, TcpStream};
+use std::os::unix::process::ExitStatusExt as _;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
+pub(crate) use test_servers::Exit;
+use test_servers::http::Request;
+use test_servers::launch::without_settings;
+use test_servers::service::Service;
 
 /// For what is soon done, on a busy machine.
 pub(crate) const SOON: Duration = Duration::from_secs(60);
 
-/// How a process ended.
-#[derive(Debug)]
-pub(crate) struct Exit {
-    pub(crate) code: Option<i32>,
-    pub(crate) stdout: String,
-    pub(crate) stderr: String,
-}
-
 /// The program with these words after `--store`'s.
 pub(crate) fn program(store: &str, words: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_reward-ledger"));
-    // What the person who runs the tests has set for a ledger of theirs is not meant for these.
-    for (name, _) in std::env::vars_os() {
-        if name.to_string_lossy().starts_with("REWARD_LEDGER_") {
-            command.env_remove(name);
-        }
-    }
+    without_settings(&mut command);
     command.args(words).args(["--store", store]).stdin(Stdio::null());
     command
 }
 
 /// Runs it to its end.
 pub(crate) fn run(store: &str, words: &[&str]) -> Exit {
-    let output = program(store, words).output().unwrap();
+    run_to_end(program(store, words))
+}
+
+/// Unlike `Node::wait`, this limits neither the time nor the size of the output, which may be a whole export.
+pub(crate) fn run_to_end(mut command: Command) -> Exit {
+    let output = command.output().unwrap();
     Exit {
         code: output.status.code(),
+        signal: output.status.signal(),
         stdout: String::from_utf8(output.stdout).unwrap(),
         stderr: String::from_utf8(output.stderr).unwrap(),
     }
@@ -45,11 +41,9 @@ pub(crate) fn run(store: &str, words: &[&str]) -> Exit {
 
 /// A service. It is killed when this is dropped.
 pub(crate) struct Serving {
-    child: Child,
-    /// Shared with the threads that ask it.
-    lines: Mutex<Receiver<String>>,
+    pub(crate) process: Service,
     /// Host and port that its ready line named.
-    pub(crate) address: String,
+    pub(crate) address: SocketAddr,
 }
 
 impl Serving {
@@ -67,96 +61,61 @@ impl Serving {
     }
 
     /// Runs a command that serves, and waits for its ready line.
-    pub(crate) fn spawn(mut command: Command) -> Self {
-        let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
-        let mut stdout = BufReader::new(child.stdout.take().unwrap());
-        let (into, lines) = channel();
-        std::thread::spawn(move || {
-            let mut line = String::new();
-            while matches!(stdout.read_line(&mut line), Ok(1..)) {
-                if into.send(std::mem::take(&mut line)).is_err() {
-                    return;
-                }
-            }
-        });
-        let mut serving = Self {
-            child,
-            lines: Mutex::new(lines),
-            address: String::new(),
-        };
-        let ready = serving.lines.lock().unwrap().recv_timeout(SOON).unwrap();
-        let (_, address) = ready
-            .strip_prefix("ready http=")
-            .unwrap()
-            .split_once("://")
-            .unwrap();
-        serving.address = address.trim_end().to_owned();
-        serving
+    pub(crate) fn spawn(command: Command) -> Self {
+        let process = Service::spawn(command);
+        let address = process.address();
+        Self { process, address }
     }
 
     /// A connection to it.
     pub(crate) fn connect(&self) -> TcpStream {
-        let socket = TcpStream::connect(&self.address).unwrap();
+        let socket = TcpStream::connect(self.address).unwrap();
         socket.set_read_timeout(Some(SOON)).unwrap();
         socket
     }
 
     /// Posts JSON; status and body of the answer.
     pub(crate) fn post(&self, path: &str, body: &str) -> (u16, String) {
-        self.ask("POST", path, "", body).unwrap()
+        self.ask("POST", path, None, body).unwrap()
     }
 
     /// Status and body of the answer.
     pub(crate) fn get(&self, path: &str) -> (u16, String) {
-        self.ask("GET", path, "", "").unwrap()
+        self.ask("GET", path, None, "").unwrap()
     }
 
-    /// Sends a request with these header lines besides; status and body of the answer, or that there was none.
+    /// Sends a request, and returns the status and body of the response.
     pub(crate) fn ask(
         &self,
         method: &str,
         path: &str,
-        headers: &str,
+        authorization: Option<&str>,
         body: &str,
     ) -> std::io::Result<(u16, String)> {
-        let mut socket = TcpStream::connect(&self.address)?;
-        socket.set_read_timeout(Some(SOON))?;
-        let head = format!(
-            "{method} {path} HTTP/1.1\r\nhost: {}\r\nconnection: close\r\ncontent-type: application/json\r\n\
-             {headers}content-length: {}\r\n\r\n",
-            self.address,
-            body.len()
-        );
-        socket.write_all(format!("{head}{body}").as_bytes())?;
-        read_answer(&mut socket)
+        let mut request = Request::new(method, path).json(body).patience(SOON);
+        if let Some(authorization) = authorization {
+            request = request.header("authorization", authorization);
+        }
+        let answer = request.send(self.address)?;
+        Ok((answer.status, answer.body))
     }
 
-    /// Tells it to stop. It may still have work to end.
-    pub(crate) fn tell_to_stop(&self) {
-        self.signal(Signal::TERM);
+    /// Stops it, checks that it exits cleanly, and returns its whole log.
+    pub(crate) fn stop_and_read_log(self) -> String {
+        self.process.signal(Signal::TERM);
+        let exit = self.process.wait();
+        exit.expect_clean();
+        exit.stderr
     }
 
-    pub(crate) fn signal(&self, signal: Signal) {
-        // It is our child and was not waited for, so the id is still its own.
-        let process = Pid::from_raw(i32::try_from(self.child.id()).unwrap()).unwrap();
-        kill_process(process, signal).unwrap();
-    }
-
-    /// Tells it to stop, and gives its exit code. It has said nothing more than that it was ready.
+    /// Stops it, and returns its exit code.
     pub(crate) fn stop(self) -> Option<i32> {
-        self.tell_to_stop();
-        self.wait()
-    }
-
-    /// Waits for its end, and gives its exit code.
-    pub(crate) fn wait(mut self) -> Option<i32> {
-        let said = self.lines.lock().unwrap().recv_timeout(SOON);
-        assert_eq!(said, Err(RecvTimeoutError::Disconnected), "it ends, and silently");
-        self.child.wait().unwrap().code()
+        self.process.signal(Signal::TERM);
+        self.process.wait().code
     }
 }
 
-/// Status and body of an answer that ends with its connection.
+/// Status and body of an answer that ends with its connection, for tests that write to a socket themselves.
 pub(crate) fn read_answer(socket: &mut impl Read) -> std::io::Result<(u16, String)> {
     let mut answer = String::new();
     socket.read_to_string(&mut answer)?;
@@ -164,12 +123,4 @@ pub(crate) fn read_answer(socket: &mut impl Read) -> std::io::Result<(u16, Strin
     let (head, body) = answer.split_once("\r\n\r\n").ok_or_else(gone)?;
     let status = head.strip_prefix("HTTP/1.1 ").ok_or_else(gone)?;
     Ok((status[..3].parse().unwrap(), body.to_owned()))
-}
-
-impl Drop for Serving {
-    fn drop(&mut self) {
-        // Already gone: nothing is sent to anybody, the standard library knows that it has waited.
-        let _gone = self.child.kill();
-        let _gone = self.child.wait();
-    }
 }

@@ -109,7 +109,7 @@ fn a_service_is_sent_its_token_and_a_wrong_url_is_no_missing_claim() {
     let started = service.ask(
         "POST",
         "/v1/payments",
-        "authorization: Bearer a-token-of-some-length\r\n",
+        Some("Bearer a-token-of-some-length"),
         payment,
     );
     assert_eq!(started.unwrap().0, 201);

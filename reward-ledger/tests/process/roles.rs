@@ -23,8 +23,8 @@ fn token_files(dir: &tempfile::TempDir) -> [String; 2] {
 
 fn status(service: &Logged, token: &str, route: &str, body: &str) -> u16 {
     let (method, path) = route.split_once(' ').unwrap();
-    let header = format!("authorization: Bearer {token}\r\n");
-    service.serving.ask(method, path, &header, body).unwrap().0
+    let header = format!("Bearer {token}");
+    service.serving.ask(method, path, Some(&header), body).unwrap().0
 }
 
 #[tokio::test]

@@ -1,12 +1,13 @@
 //! Secret files work as editors save them and are reloaded. A password in the arguments is never shown.
 
 use std::fs;
+use std::io::Write as _;
 use std::process::{Command, Stdio};
 
 use rustix::process::Signal;
 
 use crate::frameworks::{Framework, Items, Logged, eventually};
-use crate::program::{program, run};
+use crate::program::{program, read_answer, run};
 
 const PASSWORD: &str = "hunter2";
 
@@ -98,9 +99,12 @@ fn a_target_that_is_mistyped_is_named_without_its_password() {
 
 const TOKEN: &str = "0123456789abcdef";
 
+/// Writes to a socket, because the HTTP client refuses credentials that are not ASCII.
 fn status_with(ledger: &Logged, authorization: &str) -> u16 {
-    let header = format!("authorization: {authorization}\r\n");
-    ledger.serving.ask("GET", "/v1/outbox", &header, "").unwrap().0
+    let head = "GET /v1/outbox HTTP/1.1\r\nhost: localhost\r\nconnection: close";
+    let mut socket = ledger.serving.connect();
+    write!(socket, "{head}\r\nauthorization: {authorization}\r\n\r\n").unwrap();
+    read_answer(&mut socket).unwrap().0
 }
 
 #[test]
@@ -144,7 +148,7 @@ fn the_token_file_is_reloaded_and_sighup_does_not_stop_the_service() {
     fs::write(&file, TOKEN).unwrap();
     let ledger = Logged::start("memory:", &["--token-file", file.path().to_str().unwrap()]);
     fs::write(&file, format!("{TOKEN}\n{PASSWORD}")).unwrap();
-    ledger.serving.signal(Signal::HUP);
+    ledger.serving.process.signal(Signal::HUP);
     assert!(!ledger.logged("line 2").contains(PASSWORD));
     assert_eq!(status_with(&ledger, &format!("Bearer {TOKEN}")), 200);
     fs::write(&file, format!("new-{TOKEN}")).unwrap();

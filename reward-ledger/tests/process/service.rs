@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use lease_tls::issue::{Issuer, Times};
 use lease_tls::{Client, Roots};
+use rustix::process::Signal;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use crate::program::{Serving, read_answer, run};
@@ -64,27 +65,25 @@ fn whoever_does_not_show_the_token_is_told_nothing() {
     let file = dir.path().join("token");
     fs::write(&file, format!("{TOKEN}\n")).unwrap();
     let serving = Serving::start_with("memory:", &["--token-file", file.to_str().unwrap()]);
-    let ask = |path: &str, headers: &str| serving.ask("GET", path, headers, "").unwrap();
-    for headers in [
-        String::new(),
-        format!("authorization: Bearer {TOKEN}x\r\n"),
-        format!("authorization: Basic {TOKEN}\r\n"),
-        "authorization: Bearer \r\n".to_owned(),
-    ] {
+    let ask = |path: &str, authorization: Option<&str>| serving.ask("GET", path, authorization, "").unwrap();
+    let (longer, basic) = (format!("Bearer {TOKEN}x"), format!("Basic {TOKEN}"));
+    for authorization in [None, Some(longer.as_str()), Some(basic.as_str()), Some("Bearer ")] {
         for path in ["/v1/claims", "/v1/audit", "/v1/export", "/v1/outbox"] {
-            let (status, told) = ask(path, &headers);
+            let (status, told) = ask(path, authorization);
             assert!(
                 status == 401 && told.contains("bearer token"),
-                "{path} {headers}: {told}"
+                "{path} {authorization:?}: {told}"
             );
         }
-        let unheard = serving.ask("POST", "/v1/claims", &headers, &body(102)).unwrap();
+        let unheard = serving
+            .ask("POST", "/v1/claims", authorization, &body(102))
+            .unwrap();
         assert_eq!(unheard.0, 401, "{unheard:?}");
     }
-    let shown = format!("authorization: Bearer {TOKEN}\r\n");
-    let (status, report) = ask("/v1/audit", &shown);
+    let shown = format!("Bearer {TOKEN}");
+    let (status, report) = ask("/v1/audit", Some(&shown));
     assert!(status == 200 && report.contains(r#""claims":"0""#), "{report}");
-    assert_eq!(ask("/healthz", "").0, 200, "probes show none");
+    assert_eq!(ask("/healthz", None).0, 200, "probes show none");
     assert_eq!(serving.stop(), Some(0));
 }
 
@@ -121,7 +120,7 @@ async fn it_speaks_https_with_a_certificate_and_no_plain_text_off_loopback_witho
     ];
     let serving = Serving::start_with("memory:", &shown);
     let client = Client::open(&Roots::File(authority)).unwrap();
-    let socket = tokio::net::TcpStream::connect(&serving.address).await.unwrap();
+    let socket = tokio::net::TcpStream::connect(serving.address).await.unwrap();
     let mut socket = client.connect("127.0.0.1", socket).await.unwrap();
     let request = b"GET /v1/outbox HTTP/1.1\r\nhost: localhost\r\n\r\n\
                     GET /metrics HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n";
@@ -134,7 +133,7 @@ async fn it_speaks_https_with_a_certificate_and_no_plain_text_off_loopback_witho
         format!("lease_tls_certificate_expiry_timestamp_seconds{{certificate=\"client\"}} {expiry}\n");
     assert!(answer.contains(&gauge), "{answer}");
     assert!(
-        serving.ask("GET", "/healthz", "", "").is_err(),
+        serving.ask("GET", "/healthz", None, "").is_err(),
         "plain text is not answered"
     );
     assert_eq!(serving.stop(), Some(0));
@@ -173,13 +172,13 @@ fn a_request_under_way_is_answered_before_the_service_ends(store: &str) {
     let mut go_on = [0; 25];
     busy.read_exact(&mut go_on).unwrap();
     assert_eq!(&go_on, b"HTTP/1.1 100 Continue\r\n\r\n");
-    serving.tell_to_stop();
+    serving.process.signal(Signal::TERM);
     // It takes no more connections: then it has heard.
-    while TcpStream::connect(&serving.address).is_ok() {}
+    while TcpStream::connect(serving.address).is_ok() {}
     busy.write_all(body.as_bytes()).unwrap();
     let (status, receipt) = read_answer(&mut busy).unwrap();
     assert_eq!(status, 201, "{receipt}");
-    assert_eq!(serving.wait(), Some(0));
+    assert_eq!(serving.process.wait().code, Some(0));
     done(&run(store, &["get", "42", EVENT]), EVENT);
 }
 

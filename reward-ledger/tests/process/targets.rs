@@ -184,7 +184,7 @@ fn a_rotated_token_loses_no_delivery(store: &str) -> Option<()> {
     assert!(rows.iter().all(|row| row["state"] != "dead"), "{rows:?}");
     ledger.logged("the target rejected the credentials");
     fs::write(&ours, "\u{feff}second-0123456789abcdef \r\n\r\n").unwrap();
-    ledger.serving.signal(Signal::HUP);
+    ledger.serving.process.signal(Signal::HUP);
     assert_eq!(ledger.settled(), [DELIVERED; 200]);
     assert!((0..200).all(|player| items.gold(player) == 500));
     ledger.stop();

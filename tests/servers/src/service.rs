@@ -1,17 +1,18 @@
 //! The ledger's service as a process, on a free port.
 
 use std::net::SocketAddr;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
-use crate::artifact;
+use rustix::process::Signal;
+
 use crate::clock::{Deadline, SOON};
-use crate::output::Output;
+use crate::launch::Launch;
+use crate::node::{Exit, Node};
 
 /// A running `reward-ledger serve`. It is killed when this is dropped.
 #[derive(Debug)]
 pub struct Service {
-    child: Child,
-    stderr: Output,
+    node: Node,
     address: SocketAddr,
 }
 
@@ -19,37 +20,25 @@ impl Service {
     /// Serves the ledger in `store`, with these arguments besides, and waits until it is ready.
     #[must_use]
     pub fn start(store: &str, arguments: &[&str]) -> Self {
-        let mut command = Command::new(artifact::ledger_binary());
-        // What the person who runs the tests has set for a ledger of theirs is not meant for these.
-        for (name, _) in std::env::vars_os() {
-            if name.to_string_lossy().starts_with("REWARD_LEDGER_") {
-                command.env_remove(name);
-            }
-        }
-        command
-            .args(["serve", "--listen", "127.0.0.1:0", "--store", store])
-            .args(arguments)
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped());
-        let spawned = command.spawn();
-        let mut child = spawned.unwrap_or_else(|error| panic!("harness: cannot start {command:?}: {error}"));
-        let stdout = child.stdout.take().map(Output::follow).unwrap_or_default();
-        let stderr = child.stderr.take().map(Output::follow).unwrap_or_default();
-        let ready = stdout.wait_for(Deadline::after(SOON), |text| {
-            let line = text.split_inclusive('\n').find(|line| line.ends_with('\n'))?;
-            line.trim_end().strip_prefix("ready http=http://")?.parse().ok()
+        Self::when_ready(Launch::ledger_on(store, "127.0.0.1:0").args(arguments).spawn())
+    }
+
+    /// Runs a command that serves a ledger, captures its output, and waits until it is ready.
+    #[must_use]
+    pub fn spawn(mut command: Command) -> Self {
+        Self::when_ready(Node::spawn(command.stdout(Stdio::piped()).stderr(Stdio::piped())))
+    }
+
+    fn when_ready(node: Node) -> Self {
+        let ready = node.stdout().wait_for(Deadline::after(SOON), |text| {
+            let (line, _) = text.split_once('\n')?;
+            let (_, address) = line.strip_prefix("ready http=")?.split_once("://")?;
+            address.parse().ok()
         });
         let Some(address) = ready else {
-            let _gone = child.kill();
-            let _gone = child.wait();
-            panic!("it does not serve; it says:\n{}", stderr.text());
+            panic!("it does not serve; it says:\n{}", node.stderr().text());
         };
-        Self {
-            child,
-            stderr,
-            address,
-        }
+        Self { node, address }
     }
 
     /// Where it serves.
@@ -61,19 +50,24 @@ impl Service {
     /// What it has said to its standard error.
     #[must_use]
     pub fn said(&self) -> String {
-        self.stderr.text()
+        self.node.stderr().text()
+    }
+
+    /// Sends it a signal.
+    pub fn signal(&self, signal: Signal) {
+        self.node.signal(signal);
+    }
+
+    /// Waits until it exits, and checks that its standard output has only the ready line.
+    #[must_use]
+    pub fn wait(self) -> Exit {
+        let exit = self.node.wait();
+        assert_eq!(exit.stdout.lines().count(), 1, "{exit:#?}");
+        exit
     }
 
     /// Kills it as a power cut would, and waits until it is gone.
     pub fn kill(self) {
-        drop(self);
-    }
-}
-
-impl Drop for Service {
-    fn drop(&mut self) {
-        // Already gone: nothing is sent to anybody, the standard library knows that it has waited.
-        let _gone = self.child.kill();
-        let _gone = self.child.wait();
+        self.node.kill();
     }
 }

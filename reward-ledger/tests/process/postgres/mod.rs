@@ -31,10 +31,9 @@ use std::process::Command;
 use std::time::Duration;
 
 use reward_ledger::testing::server::{PostgresServer, execute};
-use tempfile::NamedTempFile;
 
 use crate::done;
-use crate::program::{Exit, SOON, Serving, program};
+use crate::program::{Exit, SOON, Serving, program, run_to_end};
 
 const ADVISORY_LOCKS: &str = "SELECT count(*) FROM pg_locks JOIN pg_database d ON d.oid = database \
      WHERE locktype = 'advisory' AND datname = current_database()";
@@ -84,12 +83,7 @@ fn command(store: &str, line: &str) -> Command {
 }
 
 fn run(store: &str, line: &str) -> Exit {
-    let output = command(store, line).output().unwrap();
-    Exit {
-        code: output.status.code(),
-        stdout: String::from_utf8(output.stdout).unwrap(),
-        stderr: String::from_utf8(output.stderr).unwrap(),
-    }
+    run_to_end(command(store, line))
 }
 
 /// The command line that claims a reward for a player.
@@ -118,17 +112,13 @@ async fn apply_remedy(owner: &str, message: &str) {
 /// A service and its log.
 struct Service {
     http: Serving,
-    log: NamedTempFile,
 }
 
 impl Service {
     fn start(store: &str, options: &str) -> Self {
-        let log = NamedTempFile::new().unwrap();
-        let mut command = command(store, &format!("serve --listen 127.0.0.1:0 {options}"));
-        command.stderr(log.reopen().unwrap());
+        let command = command(store, &format!("serve --listen 127.0.0.1:0 {options}"));
         Self {
             http: Serving::spawn(command),
-            log,
         }
     }
 
@@ -174,7 +164,7 @@ impl Service {
     }
 
     fn log(&self) -> String {
-        std::fs::read_to_string(self.log.path()).unwrap()
+        self.http.process.said()
     }
 
     async fn wait_for_log(&self, text: &str) {

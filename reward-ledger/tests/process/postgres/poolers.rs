@@ -23,14 +23,13 @@ async fn serve_through(server: &PostgresServer, pooler: &PgBouncer) -> String {
     done(&run(&app, "audit"), "24 claims");
     done(&run(&app, "export"), "s34:player-24:rank-3");
     assert_eq!(sql(&owner, ADVISORY_LOCKS).await, ["0"]);
-    let Service { http, log } = service;
-    assert_eq!(http.stop(), Some(0));
+    let log = service.http.stop_and_read_log();
 
     sql(&owner, "CREATE SEQUENCE barrier; GRANT ALL ON barrier TO PUBLIC").await;
     let state = || sql(&app, SESSION_STATE);
     let leaked: [_; 3] = tokio::join!(state(), state(), state()).into();
     assert!(leaked.iter().all(Vec::is_empty), "{leaked:?}");
-    std::fs::read_to_string(log).unwrap()
+    log
 }
 
 #[tokio::test]
