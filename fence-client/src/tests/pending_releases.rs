@@ -207,3 +207,14 @@ async fn a_first_try_that_arrives_late_does_not_end_the_wait() {
     });
     assert_eq!(store.holder_of("l"), Some(lease.token()));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_release_is_retried_if_its_request_is_no_longer_polled() {
+    let (store, side) = with_pending_release().await;
+    side.kit.pause();
+    let mut parked = Box::pin(side.client.get("other"));
+    assert!(parked.as_mut().now_or_never().is_none());
+    side.kit.resume();
+    sleep(ms(2_100)).await;
+    assert_eq!(store.leases(), 0);
+}

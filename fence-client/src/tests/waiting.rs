@@ -149,3 +149,27 @@ async fn work_keeps_its_lease_after_the_client_is_settled_and_dropped() {
     };
     assert_eq!(lease.run(work).await.unwrap(), Some(lease.token()));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_late_poll_does_not_end_a_wait_with_the_callers_request_id() {
+    let store = MachineStore::start();
+    let a = Side::new(&store);
+    let b = Side::with(&store, Duration::ZERO, |builder| builder.waits_max(1));
+    let held = a.client.lease("l").acquire().await.unwrap();
+    let other = a.client.lease("other").acquire().await.unwrap();
+    let other_wait = JoinSet::from_iter([take_turn(b.client.lease("other"))]);
+    eventually("the wait connection is in use", || store.waiters() == 1).await;
+
+    let gate = b.kit.hold_next_request(LeaseVerb::Acquire);
+    let request = b.client.lease("l").request_id(RequestId::new("job-7").unwrap());
+    let (lease, ()) = tokio::join!(biased; request.wait(LONG).acquire(), async {
+        drop(other);
+        other_wait.join_all().await;
+        sleep(ms(5_000)).await;
+        assert_eq!(store.waiters(), 1);
+        gate.open();
+        sleep(ms(1_000)).await;
+        held.release().await.unwrap();
+    });
+    assert_eq!(store.holder_of("l"), Some(lease.unwrap().token()));
+}

@@ -1,7 +1,7 @@
 //! The releases of dropped leases, until the client's next request carries them to the store.
 //!
 //! A release and the request that carries it share one write and one log entry. The cleanup worker sends those that no
-//! request has carried in time, and retries those whose first attempt failed.
+//! request has carried in time, and retries those whose first attempt failed or stays unconfirmed.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -17,6 +17,8 @@ use crate::runtime::clock::timer_now;
 
 /// How long a release may wait for a request, before the timer's own rounding.
 pub(crate) const RELEASE_DELAY: Duration = Duration::from_millis(1);
+/// How often the cleanup worker looks for unconfirmed releases. The request that carries one may no longer be polled.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 /// Releases that are unsent or being carried.
 const PENDING_MAX: usize = 128;
 
@@ -34,6 +36,14 @@ struct State {
     /// When the cleanup worker first saw them. A lease may be dropped on a runtime with another clock.
     seen_at: Option<Instant>,
     carried: BTreeMap<u64, Fence>,
+    last_id: u64,
+    sweep: Option<Sweep>,
+}
+
+/// The time at which the carried releases up to an id return to the cleanup worker.
+#[derive(Debug, Clone, Copy)]
+struct Sweep {
+    at: Instant,
     last_id: u64,
 }
 
@@ -78,12 +88,12 @@ impl PendingReleases {
         self.send_within(&mut self.lock(), Duration::ZERO);
     }
 
-    /// Waits until the unsent releases are due, and takes them. Cancel safe.
+    /// Waits until unsent or unconfirmed releases are due, and takes them. Cancel safe.
     pub(crate) async fn take_when_due(&self) -> Vec<Fence> {
         loop {
             let due = self.lock().due_at();
             if due.is_some_and(|due| due <= timer_now()) {
-                return self.lock().take_unsent();
+                return self.lock().take_due();
             }
             tokio::select! {
                 biased;
@@ -115,8 +125,28 @@ impl PendingReleases {
 
 impl State {
     fn due_at(&mut self) -> Option<Instant> {
-        let delay = self.delay?;
-        Some(*self.seen_at.get_or_insert_with(timer_now) + delay)
+        if self.carried.is_empty() {
+            self.sweep = None;
+        } else if self.sweep.is_none() {
+            let (at, last_id) = (timer_now() + SWEEP_INTERVAL, self.last_id);
+            self.sweep = Some(Sweep { at, last_id });
+        }
+        let unsent_at = self
+            .delay
+            .map(|delay| *self.seen_at.get_or_insert_with(timer_now) + delay);
+        unsent_at
+            .into_iter()
+            .chain(self.sweep.map(|sweep| sweep.at))
+            .min()
+    }
+
+    fn take_due(&mut self) -> Vec<Fence> {
+        let mut due = self.take_unsent();
+        if let Some(sweep) = self.sweep.take_if(|sweep| sweep.at <= timer_now()) {
+            let unconfirmed = self.carried.extract_if(..=sweep.last_id, |_, _| true);
+            due.extend(unconfirmed.map(|(_, fence)| fence));
+        }
+        due
     }
 
     fn take_unsent(&mut self) -> Vec<Fence> {

@@ -32,7 +32,7 @@ impl Acquiring {
                 return self.ends_wait(&result).then_some(result);
             }
             // The attempt may arrive after the next one, when the name is free.
-            self.owed_if_held = self.owed;
+            self.may_arrive_late = self.owed == Owed::Cancel;
             self.core.traffic().record_failure(timer_now());
         }
         // A burst of calls for free names must not open a connection for each.

@@ -58,8 +58,8 @@ pub(crate) struct Acquiring {
     maximum_hold: Option<Duration>,
     fed: Option<Duration>,
     owed: Owed,
-    /// What is owed if the name is held.
-    owed_if_held: Owed,
+    /// Whether an unanswered attempt may still reach the store, after its retry.
+    may_arrive_late: bool,
     /// Whether the caller chose the request id, and so may use it again.
     is_named: bool,
 }
@@ -97,7 +97,7 @@ impl Acquiring {
             maximum_hold: asked.maximum_hold,
             fed: asked.fed,
             owed: Owed::Nothing,
-            owed_if_held: Owed::Nothing,
+            may_arrive_late: false,
             is_named,
         })
     }
@@ -109,7 +109,7 @@ impl Acquiring {
         }
         // Only the store knows whether the caller's own request id is already granted, or gets cancelled.
         if self.is_named {
-            return self.wait_at_store().await;
+            return self.wait_under_callers_id().await;
         }
         let core = Arc::clone(&self.core);
         let place = core.queues.join(self.lock.names.clone(), self.lock.sharing);
@@ -118,9 +118,19 @@ impl Acquiring {
                 Err(error) if self.has_ended_early(&error) => {
                     tracing::warn!(lease = %self.lock.names.first(), %error, "waiting for the lease again");
                     self.give_up();
-                    (self.lock.request, self.owed_if_held) = (random_request()?, Owed::Nothing);
+                    (self.lock.request, self.may_arrive_late) = (random_request()?, false);
                 }
                 result => return result.inspect(|_| place.granted(self.waited)),
+            }
+        }
+    }
+
+    /// Joins the store's queue again if a late attempt may have removed the request from it.
+    async fn wait_under_callers_id(&mut self) -> Acquired {
+        loop {
+            let result = self.wait_at_store().await;
+            if !self.may_arrive_late || self.ends_wait(&result) {
+                return result;
             }
         }
     }
@@ -132,7 +142,7 @@ impl Acquiring {
             AcquireError::Ended { token: Some(_), .. } | AcquireError::AnsweredTooLate { .. }
         );
         // An attempt without a wait removes its request from the store's queue.
-        let may_be_dequeued = matches!(error, AcquireError::Held { .. }) && self.owed_if_held == Owed::Cancel;
+        let may_be_dequeued = matches!(error, AcquireError::Held { .. }) && self.may_arrive_late;
         (is_grant_over || may_be_dequeued) && !left_until(self.wait_until).is_zero()
     }
 
@@ -168,10 +178,7 @@ impl Acquiring {
                 Ok((reply, sent)) => return self.on_reply(reply, sent).await,
                 Err(error) => error,
             };
-            // This attempt may arrive after its retry, when the name is free.
-            if error.may_have_applied() && !self.is_named {
-                self.owed_if_held = Owed::Cancel;
-            }
+            self.may_arrive_late |= error.may_have_applied();
             if lane == Lane::Wait && asked_at.elapsed() >= settings.request_timeout {
                 // It stood in the queue, so far as anybody knows. An outage counts from here.
                 attempts.restart();
@@ -274,7 +281,9 @@ impl Acquiring {
                 held_for_ms,
                 waiters,
             } => {
-                self.owed = self.owed_if_held;
+                // A late attempt could find the name free. The caller's own id stays usable.
+                let must_cancel = self.may_arrive_late && !self.is_named;
+                self.owed = if must_cancel { Owed::Cancel } else { Owed::Nothing };
                 self.record_contention();
                 let holder = Holder {
                     owner,
