@@ -108,7 +108,6 @@ pub(crate) struct Dependency {
 pub(crate) struct Target {
     pub(crate) name: String,
     pub(crate) kind: Vec<String>,
-    pub(crate) src_path: PathBuf,
     /// Whether `cargo test` selects it.
     pub(crate) test: bool,
 }

@@ -87,7 +87,6 @@ pub(super) struct Starter {
 impl Starter {
     /// Builds the server unless `options` names one. Data goes below `directory`.
     pub(super) fn new(options: &Options, directory: &Path) -> Result<Self, Error> {
-        // Servers run in their own directories, so the paths must be absolute.
         let absolute = |path: &Path| {
             path.canonicalize()
                 .map_err(|error| format!("{}: {error}", path.display()))

@@ -2,8 +2,10 @@
 
 use std::error::Error;
 use std::ffi::OsString;
+use std::os::unix::process::ExitStatusExt as _;
 use std::path::Path;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::{Parser, ValueEnum};
 use reward_ledger::testing::server::{PgBouncer, PostgresServer, SHARED_SERVER_VARIABLE};
@@ -149,8 +151,9 @@ fn start_redis(topology: Topology, command: &mut Command) -> Vec<Redis> {
 }
 
 async fn run(options: Options) -> Result<ExitCode> {
-    // These signals are passed to the command, so that this process survives to stop the servers.
+    // This process survives these signals, to stop the servers. The terminal sends Ctrl-C to the command too.
     let mut interrupted = signal(SignalKind::interrupt())?;
+    let mut hung_up = signal(SignalKind::hangup())?;
     let mut terminated = signal(SignalKind::terminate())?;
     let (program, arguments) = options.command.split_first().ok_or("no command")?;
     let mut command = Command::new(program);
@@ -172,20 +175,28 @@ async fn run(options: Options) -> Result<ExitCode> {
     let _cluster = options.cluster.then(|| start_cluster(&mut command));
     let _redis = options.redis.map(|topology| start_redis(topology, &mut command));
 
+    if tokio::time::timeout(Duration::ZERO, interrupted.recv())
+        .await
+        .is_ok()
+    {
+        return Err("interrupted".into());
+    }
     let spawned = command.spawn();
     let mut child = spawned.map_err(|error| format!("cannot run {}: {error}", program.display()))?;
     let status = loop {
         let received = tokio::select! {
             biased;
             status = child.wait() => break status?,
-            _ = interrupted.recv() => Signal::INT,
+            _ = hung_up.recv() => Signal::HUP,
             _ = terminated.recv() => Signal::TERM,
         };
         if let Some(process) = child.id().and_then(|id| Pid::from_raw(id.cast_signed())) {
             kill_process(process, received)?;
         }
     };
-    let code = status.code().and_then(|code| u8::try_from(code).ok());
+    // As a shell reports it.
+    let code = status.code().or(status.signal().map(|number| 128 + number));
+    let code = code.and_then(|code| u8::try_from(code).ok());
     Ok(code.map_or(ExitCode::FAILURE, ExitCode::from))
 }
 

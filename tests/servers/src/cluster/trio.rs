@@ -19,9 +19,10 @@ const TRIES: usize = 20;
 /// Three nodes, of which some may be down.
 #[derive(Debug)]
 pub struct Trio {
-    directory: TempDir,
     nodes: Vec<Member>,
     wires: Option<Wires>,
+    /// Dropped last, when no node writes to it any more.
+    directory: TempDir,
 }
 
 /// A node's addresses and process.
