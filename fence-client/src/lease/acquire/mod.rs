@@ -60,8 +60,14 @@ pub(crate) struct Acquiring {
     owed: Owed,
     /// Whether an unanswered attempt may still reach the store, after its retry.
     may_arrive_late: bool,
-    /// Whether the caller chose the request id, and so may use it again.
-    is_named: bool,
+    id_source: IdSource,
+}
+
+/// Who chose the request id. A caller may use its own id again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum IdSource {
+    Caller,
+    Client,
 }
 
 /// Whether something of this request may stand in the store that nobody would end.
@@ -79,10 +85,9 @@ impl Acquiring {
         let sharing = asked.sharing.transpose().map_err(invalid)?;
         let metadata = asked.metadata.map(Metadata::new).transpose().map_err(invalid)?;
         let (ttl, caution) = asked.core.settings.caution(asked.ttl)?;
-        let is_named = asked.request.is_some();
-        let request = match asked.request {
-            Some(request) => request,
-            None => random_request()?,
+        let (request, id_source) = match asked.request {
+            Some(request) => (request, IdSource::Caller),
+            None => (random_request()?, IdSource::Client),
         };
         let mut lock = LockCommand::new(names, asked.owner, ttl, request);
         (lock.sharing, lock.metadata) = (sharing, metadata);
@@ -98,7 +103,7 @@ impl Acquiring {
             fed: asked.fed,
             owed: Owed::Nothing,
             may_arrive_late: false,
-            is_named,
+            id_source,
         })
     }
 
@@ -108,7 +113,7 @@ impl Acquiring {
             return self.ask(Lane::Control, self.attempts()).await;
         }
         // Only the store knows whether the caller's own request id is already granted, or gets cancelled.
-        if self.is_named {
+        if self.id_source == IdSource::Caller {
             return self.wait_under_callers_id().await;
         }
         let core = Arc::clone(&self.core);
@@ -282,7 +287,7 @@ impl Acquiring {
                 waiters,
             } => {
                 // A late attempt could find the name free. The caller's own id stays usable.
-                let must_cancel = self.may_arrive_late && !self.is_named;
+                let must_cancel = self.may_arrive_late && self.id_source == IdSource::Client;
                 self.owed = if must_cancel { Owed::Cancel } else { Owed::Nothing };
                 self.record_contention();
                 let holder = Holder {
