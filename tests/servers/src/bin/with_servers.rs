@@ -25,6 +25,7 @@ const FREE_BYTES_MIN: u64 = 8 << 30;
 /// Runs a command beside temporary servers, and exits with its code. The servers' files are under TMPDIR.
 #[derive(Parser)]
 #[command(name = "with-servers")]
+#[expect(clippy::struct_excessive_bools, reason = "each is a command-line flag")]
 struct Options {
     /// Three lease-store nodes. Sets LEASE_SENTINELS to their client addresses, and LEASE_NODES to a line for each:
     /// client address, admin address and process id
