@@ -8,7 +8,7 @@ import org.springframework.boot.data.jpa.test.autoconfigure.DataJpaTest;
 import org.springframework.boot.jdbc.test.autoconfigure.AutoConfigureTestDatabase;
 import org.springframework.context.annotation.Import;
 
-@DataJpaTest(properties = "spring.datasource.url=${TEST_JDBC_URL:jdbc:postgresql://127.0.0.1/game_test}")
+@DataJpaTest(properties = "spring.datasource.url=${TEST_JDBC_URL:jdbc:postgresql://127.0.0.1/rewards_test}")
 @AutoConfigureTestDatabase(replace = AutoConfigureTestDatabase.Replace.NONE)
 @Import(Shop.class)
 class RewardsTest {

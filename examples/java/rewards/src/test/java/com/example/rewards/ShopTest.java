@@ -35,7 +35,7 @@ import org.springframework.transaction.annotation.Transactional;
 @EnabledIfEnvironmentVariable(named = "JDBC_URL", matches = ".+")
 @SpringBootTest
 @Import(ShopTest.Unfenced.class)
-@Sql(statements = {"SELECT ledger.ledger_clear_for_test('game_test')", "TRUNCATE wallet"})
+@Sql(statements = {"SELECT ledger.ledger_clear_for_test('rewards_test')", "TRUNCATE wallet"})
 class ShopTest {
     static class Unfenced {
         @WithLease(name = "lock:unfenced")
@@ -52,7 +52,7 @@ class ShopTest {
     @DynamicPropertySource
     static void useTestServers(DynamicPropertyRegistry properties) {
         properties.add("lease-store.addresses", STORE::address);
-        properties.add("spring.datasource.url", () -> "${TEST_JDBC_URL:jdbc:postgresql://127.0.0.1/game_test}");
+        properties.add("spring.datasource.url", () -> "${TEST_JDBC_URL:jdbc:postgresql://127.0.0.1/rewards_test}");
     }
 
     /** The second run needs the empty ledger. */
