@@ -15,13 +15,15 @@ program() {
 prepare_servers() {
     LEASE_TEST_SERVER=$(program "$1")
     "$LEASE_TEST_SERVER" --version
-    redis-server --version
     mkdir -p "$2"
     if [[ $(stat --file-system --format %T "$2") == tmpfs ]]; then
         echo "$2 is on tmpfs, where syncs are free; set BENCH_DIR" >&2
         exit 2
     fi
     build_packages
-    TMPDIR=$(realpath "$2")
+    TMPDIR=$(mktemp -d "$(realpath "$2")/XXX")
+    trap 'rm -rf "$TMPDIR"' EXIT
+    # Under root, the user postgres removes its own directory from this one.
+    chmod 1777 "$TMPDIR"
     export LEASE_TEST_SERVER TMPDIR
 }
