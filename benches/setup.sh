@@ -21,7 +21,7 @@ prepare_servers() {
         exit 2
     fi
     build_packages
-    TMPDIR=$(mktemp -d "$(realpath "$2")/XXX")
+    TMPDIR=$(mktemp -d "$(realpath "$2")/run.XXX")
     trap 'rm -rf "$TMPDIR"' EXIT
     # Under root, the user postgres removes its own directory from this one.
     chmod 1777 "$TMPDIR"
