@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use lease_core::FenceToken;
 use reward_ledger::testing::Protection;
-use reward_ledger::{ClaimOutcome, Reason, ReversalOutcome, RewardEventId};
+use reward_ledger::{
+    Claim, ClaimField, ClaimOutcome, ConflictSubject, Reason, ReversalOutcome, RewardEventId,
+};
 use tokio::sync::{Barrier, oneshot};
 
 use crate::books::{applied, broken, granted_twice, hold_exactly, replayed, stale};
@@ -42,6 +44,27 @@ async fn l01_of_sixty_four_requests_at_once_one_is_granted_and_all_get_its_recei
             .iter()
             .filter(|outcome| matches!(outcome, ClaimOutcome::Applied(_)));
         assert_eq!(granted.count(), 1, "{place:?}");
+        hold_exactly(&ledger, &[(PLAYER, rank_3(), GOLD)]).await;
+    }
+}
+
+/// L02: the key is used again, for another amount.
+#[tokio::test]
+async fn l02_a_key_used_again_for_another_amount_is_a_conflict_that_names_it() {
+    for place in Place::all() {
+        let ledger = place.ledger().await;
+        let first = applied(claim(&ledger, gold(fence(101), rank_3())).await);
+        let other = Claim::builder(fence(101), PLAYER, rank_3(), GOLD + 1).item("gold");
+        let refused = ClaimOutcome::Conflict {
+            subject: ConflictSubject::Event,
+            fields: vec![ClaimField::Amount],
+        };
+        assert_eq!(claim(&ledger, other).await, refused, "{place:?}");
+        assert_eq!(
+            ledger.get(PLAYER, &rank_3()).await,
+            Some(first),
+            "the first claim is untouched"
+        );
         hold_exactly(&ledger, &[(PLAYER, rank_3(), GOLD)]).await;
     }
 }
