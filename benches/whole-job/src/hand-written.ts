@@ -1,4 +1,4 @@
-// The baseline: a Redis lock, and the tables and statements of benches/src/hand_written.rs without its outbox.
+// The baseline: a Redis lock, and one SQL statement that writes the fence, claim, entry and wallet.
 
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
@@ -7,7 +7,7 @@ import type { Fence } from "fence-client";
 import type { Redis } from "ioredis";
 import type pg from "pg";
 
-import { CREDIT_WALLET, GOLD, type Reward } from "./reward.js";
+import { GOLD, type Reward } from "./reward.js";
 
 export const HAND_WRITTEN_SCHEMA = `
     CREATE TABLE resource_fence (resource text PRIMARY KEY, token bigint NOT NULL);
@@ -19,16 +19,11 @@ export const HAND_WRITTEN_SCHEMA = `
         id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, player_id bigint NOT NULL, reward_event_id text NOT NULL,
         amount bigint NOT NULL, created_at timestamptz NOT NULL DEFAULT now(), UNIQUE (player_id, reward_event_id))`;
 
-const STATEMENTS = {
-    fence: `INSERT INTO resource_fence AS f (resource, token) VALUES ($1, $2)
-        ON CONFLICT (resource) DO UPDATE SET token = excluded.token WHERE f.token <= excluded.token RETURNING token`,
-    claim: `INSERT INTO reward_claim (player_id, reward_event_id, fence_token) VALUES ($1, $2, $3)
-        ON CONFLICT DO NOTHING RETURNING claim_id`,
-    ledger: "INSERT INTO reward_ledger (player_id, reward_event_id, amount) VALUES ($1, $2, $3)",
-};
-
 const ONE_STATEMENT = `
-    WITH fence AS (${STATEMENTS.fence}), claim AS (
+    WITH fence AS (
+        INSERT INTO resource_fence AS f (resource, token) VALUES ($1, $2)
+        ON CONFLICT (resource) DO UPDATE SET token = excluded.token WHERE f.token <= excluded.token RETURNING token
+    ), claim AS (
         INSERT INTO reward_claim (player_id, reward_event_id, fence_token) SELECT $3, $4, token FROM fence
         ON CONFLICT DO NOTHING RETURNING player_id, reward_event_id
     ), entry AS (
@@ -57,19 +52,7 @@ export async function withRedisLock(redis: Redis, name: string, work: (fence: Fe
     assert(await redis.eval(RELEASE, 1, name, owner), "the lock was lost");
 }
 
-/** Runs the statements between BEGIN and COMMIT. */
-export async function payByHand(db: pg.ClientBase, fence: Fence, { player, event }: Reward): Promise<void> {
-    const run = (name: keyof typeof STATEMENTS, values: unknown[]): Promise<pg.QueryResult<Record<string, string>>> =>
-        db.query({ text: STATEMENTS[name], values });
-
-    assert((await run("fence", [fence.name, fence.token])).rowCount, "the token is stale");
-    const [claim] = (await run("claim", [player, event, fence.token])).rows;
-    if (!claim) return;
-    await run("ledger", [player, event, GOLD]);
-    await db.query(CREDIT_WALLET, [player, GOLD]);
-}
-
-/** The same writes as one prepared statement in autocommit mode. */
+/** Runs a prepared statement in autocommit mode. */
 export async function payInOneStatement(
     pool: pg.Pool,
     { name, token }: Fence,

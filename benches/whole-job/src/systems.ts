@@ -4,11 +4,10 @@ import assert from "node:assert/strict";
 import { createRequire } from "node:module";
 import { resolve } from "node:path";
 
-import { type Fence, type FenceClient, Ledger } from "fence-client";
-import type pg from "pg";
+import { type FenceClient, Ledger } from "fence-client";
 
-import { createDatabase, type Database, transaction } from "./database.js";
-import { HAND_WRITTEN_SCHEMA, loadByHand, payByHand, payInOneStatement, withRedisLock } from "./hand-written.js";
+import { createDatabase, type Database } from "./database.js";
+import { HAND_WRITTEN_SCHEMA, loadByHand, payInOneStatement, withRedisLock } from "./hand-written.js";
 import { ledgerSchema, loadLedger, REGISTER_WALLET } from "./ledger.js";
 import { GOLD, type Reward } from "./reward.js";
 import { query } from "./servers.js";
@@ -60,32 +59,20 @@ export async function releaseSystem(setup: Setup, directory: string): Promise<Sy
     };
 }
 
-type Write = (pool: pg.Pool, fence: Fence, reward: Reward) => Promise<void>;
-
-async function redisSystem(setup: Setup, title: string, write: Write): Promise<System> {
+export async function baselineSystem(setup: Setup): Promise<System> {
     const database = await createDatabase(setup.postgres, HAND_WRITTEN_SCHEMA);
     return {
         ...database,
-        title,
+        title: "baseline",
         lockPids: setup.redisPids,
         pay(reward, caller) {
             const redis = setup.redis[caller % setup.redis.length];
             assert(redis);
-            return withRedisLock(redis, reward.resource, (fence) => write(database.pool, fence, reward));
+            return withRedisLock(redis, reward.resource, (fence) => payInOneStatement(database.pool, fence, reward));
         },
         load: (rewards) => loadByHand(database.pool, rewards),
         rewards: 0,
     };
-}
-
-export function baselineSystem(setup: Setup): Promise<System> {
-    return redisSystem(setup, "baseline", (pool, fence, reward) =>
-        transaction(pool, (db) => payByHand(db, fence, reward)),
-    );
-}
-
-export function oneStatementSystem(setup: Setup): Promise<System> {
-    return redisSystem(setup, "Redis lock, one statement", payInOneStatement);
 }
 
 /** Each reward must be in a wallet once, and the players must have been paid in turn. */

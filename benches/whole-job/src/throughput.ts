@@ -7,7 +7,7 @@ import { rewardNumber } from "./reward.js";
 import { alternate, median, reportRatio } from "./rounds.js";
 import { query } from "./servers.js";
 import type { Setup } from "./setup.js";
-import { baselineSystem, grantSystem, oneStatementSystem, releaseSystem, type System, verifyWallets } from "./systems.js";
+import { baselineSystem, grantSystem, releaseSystem, type System, verifyWallets } from "./systems.js";
 
 const EARLIER_CLAIMS_PER_PLAYER = 10;
 const LOAD_BATCH = 500;
@@ -80,9 +80,8 @@ async function compare(setup: Setup, systems: System[], workload: Workload): Pro
 export async function compareNewPlayers(setup: Setup, callers: number): Promise<number> {
     await using grant = await grantSystem(setup);
     await using storeless = await grantSystem(setup, { leased: false });
-    await using oneStatement = await oneStatementSystem(setup);
     await using baseline = await baselineSystem(setup);
-    return await compare(setup, [grant, storeless, oneStatement, baseline], { callers });
+    return await compare(setup, [grant, storeless, baseline], { callers });
 }
 
 export async function compareWithRelease(setup: Setup, callers: number): Promise<number> {
@@ -105,9 +104,8 @@ async function loadHistory(system: System, players: number): Promise<void> {
 export async function compareReturningPlayers(setup: Setup): Promise<number> {
     const { players } = setup;
     await using grant = await grantSystem(setup);
-    await using oneStatement = await oneStatementSystem(setup);
     await using baseline = await baselineSystem(setup);
-    const systems = [grant, oneStatement, baseline];
+    const systems = [grant, baseline];
     await Promise.all(systems.map((system) => loadHistory(system, players)));
     await query(grant.adminUrl, "CHECKPOINT");
     console.log(`${players} players with ${grant.rewards} claims; 1 caller`);
