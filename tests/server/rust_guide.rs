@@ -25,6 +25,15 @@ async fn play(rewards: &Rewards) -> Result<i64, RewardError> {
     rewards.balance(42, "gold").await
 }
 
+#[expect(dead_code, reason = "the test makes the same calls with its own address")]
+#[expect(clippy::print_stdout, reason = "the guide's program prints its result")]
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn Error>> {
+    let rewards = open("127.0.0.1:7420", Path::new("ledger")).await?;
+    let game = async { println!("{:?}", play(&rewards).await) };
+    run(&rewards, game).await
+}
+
 async fn run(rewards: &Rewards, game: impl Future<Output = ()>) -> Result<(), Box<dyn Error>> {
     tokio::select! {
         () = game => {}

@@ -11,7 +11,7 @@ use crate::rewards::wallet_tests::{balance, register_wallet};
 use crate::testing::server::execute;
 use crate::{RewardError, Rewards, SqlxLedger};
 
-async fn open(pool: &PgPool, client: &FenceClient) -> Result<Rewards<SqlxLedger>, RewardError> {
+async fn install(pool: &PgPool, client: &FenceClient) -> Result<Rewards<SqlxLedger>, RewardError> {
     let ledger = SqlxLedger::new(pool.clone());
     ledger.install_schema().await?;
     Ok(Rewards::new(ledger, client.clone()))
@@ -39,12 +39,12 @@ async fn the_guides_transaction_pays_once_on_one_connection() {
     let missing = early.get(42, "quest-9").await.unwrap_err();
     assert!(lease_core::error_chain(&missing).contains("install_schema"));
 
-    open(&pool, &client).await.unwrap();
+    install(&pool, &client).await.unwrap();
     register_wallet(&url).await;
     execute(&url, "CREATE TABLE quest AS SELECT 42 AS player, false AS done")
         .await
         .unwrap();
-    let rewards = sendable(open(&pool, &client)).await.unwrap();
+    let rewards = sendable(install(&pool, &client)).await.unwrap();
     for _ in 0..2 {
         sendable(finish_quest(&rewards, &pool)).await.unwrap();
     }
