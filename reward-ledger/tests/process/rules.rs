@@ -7,7 +7,7 @@
 //! | `== TITLE` | Starts a case on a new ledger. The lines before the first case run before each one. |
 //! | `let NAME JSON` | Defines `$NAME`. |
 //! | `header NAME VALUE` | Adds a header to the next request. |
-//! | `METHOD PATH [JSON]` | Sends a request. |
+//! | `METHOD PATH [JSON]` | Sends a request. The next line must check its reply. |
 //! | `STATUS [JSON]` | The reply has this status and at least these fields. |
 //! | `STATUS equals JSON` | The reply has exactly this body. |
 //! | `STATUS contains "TEXT"` | The reply's body contains this text. |
@@ -25,11 +25,9 @@ use serde_json::{Deserializer, Value};
 use test_servers::clock::wait_until;
 use test_servers::http::Request;
 
-const TABLES: [&str; 3] = ["contradictions", "reversals", "spellings"];
-
 #[tokio::test]
 async fn the_rules_hold_on_sled() {
-    for case in TABLES.into_iter().flat_map(read_cases) {
+    for case in all_cases() {
         let dir = tempfile::tempdir().unwrap();
         run_case(Ledger::open(SledStore::open(dir.path()).unwrap()), case).await;
     }
@@ -38,7 +36,7 @@ async fn the_rules_hold_on_sled() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn the_rules_hold_on_postgresql() {
-    for case in TABLES.into_iter().flat_map(read_cases) {
+    for case in all_cases() {
         let url = PostgresServer::shared().await.database().await;
         run_case(Ledger::on_postgres(&url).await.unwrap(), case).await;
     }
@@ -50,11 +48,25 @@ struct Line {
     text: String,
 }
 
-fn read_cases(table: &str) -> Vec<Vec<Line>> {
-    let path = format!("{}/tests/data/rules/{table}.txt", env!("CARGO_MANIFEST_DIR"));
+impl Line {
+    fn is_request(&self) -> bool {
+        matches!(first_word(&self.text), ("GET" | "POST", _))
+    }
+
+    fn is_check(&self) -> bool {
+        first_word(&self.text).0.parse::<u16>().is_ok()
+    }
+}
+
+fn all_cases() -> impl Iterator<Item = Vec<Line>> {
+    let tables = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/rules")).unwrap();
+    tables.flat_map(|table| read_cases(table.unwrap().path().to_str().unwrap()))
+}
+
+fn read_cases(path: &str) -> Vec<Vec<Line>> {
     let mut preamble = Vec::new();
     let mut cases = Vec::new();
-    for (number, text) in (1..).zip(std::fs::read_to_string(&path).unwrap().lines()) {
+    for (number, text) in (1..).zip(std::fs::read_to_string(path).unwrap().lines()) {
         if text.starts_with("== ") {
             cases.push(preamble.clone());
         } else if !text.is_empty() && !text.starts_with('#') {
@@ -73,7 +85,12 @@ async fn run_case(ledger: Ledger, case: Vec<Line>) {
     let address = service.await.unwrap().spawn();
     let client = tokio::task::spawn_blocking(move || {
         let mut session = Session::default();
-        for line in &case {
+        let mut lines = case.iter().peekable();
+        while let Some(line) = lines.next() {
+            if line.is_request() {
+                let is_checked = lines.peek().is_some_and(|next| next.is_check());
+                assert!(is_checked, "{}: the reply is not checked", line.location);
+            }
             session.run(address, line);
         }
     });
@@ -183,9 +200,9 @@ fn merge(base: Value, changes: Value) -> Value {
 /// Whether `found` equals `expected`, apart from additional fields in its objects.
 fn includes(found: &Value, expected: &Value) -> bool {
     match (found, expected) {
-        (Value::Object(_), Value::Object(fields)) => {
-            fields.iter().all(|(name, value)| includes(&found[name], value))
-        }
+        (Value::Object(_), Value::Object(fields)) => fields
+            .iter()
+            .all(|(name, value)| found.get(name).is_some_and(|found| includes(found, value))),
         (Value::Array(found), Value::Array(expected)) => {
             let mut pairs = found.iter().zip(expected);
             found.len() == expected.len() && pairs.all(|(found, expected)| includes(found, expected))

@@ -149,7 +149,7 @@ fn the_token_file_is_reloaded_and_sighup_does_not_stop_the_service() {
     let ledger = Logged::start("memory:", &["--token-file", file.path().to_str().unwrap()]);
     fs::write(&file, format!("{TOKEN}\n{PASSWORD}")).unwrap();
     ledger.serving.process.signal(Signal::HUP);
-    assert!(!ledger.logged("line 2").contains(PASSWORD));
+    ledger.logged("line 2");
     assert_eq!(status_with(&ledger, &format!("Bearer {TOKEN}")), 200);
     fs::write(&file, format!("new-{TOKEN}")).unwrap();
     eventually(|| match status_with(&ledger, &format!("Bearer new-{TOKEN}")) {
@@ -157,7 +157,7 @@ fn the_token_file_is_reloaded_and_sighup_does_not_stop_the_service() {
         status => Err(status.to_string()),
     });
     assert_eq!(status_with(&ledger, &format!("Bearer {TOKEN}")), 401);
-    ledger.stop();
+    assert!(!ledger.serving.stop_and_read_log().contains(PASSWORD));
 }
 
 #[test]

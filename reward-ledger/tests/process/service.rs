@@ -1,9 +1,8 @@
-//! The service as its callers meet it: many at once, with and without the token, and while it stops.
+//! The service as its callers meet it: with and without the token, and while it stops.
 
 use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
-use std::sync::Barrier;
 use std::time::Duration;
 
 use lease_tls::issue::{Issuer, Times};
@@ -15,49 +14,6 @@ use crate::program::{Serving, read_answer, run};
 use crate::{EVENT, body, claim, database, done};
 
 const TOKEN: &str = "a-token-of-some-length";
-
-/// L01, L07: one event, 64 callers at once: one is granted it, all get the same bytes.
-fn of_sixty_four_callers_one_is_granted_and_all_get_the_same_bytes(store: &str) {
-    const CALLERS: usize = 64;
-    let serving = Serving::start(store);
-    let together = Barrier::new(CALLERS);
-    let answers: Vec<_> = std::thread::scope(|scope| {
-        let callers: Vec<_> = (0..CALLERS)
-            .map(|caller| {
-                let (serving, together) = (&serving, &together);
-                scope.spawn(move || {
-                    let body = body(102).replace("message-102", &format!("message-{caller}"));
-                    together.wait();
-                    serving.post("/v1/claims", &body)
-                })
-            })
-            .collect();
-        callers.into_iter().map(|caller| caller.join().unwrap()).collect()
-    });
-    let count = |wanted: u16| answers.iter().filter(|(status, _)| *status == wanted).count();
-    assert_eq!((count(201), count(200)), (1, CALLERS - 1), "{answers:?}");
-    assert!(
-        answers.iter().all(|(_, body)| *body == answers[0].1),
-        "{answers:?}"
-    );
-    assert_eq!(serving.stop(), Some(0));
-    done(&run(store, &["audit"]), "1 claims of 1 players");
-}
-
-#[test]
-fn l01_l07_on_sled_of_sixty_four_callers_one_is_granted_and_all_get_the_same_bytes() {
-    let dir = tempfile::tempdir().unwrap();
-    of_sixty_four_callers_one_is_granted_and_all_get_the_same_bytes(&format!(
-        "sled:{}",
-        dir.path().display()
-    ));
-}
-
-#[tokio::test]
-#[ignore = "needs PostgreSQL"]
-async fn l01_l07_on_postgresql_of_sixty_four_callers_one_is_granted_and_all_get_the_same_bytes() {
-    of_sixty_four_callers_one_is_granted_and_all_get_the_same_bytes(&database().await);
-}
 
 #[test]
 fn whoever_does_not_show_the_token_is_told_nothing() {

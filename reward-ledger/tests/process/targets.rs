@@ -313,7 +313,12 @@ fn no_secret_reaches_a_row_an_export_or_the_log(store: &str) -> Option<()> {
         "{rows:?}"
     );
     let export = ledger.serving.get("/v1/export").1;
-    for text in [json!(rows).to_string(), export, ledger.logged("will be retried")] {
+    ledger.logged("will be retried");
+    for text in [
+        json!(rows).to_string(),
+        export,
+        ledger.serving.stop_and_read_log(),
+    ] {
         // The second is the start of the Basic credentials.
         assert!(!text.contains("zebra") && !text.contains("bWU6emVicmE"), "{text}");
     }
