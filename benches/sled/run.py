@@ -70,6 +70,12 @@ class Subject:
                 shutil.copytree(self.ledger, scratch, dirs_exist_ok=True)
             return self.probe(command, Path(scratch), callers, seconds)
 
+    def upgrade(self, older: "Subject") -> Cost:
+        """Opens a copy of an earlier release's ledger."""
+        with tempfile.TemporaryDirectory(dir=self.home) as scratch:
+            shutil.copytree(older.ledger, scratch, dirs_exist_ok=True)
+            return self.probe("open", Path(scratch))
+
     def bytes_per_claim(self) -> float:
         return sum(path.stat().st_size for path in self.ledger.rglob("*")) / self.claims
 
@@ -129,6 +135,7 @@ def compare(subjects: list[Subject], rounds: Rounds) -> bool:
     print(f"| Bytes per claim | {ours / theirs:.2f} | | {ours:.0f} / {theirs:.0f} |")
     for task in ("audit", "export"):
         print(f"| An {task} with 8 callers | | | {subjects[0].run(task, 8, 0)} |", flush=True)
+    print(f"| Opening the release's ledger | | | {subjects[0].upgrade(subjects[1])} |", flush=True)
     return max(slowdowns) <= RATIO and max(memory, ours / theirs) <= SIZE
 
 
