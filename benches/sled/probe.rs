@@ -1,5 +1,6 @@
 //! Runs one workload on a sled ledger with balances, and prints its cost as JSON. `run.py` builds it against two releases.
 
+#[expect(dead_code, reason = "the comparison uses the rest")]
 #[path = "../src/rewards.rs"]
 mod rewards;
 
