@@ -255,19 +255,16 @@ BEGIN
 END
 $$;
 
--- An upgrade completes the guards that an earlier version created. A partition has the triggers of its table.
+-- An upgrade only reports the guards that are incomplete. Changing one locks its table, which the writers that wait for the
+-- upgrade may have read. A partition has the triggers of its table.
 DO $$
 DECLARE
     guard record;
 BEGIN
-    FOR guard IN SELECT * FROM ledger_guarded_balances() ORDER BY pg_partition_root(relation) <> relation IS true LOOP
-        CONTINUE WHEN reward_guard_has_keys(guard.relation, guard.column_name);
-        BEGIN
-            PERFORM ledger_guard_balance(guard.relation, guard.column_name);
-        EXCEPTION WHEN insufficient_privilege OR dependent_objects_still_exist OR SQLSTATE 'FN011' THEN
-            RAISE WARNING 'the guard of % does not cover all of its keys: %; run ledger_guard_balance again as the table''s owner',
-                guard.relation, SQLERRM USING ERRCODE = '01FN0';
-        END;
+    FOR guard IN SELECT g.* FROM ledger_guarded_balances() g WHERE NOT reward_guard_has_keys(g.relation, g.column_name) LOOP
+        CONTINUE WHEN pg_partition_root(guard.relation) <> guard.relation;
+        RAISE WARNING 'the guard of % does not cover all of its keys; run ledger_guard_balance again as the table''s owner',
+            guard.relation USING ERRCODE = '01FN0';
     END LOOP;
 END
 $$;

@@ -36,6 +36,7 @@ pub(crate) const MIGRATIONS: &[Migration] = &[
     migration!(13, "result types", "0013_result_types.sql"),
     migration!(14, "functions", "0014_functions.sql"),
     migration!(15, "functions", "0015_functions.sql"),
+    migration!(16, "functions", "0016_functions.sql"),
 ];
 
 pub(crate) const FUNCTIONS: &str = include_str!("../../sql/functions.sql");

@@ -109,7 +109,7 @@ async fn a_schema_only_copy_of_any_release_becomes_an_empty_ledger() {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
-async fn an_upgrade_extends_a_guard_to_the_unique_key() {
+async fn an_upgrade_names_the_call_that_extends_a_guard() {
     let server = PostgresServer::shared().await;
     let store = server.uri("postgres", &empty_database(server).await);
     sql(&store, &read(DUMP_0_5_0)).await;
@@ -117,7 +117,10 @@ async fn an_upgrade_extends_a_guard_to_the_unique_key() {
         ALTER TABLE wallet DROP CONSTRAINT wallet_pkey, ADD id serial PRIMARY KEY, ADD UNIQUE (player, item);
         SELECT ledger_guard_balance('wallet', 'balance')";
     sql(&store, generated_id).await;
-    done(&run(&store, "migrate"), "up to date");
+    let upgrade = run(&store, "migrate");
+    done(&upgrade, "up to date");
+    assert!(upgrade.stderr.contains("ledger_guard_balance"), "{upgrade:#?}");
+    sql(&store, "SELECT ledger_guard_balance('wallet', 'balance')").await;
     let moved = execute(&store, "UPDATE wallet SET player = '48' WHERE player = '47'").await;
     assert!(
         format!("{moved:?}").contains("only the ledger may write"),
