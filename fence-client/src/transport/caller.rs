@@ -1,4 +1,4 @@
-//! Sends requests until they are answered: retries within a time, and keeps account of what may have been applied.
+//! Retries a request within a time budget, and tracks whether any attempt may have been applied.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,14 +19,14 @@ use crate::transport::in_flight::InFlight;
 use crate::transport::pending_releases::{Carried, PendingReleases};
 use crate::transport::{Answered, Command, Lane, Request, Transport};
 
-/// What came of several attempts: the last failure, and whether any of them may have been applied.
+/// The last error of a failed operation, and whether any of its attempts may have been applied.
 #[derive(Debug)]
 pub(crate) struct Failure {
     pub(crate) error: CallError,
     pub(crate) may_have_applied: bool,
 }
 
-/// An answer that was understood.
+/// A decoded reply.
 #[derive(Debug)]
 pub(crate) struct Understood<R> {
     pub(crate) answer: R,
@@ -34,25 +34,25 @@ pub(crate) struct Understood<R> {
     pub(crate) may_have_applied: bool,
 }
 
-/// Which failures another attempt may follow.
+/// Which failures may be retried.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Repeat {
-    /// All that may pass: doing it twice is doing it once.
+    /// Every retryable failure, because the request is idempotent.
     Safely,
-    /// Only those after which nothing was applied.
+    /// Only retryable failures after which the request is known not to have been applied.
     IfNotApplied,
 }
 
-/// Reads the answer to one verb.
+/// Decodes the reply to one kind of command.
 pub(crate) type Read<R> = fn(Reply) -> Result<R, AnswerError>;
 
-/// Sends requests and repeats them.
+/// Sends and retries requests.
 #[derive(Debug, Clone)]
 pub(crate) struct Caller {
     pub(crate) transport: Arc<dyn Transport>,
-    /// How long one attempt waits for its answer.
+    /// The timeout of one attempt.
     pub(crate) request_timeout: Duration,
-    /// How long an operation with all its attempts takes at the most, waiting for a lease aside.
+    /// The timeout of an operation with all its attempts, excluding any wait for a lease.
     pub(crate) operation_timeout: Duration,
     pub(crate) backoff: Backoff,
     /// Bounds all requests other than acquires and the watchdog's renewals.
@@ -61,7 +61,7 @@ pub(crate) struct Caller {
 }
 
 impl Caller {
-    /// Sends `command` once and reads its answer.
+    /// Sends `request` once. Returns the decoded reply and the time at which the request was sent.
     pub(crate) async fn once<R>(
         &self,
         lane: Lane,
@@ -105,7 +105,7 @@ impl Caller {
         }
     }
 
-    /// Sends `command` until it is answered, within the time of one operation.
+    /// Sends `command`, and retries it as `repeat` allows until the operation timeout.
     pub(crate) async fn ask<R>(
         &self,
         command: &(impl Clone + Into<Command>),
@@ -130,7 +130,7 @@ impl Caller {
         })
     }
 
-    /// Sends `command` until it is answered, within `budget`.
+    /// Sends `command`, and retries it as `repeat` allows until `budget` is spent.
     async fn ask_within<R>(
         &self,
         command: &(impl Clone + Into<Command>),
@@ -140,7 +140,7 @@ impl Caller {
     ) -> Result<Understood<R>, Failure> {
         let mut attempts = Attempts::new(budget, self.backoff);
         if budget != self.operation_timeout {
-            // The caller has a deadline of its own.
+            // The caller has its own deadline, which a wait for admission must not extend.
             attempts.grace = Duration::ZERO;
         }
         loop {
@@ -166,7 +166,7 @@ impl Caller {
     }
 }
 
-/// The attempts of one operation so far.
+/// The retry state of one operation.
 #[derive(Debug)]
 pub(crate) struct Attempts {
     budget: Duration,
@@ -183,7 +183,7 @@ pub(crate) struct Attempts {
 }
 
 impl Attempts {
-    /// No attempt yet. The budget is bounded by the configuration.
+    /// The configuration bounds `budget`, so adding it to the current time cannot overflow.
     pub(crate) fn new(budget: Duration, backoff: Backoff) -> Self {
         Self {
             budget,
@@ -208,7 +208,7 @@ impl Attempts {
         Ok(())
     }
 
-    /// The store was there until now: the time for what follows begins anew.
+    /// Restarts the budget and the backoff, because the store was reachable until now.
     pub(crate) fn restart(&mut self) {
         self.until = timer_now() + self.budget;
         self.failures = 0;
@@ -227,7 +227,8 @@ impl Attempts {
         self.until.saturating_duration_since(timer_now())
     }
 
-    /// Takes note of a failed attempt and pauses before the next one, or gives the operation up.
+    /// Records a failed attempt and sleeps until the next one. Fails if the operation must not or cannot be
+    /// retried.
     pub(crate) async fn failed(&mut self, error: CallError, repeat: Repeat) -> Result<(), Failure> {
         // An attempt that ran out of time while waiting to reconnect has no cause of its own.
         let earlier_cause = self.connect_error.take();

@@ -1,4 +1,4 @@
-//! The store in the same process: no socket, no connection, the same answers.
+//! The transport to a store in the same process. It returns the same replies as TCP, without a socket.
 
 use lease_core::Database;
 use lease_core::wire::{Reply, Reservation};
@@ -9,7 +9,6 @@ use crate::runtime::clock::Clock;
 use crate::transport::error::CallError;
 use crate::transport::{Answered, Call, Command, Lane, Request, Transport};
 
-/// A handle on the store.
 #[derive(Debug)]
 pub(crate) struct Embedded {
     pub(crate) store: LeaseStore,

@@ -89,7 +89,7 @@ impl CallError {
             | Self::Broken { .. }
             | Self::WrongCluster { .. }
             | Self::LeaderChanged => true,
-            // A full server says this with `ERR`, as Redis does.
+            // A server at its connection limit replies with a plain `ERR`, as Redis does.
             Self::Greeting { reply, .. } => {
                 reply.is_retryable() || reply.to_string().ends_with("max number of clients reached")
             }
@@ -128,7 +128,7 @@ impl CallError {
         matches!(self, Self::WrongCluster { .. }) || !self.is_retryable()
     }
 
-    /// What the server refused the request with, if it did and knows that nothing was applied.
+    /// Returns the server's error reply, if it guarantees that the request was not applied.
     pub(crate) fn refusal(&self) -> Option<&ErrorReply> {
         let (Self::Greeting { reply, .. }
         | Self::Answer {

@@ -1,7 +1,8 @@
-//! How a request gets to the store and its answer back: over TCP, or to a store in the same process.
+//! Carries requests to the store and replies back, over TCP or to a store in the same process.
 //!
-//! One request, one answer, no retry: that is left to [`crate::transport::caller`]. A transport says when the request left,
-//! since every deadline counts from there, and tells what was certainly not sent from what may have been applied.
+//! A transport makes one attempt per request, and leaves retries to [`crate::transport::caller`]. It reports
+//! when the request was sent, because lease deadlines count from that moment. Its errors distinguish a
+//! request that was never sent from one that may have been applied.
 
 pub(crate) mod caller;
 #[cfg(any(test, feature = "embedded"))]
@@ -24,20 +25,20 @@ use lease_core::{LeaseName, Ttl};
 use crate::runtime::clock::Moment;
 use crate::transport::error::CallError;
 
-/// Which connection a request takes.
+/// Selects the connection that carries a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Lane {
-    /// Short requests, many on one connection.
+    /// Short requests, which are pipelined on one connection.
     Control,
-    /// Renewals, which nothing else may hold up.
+    /// Renewals, which other requests must not delay.
     Renewal,
     /// A copy of an unanswered renewal, on a new connection to the leader.
     RenewalCopy,
-    /// Acquires that wait: each holds up its connection until it is answered.
+    /// Waiting acquires. Each occupies its connection until the reply arrives.
     Wait,
 }
 
-/// What is sent.
+/// A command for the store.
 #[derive(Debug, Clone)]
 pub(crate) enum Command {
     Lease(LeaseCommand),
@@ -57,7 +58,7 @@ impl Command {
         }
     }
 
-    /// The TTL that an acquire asks for.
+    /// The TTL of the command, if it is an acquire.
     const fn requested_ttl(&self) -> Option<Ttl> {
         match self {
             Self::Lease(LeaseCommand::Acquire(command)) => Some(command.ttl),
@@ -83,25 +84,26 @@ impl From<LeaseCommand> for Command {
     }
 }
 
-/// What makes the command at the moment when it can leave; `None` withdraws it.
+/// Builds the command just before it is sent. Returning `None` withdraws the request.
 type Prepare = Box<dyn FnOnce() -> Option<Command> + Send>;
 
-/// One request.
+/// One attempt to send a command.
 pub(crate) struct Request {
     pub(crate) verb: LeaseVerb,
-    /// How long to wait for the answer, the way to a connection included.
+    /// The timeout of the attempt, including the time to connect.
     pub(crate) patience: Duration,
     prepare: Prepare,
 }
 
 impl Request {
-    /// A request whose command is made now.
+    /// Creates a request for a fixed command.
     pub(crate) fn new(command: impl Into<Command>, patience: Duration) -> Self {
         let command = command.into();
         Self::prepared(command.verb(), patience, move || Some(command))
     }
 
-    /// A request whose command is made when it leaves, so that what is no longer wanted by then is not sent.
+    /// Creates a request whose command is built just before it is sent, so that it can omit work that has
+    /// become obsolete.
     pub(crate) fn prepared(
         verb: LeaseVerb,
         patience: Duration,
@@ -114,7 +116,7 @@ impl Request {
         }
     }
 
-    /// The command. Call this when it leaves, and not before.
+    /// Builds the command. A transport must not call this until it is ready to send.
     pub(crate) fn into_command(self) -> Option<Command> {
         (self.prepare)()
     }
@@ -129,20 +131,20 @@ impl fmt::Debug for Request {
     }
 }
 
-/// An answer, and when its request left.
+/// A reply, and the time at which its request was sent.
 #[derive(Debug)]
 pub(crate) struct Answered {
     pub(crate) reply: Reply,
-    /// Just before the first byte of the request left.
+    /// Read before the first byte of the request was written.
     pub(crate) sent: Moment,
 }
 
-/// The answer to one request, to be awaited.
+/// The future reply to one request.
 pub(crate) type Call<'a> = BoxFuture<'a, Result<Answered, CallError>>;
 
-/// A way to the store. Dropping a call gives it up: a waiting acquire's connection is closed.
+/// Sends requests to the store. Dropping a call abandons it, and closes the connection of a waiting acquire.
 pub(crate) trait Transport: fmt::Debug + Send + Sync {
-    /// Sends one request and waits for its answer.
+    /// Sends one request and waits for its reply.
     fn call(&self, lane: Lane, request: Request) -> Call<'_>;
 
     /// Whether a request on [`Lane::RenewalCopy`] can overtake the original.

@@ -19,7 +19,7 @@ use crate::runtime::clock::timer_now;
 pub(crate) const RELEASE_DELAY: Duration = Duration::from_millis(1);
 /// How often the cleanup worker looks for unconfirmed releases. The request that carries one may no longer be polled.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
-/// Releases that are unsent or being carried.
+/// The most releases that may be unsent or carried at one time.
 const PENDING_MAX: usize = 128;
 
 #[derive(Debug, Default)]

@@ -1,4 +1,5 @@
-//! One renewal of several leases: made when it leaves, so that nothing is renewed that is no longer wanted by then.
+//! Renews several leases in one request. The request is built just before it is sent, so it omits leases that
+//! should no longer be renewed by then.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,10 +16,10 @@ use crate::transport::error::CallError;
 use crate::transport::{Lane, Request};
 use crate::watchdog::hold::Hold;
 
-/// Part of the shortest time to live after which an unanswered renewal is given up and its connection is replaced, so
-/// that another attempt fits before the deadline.
+/// A renewal times out after the shortest TTL divided by this number. Its connection is then replaced, and
+/// another attempt still fits before the deadline.
 const PATIENCE_PART: u32 = 4;
-/// Part of the shortest time to live between two copies of an unanswered renewal.
+/// The interval between copies of an unanswered renewal is the shortest TTL divided by this number.
 const COPY_PART: u32 = 20;
 /// Leaves time for TCP's first retransmission.
 const COPY_EVERY_MIN: Duration = Duration::from_millis(250);
@@ -48,7 +49,7 @@ pub(super) async fn renew(holds: Holds, caller: Caller) -> Renewed {
     (holds, result)
 }
 
-/// Only a change of leader repeats the request without a pause.
+/// Sends the renewal, and repeats it once, without a pause, if the leader changes.
 async fn send_original(holds: &[Arc<Hold>], caller: &Caller) -> Result<Answers, CallError> {
     match send(Lane::Renewal, holds.to_vec(), caller).await {
         Err(CallError::LeaderChanged) => send(Lane::Renewal, holds.to_vec(), caller).await,

@@ -1,10 +1,11 @@
-//! Work that is done for the sake of others, after the caller is gone: releases of dropped leases, and acquires that
-//! were given up.
+//! Releases dropped leases and cancels abandoned acquires in the background, so that other clients need not
+//! wait for them to expire.
 //!
-//! Owns: the tasks under way. Asks: the store. Asked by: whoever drops a lease or an acquire, and the watchdog.
-//! Stops: when its last handle is dropped and all tasks are done; each is over within the time of one operation.
+//! One worker runs the tasks that leases, acquires and the watchdog submit. It stops when its last handle is
+//! dropped and all tasks have finished. Each task ends within the operation timeout.
 //!
-//! Best effort, and bounded: past the bound a task is not done, and the lease ends with its time to live.
+//! Cleanup is best effort. A task that does not fit in the mailbox is dropped, and its lease expires with its
+//! TTL.
 
 use std::time::Duration;
 
@@ -19,9 +20,9 @@ use tracing::info_span;
 use crate::runtime::tasks;
 use crate::transport::caller::{Caller, Repeat};
 
-/// Tasks that wait for their turn: as many as a busy client drops while the store does not answer.
+/// The most queued tasks: as many as a busy client submits while the store does not answer.
 const MAILBOX_DEPTH: usize = 65_536;
-/// Tasks under way at once: enough to fill one connection, few enough not to crowd out others.
+/// The most concurrent tasks: enough to fill one connection, and few enough to leave room for other requests.
 const UNDER_WAY_MAX: usize = 64;
 
 enum Message {
@@ -44,12 +45,12 @@ impl CleanupHandle {
         Self { caller, mailbox }
     }
 
-    /// Releases a grant by its token.
+    /// Releases a lease by its token.
     pub(crate) fn release(&self, fence: Fence) {
         self.send(release(self.caller.clone(), fence));
     }
 
-    /// Releases a grant with the client's next request, or by itself after `delay`.
+    /// Releases a lease with the client's next request, or by itself after `delay`.
     pub(crate) fn release_within(&self, fence: Fence, delay: Duration) {
         if self.mailbox.is_closed() {
             return self.release(fence);
@@ -59,7 +60,7 @@ impl CleanupHandle {
         }
     }
 
-    /// Gives a request up: ends its wait, or its lease if it was granted.
+    /// Cancels an acquire. This ends its wait, or its lease if it was already granted.
     pub(crate) fn cancel(&self, name: LeaseName, owner: OwnerId, request: RequestId) {
         let (caller, lease) = (self.caller.clone(), name.clone());
         let command = LeaseCommand::Cancel { name, owner, request };
@@ -71,7 +72,7 @@ impl CleanupHandle {
         });
     }
 
-    /// Waits until all tasks so far are done, at most for `limit`.
+    /// Waits up to `limit` for all earlier tasks to finish.
     pub(crate) async fn settle(&self, limit: Duration) {
         let (reply, settled) = oneshot::channel();
         let _ = tokio::time::timeout(limit, async {

@@ -1,13 +1,15 @@
-//! What the watchdog does next: renew, wait, or raise a loss. Pure: time and randomness are arguments.
+//! The watchdog's schedule, which decides when to renew a lease and when it is lost. It does no I/O, and
+//! takes time and randomness as arguments.
 //!
-//! The rules, each held by a test:
-//! - A lease is renewed once a third of its remaining time is over. Whatever has a sixth of it behind it comes along,
-//!   so that the leases of a client end up in one request.
-//! - A renewal that failed is tried again, after a backoff that fits the lease, until the deadline.
-//! - At its deadline, or at its maximum hold, a lease is lost, also while a renewal is in flight.
-//! - Nothing is renewed whose holder does not feed it, or has asked for its release.
+//! Each of these rules has a test:
+//! - A lease is renewed after a third of its remaining time. Every lease that has used a sixth of its own
+//!   time joins that renewal, so that a client's leases converge on one request.
+//! - A failed renewal is retried until the deadline, with a backoff that is proportional to the TTL.
+//! - A lease is lost at its deadline or at the end of its maximum hold, even while a renewal is in flight.
+//! - A lease is not renewed while it is unfed or being released.
 //!
-//! It leaves to others: sending, the validity that callers see ([`crate::watchdog::hold`]), and why a lease is lost.
+//! The watchdog sends the requests. [`crate::watchdog::hold`] has the validity that callers see, and the
+//! reason for a loss.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,33 +18,33 @@ use super::window::Window;
 use crate::runtime::backoff::Backoff;
 use crate::runtime::clock::Moment;
 
-/// Names one lease within its client.
+/// Identifies a lease within its client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct HoldId(pub(crate) u64);
 
-/// Whether a lease is to be renewed, as its handle has it at the time of the decision.
+/// Whether a lease should be renewed, according to its hold at the time of the decision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Standing {
-    /// Yes.
+    /// The lease should be renewed.
     Wanted,
-    /// Not now: it is not fed, or its release is under way. That may change until the deadline.
+    /// The lease is unfed or being released. It may become wanted again before its deadline.
     Withheld,
-    /// It is over: released, or lost.
+    /// The lease has been released or lost.
     Over,
 }
 
-/// What to do now.
+/// What the watchdog must do now.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Decision {
-    /// These are lost.
+    /// The leases to mark as lost.
     pub(crate) lost: Vec<HoldId>,
-    /// These go into one renewal.
+    /// The leases to renew together.
     pub(crate) renew: Vec<HoldId>,
-    /// Decide again at this point; `None` if there is nothing to wait for.
+    /// When to decide again, or `None` if the schedule is empty.
     pub(crate) wake_at: Option<Moment>,
 }
 
-/// One lease as the watchdog schedules it.
+/// The schedule of one lease.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Entry {
     ttl: Duration,
@@ -53,19 +55,19 @@ struct Entry {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Attempt {
-    /// The next one is due at this point.
+    /// The next renewal is due at `at`.
     Due { at: Moment, failures: u32 },
-    /// One is on its way.
+    /// A renewal is in flight.
     InFlight { failures: u32 },
 }
 
 impl Entry {
-    /// Where the lease is lost unless a renewal is confirmed before.
+    /// When the lease is lost, unless a renewal is confirmed first.
     fn end(&self) -> Moment {
         self.window.deadline.min(self.maximum_until)
     }
 
-    /// When something is to be done.
+    /// When the lease next needs a decision.
     fn alarm(&self) -> Moment {
         match self.attempt {
             Attempt::Due { at, .. } if self.is_renewable() => at.min(self.end()),
@@ -73,7 +75,7 @@ impl Entry {
         }
     }
 
-    /// When it may come along with others; `None` if it may not.
+    /// The earliest time at which the lease may join another lease's renewal, if it may.
     fn join_at(&self) -> Option<Moment> {
         match self.attempt {
             Attempt::Due { failures: 0, .. } if self.is_renewable() => Some(self.window.join_at),
@@ -87,8 +89,8 @@ impl Entry {
         self.window.deadline < self.maximum_until
     }
 
-    /// Pauses between attempts that fit the time to live: from a 32nd of it up to a 16th, so that several attempts
-    /// fit between the first failure and the deadline.
+    /// The backoff grows from 1/32 to 1/16 of the TTL, so that several attempts fit between the first failure
+    /// and the deadline.
     fn backoff(&self) -> Backoff {
         let part = |parts| self.ttl.checked_div(parts).unwrap_or_default();
         Backoff {
@@ -98,10 +100,10 @@ impl Entry {
     }
 }
 
-/// Shortest pause before the next attempt, so that full jitter never makes a busy loop.
+/// The shortest pause between attempts. Full jitter could otherwise cause a busy loop.
 const PAUSE_MIN: Duration = Duration::from_millis(1);
 
-/// All leases of a client.
+/// The schedule of all leases of a client.
 #[derive(Debug, Default)]
 pub(crate) struct Roster {
     entries: BTreeMap<HoldId, Entry>,
@@ -110,7 +112,7 @@ pub(crate) struct Roster {
 }
 
 impl Roster {
-    /// Takes a lease in.
+    /// Schedules a lease, replacing any earlier entry for `id`.
     pub(crate) fn insert(&mut self, id: HoldId, ttl: Duration, window: Window, maximum_until: Moment) {
         self.remove(id);
         let attempt = Attempt::Due {
@@ -128,7 +130,6 @@ impl Roster {
         );
     }
 
-    /// Forgets a lease.
     pub(crate) fn remove(&mut self, id: HoldId) {
         self.take(id);
     }
@@ -139,13 +140,12 @@ impl Roster {
         self.entries.contains_key(&id)
     }
 
-    /// Number of leases.
     #[cfg(test)]
     pub(crate) fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// What to do at `now`. Whatever it says to renew counts as in flight from here on.
+    /// Returns what to do at `now`, and marks the renewals that it returns as in flight.
     pub(crate) fn decide(&mut self, now: Moment, standing: impl Fn(HoldId) -> Standing) -> Decision {
         let mut decision = Decision::default();
         while let Some((at, id)) = self.alarms.first().copied()
@@ -170,7 +170,7 @@ impl Roster {
         decision
     }
 
-    /// A renewal was confirmed.
+    /// Records a confirmed renewal, and schedules the next one.
     pub(crate) fn renewed(&mut self, id: HoldId, window: Window) {
         self.change(id, |entry| {
             entry.window = window;
@@ -181,7 +181,7 @@ impl Roster {
         });
     }
 
-    /// A renewal failed, or nobody knows.
+    /// Schedules a retry after a renewal that failed or has an unknown outcome.
     pub(crate) fn failed(&mut self, id: HoldId, now: Moment, random: u64) {
         self.change(id, |entry| {
             let (Attempt::InFlight { failures } | Attempt::Due { failures, .. }) = entry.attempt;
@@ -212,7 +212,7 @@ impl Roster {
             }
             Standing::Wanted => self.start(id, decision),
             Standing::Withheld => self.change(id, |entry| {
-                // Often enough that a lease that is fed again in time is saved.
+                // Check again soon, so that a lease that is fed before its deadline can still be renewed.
                 let pause = entry.backoff().base.max(PAUSE_MIN);
                 entry.attempt = Attempt::Due {
                     at: now.after(pause),

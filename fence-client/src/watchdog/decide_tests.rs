@@ -25,7 +25,7 @@ fn granted(sent_ms: u64, ttl_ms: u64) -> Window {
     CAUTION.granted(at(sent_ms), Duration::ZERO, ms(ttl_ms))
 }
 
-/// A lease of 6 s that was granted at 0: renewed at 2,000, over at 5,894.
+/// A 6 s lease that was acquired at 0 ms. Its renewal is due at 2,000 ms, and its deadline is at 5,894 ms.
 fn roster_of_one() -> Roster {
     let mut roster = Roster::default();
     roster.insert(ONE, ms(6_000), granted(0, 6_000), Moment::NEVER);
@@ -173,7 +173,7 @@ fn c03_what_is_over_is_forgotten_without_a_word() {
     assert_eq!(roster.len(), 0);
 }
 
-/// The rules once more, without any index: every lease is looked at each time.
+/// A model of the rules without indexes. Each decision scans every lease.
 #[derive(Default)]
 struct Naive {
     leases: BTreeMap<HoldId, NaiveLease>,
@@ -353,7 +353,7 @@ proptest! {
             for id in renew {
                 sent.insert(id, (now, naive.leases[&id].ttl));
             }
-            // Nobody is in the roster beyond the end of its lease.
+            // No lease stays in the roster after its end.
             for lease in naive.leases.values() {
                 prop_assert!(lease.window.deadline.min(lease.maximum_until) > now || !standings.borrow().is_empty());
             }

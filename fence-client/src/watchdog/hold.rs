@@ -1,7 +1,7 @@
-//! The state of one lease, as all its handles and the watchdog share it.
+//! The state of one lease, shared by its handles and the watchdog.
 //!
-//! Every change happens under one short lock, so that of a loss and a late answer exactly one comes first. A lease
-//! that was lost never stands again.
+//! Every change is made under one short lock, so a loss and a late reply are always ordered. A lost lease
+//! never becomes valid again.
 
 use std::fmt;
 use std::mem::{discriminant, replace};
@@ -18,59 +18,59 @@ use crate::transport::error::CallError;
 use crate::watchdog::validity::{Feeding, Terms};
 use crate::watchdog::{HoldId, Standing};
 
-/// Where a lease stands.
+/// The phase of a lease's lifecycle.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Phase {
-    /// It stands, until the deadline says otherwise.
+    /// The lease is valid until its deadline.
     Held,
-    /// Its release is on the way.
+    /// A release is in flight.
     Releasing,
-    /// It was released.
+    /// The lease was released.
     Released,
-    /// Its release was sent, and nobody knows whether it was done: it may be another's by now.
+    /// A release was sent and its outcome is unknown, so another owner may hold the lease by now.
     ReleaseUnknown,
-    /// It is lost.
+    /// The lease was lost.
     Lost(LossReason),
 }
 
 #[derive(Debug)]
 struct State {
     phase: Phase,
-    /// What a release under way comes back to if it fails for certain: a release of unknown outcome may have come
-    /// before it.
+    /// The phase to restore if the release in flight is known to have failed. It is `ReleaseUnknown` if an
+    /// earlier release had an unknown outcome.
     before_release: Phase,
     terms: Terms,
     handles: usize,
-    /// Nobody renews it or raises its loss any more.
+    /// Whether the watchdog has stopped renewing the lease and watching its deadline.
     is_abandoned: bool,
     renewal_failure: Option<Arc<CallError>>,
 }
 
-/// What became of a confirmed renewal.
+/// The effect of a confirmed renewal.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Extended {
-    /// The lease stands until the new deadline.
+    /// The lease is valid until the new deadline.
     Yes,
-    /// It was lost before the answer came.
+    /// The lease was lost before the reply arrived.
     TooLate,
-    /// Its release was asked for before the answer came.
+    /// A release began before the reply arrived.
     #[default]
     NotWanted,
 }
 
-/// What giving up one handle means.
+/// What the caller must do after giving up a handle.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Left {
-    /// Other handles hold on to the lease.
+    /// Nothing, because other handles still hold the lease.
     Shared,
-    /// It was the last handle, and the lease may stand in the store: release it.
+    /// Release the lease: this was the last handle, and the store may still hold the lease.
     Last,
-    /// Nothing is left to do.
+    /// Nothing, because the lease has ended or its release is in flight.
     #[default]
     Over,
 }
 
-/// One lease.
+/// One lease that the client has acquired.
 pub(crate) struct Hold {
     pub(crate) id: HoldId,
     pub(crate) fence: Fence,
@@ -112,8 +112,8 @@ impl Hold {
         result
     }
 
-    /// How long the lease certainly stands from now on, or why it does not. Looks at the clock, and raises the loss
-    /// if the deadline has passed.
+    /// Returns how long the lease is certain to remain valid, or why it is not valid. Marks the lease as lost
+    /// if its deadline has passed.
     pub(crate) fn check(&self) -> Result<Duration, LossReason> {
         let now = self.clock.now();
         {
@@ -136,7 +136,7 @@ impl Hold {
         }
     }
 
-    /// Raises the loss if the deadline has passed.
+    /// Marks the lease as lost if its deadline has passed or the watchdog has abandoned it.
     pub(crate) fn expire(&self) {
         let now = self.clock.now();
         self.lose_if(|state| {
@@ -145,8 +145,10 @@ impl Hold {
         });
     }
 
-    /// Raises the loss of a lease that the watchdog has let go of, or has a failed release raise it. Logs nothing: this
-    /// may run while a panic of the logger unwinds.
+    /// Records that the watchdog no longer watches the lease. A held lease is lost at once, and one that is
+    /// being released is lost if the release fails.
+    ///
+    /// This must not log, because it may run while a panic in the logger unwinds.
     pub(crate) fn abandon(&self) {
         self.update(|state| {
             state.is_abandoned = true;
@@ -156,7 +158,7 @@ impl Hold {
         });
     }
 
-    /// Raises a loss that the store reports.
+    /// Records a loss that the store has reported.
     pub(crate) fn ended(&self, reason: EndReason) {
         self.lose_if(|_| Some(LossReason::Ended { reason }));
     }
@@ -174,14 +176,14 @@ impl Hold {
         }
     }
 
-    /// For after the loss is raised and the lock is released, since a logger may block or panic.
+    /// Call this only after recording the loss and releasing the lock, because a logger may block or panic.
     fn log_loss(&self, message: &str) {
         if let Phase::Lost(reason) = self.phase() {
             tracing::warn!(lease = %self.fence, %reason, "{message}");
         }
     }
 
-    /// Takes a confirmed renewal over, unless it comes too late.
+    /// Applies the deadline of a confirmed renewal, unless the lease has been lost or its release has begun.
     pub(crate) fn extend(&self, deadline: Moment) -> Extended {
         let now = self.clock.now();
         let (extended, is_lost) = self.update(|state| {
@@ -192,7 +194,7 @@ impl Hold {
                     return (Extended::NotWanted, false);
                 }
             }
-            // First what was promised so far: an answer after that deadline revives nothing.
+            // Check the old deadline first: a reply that arrives after it must not revive the lease.
             let before = state.terms.over_at(now);
             state.terms.deadline = deadline;
             match before.or_else(|| state.terms.over_at(now)) {
@@ -209,7 +211,7 @@ impl Hold {
         extended
     }
 
-    /// Whether the lease is to be renewed now.
+    /// Whether the lease should be renewed now.
     pub(crate) fn standing(&self) -> Standing {
         let now = self.clock.now();
         let state = self.state.borrow();
@@ -222,18 +224,18 @@ impl Hold {
         }
     }
 
-    /// Whether a renewal may leave at this very moment: the lease stands, and nobody has asked for its release.
+    /// Whether a renewal may be sent at this moment: the lease is valid, fed, and not being released.
     pub(crate) fn may_be_renewed(&self) -> bool {
         self.standing() == Standing::Wanted && self.check().is_ok()
     }
 
-    /// From now on the work must show progress at least this often.
+    /// Requires the holder to call [`Hold::feed`] at least once per `interval` from now on.
     pub(crate) fn set_feeding(&self, interval: Duration) {
         let last = self.clock.now();
         self.update(|state| state.terms.feeding = Some(Feeding { interval, last }));
     }
 
-    /// The work shows progress.
+    /// Records that the holder has made progress.
     pub(crate) fn feed(&self) {
         let now = self.clock.now();
         self.update(|state| {
@@ -243,7 +245,7 @@ impl Hold {
         });
     }
 
-    /// One more handle, if the lease stands.
+    /// Adds a handle, if the lease is valid.
     pub(crate) fn enter(&self) -> Result<(), LossReason> {
         self.check()?;
         let entered = self.update(|state| {
@@ -258,8 +260,8 @@ impl Hold {
         }
     }
 
-    /// One handle is to be released; of the last one, the release begins. The last handle counts until it is dropped,
-    /// since its release may fail.
+    /// Releases one handle. Releasing the last handle begins the release of the lease. That handle is counted
+    /// until it is dropped, because the release may fail.
     pub(crate) fn leave(&self) -> Left {
         self.update(|state| match state.phase {
             _ if state.handles > 1 => {
@@ -274,7 +276,7 @@ impl Hold {
         })
     }
 
-    /// One handle is dropped.
+    /// Records that a handle was dropped.
     pub(crate) fn drop_handle(&self) -> Left {
         self.update(|state| {
             state.handles = state.handles.saturating_sub(1);
@@ -284,15 +286,16 @@ impl Hold {
                     state.phase = Phase::Released;
                     Left::Last
                 }
-                // A release that is on its way goes on without the handle.
+                // A release in flight continues without the handle.
                 Phase::Releasing | Phase::Released | Phase::Lost(LossReason::Ended { .. }) => Left::Over,
-                // The store counts the lease a little longer than the client does.
+                // The store's deadline is slightly later than the client's, so it may still hold the lease.
                 Phase::Lost(_) => Left::Last,
             }
         })
     }
 
-    /// The release failed, and certainly nothing was done: the lease is as before, if anybody still wants it.
+    /// Records that the release is known not to have been applied. The earlier phase is restored if a handle
+    /// remains.
     pub(crate) fn release_failed(&self) {
         self.update(|state| {
             if state.phase == Phase::Releasing {
@@ -305,22 +308,22 @@ impl Hold {
         self.expire();
     }
 
-    /// Whether the release under way follows one of unknown outcome.
+    /// Whether the release in flight follows one whose outcome is unknown.
     pub(crate) fn is_in_doubt(&self) -> bool {
         self.state.borrow().before_release == Phase::ReleaseUnknown
     }
 
-    /// The release was sent, and its outcome is not known.
+    /// Records that the release was sent and its outcome is unknown.
     pub(crate) fn release_unknown(&self) {
         self.set_after_release(Phase::ReleaseUnknown);
     }
 
-    /// The lease was released.
+    /// Records that the store has confirmed the release.
     pub(crate) fn released(&self) {
         self.set_after_release(Phase::Released);
     }
 
-    /// The release found the lease over before.
+    /// Records that the lease had already ended when the release reached the store.
     pub(crate) fn release_found(&self, reason: EndReason) {
         self.set_after_release(Phase::Lost(LossReason::Ended { reason }));
     }
@@ -338,7 +341,7 @@ impl Hold {
         matches!(self.state.borrow().phase, Phase::Lost(_))
     }
 
-    /// Whether the store may still count a lease that the client has given up.
+    /// Whether the client has lost a lease that the store may still hold.
     pub(crate) fn may_stand_in_store(&self) -> bool {
         matches!(self.phase(), Phase::Lost(reason) if !matches!(reason, LossReason::Ended { .. }))
     }
@@ -348,13 +351,13 @@ impl Hold {
         self.state.borrow().terms.maximum_until
     }
 
-    /// Where the lease stands, whatever the clock says.
+    /// The recorded phase, without checking the deadline.
     pub(crate) fn phase(&self) -> Phase {
         self.state.borrow().phase.clone()
     }
 
-    /// Waits until the lease is over, and says why. A release that fails gives the lease back, so its end is waited
-    /// for too.
+    /// Waits until the lease has ended, and returns the reason. A release in flight is awaited too, because
+    /// the lease is held again if it fails.
     pub(crate) async fn over(&self) -> LossReason {
         // Records the loss if the deadline has passed.
         let _ = self.check();
@@ -366,7 +369,7 @@ impl Hold {
         .await
     }
 
-    /// Waits until `wanted` says something about the phase.
+    /// Waits until `wanted` returns `Some` for the current phase.
     pub(crate) async fn wait_for_phase<T>(&self, wanted: impl Fn(&Phase) -> Option<T>) -> T {
         let mut changes = self.state.subscribe();
         loop {
@@ -380,12 +383,11 @@ impl Hold {
         }
     }
 
-    /// Keeps why the last renewal failed.
     pub(crate) fn set_renewal_failure(&self, failure: Option<Arc<CallError>>) {
         self.update(|state| state.renewal_failure = failure);
     }
 
-    /// Why the last renewal failed; `None` if it did not.
+    /// The error of the last renewal, or `None` if it succeeded.
     pub(crate) fn renewal_failure(&self) -> Option<Arc<CallError>> {
         self.state.borrow().renewal_failure.clone()
     }

@@ -4,7 +4,7 @@ use lease_core::{FenceToken, LeaseName};
 
 use super::*;
 
-/// A lease whose deadline is at 1,000 ms, on a clock that stands at 0 until it is set.
+/// A lease with its deadline at 1,000 ms, and a manual clock that starts at 0.
 struct Fixture {
     hold: Hold,
     now_ms: Arc<AtomicU64>,

@@ -1,10 +1,10 @@
-//! Renews all leases of a client in one request, over a connection of its own, and raises their losses in time.
+//! Renews a client's leases in batches on a dedicated connection, and reports each loss by its deadline.
 //!
-//! Owns: the schedule of all leases ([`decide`]). Asks: the store, and [`crate::watchdog::cleanup`] to release what came too
-//! late. Asked by: whoever acquires or gives up a lease. Stops: when its last handle is dropped; the client and each
-//! lease hold one.
+//! One task owns the schedule ([`decide`]). It stops when its last handle is dropped; the client and each
+//! lease hold one. If a renewal is confirmed after its lease was lost, the task has
+//! [`crate::watchdog::cleanup`] release the lease.
 //!
-//! Its timers only wake it up: each time it asks the clock, which counts suspend, before it does anything.
+//! Timers only wake the task. Every decision reads the client's clock, which includes system suspend.
 
 mod batch;
 pub(crate) mod cleanup;
@@ -41,21 +41,22 @@ pub(crate) use decide::Decision;
 pub(crate) use decide::{HoldId, Roster, Standing};
 pub(crate) use window::{Caution, Window};
 
-/// Acquires and releases on their way: the watchdog never waits on anything, so they pass at once.
+/// The mailbox drains quickly, because the watchdog never waits while it handles a message.
 const MAILBOX_DEPTH: usize = 256;
 
-/// Longest sleep while a lease is held. Timers stand still in a suspend: so much later at the most is a loss raised
-/// to those who only wait for it. Whoever asks is told at once.
+/// The longest sleep while a lease is held. Timers do not advance during system suspend, so this bounds how
+/// late a caller that waits for a loss is woken after a resume. A caller that checks the lease sees the loss
+/// at once.
 const SLEEP_MAX: Duration = Duration::from_millis(500);
 
 enum Message {
-    /// Watch over a lease.
+    /// Start renewing a lease.
     Watch(Watched, Window),
-    /// A lease is over.
+    /// Stop renewing a lease that has ended.
     Forget(HoldId),
 }
 
-/// A handle on the watchdog.
+/// A handle to the watchdog task.
 #[derive(Debug, Clone)]
 pub(crate) struct WatchdogHandle {
     mailbox: mpsc::Sender<Message>,
@@ -78,10 +79,10 @@ impl WatchdogHandle {
         Self { mailbox, watched }
     }
 
-    /// Watches over a lease from now on.
+    /// Starts renewing a lease.
     ///
     /// # Errors
-    /// The watchdog has stopped, with its runtime.
+    /// The watchdog has stopped because its runtime has shut down.
     pub(crate) async fn watch(
         &self,
         hold: Arc<Hold>,
@@ -96,12 +97,13 @@ impl WatchdogHandle {
         }
     }
 
-    /// Forgets a lease. If the mailbox is full the lease is forgotten at its next alarm.
+    /// Stops watching a lease. If the mailbox is full, the watchdog removes the lease at its next alarm
+    /// instead.
     pub(crate) fn forget(&self, id: HoldId) {
         let _ = self.mailbox.try_send(Message::Forget(id));
     }
 
-    /// Number of leases that are watched over.
+    /// The number of leases that the watchdog renews.
     pub(crate) fn watched(&self) -> usize {
         self.watched.load(Ordering::Relaxed)
     }
@@ -128,7 +130,7 @@ struct Watchdog {
     gauge: Arc<AtomicUsize>,
 }
 
-/// A batch on its way.
+/// A batch of renewals in flight.
 type Renewing = BoxFuture<'static, Renewed>;
 
 impl Watchdog {
@@ -166,7 +168,7 @@ impl Watchdog {
         self.watched.remove(&id);
     }
 
-    /// Does what is due; gives when to look again.
+    /// Records the losses and starts the renewals that are due. Returns when to run again.
     fn act(&mut self, renewing: &mut FuturesUnordered<Renewing>) -> Option<Moment> {
         let watched = &self.watched;
         let over = RefCell::new(Vec::new());
@@ -207,7 +209,7 @@ impl Watchdog {
                 for (hold, answer) in asked {
                     self.on_answer(&hold, sent, answer);
                 }
-                // Those that were left out when the request left may be wanted again.
+                // Leases that were omitted from the request may be wanted again later.
                 let now = self.clock.now();
                 for hold in unasked {
                     self.roster.failed(hold.id, now, jitter());
@@ -222,7 +224,7 @@ impl Watchdog {
             RenewReply::Renewed { remaining_ms } => remaining_ms.map(Duration::from_millis),
             RenewReply::Lost { reason } => {
                 hold.ended(reason);
-                // A release that is under way hears of it by itself.
+                // If a release is in flight, its own reply decides how the lease ends.
                 if hold.standing() == Standing::Over {
                     self.forget(hold.id);
                 } else {
@@ -235,7 +237,7 @@ impl Watchdog {
             self.on_late(hold);
             return;
         };
-        // A lease whose deadline somebody took away is still renewed as it was asked for.
+        // If the lease's expiry was removed in the store, keep renewing it at its original TTL.
         let remaining = remaining.unwrap_or(hold.ttl.as_duration());
         let window = watched.caution.renewed(sent, remaining);
         match hold.extend(window.deadline) {
@@ -251,7 +253,8 @@ impl Watchdog {
         }
     }
 
-    /// A lease was renewed that the client has given up: it must not stand longer than it would have without.
+    /// Releases a lease that was renewed after the client had lost it, so that the late renewal does not keep
+    /// other owners waiting.
     fn on_late(&self, hold: &Arc<Hold>) {
         if hold.is_lost() {
             self.cleanup.release(hold.fence.clone());

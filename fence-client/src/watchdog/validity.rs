@@ -1,22 +1,22 @@
-//! Until when a lease stands, and why it is over then. Pure: the time is an argument.
+//! Computes when a lease ends, and why. It takes the time as an argument.
 
 use std::time::Duration;
 
 use crate::error::loss::LossReason;
 use crate::runtime::clock::Moment;
 
-/// Until when a lease stands, and on which conditions.
+/// The limits on a lease's validity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Terms {
-    /// As of the last confirmed renewal.
+    /// The deadline from the acquire or the last confirmed renewal.
     pub(crate) deadline: Moment,
-    /// It is not held beyond this.
+    /// The end of the maximum hold, which no renewal extends.
     pub(crate) maximum_until: Moment,
-    /// How long the work may go without showing progress, and when it last did.
+    /// Set if the holder must report progress for renewals to continue.
     pub(crate) feeding: Option<Feeding>,
 }
 
-/// The promise of the work to show progress.
+/// How often the holder must report progress, and when it last did.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Feeding {
     pub(crate) interval: Duration,
@@ -24,19 +24,19 @@ pub(crate) struct Feeding {
 }
 
 impl Feeding {
-    /// Whether it has shown none for too long.
+    /// Whether a whole interval has passed without progress.
     pub(crate) fn is_hungry(self, now: Moment) -> bool {
         self.last.after(self.interval) <= now
     }
 }
 
 impl Terms {
-    /// Where the lease ends if nothing changes.
+    /// When the lease ends, unless it is renewed.
     pub(crate) fn end(&self) -> Moment {
         self.deadline.min(self.maximum_until)
     }
 
-    /// Why the lease is over at `now`; `None` while it stands.
+    /// Why the lease has ended at `now`, or `None` if it is still valid.
     pub(crate) fn over_at(&self, now: Moment) -> Option<LossReason> {
         if now < self.end() {
             return None;

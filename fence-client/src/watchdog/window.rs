@@ -1,43 +1,45 @@
-//! How long one answer of the store makes a lease good for. Pure; whole nanoseconds, no floats.
+//! Computes a lease's deadline and renewal times from one reply of the store, in integer nanoseconds.
 //!
-//! The store counts a lease from some point after the request left and before the answer came. The client counts from
-//! the earlier of the two, and takes off what the two clocks may differ by, so that it gives up first.
+//! The store starts the TTL at some point between the sending of the request and the arrival of the reply.
+//! The client counts from the sending, and subtracts the most that the two clocks may drift apart. Its
+//! deadline therefore comes before the store's.
 
 use std::time::Duration;
 
 use crate::runtime::clock::Moment;
 
-/// Parts of a million.
 const MILLION: u128 = 1_000_000;
 
-/// Part of the remaining time after which a lease is renewed: two more attempts fit before its end.
+/// A lease is renewed after its remaining time divided by this number, which leaves time for two more
+/// attempts.
 const RENEW_AFTER: u32 = 3;
-/// Part of the remaining time after which a lease may come along with another one's renewal.
+/// A lease may join another lease's renewal after its remaining time divided by this number.
 const JOIN_AFTER: u32 = 6;
 
-/// By how much the client gives up before the store does.
+/// The allowances by which the client's deadline precedes the store's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Caution {
-    /// Assumed error of the rate between the store's clock and ours, in parts per million.
+    /// The assumed maximum difference between the rates of the store's clock and the client's, in parts per
+    /// million.
     pub(crate) rate_error_ppm: u32,
-    /// Taken off each deadline: what passes from the deadline until the work has stopped.
+    /// Subtracted from each deadline, to give the holder time to stop its work.
     pub(crate) margin: Duration,
 }
 
-/// What one answer makes of a lease.
+/// The times that follow from one acquire or renewal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Window {
-    /// The lease is not held from here on.
+    /// When the lease is lost.
     pub(crate) deadline: Moment,
-    /// It is renewed from here on.
+    /// When the next renewal is due.
     pub(crate) renew_at: Moment,
-    /// It may come along with another renewal from here on.
+    /// The earliest time at which the lease may join another lease's renewal.
     pub(crate) join_at: Moment,
 }
 
 impl Caution {
-    /// The window of a grant whose request left at `sent`, which stood in the queue for `waited` and had `remaining`
-    /// time to live at the answer's log entry.
+    /// The window of an acquire that was sent at `sent`, spent `waited` in the queue, and had `remaining` TTL
+    /// at the log entry that produced the reply.
     pub(crate) fn granted(self, sent: Moment, waited: Duration, remaining: Duration) -> Window {
         let deadline = sent
             .after(self.sure(waited.saturating_add(remaining)))
@@ -45,12 +47,12 @@ impl Caution {
         Self::window(sent.after(self.sure(waited)), remaining, deadline)
     }
 
-    /// The window of a renewal whose request left at `sent`, with `remaining` time to live at its log entry.
+    /// The window of a renewal that was sent at `sent`, and had `remaining` TTL at its log entry.
     pub(crate) fn renewed(self, sent: Moment, remaining: Duration) -> Window {
         self.granted(sent, Duration::ZERO, remaining)
     }
 
-    /// The part of a time on the store's clock that certainly passes on ours too, rounded down.
+    /// The least time that passes on the client's clock while `time` passes on the store's, rounded down.
     pub(crate) fn sure(self, time: Duration) -> Duration {
         let nanos = time.as_nanos();
         let kept = MILLION.saturating_sub(u128::from(self.rate_error_ppm));
@@ -92,9 +94,9 @@ mod tests {
         for (sent, waited, remaining, deadline, renew) in [
             (0, 0, 5_000, 4_895, 1_666),
             (1_000, 0, 5_000, 5_895, 2_666),
-            // Two seconds in the queue: the lease began at 1,998 at the earliest.
+            // After 2 s in the queue, the lease began at 1,998 ms at the earliest.
             (0, 2_000, 5_000, 6_893, 3_664),
-            // A retry is told what is left.
+            // The reply to a retry has only the remaining TTL.
             (9_000, 0, 1_000, 9_899, 9_333),
         ] {
             let window = CAUTION.granted(at(sent), ms(waited), ms(remaining));
@@ -110,7 +112,7 @@ mod tests {
 
     #[test]
     fn c11_the_deadline_does_not_know_when_the_answer_came() {
-        // The ttl is 25 s and the answer takes 20 s: what counts is the send.
+        // The TTL is 25 s. Even if the reply takes 20 s, the deadline counts from the sending.
         let window = CAUTION.granted(at(0), ms(0), ms(25_000));
         assert_eq!(window.deadline, at(24_875));
     }
@@ -129,8 +131,8 @@ mod tests {
     }
 
     proptest! {
-        // The rule itself, spelled out in milliseconds on a common scale: whatever the true rates are within the
-        // error, the client's deadline comes before the store's.
+        // The safety rule, on a common time scale: for any clock rates within the assumed error, the client's
+        // deadline comes before the store's.
         #[test]
         fn k2_the_client_gives_up_before_the_store(
             sent in 0_u64..1 << 40,
@@ -139,7 +141,8 @@ mod tests {
             applied_after in 0_u64..1 << 20,
         ) {
             let window = CAUTION.granted(at(sent), ms(waited), ms(remaining));
-            // The store's clock is fast by r: its (waited + remaining) last that much less on ours.
+            // The store's clock is fast by the whole assumed error, so `waited + remaining` is shorter on the
+            // client's.
             let store_time = u128::from(waited + remaining) * 1_000_000;
             let fast = store_time * 1_000_000 / (1_000_000 + 1_000);
             let store_ends = u128::from(at(sent + applied_after).as_nanos()) + fast;

@@ -1,8 +1,9 @@
-//! One socket: sends requests as they come, many before the first answer, and hands each its answer in order.
+//! Pipelines requests on one socket, and matches the replies to them in order.
 //!
-//! Owns: the socket, and who waits for which answer. Asks: nobody. Asked by: [`crate::transport::tcp::link`] and [`crate::transport::tcp`].
-//! Stops: when the socket breaks, when an answer is overdue, or when its last handle is dropped. Then the socket is
-//! closed, and all who wait are told what became of their request.
+//! A task owns the socket and the queue of unanswered requests, and serves [`crate::transport::tcp::link`]
+//! and [`crate::transport::tcp`]. It stops when the socket fails, a reply is overdue, or the last handle is
+//! dropped. It then closes the socket, and fails each pending request with an error that says whether the
+//! request was sent.
 
 use std::collections::VecDeque;
 use std::io;
@@ -21,11 +22,12 @@ use crate::runtime::tasks;
 use crate::transport::error::CallError;
 use crate::transport::{Answered, Request};
 
-/// Requests on their way to the socket: callers past this wait for their turn.
+/// The most requests that may be queued for the socket's task. Further callers wait.
 const MAILBOX_DEPTH: usize = 64;
-/// Requests that were sent and not answered yet: past this the server is behind, and more would only queue there.
+/// The most unanswered requests. Beyond this the server is behind, and further requests would only queue
+/// there.
 const PIPELINE_MAX: usize = 1_024;
-/// Bytes that wait for the socket: past this no further request is taken.
+/// No further request is accepted while this many bytes are waiting to be written.
 const UNSENT_BYTES_MAX: usize = 1_024 * 1_024;
 
 struct Envelope {
@@ -34,14 +36,15 @@ struct Envelope {
     reply: oneshot::Sender<Result<Answered, CallError>>,
 }
 
-/// A handle on one socket.
+/// A handle to the task of one socket.
 #[derive(Debug, Clone)]
 pub(crate) struct Connection {
     mailbox: mpsc::Sender<Envelope>,
 }
 
 impl Connection {
-    /// Takes a socket over whose handshake is done; `decoder` stands at the start of the next answer.
+    /// Takes over a socket that has completed its handshake. `decoder` must be at the start of the next
+    /// reply.
     pub(crate) fn open<S>(stream: S, decoder: ReplyDecoder, clock: Clock) -> Self
     where
         S: AsyncRead + AsyncWrite + Send + 'static,
@@ -62,12 +65,11 @@ impl Connection {
         Self { mailbox }
     }
 
-    /// Whether the socket is closed.
     pub(crate) fn is_closed(&self) -> bool {
         self.mailbox.is_closed()
     }
 
-    /// Sends a request and waits for its answer, at most until `expires`.
+    /// Sends a request and waits for its reply until `expires`.
     pub(crate) async fn call(&self, request: Request, expires: Instant) -> Result<Answered, CallError> {
         let patience = request.patience;
         if expires <= timer_now() {
@@ -91,9 +93,9 @@ impl Connection {
     }
 }
 
-/// A request that waits for its answer.
+/// A request that is waiting for its reply.
 struct Waiting {
-    /// Where its first byte stands in the stream.
+    /// The stream offset of the request's first byte.
     starts_at: u64,
     sent: Moment,
     expires: Instant,
@@ -107,14 +109,14 @@ struct Socket<S> {
     decoder: ReplyDecoder,
     clock: Clock,
     unsent: BytesMut,
-    /// Bytes that the socket took.
+    /// The total number of bytes written to the socket.
     written: u64,
-    /// Whether some of them may still be in it: TLS gathers.
+    /// Whether written bytes may still be in the TLS layer's buffer.
     needs_flush: bool,
     waiting: VecDeque<Waiting>,
 }
 
-/// Why a socket is closed.
+/// The reason for closing a socket.
 enum End {
     NotWanted,
     Overdue,
@@ -137,7 +139,7 @@ impl<S: AsyncRead + AsyncWrite + Send + 'static> Socket<S> {
         };
         inbox.close();
         self.tell_all(&end);
-        // Those who came meanwhile: nothing of theirs was sent.
+        // Requests that are still in the mailbox were never sent.
         while let Some(envelope) = inbox.recv().await {
             let patience = envelope.request.patience;
             let _ = envelope.reply.send(Err(CallError::NotSent { patience }));
@@ -194,7 +196,7 @@ impl<S: AsyncRead + AsyncWrite + Send + 'static> Socket<S> {
             if matches!(reply, Reply::Push(_)) {
                 continue;
             }
-            // An answer to nothing: the peer and we no longer agree on what answers what.
+            // After an unsolicited reply, replies can no longer be matched to requests.
             let Some(waiting) = self.waiting.pop_front() else {
                 return Err(End::Broken(io::ErrorKind::InvalidData));
             };
@@ -212,7 +214,7 @@ impl<S: AsyncRead + AsyncWrite + Send + 'static> Socket<S> {
         Ok(())
     }
 
-    /// Tells all who wait what became of their requests: those of which no byte was written were not sent.
+    /// Fails every unanswered request. A request counts as not sent only if none of its bytes were written.
     fn tell_all(&mut self, end: &End) {
         for waiting in self.waiting.drain(..) {
             let patience = waiting.patience;

@@ -16,7 +16,7 @@ fn get() -> Request {
     )
 }
 
-/// A connection whose peer is the test; `room` bytes fit between them.
+/// Opens a connection whose peer is the test, over a pipe that buffers `room` bytes.
 fn connect(room: usize) -> (Connection, DuplexStream) {
     let (ours, theirs) = tokio::io::duplex(room);
     (Connection::open(ours, ReplyDecoder::new(), Clock::SYSTEM), theirs)
@@ -58,7 +58,7 @@ async fn an_overdue_answer_ends_the_connection_for_all() {
 
 #[tokio::test(start_paused = true)]
 async fn what_was_not_written_when_the_peer_is_gone_was_not_sent() {
-    // The first request fills the pipe, the second does not get a byte through.
+    // The first request fills the pipe, so no byte of the second is written.
     let (connection, peer) = connect(10);
     let closing = async {
         tokio::time::sleep(Duration::from_secs(1)).await;

@@ -3,14 +3,14 @@ use std::num::NonZeroU16;
 
 use thiserror::Error;
 
-/// Port of a server that names none.
+/// The port of an address that does not specify one.
 pub(crate) const PORT_DEFAULT: u16 = 7_420;
-/// Endpoints in one list at the most: more members than any cluster has.
+/// The most endpoints in one list, which is more than any cluster has members.
 const ENDPOINTS_MAX: usize = 64;
-/// Never in a host name. Text that has one of these may contain a password.
+/// Characters that no host name contains. Text with one of them may contain a password.
 const URL_CHARACTERS: [char; 5] = ['@', '/', '?', '#', '='];
 
-/// Where a server listens.
+/// The host and port of a server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Endpoint {
     pub(crate) host: String,
@@ -18,7 +18,7 @@ pub(crate) struct Endpoint {
 }
 
 impl Endpoint {
-    /// Reads a list, separated by commas.
+    /// Parses a comma-separated list.
     pub(crate) fn parse_list(text: &str) -> Result<Vec<Self>, InvalidEndpoint> {
         let mut endpoints = Vec::new();
         Self::append(text, PORT_DEFAULT, &mut endpoints)

@@ -1,4 +1,4 @@
-//! The endpoints of a client. All its connections share one view of them, so that they move together.
+//! The endpoints of a client. Its connections share one choice of endpoint, so they fail over together.
 
 use tokio::sync::watch;
 
@@ -15,7 +15,7 @@ pub(crate) struct Failover {
     selector: watch::Sender<Selector>,
 }
 
-/// An endpoint to ask, and the count of moves at which it was chosen.
+/// An endpoint, and the value of [`Selector::moves`] when it was chosen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Choice {
     pub(crate) index: usize,
@@ -29,7 +29,7 @@ impl Failover {
         Self { endpoints, selector }
     }
 
-    /// The same endpoints, with a choice of its own.
+    /// Returns a failover with the same endpoints and a separate choice.
     pub(crate) fn independent(&self) -> Self {
         Self::new(self.endpoints.clone())
     }
@@ -60,12 +60,12 @@ impl Failover {
         }
     }
 
-    /// Whether this is still the endpoint in use.
+    /// Whether `choice` is still the endpoint in use.
     pub(crate) fn is_current(&self, choice: Choice) -> bool {
         self.selector.borrow().current() == choice.index
     }
 
-    /// Moves on from an endpoint if what is done with it fails, or is given up.
+    /// Returns a guard that leaves the endpoint unless the attempt to use it succeeds.
     pub(crate) const fn trying(&self, choice: Choice) -> Trying<'_> {
         Trying {
             failover: self,
@@ -73,7 +73,7 @@ impl Failover {
         }
     }
 
-    /// Moves on from an endpoint that cannot serve; does nothing if somebody else has moved on already.
+    /// Moves on from an endpoint that cannot serve, unless the client has moved since `choice` was made.
     pub(crate) fn leave(&self, choice: Choice) {
         self.selector.send_if_modified(|selector| {
             selector.leave(choice.moves);
@@ -81,7 +81,7 @@ impl Failover {
         });
     }
 
-    /// An endpoint leaves requests without an answer. Those who wait at it are told.
+    /// Records that an endpoint does not answer requests, and wakes the acquires that wait there.
     pub(crate) fn found_silent(&self, index: usize) {
         self.selector
             .send_modify(|selector| selector.found_silent(index, timer_now()));
@@ -98,7 +98,7 @@ impl Failover {
         self.selector.send_modify(|selector| selector.served(index));
     }
 
-    /// An endpoint said what it knows of the cluster.
+    /// Records an endpoint's reply to `LEASE.LEADER`.
     pub(crate) fn told(&self, index: usize, reply: LeaderReply) {
         self.selector.send_if_modified(|selector| {
             selector.told(index, reply, timer_now());
@@ -116,7 +116,7 @@ impl Failover {
         self.selector.send_modify(Selector::forget_leaders);
     }
 
-    /// Counts an acquire that waits at an endpoint, until what this gives is dropped.
+    /// Counts an acquire as waiting at an endpoint until the returned guard is dropped.
     pub(crate) fn waiting(&self, index: usize) -> Waiting<'_> {
         self.selector.send_modify(|selector| selector.wait_begins(index));
         let silences = self.selector.borrow().silences(index);
@@ -127,15 +127,15 @@ impl Failover {
         }
     }
 
-    /// Waits until acquires wait at any endpoint.
+    /// Returns once an acquire is waiting at any endpoint.
     pub(crate) async fn has_waits(&self) {
         // The sender lives as long as `self`.
         let _ = self.selector.subscribe().wait_for(Selector::has_waits).await;
     }
 }
 
-/// An endpoint that is being tried. Dropped without a success, it counts as failed: whoever had no more patience with
-/// it tries the next one.
+/// An attempt to use an endpoint. Dropping it before it succeeds counts as a failure, so that a caller that
+/// has timed out tries the next endpoint.
 #[derive(Debug)]
 pub(crate) struct Trying<'a> {
     failover: &'a Failover,
@@ -143,7 +143,7 @@ pub(crate) struct Trying<'a> {
 }
 
 impl Trying<'_> {
-    /// It works.
+    /// Keeps the endpoint in use.
     pub(crate) fn succeeded(mut self) {
         self.choice = None;
     }

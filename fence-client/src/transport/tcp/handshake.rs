@@ -1,4 +1,4 @@
-//! What a connection says first: who the client is, and which database it means.
+//! The first requests on a connection. They authenticate, select the database and read the cluster id.
 
 use std::io;
 
@@ -10,20 +10,21 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use crate::transport::tcp::cluster_id::Identity;
 use crate::transport::tcp::password::Password;
 
-/// User of a password without one, as Redis has it.
+/// The user for a password that is given without a user name, as in Redis.
 const DEFAULT_USER: &str = "default";
 
-/// The first requests of each connection.
+/// The settings that each new connection sends.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Handshake {
     pub(crate) user: Option<String>,
     pub(crate) password: Option<Password>,
     pub(crate) database: Option<Database>,
-    /// The command that subscribes, and its argument. It comes last: messages may follow its answer at once.
+    /// A subscribe command and its argument. It is sent last, because messages may follow its reply
+    /// immediately.
     pub(crate) subscription: Option<(&'static str, SharedBytes)>,
 }
 
-/// The handshake was not answered with yes.
+/// The reason that a handshake failed.
 #[derive(Debug, thiserror::Error)]
 #[error(transparent)]
 pub(crate) enum HandshakeFailed {
@@ -33,8 +34,8 @@ pub(crate) enum HandshakeFailed {
 }
 
 impl Handshake {
-    /// Says it and reads the answers; gives the decoder back, which stands at the start of the next answer, and
-    /// the node's cluster.
+    /// Sends the handshake and reads the replies. Returns the decoder, which is at the start of the next
+    /// reply, and the node's cluster.
     pub(crate) async fn exchange<S>(
         &self,
         stream: &mut S,
@@ -82,7 +83,7 @@ impl Handshake {
         encode_request(&[b"AUTH", user.as_bytes(), password], out);
     }
 
-    /// Appends the requests; gives their number.
+    /// Appends the requests to `out`, and returns their number.
     fn encode(&self, password: Option<&[u8]>, out: &mut BytesMut) -> usize {
         let mut requests: usize = 1;
         if let Some(password) = password {
@@ -93,7 +94,7 @@ impl Handshake {
             encode_request(&["SELECT", &database.to_string()], out);
             requests = requests.saturating_add(1);
         }
-        // Whoever lacks a password is told so here, and not at the first lease.
+        // `PING` makes a missing password fail the handshake instead of the first acquire.
         encode_request(&["PING"], out);
         requests
     }

@@ -1,10 +1,11 @@
-//! Looks after the endpoints of a client: which of them leads, and which has fallen silent.
+//! Probes a client's endpoints to find which one leads and which ones have stopped answering.
 //!
-//! Owns: nothing. Asks: each server, over a short connection. Asked by: nobody; it tells [`Failover`]. Stops: when the
-//! client's connections are dropped.
+//! A task sends `LEASE.LEADER` to each server on a short-lived connection, and reports the results to
+//! [`Failover`]. It stops when the client's connections are dropped.
 //!
-//! A wait holds up its connection, so nothing on it shows that its server still lives: without a look a client whose
-//! server stands still would keep waiting there while the cluster strikes its place.
+//! A waiting acquire blocks its connection, so that connection cannot show whether the server is alive.
+//! Without probes, a client would keep waiting at a paused server while the cluster cancels its place in the
+//! queue.
 //!
 //! [`Failover`]: crate::transport::tcp::failover::Failover
 
@@ -24,10 +25,11 @@ use crate::transport::error::CallError;
 use crate::transport::tcp::connection::Connection;
 use crate::transport::tcp::link::Dialer;
 
-/// Between two looks: a hop that is saved is worth little, and many clients may look.
+/// The interval between probes. It is long because finding the leader saves only one hop, and many clients
+/// may probe.
 const LOOK_EVERY: Duration = Duration::from_secs(10);
-/// Between two looks while acquires wait: with the time that a server may take to answer it must stay below the 5 s of
-/// silence after which a cluster strikes the waits of a node.
+/// The interval between probes while acquires wait. Together with a probe's timeout, it must stay below the
+/// 5 s of silence after which a cluster cancels a node's waiters.
 const LOOK_EVERY_WAITING: Duration = Duration::from_secs(2);
 
 /// Probes until the result is dropped. With a single endpoint there is nowhere else to go, so nothing is started.

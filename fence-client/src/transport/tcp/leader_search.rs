@@ -1,6 +1,7 @@
-//! Looks for a new leader while a renewal is unanswered.
+//! Searches for a new leader while a renewal is unanswered.
 //!
-//! Until a sick leader is replaced, a request can hang at any node. Trying the nodes in turn could use up the lease.
+//! Until a failing leader is replaced, a request can hang at any node. Trying the nodes in turn could use up
+//! the lease.
 
 use std::future::pending;
 use std::time::Duration;

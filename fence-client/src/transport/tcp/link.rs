@@ -1,4 +1,4 @@
-//! One connection that is made when it is needed, and made anew after it broke.
+//! A connection that is opened on demand, and reopened after a failure.
 
 use std::io;
 use std::net::SocketAddr;
@@ -24,14 +24,14 @@ use crate::transport::tcp::leader_search::new_leader;
 use crate::transport::tcp::socket::{Encryption, Socket};
 use crate::transport::{Answered, Command, Request};
 
-/// Makes connections to the servers of one client.
+/// Opens connections to the servers of one client.
 #[derive(Debug)]
 pub(crate) struct Dialer {
     pub(crate) failover: Failover,
     pub(crate) guard: ClusterGuard,
     /// One for each endpoint.
     pub(crate) resolvers: Vec<(Resolver, AddressOrder)>,
-    /// How long a host name that has never resolved is waited for.
+    /// How long to wait for a host name that has never resolved.
     pub(crate) lookup_timeout: Duration,
     pub(crate) encryption: Encryption,
     pub(crate) handshake: Handshake,
@@ -40,7 +40,7 @@ pub(crate) struct Dialer {
     pub(crate) clock: Clock,
 }
 
-/// A connection, and which server it goes to.
+/// A connection, and the server at its other end.
 #[derive(Debug, Clone)]
 pub(crate) struct Dialled {
     pub(crate) connection: Connection,
@@ -48,11 +48,11 @@ pub(crate) struct Dialled {
     identity: Option<Arc<Identity>>,
 }
 
-/// A socket whose handshake is done.
+/// A socket that has completed its handshake.
 #[derive(Debug)]
 pub(crate) struct Greeted {
     pub(crate) stream: Socket,
-    /// Stands at the start of what the server says next.
+    /// Positioned at the start of the server's next reply.
     pub(crate) decoder: ReplyDecoder,
     pub(super) identity: Option<Identity>,
 }
@@ -71,7 +71,7 @@ impl Dialer {
         }
     }
 
-    /// Makes a connection, as [`Dialer::greet`] does.
+    /// Opens a connection to the server that [`Dialer::greet`] finds.
     pub(crate) async fn dial(&self) -> Result<Dialled, CallError> {
         let (greeted, choice) = self.greet().await?;
         Ok(self.dialled(greeted, choice))
@@ -87,9 +87,10 @@ impl Dialer {
         }
     }
 
-    /// Greets a server, trying each once at the most, the one in use first.
+    /// Completes a handshake with one server. Tries each server at most once, starting with the one in use.
     ///
-    /// Dropped, the server being tried counts as failed, so that whoever has little patience still gets around.
+    /// If the future is dropped, the server being tried counts as failed. A caller with a short timeout
+    /// therefore still reaches every server over successive calls.
     pub(crate) async fn greet(&self) -> Result<(Greeted, Choice), CallError> {
         let mut last = CallError::Stopped;
         for _ in 0..self.failover.len() {
@@ -118,14 +119,15 @@ impl Dialer {
         Err(last)
     }
 
-    /// Whether a connection is open, and goes to the server in use.
+    /// Whether a connection is open, and leads to the server and the cluster in use.
     pub(crate) fn is_good(&self, dialled: &Dialled) -> bool {
         !dialled.connection.is_closed()
             && self.failover.is_current(dialled.choice)
             && self.guard.accepts(dialled.identity.as_deref())
     }
 
-    /// Sends one request over a connection. A server that leaves it without an answer, or cannot serve it, is left.
+    /// Sends one request on a connection. The client fails over if the server does not answer or cannot serve
+    /// it.
     pub(crate) async fn call(
         &self,
         dialled: &Dialled,
@@ -166,7 +168,7 @@ impl Dialer {
         Connection::open(greeted.stream, greeted.decoder, self.clock.clone())
     }
 
-    /// Greets one server, and refuses it if it belongs to another cluster.
+    /// Completes a handshake with one server, and refuses the server if it belongs to another cluster.
     pub(super) async fn greet_one(&self, index: usize) -> Result<Greeted, CallError> {
         let greeted = self.greet_unchecked(index).await?;
         self.guard.admit(self, index, greeted.identity.as_ref()).await?;
@@ -210,7 +212,8 @@ impl Dialer {
     }
 }
 
-/// Whether another server may serve what this one could not: it knows no leader, or got no answer from it.
+/// Whether `reply` says that the server has no leader or got no answer from it. Another server may then
+/// succeed.
 fn cannot_serve(reply: &Reply) -> bool {
     let Reply::Error(error) = reply else {
         return false;
@@ -218,7 +221,7 @@ fn cannot_serve(reply: &Reply) -> bool {
     matches!(error.word(), Some(ErrorWord::ClusterDown | ErrorWord::Unknown))
 }
 
-/// One connection at a time.
+/// Maintains one connection to the server in use.
 #[derive(Debug)]
 pub(crate) struct Link {
     dialer: Arc<Dialer>,
@@ -246,8 +249,8 @@ impl Link {
         }
     }
 
-    /// Sends one request over the connection, which is made first if there is none. If that fails, as it does at a full
-    /// server, the request goes over the connection that `other` lends.
+    /// Sends one request, connecting first if necessary. If connecting fails with a retryable error, such as
+    /// the server's connection limit, the request uses the connection that `other` lends.
     pub(crate) async fn call(
         &self,
         request: Request,
@@ -304,8 +307,8 @@ impl Link {
         dialled.filter(|dialled| !dialled.connection.is_closed())
     }
 
-    /// The connection, made now if there is none to the server in use. Who still waits for an answer over an earlier
-    /// one keeps it open.
+    /// Returns a connection to the server in use, and opens one if necessary. An earlier connection stays
+    /// open while requests wait for replies on it.
     pub(crate) async fn connection(&self) -> Result<Dialled, CallError> {
         let mut state = self.state.lock().await;
         let replacement = self.replacement.lock().await.take();

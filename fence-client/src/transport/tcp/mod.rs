@@ -1,4 +1,5 @@
-//! The store over TCP: one connection for short requests, one for renewals, and one for each acquire that waits.
+//! The TCP transport. It has one connection for short requests, one for renewals, and one for each waiting
+//! acquire.
 
 pub(crate) mod addresses;
 pub(crate) mod cluster_id;
@@ -26,9 +27,10 @@ use crate::transport::error::CallError;
 use crate::transport::tcp::link::{Dialer, Dialled, Link};
 use crate::transport::{Answered, Call, Command, Lane, Request, Transport};
 
-/// Connections of finished waits that are kept for the next ones.
+/// The most connections of finished waits that are kept for reuse.
 pub(crate) const IDLE_MAX: usize = 8;
-/// Copies of renewals in flight. The bound keeps a client with many leases from flooding a slow store.
+/// The most copies of renewals in flight. The bound keeps a client with many leases from flooding a slow
+/// store.
 const COPIES_MAX: usize = 4;
 
 /// A client's connections.
@@ -42,12 +44,13 @@ pub(crate) struct Tcp {
 }
 
 impl Tcp {
-    /// No connection for requests is made yet.
+    /// Starts the health probe if there are several endpoints. Connections for requests are opened on first
+    /// use.
     pub(crate) fn new(dialer: Arc<Dialer>, backoff: Backoff) -> Self {
         let health_probe = health_probe::spawn(Arc::clone(&dialer));
         Self {
             control: Link::new(Arc::clone(&dialer), Some(backoff)),
-            // The watchdog has a schedule of its own, which fits the leases.
+            // No backoff here: the watchdog schedules its retries to fit each lease's TTL.
             renewal: Link::new(Arc::clone(&dialer), None),
             copies: Semaphore::new(COPIES_MAX),
             waits: Waits {
@@ -111,8 +114,11 @@ impl Transport for Tcp {
     }
 }
 
-/// The connections of waiting acquires. A wait that is given up takes its connection along: the server sees it close.
-/// So does one whose server falls silent; asked again elsewhere under its request id, it keeps its place.
+/// The connections of waiting acquires.
+///
+/// Abandoning a wait closes its connection, which tells the server to cancel it. A wait also closes its
+/// connection if the server stops answering. It keeps its place in the queue when it is retried elsewhere
+/// with the same request id.
 #[derive(Debug)]
 struct Waits {
     dialer: Arc<Dialer>,

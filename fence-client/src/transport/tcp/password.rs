@@ -11,7 +11,7 @@ const FILE_BYTES_MAX: u64 = 64 * 1_024;
 /// The longest password that a server accepts.
 const PASSWORD_BYTES_MAX: usize = lease_core::limits::UNAUTHENTICATED_BULK_BYTES_MAX;
 
-/// Its `Debug` output hides the value, so that it cannot be logged.
+/// A password. Its `Debug` output hides the value, so that it cannot be logged.
 #[derive(Clone, derive_more::Debug)]
 #[debug("{:?}", "...")]
 pub(crate) struct Password {
@@ -52,7 +52,8 @@ impl Password {
     }
 }
 
-/// The first line of text, then the literal readings: a server may count padding or further lines as part of the password.
+/// Returns the candidates in a password file: the first line as text, and then the literal bytes, because a
+/// server may count padding or further lines as part of the password.
 fn read(path: &Path) -> io::Result<Vec<Vec<u8>>> {
     let mut bytes = Vec::new();
     File::open(path)?.take(FILE_BYTES_MAX).read_to_end(&mut bytes)?;

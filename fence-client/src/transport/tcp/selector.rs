@@ -1,34 +1,34 @@
-//! Which endpoint a client asks next. Pure: time is an argument.
+//! Chooses the endpoint that a client uses next. It does no I/O, and takes the time as an argument.
 //!
-//! The rules, each held by a test:
-//! - An endpoint that fails, or says that it cannot serve, is left for the next one; once, however many saw it.
-//! - An endpoint that says of itself that it leads is preferred, of several the one of the highest term. That is a
-//!   hint: any node serves any command, so a wrong one costs a hop and nothing else.
-//! - An endpoint that left a request without an answer is not preferred for a while, unless it wins an election.
+//! Each of these rules has a test:
+//! - When an endpoint fails or cannot serve, the client moves to the next one. It moves once, however many
+//!   requests saw the failure.
+//! - An endpoint that claims to lead is preferred, and the highest term wins. The claim is only a hint: any
+//!   node serves any command, so a wrong claim costs one extra hop.
+//! - An endpoint that has left a request unanswered is not preferred for a while, unless it wins an election.
 
 use std::time::Duration;
 
 use lease_core::wire::LeaderReply;
 use tokio::time::Instant;
 
-/// For so long an endpoint that left a request without an answer is not preferred: it may answer questions about the
-/// cluster and serve nothing, as with a disk that hangs. Long enough that a holder is not led back to it again and
-/// again within one time to live.
+/// How long an endpoint is not preferred after it has left a request unanswered. A node with a hung disk can
+/// still claim to lead, and must not attract a holder repeatedly within one TTL.
 const DISTRUST: Duration = Duration::from_secs(10);
 
-/// One endpoint, as far as it is known.
+/// What the client knows about one endpoint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 struct Place {
-    /// The term in which it says that it leads.
+    /// The term in which the endpoint claims to lead.
     leads_in: Option<u64>,
     distrusted_until: Option<Instant>,
-    /// How often it was found silent.
+    /// How many times the endpoint was found silent.
     silences: u64,
-    /// Acquires that wait at it.
+    /// The number of acquires that wait at the endpoint.
     waiting: usize,
 }
 
-/// The endpoints of a client by number, and the one in use.
+/// The endpoints of a client by index, and the one in use.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Selector {
     places: Vec<Place>,
@@ -41,7 +41,7 @@ pub(crate) struct Selector {
 }
 
 impl Selector {
-    /// The first of so many endpoints is tried first.
+    /// Starts at the first endpoint.
     pub(crate) fn new(endpoints: usize) -> Self {
         Self {
             places: vec![Place::default(); endpoints],
@@ -57,7 +57,7 @@ impl Selector {
         self.current
     }
 
-    /// How many moves there were.
+    /// The number of moves so far.
     pub(crate) const fn moves(&self) -> u64 {
         self.moves
     }
@@ -81,7 +81,7 @@ impl Selector {
         }
     }
 
-    /// An endpoint that was chosen at this count of moves cannot serve now.
+    /// Moves to the next endpoint, unless the client has moved since the count was `moves`.
     pub(crate) fn leave(&mut self, moves: u64) {
         if moves == self.moves {
             let next = self.current.saturating_add(1);
@@ -89,7 +89,7 @@ impl Selector {
         }
     }
 
-    /// An endpoint leaves requests without an answer.
+    /// Records that an endpoint does not answer requests, and leaves it if it is in use.
     pub(crate) fn found_silent(&mut self, index: usize, now: Instant) {
         if let Some(place) = self.places.get_mut(index) {
             place.silences = place.silences.saturating_add(1);
@@ -118,7 +118,7 @@ impl Selector {
         }
     }
 
-    /// An endpoint said what it knows of the cluster.
+    /// Records an endpoint's reply to `LEASE.LEADER`, and moves to the trusted leader with the highest term.
     pub(crate) fn told(&mut self, index: usize, reply: LeaderReply, now: Instant) {
         let Some(place) = self.places.get_mut(index) else {
             return;
@@ -140,19 +140,17 @@ impl Selector {
         }
     }
 
-    /// How often an endpoint was found silent.
+    /// How many times an endpoint was found silent.
     pub(crate) fn silences(&self, index: usize) -> u64 {
         self.places.get(index).map_or(0, |place| place.silences)
     }
 
-    /// One more acquire waits at an endpoint.
     pub(crate) fn wait_begins(&mut self, index: usize) {
         if let Some(place) = self.places.get_mut(index) {
             place.waiting = place.waiting.saturating_add(1);
         }
     }
 
-    /// An acquire no longer waits at an endpoint.
     pub(crate) fn wait_ends(&mut self, index: usize) {
         if let Some(place) = self.places.get_mut(index) {
             place.waiting = place.waiting.saturating_sub(1);
@@ -213,7 +211,7 @@ mod tests {
         );
         selector.told(2, leads(5), now);
         assert_eq!(selector.current(), 2);
-        // One that was cut off from the others still believes that it leads.
+        // A partitioned node still believes that it leads.
         selector.told(1, leads(4), now);
         assert_eq!((selector.current(), selector.moves()), (2, 1));
         selector.told(0, leads(6), now);

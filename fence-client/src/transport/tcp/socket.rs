@@ -1,4 +1,5 @@
-//! What a connection goes over: TCP, or TLS on it where the feature `tls` is on and an authority is named.
+//! The stream under a connection: TLS if the `tls` feature is enabled and a certificate authority is
+//! configured, and plain TCP otherwise.
 
 use std::io;
 
@@ -18,19 +19,19 @@ pub(crate) type Socket = TcpStream;
 #[cfg(feature = "tls")]
 #[derive(Debug, Default, Clone)]
 pub(crate) struct Encryption(Option<lease_tls::Client>);
-/// How connections are encrypted: not at all.
+/// Without the `tls` feature, connections are not encrypted.
 #[cfg(not(feature = "tls"))]
 #[derive(Debug, Default, Clone)]
 pub(crate) struct Encryption;
 
 #[cfg(feature = "tls")]
 impl Encryption {
-    /// Believes whom `authority` vouches for; plain without one.
+    /// Trusts the certificates that `authority` has signed. Without an authority, connections use plain TCP.
     pub(crate) fn by(authority: Option<&Roots>) -> Result<Self, TlsError> {
         authority.map(lease_tls::Client::open).transpose().map(Self)
     }
 
-    /// Makes the handshake, if there is one to be made.
+    /// Performs the TLS handshake, if TLS is configured.
     pub(crate) async fn of(&self, stream: TcpStream, host: &str) -> io::Result<Socket> {
         match &self.0 {
             Some(client) => client.connect(host, stream).await,
@@ -41,7 +42,7 @@ impl Encryption {
 
 #[cfg(not(feature = "tls"))]
 impl Encryption {
-    /// There is no handshake to be made.
+    /// Returns the stream unchanged.
     pub(crate) async fn of(&self, stream: TcpStream, _host: &str) -> io::Result<Socket> {
         Ok(stream)
     }
