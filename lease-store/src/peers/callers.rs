@@ -1,17 +1,22 @@
-//! A member is the process that answers at the member's address, until a later start of the member replaces it.
+//! The admission rule: a member is the process that answers at the member's address, until a later
+//! incarnation of the member replaces it.
 //!
-//! A copy of a data directory has the node's id, cluster id and often its certificate. So a node admits one process as
-//! each member, and checks every call and every answer against that record, whichever side has opened the connection.
-//! This file is the rule; the transport makes the calls.
+//! A copy of a data directory has the node's id, its cluster id and often its certificate. A node therefore
+//! admits one process as each member: the one that it, or another member, has found at that member's address.
+//! It checks every call and every answer against that record, whichever side opened the connection. This
+//! module holds the rule, and the transport makes the calls.
 //!
-//! One member's check is enough for all. Otherwise a stale DNS answer or a one-way firewall between two followers would
-//! leave them without a quorum when the leader stops. A copy cannot report itself or another copy, because
-//! sightings come only in answers to calls that this node has made.
+//! A process loses its admission once the node applies a later incarnation of the member, finds one in its
+//! log at startup (`node/incarnations.rs`), or reads one in a pong.
+//!
+//! One member's check is enough for all. Otherwise a stale DNS answer or a one-way firewall between two
+//! followers would leave them without a quorum when the leader stops. A copy cannot report itself or another
+//! copy, because sightings come only in answers to calls that this node has made.
 
 use super::identity::{Process, Start, address_sum};
 use super::transport::{Lane, Sighting};
 
-/// All processes of releases before 0.4.0 look alike.
+/// The random id of a process. Releases before 0.4.0 send none, so their processes cannot be told apart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct ProcessId(pub(super) Option<u64>);
 
@@ -34,26 +39,31 @@ impl Remote {
 /// The processes that have called or answered as one member.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Callers {
-    /// Last found at the member's address, by this node or by a member that has reported it.
+    /// The process last found at the member's address, by this node or by a member that has reported it.
     confirmed: Option<Remote>,
     /// The member's latest incarnation in this node's log or in a peer's.
     latest_incarnation: Option<u64>,
-    /// Admitted by another member. That report may be outdated, so it counts only once the process calls.
+    /// A process that another member has admitted. The report may be outdated, so it counts only once the
+    /// process calls.
     reported: Option<ProcessId>,
-    /// Confirmed before the current process. It may still run at an abandoned address, without the latest votes.
+    /// The previously confirmed process. It may still run at an abandoned address, without the latest votes.
     displaced: Option<ProcessId>,
-    /// It has found itself at the member's address. That counts only while this node has never reached anyone there, as
-    /// behind a firewall that blocks its outgoing connections.
+    /// A process that has found itself at the member's address. That counts only while this node has never
+    /// reached any process there, as behind a firewall that blocks its outgoing connections.
     self_confirmed: Option<ProcessId>,
-    /// Its membership has another address for it, and nobody answers at ours. This node may have missed the move, and
-    /// can learn of it only through Raft.
+    /// A process whose own membership has a different address for the member, while nothing answers at the
+    /// address that this node has. This node may have missed the move, and can learn of it only through Raft.
     moved: Option<ProcessId>,
-    /// Whether this node has reached any member. It may then lead, and a copy with the member's host name finds itself too.
+    /// Whether this node has reached any member. If so, it may lead, and must not serve requests from
+    /// `self_confirmed`: a copy with the member's host name finds itself too.
     pub(super) can_call_out: bool,
 }
 
 impl Callers {
-    /// A leader knows every address, so only a confirmed process may send it requests, such as to register its start.
+    /// Whether to serve a call from `process` on `lane`.
+    ///
+    /// A leader knows every address, so only a confirmed process may send it requests, such as the one that
+    /// registers an incarnation.
     pub(super) fn admits(&mut self, process: Remote, lane: Lane) -> bool {
         if self.is_replaced(process) {
             // A probe may come from another cluster, whose incarnations are unrelated.
@@ -112,11 +122,12 @@ impl Callers {
         }
     }
 
-    /// Records that this node found another process than the `caller` at the member's `address`.
+    /// Records that this node found a process other than `caller` at the member's `address`.
     ///
-    /// A node that is still starting (`own`) may have missed a replacement, and have a stale DNS answer. So it believes
-    /// the incarnation of a caller that has served under that address. That admits nobody, but can rule out the other
-    /// process. A serving node does not, because copies that form a cluster of their own must not disturb it.
+    /// If this node (`own`) is still starting, it may have missed a replacement and have a stale DNS answer.
+    /// It therefore accepts the incarnation of a caller that has served at that address. This does not admit
+    /// the caller, but can rule out the other process. A serving node ignores the claim, because copies that
+    /// form a cluster of their own must not disturb it.
     pub(super) fn record_rival(&mut self, own: Process, caller: Process, address: &str) {
         let is_starting = own.start.is_some_and(|start| !start.is_registered);
         let has_address = caller.has_found_itself && caller.address_sum == address_sum(address);
@@ -168,9 +179,11 @@ impl Callers {
     }
 }
 
-/// Whether to serve a caller that has no recorded address, without calling the address that it states. It may have
-/// joined while this node was away, or be the copy of a removed member. So for Raft it must have found itself, on a
-/// network where this node (`own`) could do so.
+/// Whether to serve a caller that has no recorded address, without calling the address that it states.
+///
+/// The caller may have joined while this node was down, or be a copy of a removed member. If this node
+/// (`own`) has found itself at its address, the network allows that check, and the caller must have passed it
+/// to send Raft messages.
 pub(super) fn admits_unlisted(own: Process, caller: Option<Process>, lane: Lane) -> bool {
     // A removed member learns of its removal through a request.
     matches!(lane, Lane::Formation | Lane::Request)

@@ -1,14 +1,15 @@
-//! Frames: how calls and answers are cut out of a stream.
+//! Splits a byte stream into frames, each of which holds one call or one answer.
 //!
 //! ```text
-//! length (u32)      of all that follows the checksum
-//! checksum (u32)    of the same bytes
-//! id (u64)          of the call; its answer has the same
-//! tag (u8)          of a call: its kind; of an answer: 0, or the refusal
+//! length (u32)      of everything after the checksum
+//! checksum (u32)    CRC-32 of the same bytes
+//! id (u64)          of the call; its answer has the same id
+//! tag (u8)          in a call: its kind; in an answer: 0, or the refusal code
 //! body
 //! ```
-//! Numbers are little-endian. A length is checked before anything is kept for it, and memory grows only with what has
-//! arrived. TCP's own checksum misses one damaged segment in some 65,000; what is replicated must not hang on that.
+//! Numbers are little-endian. The reader checks a length before it allocates, and its buffer grows only in
+//! proportion to the bytes received. Frames have their own checksum because TCP's misses about one damaged
+//! segment in 65,000, which is too many for replicated data.
 
 use std::io;
 
@@ -20,12 +21,12 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 const LEAD_BYTES: usize = 8;
 /// Bytes of the checksummed part before the body.
 const HEAD_BYTES: usize = 9;
-/// Bytes that are read at once at the most, until a long frame has shown that it comes.
+/// The size by which the read buffer grows. It grows faster only after more than this has arrived.
 const READ_BYTES: usize = 64 * 1_024;
-/// A body up to this length is copied behind its head, so that both leave in one call to the system.
+/// A body up to this length is copied behind its header, so that one system call writes both.
 const COPY_BYTES_MAX: usize = 16 * 1_024;
 
-/// The tag of an answer that is no refusal.
+/// The tag of a successful answer.
 pub(super) const ANSWERED: u8 = 0;
 
 /// One call or answer.
@@ -51,7 +52,7 @@ pub(super) enum FrameError {
     Io(#[from] io::Error),
 }
 
-/// Cuts frames out of a stream.
+/// Reads frames from a stream.
 #[derive(Debug)]
 pub(super) struct FrameReader<S> {
     stream: S,
@@ -68,16 +69,17 @@ impl<S: AsyncRead + Unpin> FrameReader<S> {
         }
     }
 
-    /// The next frame; `None` when the stream ends between two.
+    /// Returns the next frame, or `None` if the stream ends at a frame boundary.
     ///
-    /// Cancel safe: what was read is kept for the next call.
+    /// Cancel safe: bytes already read are kept for the next call.
     pub(super) async fn next(&mut self) -> Result<Option<Frame>, FrameError> {
         loop {
             let lacking = match self.take()? {
                 Taken::Frame(frame) => return Ok(Some(frame)),
                 Taken::Lacking(bytes) => bytes,
             };
-            // A peer that has sent much may send as much again: memory is at most twice what came.
+            // Grow the buffer at most twofold per read, so that a false length cannot cause a large
+            // allocation.
             let step = lacking.min(self.buffer.len().max(READ_BYTES));
             self.buffer.reserve(step);
             if self.stream.read_buf(&mut self.buffer).await? == 0 {
@@ -125,11 +127,11 @@ impl<S: AsyncRead + Unpin> FrameReader<S> {
 
 enum Taken {
     Frame(Frame),
-    /// That many bytes more, or fewer if less is known.
+    /// The number of bytes still missing, or a default read size if the frame's length is not yet known.
     Lacking(usize),
 }
 
-/// Gathers frames and writes many at once.
+/// Buffers frames, so that one write carries many.
 #[derive(Debug)]
 pub(super) struct FrameWriter<S> {
     stream: S,
@@ -144,14 +146,14 @@ impl<S: AsyncWrite + Unpin> FrameWriter<S> {
         }
     }
 
-    /// Bytes that wait for [`FrameWriter::flush`].
+    /// The number of bytes buffered for [`FrameWriter::flush`].
     pub(super) fn gathered_bytes(&self) -> usize {
         self.gathered.len()
     }
 
-    /// Adds a frame; a long one is written at once, and all before it.
+    /// Buffers a frame. A long frame is written at once, after everything buffered before it.
     ///
-    /// Not cancel safe: the stream is useless then.
+    /// Not cancel safe: after a cancellation, the stream must be closed.
     pub(super) async fn put(&mut self, frame: &Frame) -> io::Result<()> {
         let Frame { id, tag, body } = frame;
         let bytes = body.len().saturating_add(HEAD_BYTES);
@@ -173,9 +175,9 @@ impl<S: AsyncWrite + Unpin> FrameWriter<S> {
         self.stream.write_all(body).await
     }
 
-    /// Writes all that was added.
+    /// Writes all buffered frames.
     ///
-    /// Not cancel safe: the stream is useless then.
+    /// Not cancel safe: after a cancellation, the stream must be closed.
     pub(super) async fn flush(&mut self) -> io::Result<()> {
         self.stream.write_all(&self.gathered).await?;
         self.gathered.clear();

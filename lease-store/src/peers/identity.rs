@@ -1,4 +1,4 @@
-//! Who this node is to its peers.
+//! The identity that this node presents to its peers.
 
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -8,7 +8,7 @@ use tokio::sync::SetOnce;
 
 use crate::runtime::{Rt as _, Tokio};
 
-/// The node, how it shows that it is that one, and the cluster once it is in one. Clones share it.
+/// A node's id, its certificate and, once it has joined a cluster, its cluster id. Clones share their state.
 #[derive(Debug, Clone)]
 pub struct PeerIdentity {
     node: u64,
@@ -27,14 +27,14 @@ pub struct PeerIdentity {
     found_at_sum: Arc<AtomicU32>,
 }
 
-/// What tells a running node from one that runs on a copy of its directory.
+/// Distinguishes a running node from one that runs on a copy of its data directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Process {
     /// Random, and never stored.
     pub(super) id: u64,
-    /// Of the address that the node's own membership records for it.
+    /// The checksum of the node's address in its own membership.
     pub(super) address_sum: u32,
-    /// Whether it has called that address and reached itself.
+    /// Whether the process has called that address and reached itself.
     pub(super) has_found_itself: bool,
     /// Releases before 0.6.0 do not report it.
     pub(super) start: Option<Start>,
@@ -64,7 +64,7 @@ pub struct OtherCluster {
 }
 
 impl PeerIdentity {
-    /// A node that is in no cluster yet.
+    /// Creates the identity of a node that has not joined a cluster.
     #[must_use]
     pub fn new(node: u64) -> Self {
         Self {
@@ -81,7 +81,8 @@ impl PeerIdentity {
         }
     }
 
-    /// A node that is in no cluster yet, and waits to be added to one: it is in that of the first peer that calls it.
+    /// Creates the identity of a node that is waiting to be added. It joins the cluster of the first peer
+    /// that calls it.
     #[must_use]
     pub fn waiting(node: u64) -> Self {
         Self {
@@ -90,7 +91,7 @@ impl PeerIdentity {
         }
     }
 
-    /// A node of this cluster.
+    /// Creates the identity of a member of `cluster`.
     #[must_use]
     pub fn in_cluster(node: u64, cluster: u64) -> Self {
         Self {
@@ -99,7 +100,8 @@ impl PeerIdentity {
         }
     }
 
-    /// The same, which shows a certificate on every connection, and asks for one.
+    /// Sets the TLS configuration. With one, the node presents and requires a certificate on every
+    /// connection.
     #[must_use]
     pub fn showing(mut self, tls: Option<lease_tls::Node>) -> Self {
         self.tls = tls;
@@ -117,7 +119,7 @@ impl PeerIdentity {
         self.is_registered.store(true, Ordering::Relaxed);
     }
 
-    /// How it shows who it is; `None` if its word is taken for it.
+    /// The TLS configuration, or `None` if node ids are not authenticated.
     #[must_use]
     pub(super) const fn tls(&self) -> Option<&lease_tls::Node> {
         self.tls.as_ref()
@@ -150,19 +152,20 @@ impl PeerIdentity {
         self.address.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The node.
+    /// Returns the node id.
     #[must_use]
     pub const fn node(&self) -> u64 {
         self.node
     }
 
-    /// The cluster, once it is known.
+    /// Returns the cluster id, once it is known.
     #[must_use]
     pub fn cluster(&self) -> Option<u64> {
         self.cluster.get().copied()
     }
 
-    /// A peer of `cluster` calls this node by its id: it was added there, if it waits for that.
+    /// Records that a member of `cluster` has called this node by its id. A node that is waiting to be added
+    /// joins that cluster.
     pub(super) fn called_from(&self, cluster: u64) {
         if self.is_waiting {
             self.cluster.get_or_init(|| cluster);
@@ -177,10 +180,10 @@ impl PeerIdentity {
         *self.listed_by.wait().await
     }
 
-    /// Makes the cluster known, for this node's calls and for those of its peers.
+    /// Sets the cluster id that the handshakes of outgoing and incoming connections check.
     ///
     /// # Errors
-    /// The node is in another one; nothing has changed.
+    /// The node already belongs to a different cluster, and remains in it.
     pub fn join(&self, cluster: u64) -> Result<(), OtherCluster> {
         let is = *self.cluster.get_or_init(|| cluster);
         let asked = cluster;

@@ -1,8 +1,19 @@
-//! The network between the nodes of a cluster. It knows no Raft and no lease: what travels are bytes of a kind.
+//! The network between the nodes of a cluster. It carries opaque messages, and knows nothing of Raft or
+//! leases.
 //!
-//! [`transport`] is what everybody else is written against. [`TcpPeers`] calls and [`TcpServer`] answers over TCP, one
-//! connection a peer and lane; `testing` does the same within one process, with cuts, delay and loss for tests. What
-//! this leaves to others: the meaning of the bytes, and when a cluster exists ([`PeerIdentity::join`]).
+//! The rest of the store uses only the traits in [`transport`]. Over TCP, [`TcpPeers`] makes calls and
+//! [`TcpServer`] serves them. `testing` implements the same traits within one process, with partitions, delay
+//! and loss. The user of this module interprets the messages, and decides when the node has joined a cluster
+//! ([`PeerIdentity::join`]).
+//!
+//! # Reach
+//!
+//! A node has one connection to each peer for each [`Lane`], such as votes or entries, and keeps all of them
+//! open (`tcp_client/keepalive.rs`). Each pong lists the members that its sender reaches on every lane, with
+//! their processes and IP addresses ([`Sighting`]). A node that a peer's pongs keep omitting opens reverse
+//! connections for that peer's calls (`tcp_server/reverse.rs`).
+//!
+//! `callers.rs` decides which process is admitted as each member.
 
 mod callers;
 mod frame;

@@ -1,6 +1,7 @@
-//! What the rest of the store knows of a network: calls to a peer, and whoever serves them.
+//! The interface between the network and the rest of the store: a transport that calls peers, and a handler
+//! that serves their calls.
 //!
-//! The same Raft code runs over TCP and over the network in memory, since it knows these traits alone.
+//! The Raft code uses only these traits, so it runs unchanged over TCP and over the in-memory network.
 
 use std::fmt;
 use std::future::Future;
@@ -14,14 +15,14 @@ use thiserror::Error;
 
 use super::handshake::HandshakeRefusal;
 
-/// Bytes that surround the body of the largest entry or request at the most.
+/// The most bytes that a message adds around the largest entry or request.
 const ENVELOPE_BYTES_MAX: usize = 1_024 * 1_024;
-/// Bytes of anything small: a vote, a heartbeat, a probe, and the answers to all of them.
+/// The size limit of votes, heartbeats, probes and their answers.
 const SMALL_BYTES_MAX: usize = 64 * 1_024;
 
-/// A way to the peers of one node. Clones share it.
+/// Calls the peers of one node. Clones share their state.
 pub trait PeerTransport: Clone + Send + Sync + 'static {
-    /// Calls `to` and waits for the answer, at most for `within`.
+    /// Calls `to`, and waits up to `within` for the answer.
     ///
     /// # Errors
     /// [`PeerError::may_have_applied`] tells whether the call may have reached the peer.
@@ -86,10 +87,10 @@ pub trait PeerHandler: Send + Sync + 'static {
     /// Answers one call.
     ///
     /// # Errors
-    /// The peer is told the refusal.
+    /// The refusal is sent to the caller.
     ///
     /// # Cancel safety
-    /// It must be cancel safe: it is dropped when the connection ends, since nobody waits for the answer any more.
+    /// It must be cancel safe, because the future is dropped when the connection ends.
     fn handle(
         &self,
         from: u64,
@@ -100,7 +101,7 @@ pub trait PeerHandler: Send + Sync + 'static {
     /// Like [`PeerHandler::handle`], for a handler that must know the lane. Transports call this.
     ///
     /// # Errors
-    /// The peer is told the refusal.
+    /// The refusal is sent to the caller.
     ///
     /// # Cancel safety
     /// It must be cancel safe.
@@ -143,42 +144,43 @@ impl<H: PeerHandler> PeerHandler for Arc<H> {
     }
 }
 
-/// Calls of one lane wait for each other; those of different lanes never do, so a snapshot delays no heartbeat.
+/// A class of calls with its own connection. Calls on different lanes never queue behind each other, so a
+/// snapshot cannot delay a heartbeat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Lane {
     /// Log entries.
     Append,
-    /// Whatever keeps a leadership or makes one: small, and never behind anything large.
+    /// Heartbeats, votes and leadership transfers. They are small, and never queue behind a large message.
     Heartbeat,
     /// Snapshots.
     Snapshot,
     /// Requests that one node forwards to another.
     Request,
-    /// Probes, also before a cluster exists: the one lane that asks for no cluster id.
+    /// Probes, which are also sent before a cluster exists. Only this lane requires no cluster id.
     Formation,
 }
 
-/// What is called. The numbers are sent and never reused.
+/// The type of a call. The numbers are part of the protocol, and are never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Kind {
-    /// Raft's AppendEntries, heartbeats too.
+    /// Raft's AppendEntries, including heartbeats.
     Append = 1,
     /// Raft's RequestVote.
     Vote = 2,
-    /// Whether a vote would be given.
+    /// Asks whether the peer would grant a vote.
     PreVote = 3,
     /// The leader asks another node to take over.
     TransferLeader = 4,
-    /// A snapshot is announced.
+    /// Announces a snapshot.
     SnapshotBegin = 5,
     /// A piece of a snapshot.
     SnapshotChunk = 6,
-    /// A snapshot is complete, and to be installed.
+    /// Completes a snapshot, and asks the peer to install it.
     SnapshotEnd = 7,
-    /// A request of the application.
+    /// A request from a layer above Raft.
     Request = 8,
-    /// Whether a cluster is there, or may be formed.
+    /// Asks whether a cluster exists or may be formed.
     FormationProbe = 9,
     /// The addresses at which the caller and the callee serve clients.
     ClientAddresses = 10,
@@ -194,7 +196,7 @@ impl Lane {
         Self::Formation,
     ];
 
-    /// Its number in a handshake; never reused.
+    /// The lane's number in a handshake. Numbers are never reused.
     pub(super) const fn code(self) -> u8 {
         match self {
             Self::Append => 1,
@@ -209,7 +211,7 @@ impl Lane {
         Self::ALL.into_iter().find(|lane| lane.code() == code)
     }
 
-    /// Whether calls of this kind travel here.
+    /// Returns whether this lane carries calls of `kind`.
     #[must_use]
     pub const fn carries(self, kind: Kind) -> bool {
         matches!(
@@ -225,18 +227,18 @@ impl Lane {
         )
     }
 
-    /// Bytes of one call's body at the most.
+    /// Returns the size limit of a call's body.
     #[must_use]
     pub const fn call_bytes_max(self) -> usize {
         match self {
             Self::Append | Self::Request => ENTRY_BYTES_MAX + ENVELOPE_BYTES_MAX,
-            // A chunk, or a membership.
+            // Large enough for a chunk or a membership.
             Self::Snapshot => 2 * 1_024 * 1_024,
             Self::Heartbeat | Self::Formation => SMALL_BYTES_MAX,
         }
     }
 
-    /// Bytes of one answer's body at the most.
+    /// Returns the size limit of an answer's body.
     #[must_use]
     pub const fn answer_bytes_max(self) -> usize {
         match self {
@@ -281,27 +283,27 @@ impl Kind {
     }
 }
 
-/// Why a peer does not serve a call. The numbers are sent and never reused.
+/// The reason that a peer refused a call. The numbers are part of the protocol, and are never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[repr(u8)]
 #[non_exhaustive]
 pub enum Refusal {
-    /// It is starting, and does not serve this kind yet. Nothing was applied.
+    /// The peer is starting, and does not serve this kind of call yet. Nothing was applied.
     #[error("it is starting")]
     NotReady = 1,
-    /// Its build does not know this kind, or not on this lane. Nothing was applied.
+    /// The peer does not support this kind of call, or not on this lane. Nothing was applied.
     #[error("unsupported request type")]
     Unserved = 2,
-    /// The call makes no sense to it. Nothing was applied.
+    /// The peer could not decode the call. Nothing was applied.
     #[error("malformed request")]
     Malformed = 3,
-    /// It has stopped; what the call asked for may have been applied.
+    /// The peer has stopped. The call may have been applied.
     #[error("it has stopped")]
     Stopped = 4,
-    /// It has worked on the call for too long; what the call asked for may have been applied.
+    /// The peer timed out while serving the call. The call may have been applied.
     #[error("it abandoned the request")]
     GivenUp = 5,
-    /// A reason of a build that is newer than this one.
+    /// A reason that this build does not know, such as one from a newer build.
     #[error("unrecognized rejection code")]
     Other = 255,
 }
@@ -322,92 +324,92 @@ impl Refusal {
         }
     }
 
-    /// Whether what the call asked for may have been applied all the same.
+    /// Returns whether the call may have been applied despite the refusal.
     #[must_use]
     pub const fn may_have_applied(self) -> bool {
         matches!(self, Self::Stopped | Self::GivenUp | Self::Other)
     }
 }
 
-/// Why a call has no answer.
+/// The failure of a call to a peer.
 #[derive(Debug, Clone, Error)]
 #[non_exhaustive]
 pub enum PeerError {
-    /// It never left this node.
+    /// The call was never sent.
     #[error("the request was not sent to node {to}: {reason}")]
     NotSent {
-        /// Whom it was for.
+        /// The node that was called.
         to: u64,
-        /// Why not.
+        /// Why the call was not sent.
         reason: NotSent,
     },
-    /// The peer refused it.
+    /// The peer refused the call.
     #[error("node {to} rejected the request: {refusal}")]
     Refused {
-        /// Whom it was for.
+        /// The node that was called.
         to: u64,
-        /// What the peer said.
+        /// The peer's reason.
         refusal: Refusal,
     },
-    /// It was sent, and the connection broke before the answer.
+    /// The call was sent, and the connection was lost before the answer arrived.
     #[error("the connection to node {to} was lost before the response arrived")]
     Broken {
-        /// Whom it was for.
+        /// The node that was called.
         to: u64,
     },
-    /// It was sent, and no answer came in time.
+    /// The call was sent, and timed out.
     #[error("node {to} did not respond within {within:?}")]
     NoAnswer {
-        /// Whom it was for.
+        /// The node that was called.
         to: u64,
-        /// How long it was waited for.
+        /// The call's timeout.
         within: Duration,
     },
 }
 
-/// Why a call never left.
+/// The reason that a call was never sent.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum NotSent {
-    /// Nobody has told where the peer is.
+    /// The peer's address is not known.
     #[error("its address is not known")]
     UnknownPeer,
-    /// No connection can be made.
+    /// The connection could not be established.
     #[error("it cannot be reached: {reason}")]
     Unreachable {
-        /// What the system said.
+        /// The underlying error.
         reason: String,
     },
-    /// It does not take this node for its peer, or this node it.
+    /// This node or the peer refused the handshake.
     #[error("the handshake failed: {refusal}")]
     Handshake {
-        /// Why.
+        /// The reason for the refusal.
         refusal: HandshakeRefusal,
     },
-    /// One of the two ends does not believe the certificate of the other.
+    /// One end does not trust the other's certificate.
     #[error("TLS handshake failed: {reason}")]
     Untrusted {
-        /// What this end found, or was told.
+        /// The TLS error, whether this node detected it or the peer reported it.
         reason: String,
     },
-    /// This node is in no cluster yet, and only probes travel without one.
+    /// This node has not joined a cluster, so it can send only probes.
     #[error("this node has not joined a cluster yet")]
     NoCluster,
-    /// Too many calls wait for it already.
+    /// The lane's queue is full.
     #[error("its send queue is full")]
     QueueFull,
     /// The call is longer than its lane allows.
     #[error("request of {bytes} bytes exceeds the limit of {max}")]
     TooLong {
-        /// Its length.
+        /// The size of the call's body.
         bytes: usize,
-        /// What is allowed.
+        /// The lane's limit.
         max: usize,
     },
-    /// The time was over before there was a connection.
+    /// The call timed out while waiting for a connection.
     #[error("timed out waiting for a connection")]
     NoTime,
-    /// This node stops.
+    /// This node is shutting down.
     #[error("this node is shutting down")]
     Stopped,
 }

@@ -5,7 +5,7 @@ use bytes::{Buf as _, BufMut as _};
 use super::Versions;
 use crate::peers::identity::{Process, Start};
 
-/// A longer address is no host name, and is left out of a hello.
+/// A longer address cannot be a valid host name, and is omitted from the hello.
 const ADDRESS_BYTES_MAX: u16 = 512;
 
 pub(super) fn put_cluster(fields: &mut Vec<u8>, cluster: Option<u64>) {

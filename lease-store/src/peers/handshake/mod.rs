@@ -1,4 +1,5 @@
-//! The first words on a connection: who calls, whom, in which cluster, and which version both speak.
+//! The first exchange on a connection. The caller's *hello* and the called node's *welcome* identify both
+//! nodes and their cluster, and agree on a protocol version.
 //!
 //! ```text
 //! magic (8)  length (u16)  checksum of the fields (u32)  fields
@@ -10,12 +11,14 @@
 //!            since 0.4.0: process (u64)
 //!            since 0.6.0: incarnation (u64)  registered (u8)
 //! ```
-//! Numbers are little-endian. This layout never changes: later versions append fields, which earlier ones skip. So two
-//! builds always understand each other's refusal.
+//! Numbers are little-endian. This layout never changes: later versions append fields, which earlier ones
+//! skip. Any two builds can therefore decode each other's refusals.
 //!
-//! Since 0.5.0, the lane's highest bit marks a reverse connection. Earlier releases refuse it as an unknown lane.
+//! Since 0.5.0, the lane's highest bit marks a reverse connection. Earlier releases refuse it as an unknown
+//! lane.
 //!
-//! Reaching the wrong node, or oneself, would break Raft; both ends check, and both say why.
+//! A node that reached the wrong node, or itself, would break Raft's safety. Both ends check for this, and
+//! both report the reason.
 
 mod fields;
 mod refusal;
@@ -39,25 +42,25 @@ use super::identity::{PeerIdentity, Process, Start, address_sum};
 use super::transport::Lane;
 
 const MAGIC: [u8; 8] = *b"LSPEERS\n";
-/// Fields of later versions fit too.
+/// Leaves room for the fields of later versions.
 const FIELDS_BYTES_MAX: usize = 1_024;
-/// In the lane of a hello: its sender serves the calls on this connection.
+/// Set in a hello's lane if the sender of the hello serves the calls on this connection.
 const REVERSE: u8 = 0x80;
 
-/// Versions of the frames and of what is in them that this build speaks.
+/// The protocol versions that this build supports. A version covers the frames and their contents.
 pub(super) const SPOKEN: Versions = Versions { min: 1, max: 1 };
 
-/// The versions from the lowest to the highest that a build speaks.
+/// The inclusive range of protocol versions that a build supports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Versions {
-    /// The lowest.
+    /// The lowest supported version.
     pub min: u16,
-    /// The highest.
+    /// The highest supported version.
     pub max: u16,
 }
 
 impl Versions {
-    /// The highest that both speak.
+    /// The highest version in both ranges.
     fn agree(self, other: Self) -> Option<u16> {
         let highest = self.max.min(other.max);
         (highest >= self.min.max(other.min)).then_some(highest)
@@ -70,7 +73,7 @@ impl fmt::Display for Versions {
     }
 }
 
-/// What was agreed on.
+/// The calling end of a connection, as the handshake established it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Caller {
     pub(super) from: u64,
@@ -83,7 +86,7 @@ pub(super) struct Caller {
     pub(super) is_reverse: bool,
 }
 
-/// Why there is no connection.
+/// The reason that a handshake failed.
 #[derive(Debug, Error)]
 pub(super) enum HandshakeError {
     #[error("{0}")]
@@ -177,7 +180,7 @@ impl Hello {
         })
     }
 
-    /// What the called node says to it, and to the certificate that was shown before.
+    /// The called node's check of a hello, and of the certificate that the caller has `shown`.
     fn judge(
         &self,
         identity: &PeerIdentity,
@@ -262,7 +265,8 @@ impl Welcome {
         }
     }
 
-    /// What the caller makes of it: the version agreed on. The called node's word is checked, not trusted.
+    /// The caller's check of a welcome. Returns the agreed version. The caller repeats the called node's
+    /// checks instead of trusting its verdict.
     fn judge(&self, identity: &PeerIdentity, hello: &Hello, lane: Lane) -> Result<u16, HandshakeRefusal> {
         let (ours, theirs) = (SPOKEN, self.spoken);
         match self.verdict {
@@ -290,7 +294,7 @@ impl Welcome {
 }
 
 fn same_cluster(lane: Lane, ours: Option<u64>, theirs: Option<u64>) -> Result<(), HandshakeRefusal> {
-    // A probe asks whether there is a cluster.
+    // Probes discover whether a cluster exists, so their lane needs no cluster id.
     if lane == Lane::Formation || (ours.is_some() && ours == theirs) {
         Ok(())
     } else {
@@ -298,16 +302,17 @@ fn same_cluster(lane: Lane, ours: Option<u64>, theirs: Option<u64>) -> Result<()
     }
 }
 
-/// Whether the called node takes one more connection.
+/// Whether the called node can accept another connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Room {
     There,
     None,
 }
 
-/// Introduces this node as the caller. Returns the version agreed on, and the process that has answered.
+/// Performs the caller's side of the handshake. Returns the agreed version, and the process that has
+/// answered.
 ///
-/// Not cancel safe: the stream is useless then.
+/// Not cancel safe: after a cancellation, the stream must be closed.
 pub(super) async fn call<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut S,
     identity: &PeerIdentity,
@@ -322,7 +327,7 @@ pub(super) async fn call<S: AsyncRead + AsyncWrite + Unpin>(
 
 /// Offers to serve node `to`, whose address in the membership is `address`. Returns that node as a caller.
 ///
-/// Not cancel safe: the stream is useless then.
+/// Not cancel safe: after a cancellation, the stream must be closed.
 pub(super) async fn reverse<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut S,
     identity: &PeerIdentity,
@@ -349,10 +354,10 @@ pub(super) async fn reverse<S: AsyncRead + AsyncWrite + Unpin>(
     })
 }
 
-/// Asks which process is at the other end, and fails unless that is node `to` of this cluster. A refusal names the
-/// process too; a release before 0.4.0 names none.
+/// Returns the process at the other end, and fails unless that is node `to` of this cluster. A refusal names
+/// the process too; a release before 0.4.0 names none.
 ///
-/// Not cancel safe: the stream is useless then.
+/// Not cancel safe: after a cancellation, the stream must be closed.
 pub(super) async fn identify<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut S,
     identity: &PeerIdentity,
@@ -368,9 +373,10 @@ pub(super) async fn identify<S: AsyncRead + AsyncWrite + Unpin>(
     Ok(welcome.sender())
 }
 
-/// Hears who calls, and says whether it is welcome. What it has `shown` must be its own.
+/// Performs the called node's side of the handshake: reads the hello, and replies with a verdict. A
+/// certificate that the caller has `shown` must match the node id in its hello.
 ///
-/// Not cancel safe: the stream is useless then.
+/// Not cancel safe: after a cancellation, the stream must be closed.
 pub(super) async fn answer<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut S,
     identity: &PeerIdentity,

@@ -4,11 +4,11 @@ use thiserror::Error;
 
 use super::Versions;
 
-/// Why two ends do not take each other for peers.
+/// The reason that a peer handshake was refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum HandshakeRefusal {
-    /// The other end is no node of a lease store, or its bytes were damaged.
+    /// The other end is not a lease-store node, or its handshake was corrupted.
     #[error("the remote endpoint does not use the lease-store peer protocol; check the peer address")]
     NoPeer,
     /// The builds have no version in common.
@@ -17,37 +17,37 @@ pub enum HandshakeRefusal {
          version at a time"
     )]
     Version {
-        /// Of this end.
+        /// The versions that this node supports.
         ours: Versions,
-        /// Of the other end.
+        /// The versions that the peer supports.
         theirs: Versions,
     },
     /// The other end is in another cluster.
     #[error("cluster id mismatch: this node is in {}, the peer in {}", cluster(*ours), cluster(*theirs))]
     OtherCluster {
-        /// Of this end.
+        /// This node's cluster id.
         ours: Option<u64>,
-        /// Of the other end.
+        /// The peer's cluster id.
         theirs: Option<u64>,
     },
-    /// Another node answers at the address than the one that was called.
+    /// The node at the address is not the one that was called.
     #[error("expected node {asked} but reached node {found}; check the peer addresses")]
     OtherNode {
-        /// Which was called.
+        /// The id of the node that was called.
         asked: u64,
-        /// Which is there.
+        /// The id of the node that answered.
         found: u64,
     },
-    /// A node has called itself, or another one has its id.
+    /// A node has called itself, or two nodes have the same id.
     #[error("both endpoints are node {node}; check for a wrong address or a duplicate node id")]
     Oneself {
-        /// The id of both.
+        /// The node id of both ends.
         node: u64,
     },
-    /// The certificate of the caller is another node's.
+    /// The caller's certificate belongs to a different node.
     #[error("the certificate of node {node} does not match its id: it must be for {}", lease_tls::node_name(*node))]
     Certificate {
-        /// Who the caller says that it is.
+        /// The node id that the caller claims.
         node: u64,
     },
     /// The other end has too many connections.
@@ -56,7 +56,7 @@ pub enum HandshakeRefusal {
     /// The other end refuses for a reason that this build does not know.
     #[error("the peer rejected the handshake with code {code} from a newer build")]
     Other {
-        /// The number of the reason.
+        /// The refusal code.
         code: u8,
     },
 }

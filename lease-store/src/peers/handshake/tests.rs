@@ -1,4 +1,4 @@
-//! What both ends make of each other.
+//! Tests of both ends of the handshake.
 
 use super::*;
 
@@ -8,7 +8,7 @@ fn member(node: u64) -> PeerIdentity {
     PeerIdentity::in_cluster(node, CLUSTER)
 }
 
-/// What both ends make of a call of `caller` to `to` that reaches `called`.
+/// Returns the result at each end when `caller` calls node `to` and reaches `called`.
 async fn meet(
     caller: &PeerIdentity,
     to: u64,
@@ -207,7 +207,7 @@ async fn fields_of_a_later_build_are_skipped_and_long_ones_refused() {
     );
 }
 
-/// The layout is for ever: a build that changes it refuses all others without a word that they understand.
+/// The layout is frozen. A build that changed it could not even send a refusal that other builds understand.
 #[test]
 fn the_bytes_are_the_recorded_ones() {
     let spoken = Versions { min: 1, max: 2 };

@@ -97,7 +97,7 @@ impl TcpPeers {
         self.with_peer(node, |peer| peer.callers.confirm(process));
     }
 
-    /// Follows which process is admitted as `node`.
+    /// Subscribes to changes in which process is admitted as `node`.
     pub(super) fn watch_callers(&self, node: u64) -> Option<watch::Receiver<Callers>> {
         self.with_peer(node, |peer| peer.published.subscribe())
     }
@@ -154,7 +154,8 @@ impl TcpPeers {
         Some(result)
     }
 
-    /// In the order in which lanes dial them; none unless the membership has an address.
+    /// The endpoints of `node`, in the order in which lanes dial them. Empty unless the membership has an
+    /// address for it.
     fn endpoints(&self, node: u64) -> Vec<Arc<Endpoint>> {
         let peers = self.peers();
         match peers.as_ref().and_then(|peers| peers.get(&node)) {

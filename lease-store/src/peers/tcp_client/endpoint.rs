@@ -62,7 +62,7 @@ impl Endpoint {
         let resolved = self.resolver.resolve(REFRESH_WITHIN, FIRST_LOOKUP_WITHIN).await;
         let mut addresses = resolved.unwrap_or_default();
         let last_good = self.last_good();
-        // First while DNS still lists it, otherwise last.
+        // The last good address comes first while DNS still lists it, and last otherwise.
         addresses.sort_by_key(|address| Some(*address) != last_good);
         addresses.extend(last_good.filter(|address| !addresses.contains(address)));
         addresses

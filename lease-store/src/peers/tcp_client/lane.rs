@@ -1,9 +1,7 @@
-//! Holds the connection of one lane to one peer.
+//! The task that maintains the connection of one lane to one peer. It stops with the transport.
 //!
-//! Owns: the connection. Asks: the peer. Asked by: callers of the transport. Stops: when the transport does.
-//!
-//! It connects when it is called. While there is no connection and the last attempt was a moment ago, calls fail at
-//! once: Raft has its own patience, and must not wait here for a peer that is gone.
+//! The task connects when a call arrives. During the pause after a failed attempt, calls fail at once: Raft
+//! has its own timeouts and retries, and must not wait here for a peer that is down.
 
 use std::io;
 use std::net::SocketAddr;
@@ -29,12 +27,12 @@ use crate::runtime::{AsyncRuntime, Rt, Tokio};
 
 /// How long the TLS and peer handshakes may take together.
 pub(super) const HANDSHAKE_WITHIN: Duration = Duration::from_secs(2);
-/// Pause after the first failed attempt.
+/// The pause after the first failed attempt.
 const PAUSE_MIN: Duration = Duration::from_millis(25);
-/// Longest pause while a peer cannot be reached: below an election timeout, so that a node that is back is heard
-/// before it stands for election.
+/// The longest pause while a peer is unreachable. It is below the election timeout, so that a restarted node
+/// hears from the leader before it campaigns.
 const PAUSE_MAX: Duration = Duration::from_millis(400);
-/// Pause after a refused handshake: somebody must change a configuration first.
+/// The pause after a refused handshake. It is long because an operator must first change the configuration.
 const PAUSE_REFUSED: Duration = Duration::from_secs(2);
 
 const UNRESOLVED: &str = "its host name does not resolve";
@@ -53,7 +51,7 @@ pub(super) struct LaneTask {
     pub(super) is_down: Arc<AtomicBool>,
     pub(super) slow_link: SlowLink,
     pub(super) failed_in_a_row: u32,
-    /// What was last said in the log, so that it is said once.
+    /// The failure that was last logged, so that repeats of it are not.
     pub(super) told: Option<NotSent>,
 }
 
@@ -142,7 +140,7 @@ impl LaneTask {
                     endpoint.confirm(address);
                     return Ok(connection);
                 }
-                // A refusal at one address says more than a closed port at another.
+                // A refusal at one address is more informative than a closed port at another.
                 Err(error) if matches!(failure, NotSent::Unreachable { .. }) => failure = error,
                 Err(_) => {}
             }
@@ -166,7 +164,7 @@ impl LaneTask {
         match Tokio::timeout(HANDSHAKE_WITHIN, attempt).await {
             Ok(Ok(connection)) => self.admit(connection.process).map(|()| connection),
             Ok(Err(HandshakeError::Refused(refusal))) => Err(NotSent::Handshake { refusal }),
-            // Of TLS: a certificate that is not believed, here or there.
+            // TLS reports an untrusted certificate, at either end, as invalid data.
             Ok(Err(HandshakeError::Io(error))) if error.kind() == io::ErrorKind::InvalidData => {
                 let reason = error.to_string();
                 Err(NotSent::Untrusted { reason })
@@ -209,7 +207,7 @@ impl LaneTask {
 
     fn fail(&self, call: Call, reason: &NotSent) {
         if call.ticket.claim() {
-            // A caller that is gone needs no answer.
+            // The caller may have stopped waiting.
             let _ = call.reply.send(Err(PeerError::not_sent(self.to, reason.clone())));
         }
     }
@@ -219,7 +217,7 @@ impl LaneTask {
             return;
         }
         match reason {
-            // It passes by itself.
+            // These failures are transient.
             NotSent::NoCluster
             | NotSent::Handshake {
                 refusal: HandshakeRefusal::Busy,
@@ -269,8 +267,8 @@ impl NotSent {
     }
 }
 
-/// Doubles from attempt to attempt up to a bound; between half and the whole of it, by chance, so that lanes and nodes
-/// do not come all at once.
+/// Exponential backoff up to a limit. The pause is a random 50% to 100% of that value, so that lanes and
+/// nodes do not all reconnect at once.
 fn pause_after(failed_in_a_row: u32, reason: &NotSent, chance: u64) -> Duration {
     let doubled = PAUSE_MIN.saturating_mul(1 << failed_in_a_row.saturating_sub(1).min(16));
     let misfit = matches!(reason, NotSent::Untrusted { .. })

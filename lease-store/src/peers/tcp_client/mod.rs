@@ -1,8 +1,8 @@
 //! Calls peers over TCP.
 //!
-//! Each peer and lane has a task of its own, started by the first call, which holds the connection. A call is bounded
-//! in time by its caller, and the mailbox of a lane in length: a peer that is slow or gone fails calls, it never
-//! gathers them.
+//! The first call to a peer on a lane starts a task that owns that lane's connection. Every call has a
+//! timeout and every lane has a bounded mailbox, so calls to a slow or dead peer fail instead of
+//! accumulating.
 
 mod admission;
 mod endpoint;
@@ -31,10 +31,12 @@ use super::identity::PeerIdentity;
 use super::transport::{Kind, Lane, NotSent, PeerError, PeerTransport, Sighting};
 use crate::runtime::{AsyncRuntime, Rt, Tokio};
 
-/// Calls that wait for one lane at the most. Raft has one or two under way; forwarded requests come in batches.
+/// The most calls that may be queued for one lane. Raft has one or two in flight, and forwarded requests are
+/// batched.
 const MAILBOX_DEPTH: usize = 256;
 
-/// The peers of one node. Clones share it; connections end with [`TcpPeers::stop`] or the last clone.
+/// The TCP transport of one node. Clones share its connections, which close on [`TcpPeers::stop`] or when the
+/// last clone is dropped.
 #[derive(Debug, Clone)]
 pub struct TcpPeers {
     shared: Arc<Shared>,
@@ -50,12 +52,13 @@ struct Shared {
     peer_blocked: Notify,
 }
 
-/// Dropping it closes its connections.
+/// The state of one peer. Dropping it closes the connections to that peer.
 #[derive(Debug, Default)]
 struct Peer {
     /// The address in the membership, which is always dialled first.
     member: Option<Arc<Endpoint>>,
-    /// The address in `--cluster`. It forms the cluster, and reconnects one that moved without a quorum to record it.
+    /// The address in `--cluster`. It is used to form the cluster, and to reconnect a cluster that has moved
+    /// without a quorum to record the new addresses.
     configured: Option<Arc<Endpoint>>,
     lanes: BTreeMap<Lane, LaneHandle>,
     callers: Callers,
@@ -68,13 +71,13 @@ struct Peer {
     /// Ends the lanes' pauses between attempts to connect.
     redial: Arc<Notify>,
     keepalive_at: Option<<Tokio as AsyncRuntime>::Instant>,
-    /// Whether it cannot call this node, and the server has yet to open reverse connections for it.
+    /// Whether the peer cannot call this node, and the server has yet to open reverse connections for it.
     is_blocked: bool,
     /// The admitted process, if it has opened reverse connections.
     reversed_by: Option<ProcessId>,
 }
 
-/// The way to the task of one lane.
+/// A handle to the task of one lane.
 #[derive(Debug, Clone)]
 struct LaneHandle {
     mailbox: mpsc::Sender<Call>,
@@ -86,7 +89,8 @@ struct LaneHandle {
 }
 
 impl TcpPeers {
-    /// The peers at these addresses (`host:port`), called as `identity`. Nothing is connected before the first call.
+    /// Creates a transport that calls the peers at `addresses` (`host:port`) as `identity`. Connections are
+    /// opened on first use.
     #[must_use]
     pub fn new(identity: PeerIdentity, addresses: BTreeMap<u64, String>) -> Self {
         let peers = addresses.into_iter().map(|(id, address)| {
@@ -119,7 +123,7 @@ impl TcpPeers {
         *self.peers() = None;
     }
 
-    /// The transport for the task of a lane, which must not keep it alive.
+    /// Recovers the transport from the weak reference of a lane's task, which must not keep it alive.
     fn upgrade(shared: &Weak<Shared>) -> Option<Self> {
         Some(Self {
             shared: shared.upgrade()?,
@@ -162,7 +166,7 @@ impl TcpPeers {
             failed_in_a_row: 0,
             told: None,
         };
-        // It ends with its mailbox, and nobody waits for it: what it has not sent by then is not sent.
+        // The task is detached. It ends when its mailbox closes, and discards the calls that it has not sent.
         drop(Tokio::spawn_on(
             self.shared.identity.node(),
             task.run(inbox, spare),
@@ -184,7 +188,8 @@ impl TcpPeers {
         }
         let handle = self.lane(to, lane)?;
         match handle.mailbox.try_send(call) {
-            // The mailbox is not held while the answer is waited for: it closes when the transport stops.
+            // The caller must not hold a sender while it waits, or the mailbox would stay open after the
+            // transport stops.
             Ok(()) => Ok(handle.overdue),
             Err(mpsc::error::TrySendError::Full(_)) => Err(NotSent::QueueFull),
             Err(mpsc::error::TrySendError::Closed(_)) => Err(NotSent::Stopped),
@@ -213,7 +218,7 @@ impl PeerTransport for TcpPeers {
         let overdue = self.enqueue(to, lane, call).map_err(not_sent)?;
         match Tokio::timeout(within, answer).await {
             Ok(Ok(answer)) => answer,
-            // The task of the lane is gone, and what it held.
+            // The lane's task has ended and dropped the call.
             Ok(Err(_)) if ticket.claim() => Err(not_sent(NotSent::Stopped)),
             Ok(Err(_)) => Err(PeerError::Broken { to }),
             Err(_) if ticket.claim() => Err(not_sent(NotSent::NoTime)),

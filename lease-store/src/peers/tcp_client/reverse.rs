@@ -23,7 +23,7 @@ pub(super) struct Spare {
 }
 
 impl Spare {
-    /// Cancel safe.
+    /// Waits for a connection and takes it. Cancel safe.
     pub(super) async fn take(&self) -> Connection {
         loop {
             let connection = self.lock().take();
@@ -85,7 +85,8 @@ impl TcpPeers {
         };
         self.with_peer(origin.from, |peer| {
             let process = Remote::of(origin.process);
-            // Also for the formation lane, because any process can open such a connection.
+            // The stricter check applies to the formation lane too, because any process can open such a
+            // connection.
             if !peer.callers.may_answer(process, Lane::Heartbeat) {
                 return;
             }

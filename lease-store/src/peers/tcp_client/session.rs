@@ -1,7 +1,7 @@
-//! One connection: calls go out, answers come back in any order, told apart by their ids.
+//! Multiplexes calls on one connection. Answers arrive in any order, and are matched to their calls by id.
 //!
-//! A late answer is known by its id and dropped, so a slow peer costs no connection. One that says nothing at all
-//! while a call is overdue does: the other end may be gone without a word.
+//! A late answer is discarded, so a slow peer keeps its connection. The connection is closed only if the peer
+//! sends nothing at all while a call is overdue, because its host may have failed without closing the socket.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -21,27 +21,32 @@ use crate::peers::frame::{ANSWERED, Frame, FrameError, FrameReader, FrameWriter}
 use crate::peers::transport::{Lane, PeerError, Refusal};
 use crate::runtime::{AsyncRuntime, Rt, Tokio};
 
-/// How long a peer may say nothing at all while it owes an answer, before the connection is given up.
+/// How long a peer may be silent while a call is unanswered. After that, an overdue call closes the
+/// connection.
 const SILENCE_MAX: Duration = Duration::from_millis(500);
-/// A connection that nobody uses is closed after this time; the peer waits longer, so that no call meets its close.
+/// An unused connection is closed after this time. The server's limit is longer, so that no call races with
+/// its close.
 const IDLE_MAX: Duration = Duration::from_secs(30);
-/// How long one write may take, before the connection is given up: the other end reads nothing.
+/// The timeout of one write. Exceeding it means that the peer has stopped reading, and closes the connection.
 const WRITE_WITHIN: Duration = Duration::from_secs(5);
-/// Extends that deadline for a large frame: 256 kbit/s. Its caller detects a dead connection sooner.
+/// Extends that timeout for a large frame, assuming 256 kbit/s. The frame's caller detects a dead connection
+/// sooner.
 const WRITE_BYTES_PER_MS_MIN: u64 = 32;
-/// Bytes that are gathered before they are written.
+/// Queued calls are added to one write until it has this many bytes.
 const GATHER_BYTES: usize = 64 * 1_024;
-/// Calls without an answer, the given-up ones too. More than a lane's mailbox can bring within a second.
+/// At this many unanswered calls, the abandoned ones are removed. It is more than a lane's mailbox can
+/// deliver in a second.
 const UNANSWERED_MAX: usize = 4_096;
 
 /// How a session ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Ended {
-    /// Nobody calls any more.
+    /// The mailbox has closed, so no further call can arrive.
     Stopped,
-    /// It broke after at least one answer, was idle, or its process was replaced. The next call connects at once.
+    /// The connection failed after at least one answer, was idle, or lost its admission. The next call
+    /// connects at once.
     Useful,
-    /// It broke before anything was answered.
+    /// The connection failed before any answer arrived.
     Useless,
 }
 
@@ -67,7 +72,7 @@ pub(super) struct Session {
 struct Calls {
     next_id: u64,
     unanswered: BTreeMap<u64, (SessionInstant, oneshot::Sender<Answer>)>,
-    /// Since when the peer owes an answer and has said nothing.
+    /// Since when the peer has sent nothing while a call was unanswered.
     silent_since: Option<SessionInstant>,
     answers: u64,
 }
@@ -84,7 +89,8 @@ impl Session {
         }
     }
 
-    /// Sends `first` and what follows, until the connection ends; then every call without an answer is told so.
+    /// Sends `first` and the calls from `inbox` until the connection ends, and then fails every unanswered
+    /// call.
     pub(super) async fn run(
         self,
         Connection { stream, process }: Connection,
@@ -96,7 +102,7 @@ impl Session {
         let frames = FrameReader::new(read, self.lane.answer_bytes_max());
         let closed = tokio::select! {
             biased;
-            // First, so that no further answer is read.
+            // This branch comes first, so that no answer is read after the process has lost its admission.
             () = self.watch_admission(process) => Some(Ended::Useful),
             () = self.watch_silence() => None,
             read = self.read_answers(frames, slow_link) => {
@@ -126,7 +132,7 @@ impl Session {
             .await;
     }
 
-    /// Returns once an overdue call shows that the peer has said nothing for too long.
+    /// Returns once a call is overdue and the peer has been silent for [`SILENCE_MAX`].
     async fn watch_silence(&self) {
         loop {
             self.overdue.notified().await;
@@ -146,14 +152,14 @@ impl Session {
         while let Some(frame) = frames.next().await? {
             let mut calls = self.lock();
             if frame.id >= calls.next_id {
-                // Nobody asked: the two ends do not mean the same stream.
+                // No call had this id, so the two ends are out of step.
                 return Err(FrameError::Damaged);
             }
             let reply = calls.unanswered.remove(&frame.id);
             calls.answers = calls.answers.saturating_add(1);
             calls.silent_since = (!calls.unanswered.is_empty()).then(Tokio::now);
             drop(calls);
-            // None: it was forgotten long ago. A caller that has given up needs no answer either.
+            // An abandoned call may have been removed already. If not, its receiver is closed.
             if let Some((sent_at, reply)) = reply {
                 slow_link.record(Tokio::now() - sent_at);
                 let _ = reply.send(self.answer(frame));
@@ -200,7 +206,7 @@ impl Session {
         }
     }
 
-    /// Writes one call, and those that wait behind it, in one go.
+    /// Writes `first` and the calls queued behind it, with one flush.
     async fn write(
         &self,
         frames: &mut FrameWriter<impl AsyncWrite + Unpin + Send>,
@@ -218,11 +224,12 @@ impl Session {
         frames.flush().await
     }
 
-    /// Notes a call as sent; `None` if its caller has given it up, or it is a needless keepalive.
+    /// Records a call as sent, and returns its frame. Returns `None` for an abandoned call or a needless
+    /// keepalive.
     fn register(&self, call: Call) -> Option<Frame> {
         let mut calls = self.lock();
         if calls.unanswered.len() >= UNANSWERED_MAX {
-            // Their answers may still come, and find nobody.
+            // Remove abandoned calls. Any late answers to them are discarded.
             calls.unanswered.retain(|_, (_, reply)| !reply.is_closed());
         }
         // A call in flight tests the connection already. Behind a large one, a keepalive would time out and close it.

@@ -1,4 +1,4 @@
-//! One call on its way, and whether it has left: who gives up first decides, and both know.
+//! A queued call, and the ticket that tells its caller and its lane whether it was sent or cancelled.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,7 +10,7 @@ use crate::peers::transport::{Kind, PeerError};
 
 pub(super) type Answer = Result<Bytes, PeerError>;
 
-/// What waits in the mailbox of a lane.
+/// A call in the mailbox of a lane.
 #[derive(Debug)]
 pub(super) struct Call {
     pub(super) kind: Kind,
@@ -20,7 +20,8 @@ pub(super) struct Call {
 }
 
 impl Call {
-    /// Whether it is to be sent now; if so, it counts as sent. One whose caller has gone is not.
+    /// Claims the call for sending, after which it counts as sent. Returns `false` if its caller has
+    /// abandoned it.
     pub(super) fn sends(&self) -> bool {
         !self.reply.is_closed() && self.ticket.claim()
     }

@@ -1,8 +1,8 @@
-//! One connection of a peer.
+//! Serves one connection from a peer.
 //!
-//! Owns: its socket, and the calls of it that are being served. Asks: the handler. Stops: at the end of the stream, on
-//! the first word that makes no sense, after a long silence, when a newer connection of the same peer and lane is
-//! there, or with the server. Calls that are served then are dropped: nobody would hear the answer.
+//! A task owns the socket, and passes each call to the handler. It stops at the end of the stream, on a
+//! malformed frame, after a long silence, when a newer connection of the same peer and lane replaces it, or
+//! with the server. It then drops the calls in progress, because their answers could not be delivered.
 
 use std::io;
 use std::net::SocketAddr;
@@ -26,21 +26,21 @@ use crate::peers::tcp_client::TcpPeers;
 use crate::peers::transport::{Kind, Lane, PeerHandler, Refusal};
 use crate::runtime::{AsyncRuntime, Tokio};
 
-/// How long a caller may take to introduce itself.
+/// How long the TLS and peer handshakes may take together.
 const HANDSHAKE_WITHIN: Duration = Duration::from_secs(2);
-/// How long nothing may come while nothing is served. Longer than a peer keeps an idle connection.
+/// An idle connection is closed after this time, which is longer than the caller's own idle timeout.
 const SILENCE_MAX: Duration = Duration::from_secs(120);
-/// How long one write may take: the other end reads nothing.
+/// The timeout of one write. Exceeding it means that the peer has stopped reading.
 const WRITE_WITHIN: Duration = Duration::from_secs(5);
-/// How long a call may be served: the longest is to install a snapshot. Without a bound, calls whose peer has gone
-/// without a word would stay while there is no room to read that it has.
+/// How long the handler may take for one call. The slowest call installs a snapshot. A connection at its call
+/// limit is not read, so without this timeout it would never notice that its peer has gone.
 const SERVE_WITHIN: Duration = Duration::from_secs(60);
-/// Calls served at once. More wait in the socket.
+/// The most calls that are served concurrently. Further calls wait in the socket.
 const CALLS_MAX: usize = 64;
-/// Bytes of the calls served at once, unless one alone is longer. More wait in the socket.
+/// No further call is read while the calls in progress have this many bytes.
 const CALL_BYTES_MAX: usize = 64 * 1_024 * 1_024;
 
-/// A connection that is to be served.
+/// An accepted connection, before its handshake.
 pub(super) struct Connection<H> {
     pub(super) identity: PeerIdentity,
     pub(super) service: Service<H>,
@@ -63,7 +63,7 @@ pub(super) enum Closed {
     Unused,
 }
 
-/// A call that was served.
+/// The answer to a call, and the size of the call's body.
 struct Served {
     bytes: usize,
     answer: Frame,
@@ -95,7 +95,7 @@ impl<H: PeerHandler> Connection<H> {
         let Caller {
             from, lane, version, ..
         } = caller;
-        // Before it can replace the member's own connection.
+        // Check admission before this connection can replace the member's own.
         tokio::select! {
             biased;
             _ = stop.changed() => return,
@@ -121,7 +121,7 @@ impl<H: PeerHandler> Connection<H> {
         }
     }
 
-    /// Hears who calls, and on which connection it goes on.
+    /// Performs the TLS and peer handshakes. Returns the caller and the stream to serve.
     async fn meet(
         &self,
         stream: TcpStream,

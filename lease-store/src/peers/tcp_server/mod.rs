@@ -1,8 +1,8 @@
 //! Serves peers over TCP.
 //!
-//! Owns: the listening socket and its connections. Asks: the handler. Asked by: nobody. Stops: when it is told to, and
-//! only then returns, with every connection ended. It is stopped before Raft is, since Raft's own shutdown does not
-//! hold off the calls of peers.
+//! The server owns the listening socket and its connections, and passes their calls to a handler. After a
+//! stop signal, it returns only once every connection has ended. It must be stopped before Raft, because
+//! Raft's own shutdown does not block calls from peers.
 
 mod connection;
 mod reverse;
@@ -27,16 +27,17 @@ use super::tcp_client::TcpPeers;
 use super::transport::{Lane, PeerHandler};
 use crate::runtime::{AsyncRuntime, Rt, Tokio};
 
-/// Connections at once, those that have not introduced themselves too: five lanes of some twenty peers.
+/// The most open connections, including those in their handshake. It allows five lanes for about twenty
+/// peers.
 const CONNECTIONS_MAX: usize = 128;
-/// Beyond that, connections that are still told that there is no room.
+/// This many connections beyond the limit are refused as busy. Further ones are closed without a reply.
 const TURNED_AWAY_MAX: usize = 32;
-/// Connections that have not completed the handshake. A further one replaces the oldest.
+/// The most connections in their handshake. A further one replaces the oldest.
 const HANDSHAKES_MAX: usize = 64;
-/// Pause after the system refused to accept: it is out of file descriptors or memory, and says so at once.
+/// The pause after `accept` fails. Without file descriptors or memory, it would fail again immediately.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(100);
 
-/// A socket that takes the calls of peers.
+/// The listener for calls from peers.
 #[derive(Debug)]
 pub struct TcpServer {
     socket: TcpListener,
@@ -45,10 +46,10 @@ pub struct TcpServer {
 }
 
 impl TcpServer {
-    /// Takes the address. Peers may connect from now on; they are answered once it runs.
+    /// Listens on `address`. Peers can connect from now on, and are served once [`TcpServer::run`] is called.
     ///
     /// # Errors
-    /// The address cannot be listened on.
+    /// The address cannot be bound.
     ///
     /// # Cancel safety
     /// Cancel safe: a socket that was not returned is closed.
@@ -67,10 +68,10 @@ impl TcpServer {
         Self { members, ..self }
     }
 
-    /// Where it listens.
+    /// Returns the address on which the server listens.
     ///
     /// # Errors
-    /// The system does not tell.
+    /// The operating system cannot report the address.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         self.socket.local_addr()
     }
@@ -78,7 +79,7 @@ impl TcpServer {
     /// Serves until `stop` is set or closed, and returns when every connection has ended.
     ///
     /// # Cancel safety
-    /// Not cancel safe: connections go on until `stop` is set or closed.
+    /// Not cancel safe: connections continue until `stop` is set or closed.
     pub async fn run<H: PeerHandler>(self, handler: Arc<H>, mut stop: watch::Receiver<()>) {
         let known = Arc::new(Known::default());
         let mut handshakes = Slots::new(descriptors::for_internal_listener(HANDSHAKES_MAX));
@@ -92,7 +93,6 @@ impl TcpServer {
         loop {
             let accepted = tokio::select! {
                 biased;
-                // A change or a closed channel: the node stops.
                 _ = stop.changed() => break,
                 Some(ended) = open.next(), if !open.is_empty() => {
                     tell_panic(ended);
@@ -146,7 +146,8 @@ fn tell_panic(ended: Result<(), <Tokio as AsyncRuntime>::JoinError>) {
 /// A peer, a lane and, on the formation lane, the calling process.
 type Route = (u64, Lane, Option<u64>);
 
-/// The connection of each route. A newer one ends the older: the peer has given that up, or does not know it.
+/// The current connection of each route. A newer connection ends the older one, which the peer has abandoned
+/// or lost in a restart.
 #[derive(Debug, Default)]
 struct Known(Mutex<BTreeMap<Route, oneshot::Sender<()>>>);
 

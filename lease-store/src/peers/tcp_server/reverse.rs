@@ -1,7 +1,8 @@
 //! Opens reverse connections: this node dials a peer that cannot dial it, and then serves that peer's calls.
 //!
-//! Lanes are reopened whenever they close, because an election cannot wait for them. That ends when the request lane's
-//! connection breaks. An unused one is reopened too: the peer's own connection may work on that lane and not on others.
+//! Each lane is reopened whenever it closes, because an election cannot wait for it. Reopening ends when the
+//! request lane's connection breaks. It continues if that connection was merely unused, because the peer's
+//! own connection may work on that lane and not on others.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,10 +1,11 @@
-//! A network within one process, for tests and for the simulation: links that are cut one way or both, delay, loss.
+//! An in-process network for tests and the simulation, with one-way and two-way partitions, delay and loss.
 //!
-//! Everything by chance comes from the seam's generator and every wait from its clock, so that under the simulated
-//! runtime the same seed gives the same run. What travels one way on one lane keeps its order, as on a connection;
-//! lanes overtake each other. What was sent arrives although its sender stops meanwhile.
+//! All randomness and time come from the runtime `R`, so under the simulated runtime a seed always gives the
+//! same run. Messages in one direction of one lane keep their order, as on a TCP connection, but lanes can
+//! overtake each other. A message in flight arrives even if its sender stops.
 //!
-//! Links connect *hosts*. A node's host has the node's id as its number, unless it is a [copy](MemoryNet::at_site).
+//! Links connect *hosts*. A node's host has the node's id as its number, unless it is a
+//! [copy](MemoryNet::at_site).
 
 mod process;
 mod transport;
@@ -25,28 +26,28 @@ use super::identity::PeerIdentity;
 use super::transport::{Kind, Lane, NotSent, PeerError, PeerHandler, Refusal};
 use crate::runtime::{Instant, Rt};
 
-/// The process that messages travel in under a simulation: the wires belong to no node. Node ids start at 1.
+/// The simulated process that carries messages in flight. It is not a node, because node ids start at 1.
 pub const WIRES: u64 = 0;
 
-/// How messages travel one way between two nodes.
+/// The behavior of one direction between two nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Link {
-    /// Whether anything passes at all.
+    /// Whether messages pass.
     pub passage: Passage,
-    /// Shortest time that a message takes.
+    /// The shortest delay of a message.
     pub delay_min: Duration,
-    /// Longest time that a message takes.
+    /// The longest delay of a message.
     pub delay_max: Duration,
-    /// How many of a thousand messages are lost.
+    /// The number of messages lost per thousand.
     pub lost_per_mille: u16,
 }
 
 /// Whether a link lets messages pass.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Passage {
-    /// It does.
+    /// Messages pass.
     Open,
-    /// All are lost without a word, as packets are that somebody drops.
+    /// All messages are dropped silently.
     Cut,
     /// Calls are refused, as by a firewall that rejects connections. Answers to calls in the other direction pass.
     Refused,
@@ -55,7 +56,7 @@ pub enum Passage {
 }
 
 impl Default for Link {
-    /// Open, at once, nothing is lost.
+    /// An open link without delay or loss.
     fn default() -> Self {
         Self {
             passage: Passage::Open,
@@ -68,7 +69,7 @@ impl Default for Link {
 
 type Answering<'a> = Pin<Box<dyn Future<Output = Result<Bytes, Refusal>> + Send + 'a>>;
 
-/// [`PeerHandler`] behind a pointer.
+/// An object-safe form of [`PeerHandler`].
 trait AnyHandler: Send + Sync {
     fn handle(&self, lane: Lane, from: u64, kind: Kind, body: Bytes) -> Answering<'_>;
     fn disconnected(&self, from: u64);
@@ -84,7 +85,7 @@ impl<H: PeerHandler> AnyHandler for H {
     }
 }
 
-/// The network. Clones share it.
+/// The in-memory network. Clones share it.
 pub struct MemoryNet<R: Rt> {
     shared: Arc<Mutex<Shared<R::Instant>>>,
     site: u64,
@@ -96,7 +97,7 @@ struct Shared<I> {
     processes: BTreeMap<u64, Arc<NodeProcess>>,
     links: BTreeMap<(u64, u64), Link>,
     every_link: Link,
-    /// When the last message of a way arrives: the next one does not overtake it.
+    /// The arrival time of the last message on each way, which the next message must not precede.
     ways: BTreeMap<Way, I>,
     /// Until when the messages from and to a node are held.
     held_until: BTreeMap<u64, I>,
@@ -108,7 +109,7 @@ struct Shared<I> {
     abandoned: BTreeMap<u64, u64>,
     carried: u64,
     lost: u64,
-    /// Calls that each node has answered well, by kind.
+    /// The number of successful calls, by serving node and kind.
     served: BTreeMap<(u64, u8), u64>,
 }
 
@@ -122,7 +123,7 @@ enum Leg {
 }
 
 impl<R: Rt> MemoryNet<R> {
-    /// A network without nodes, all of whose links are open.
+    /// Creates a network with no nodes, in which every link is open.
     #[must_use]
     pub fn new() -> Self {
         let shared = Shared {
@@ -145,7 +146,7 @@ impl<R: Rt> MemoryNet<R> {
         }
     }
 
-    /// The way of `node` to the others. It may call whether or not it is attached.
+    /// Returns the transport of `node`. It can make calls whether or not the node is attached.
     #[must_use]
     pub fn transport(&self, node: u64) -> MemoryTransport<R> {
         let net = self.clone();
@@ -154,18 +155,19 @@ impl<R: Rt> MemoryNet<R> {
         MemoryTransport { net, process }
     }
 
-    /// Has `handler` serve the calls to `node` from now on.
+    /// Makes `handler` serve the calls to `node`.
     pub fn attach<H: PeerHandler>(&self, node: u64, handler: Arc<H>) {
         self.lock().nodes.insert(node, handler);
     }
 
-    /// Says who a node is. One that waits to be added learns its cluster from its first caller, as in a handshake.
+    /// Registers a node's identity. A node that is waiting to be added learns its cluster from its first
+    /// caller, as in a handshake.
     pub fn introduce(&self, identity: PeerIdentity) {
         let process = NodeProcess::new(identity, self.site);
         self.lock().processes.insert(process.host(), process);
     }
 
-    /// Takes `node` away: calls to it are refused, as by a machine whose process is gone. Its connections are gone too.
+    /// Removes `node`, as if its process had exited: its connections close, and calls to it are refused.
     pub fn detach(&self, node: u64) {
         let attached: Vec<u64> = self.lock().nodes.keys().copied().collect();
         self.detach_silently(node);
@@ -200,33 +202,33 @@ impl<R: Rt> MemoryNet<R> {
         }));
     }
 
-    /// Sets how messages travel where nothing else is set.
+    /// Sets the behavior of every link, discarding the settings of individual links.
     pub fn set_every_link(&self, link: Link) {
         let mut shared = self.lock();
         shared.every_link = link;
         shared.links.clear();
     }
 
-    /// Sets how messages travel from one node to another; the way back stays as it is.
+    /// Sets the link from one node to another. The opposite direction is unchanged.
     pub fn set_link(&self, from: u64, to: u64, link: Link) {
         self.lock().links.insert((from, to), link);
     }
 
-    /// How messages travel from one node to another.
+    /// Returns the link from one node to another.
     #[must_use]
     pub fn link(&self, from: u64, to: u64) -> Link {
         self.lock().link(from, to)
     }
 
-    /// Cuts one direction. What is under way is lost too.
+    /// Cuts one direction. Messages in flight are lost too.
     pub fn cut(&self, from: u64, to: u64) {
         self.set_passage(from, to, Passage::Cut);
     }
 
-    /// Holds back the messages that `node` sends or is sent during the next `span`, and then delivers them.
+    /// Delays the messages to and from `node` until `span` has passed.
     pub fn hold(&self, node: u64, span: Duration) {
         let net = self.clone();
-        // The time must be read on the clock of the wires.
+        // Read the time in the process that carries the messages, which has its own clock.
         drop(R::spawn_on(WIRES, async move {
             net.lock().held_until.insert(node, R::now() + span);
         }));
@@ -242,7 +244,7 @@ impl<R: Rt> MemoryNet<R> {
         self.set_passage(from, to, Passage::Refused);
     }
 
-    /// Opens one direction again.
+    /// Reopens one direction.
     pub fn mend(&self, from: u64, to: u64) {
         self.set_passage(from, to, Passage::Open);
     }
@@ -256,21 +258,21 @@ impl<R: Rt> MemoryNet<R> {
         shared.links.insert((from, to), link);
     }
 
-    /// How many calls of a kind a node has answered with anything but a refusal.
+    /// Returns how many calls of `kind` a node has answered successfully.
     #[must_use]
     pub fn served(&self, node: u64, kind: Kind) -> u64 {
         let served = self.lock().served.get(&(node, kind.code())).copied();
         served.unwrap_or(0)
     }
 
-    /// How many messages have passed, and how many were lost.
+    /// Returns the numbers of messages delivered and lost.
     #[must_use]
     pub fn counts(&self) -> (u64, u64) {
         let shared = self.lock();
         (shared.carried, shared.lost)
     }
 
-    /// Takes one message over; `None` if it is lost.
+    /// Waits until one message arrives, or returns `None` if it is lost.
     async fn pass(&self, way: Way) -> Option<()> {
         let arrives_at = self.lock().departs::<R>(way)?;
         if arrives_at > R::now() {
@@ -280,7 +282,7 @@ impl<R: Rt> MemoryNet<R> {
         self.lock().arrives(from, to).then_some(())
     }
 
-    /// Takes a call there and its answer back; `None` if one of them is lost.
+    /// Delivers a call and its answer, or returns `None` if either is lost.
     async fn carry(
         self,
         caller: Arc<NodeProcess>,
@@ -303,7 +305,8 @@ impl<R: Rt> MemoryNet<R> {
             return Some(Err(PeerError::not_sent(to, NotSent::Unreachable { reason })));
         };
         let (tell, told) = oneshot::channel();
-        // On the called node: it goes on when the caller has given up, and ends when that node crashes.
+        // The handler runs on the called node, so it outlives an abandoned call and ends if that node
+        // crashes.
         let (net, ends) = (self.clone(), (Arc::clone(&caller), called.clone()));
         drop(R::spawn_on(host, async move {
             let (caller, called) = ends;
@@ -312,7 +315,7 @@ impl<R: Rt> MemoryNet<R> {
             {
                 return;
             }
-            // A caller that has given up needs no answer.
+            // The caller may have stopped waiting.
             let _ = tell.send(handler.handle(lane, caller.identity.node(), kind, body).await);
         }));
         let answer = told.await;
@@ -361,7 +364,7 @@ impl<I: Instant> Shared<I> {
         self.links.get(&(from, to)).copied().unwrap_or(self.every_link)
     }
 
-    /// When a message arrives; `None` if it is lost.
+    /// Returns the arrival time of a message sent now, or `None` if it is lost.
     fn departs<R: Rt<Instant = I>>(&mut self, way: Way) -> Option<I> {
         let (from, to, ..) = way;
         let link = self.link(from, to);

@@ -34,7 +34,8 @@ struct State {
     callers: BTreeMap<u64, Callers>,
     /// The IP addresses that other members have reported.
     suggested: BTreeMap<u64, SocketAddr>,
-    /// By calling process and lane. Calls wait in order behind a check, and fail with it.
+    /// One permit for each calling process and lane. Calls wait in order behind an admission check, and fail
+    /// with it.
     connections: BTreeMap<(u64, Lane), Arc<Semaphore>>,
     /// By host, the processes that have opened reverse connections to this one.
     reversed_by: BTreeMap<u64, u64>,

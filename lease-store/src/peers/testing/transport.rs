@@ -12,7 +12,7 @@ use super::{MemoryNet, WIRES};
 use crate::peers::transport::{Kind, Lane, NotSent, PeerError, PeerTransport, Sighting};
 use crate::runtime::Rt;
 
-/// One node's way into the network.
+/// The transport of one node on a [`MemoryNet`].
 pub struct MemoryTransport<R: Rt> {
     pub(super) net: MemoryNet<R>,
     pub(super) process: Arc<NodeProcess>,
@@ -46,9 +46,9 @@ impl<R: Rt> PeerTransport for MemoryTransport<R> {
         drop(R::spawn_on(WIRES, async move {
             let mut tell = tell;
             match carried.await {
-                // A caller that has given up needs no answer.
+                // The caller may have stopped waiting.
                 Some(answer) => drop(tell.send(answer)),
-                // Nobody tells the caller of the loss.
+                // A loss is silent, so the caller must time out.
                 None => tell.closed().await,
             }
         }));

@@ -175,7 +175,7 @@ async fn a_process_that_another_member_has_admitted_is_served_and_its_copy_is_no
         process: Some(original.process()),
     };
     assert!(witness.admits(&call).await);
-    // Node 2 finds nobody at the address.
+    // Nothing answers node 2 at the address.
     stop.send_replace(());
     stop.closed().await;
     let own = member(2);

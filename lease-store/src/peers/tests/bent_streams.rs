@@ -1,4 +1,5 @@
-//! Frames and handshakes: any of them arrives, and of a bent stream nothing is taken that was not sent.
+//! Fuzzes frames and handshakes. Every valid one round-trips, and a corrupted stream yields no frame that was
+//! not sent.
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
@@ -11,12 +12,12 @@ use super::super::transport::Lane;
 use crate::tests::bent::{Random, cases, from_hex, recorded};
 
 const BODY_BYTES_MAX: usize = 40_000;
-/// Whoever the recorded handshake is for.
+/// The node that the recorded hello calls.
 const CALLED: u64 = 2;
 const CLUSTER: u64 = 0x0102_0304_0506_0708;
 
 fn frame(random: &mut Random) -> Frame {
-    // Now and then one that is too long to be copied.
+    // Occasionally generate a body that is too long to be copied into the write buffer.
     let len_max = if random.below(20) == 0 { BODY_BYTES_MAX } else { 10 };
     Frame {
         id: random.number(),
@@ -35,7 +36,7 @@ fn written(frames: &[Frame]) -> Vec<u8> {
     out
 }
 
-/// The frames of a stream up to its end, or to what is wrong with it.
+/// Reads frames until the end of the stream or its first error.
 fn read(bytes: &[u8]) -> Vec<Frame> {
     let mut reader = FrameReader::new(bytes, BODY_BYTES_MAX);
     let mut frames = Vec::new();
@@ -61,21 +62,21 @@ fn any_frames_arrive_and_of_a_bent_stream_none_that_was_not_sent() {
         assert!(found.iter().all(|frame| sent.contains(frame)), "{found:?}");
         whole += u64::from(found == sent);
     });
-    // A run that met only one side proves nothing.
+    // The run must include both intact and corrupted streams.
     assert!(
         (tried / 50..tried).contains(&whole),
         "{whole} of {tried} were whole"
     );
 }
 
-/// What a node says that is called so, and what it makes of the call.
+/// Gives `hello` to the node `called`. Returns its verdict and the bytes of its welcome.
 fn heard(hello: &[u8], called: &PeerIdentity) -> (Result<Caller, HandshakeError>, Vec<u8>) {
     let mut stream = join(hello, Vec::new());
     let caller = answer(&mut stream, called, None, Room::There).now_or_never();
     (caller.unwrap(), stream.into_inner().1)
 }
 
-/// What a node makes of that answer to its call, and how it has called.
+/// Answers `caller` with `welcome`. Returns the agreed version and the bytes of its hello.
 fn called(welcome: &[u8], caller: &PeerIdentity, to: u64, lane: Lane) -> (Option<u16>, Vec<u8>) {
     let mut stream = join(welcome, Vec::new());
     let version = call(&mut stream, caller, to, lane).now_or_never();
@@ -93,14 +94,14 @@ fn any_two_members_hear_who_the_other_is() {
         let caller = PeerIdentity::in_cluster(from, cluster);
         let (_, hello) = called(&[], &caller, to, lane);
         let (found, welcome) = heard(&hello, &PeerIdentity::in_cluster(to, cluster));
-        // Ids are small now and then, and then a node may call itself.
+        // Random ids are sometimes small, so a node may call itself.
         let found = found.ok().map(|found| (found.from, found.lane));
         assert_eq!(found, (from != to).then_some((from, lane)));
         assert_eq!(called(&welcome, &caller, to, lane).0.is_some(), from != to);
     });
 }
 
-/// The fields under a length and a checksum that fit them.
+/// Wraps `fields` in an envelope with a valid length and checksum.
 fn sealed(fields: &[u8]) -> Vec<u8> {
     let len = u16::try_from(fields.len()).unwrap();
     let sum = crc32fast::hash(fields);
@@ -115,7 +116,7 @@ fn a_bent_handshake_is_refused_or_taken_for_what_it_says() {
     let caller = PeerIdentity::in_cluster(caller.unwrap().from, CLUSTER);
     let (mut accepted, mut agreed) = (0, 0);
     let tried = cases(10_000, |random| {
-        // As the network might bend it, or a program that means it.
+        // Corrupt either the whole message, as a network might, or only its fields, under a valid checksum.
         let mut bent = |whole: &Vec<u8>| match random.below(4) {
             0 => random.bent(std::slice::from_ref(whole)),
             _ => sealed(&random.bent(&[whole[14..].to_vec()])),

@@ -1,4 +1,4 @@
-//! The network in memory: what its links do to messages.
+//! Tests of the in-memory network's partitions, delays and losses.
 
 use super::*;
 use crate::peers::testing::{Link, MemoryNet, Passage};
@@ -110,7 +110,7 @@ async fn delays_lie_within_their_bounds_and_losses_about_their_share() {
         match request(&peers, "hello", Duration::from_secs(1)).await {
             Ok(_) => {
                 let took = began.elapsed();
-                // The clock of tests goes by milliseconds.
+                // The test clock has a resolution of 1 ms.
                 assert!(
                     took >= 2 * min && took <= 2 * max + Duration::from_millis(2),
                     "{took:?}"
@@ -119,6 +119,6 @@ async fn delays_lie_within_their_bounds_and_losses_about_their_share() {
             Err(_) => lost += 1,
         }
     }
-    // Of two ways each: 36 of a hundred calls.
+    // A call and its answer are each lost with probability 20%, so 36% of calls fail.
     assert!((250..500).contains(&lost), "{lost}");
 }

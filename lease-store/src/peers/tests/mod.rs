@@ -26,7 +26,7 @@ use crate::runtime::{AsyncRuntime, Instant as _, Rt, Tokio};
 const CLUSTER: u64 = 0xC1;
 const LONG: Duration = Duration::from_secs(20);
 
-/// Answers with what it is asked, but for a few words.
+/// Echoes each call's body, except for a few bodies that select other behavior.
 #[derive(Debug, Default)]
 struct Echo {
     served: AtomicU64,
@@ -61,7 +61,7 @@ impl PeerHandler for Echo {
     }
 }
 
-/// A server of node 2 that runs, and node 1's way to it.
+/// A running server for node 2, and node 1's transport to it.
 struct Pair {
     address: SocketAddr,
     echo: Arc<Echo>,
@@ -101,7 +101,7 @@ fn member(node: u64) -> PeerIdentity {
     PeerIdentity::in_cluster(node, CLUSTER)
 }
 
-/// Asks node 2.
+/// Sends a request to node 2.
 async fn request(
     peers: &impl PeerTransport,
     words: &'static str,
@@ -111,7 +111,7 @@ async fn request(
     peers.call(2, Lane::Request, Kind::Request, words, within).await
 }
 
-/// Asks node 2 again and again until it answers; answers how often it did not.
+/// Repeats a request to node 2 until it is answered. Returns the number of failed attempts.
 async fn wait_for(peers: &impl PeerTransport, words: &'static str, within: Duration) -> u32 {
     let deadline = Tokio::now() + LONG;
     let mut failed = 0;

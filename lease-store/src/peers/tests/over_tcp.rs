@@ -82,7 +82,7 @@ async fn many_calls_at_once_each_get_their_own_answer() {
 #[tokio::test]
 async fn a_lane_that_is_full_fails_calls_at_once_and_says_that_they_did_not_leave() {
     let pair = Pair::start().await;
-    // Nobody runs between two calls that are only polled once: all of them wait in the mailbox.
+    // Each call is polled once and the lane's task does not run in between, so the mailbox fills.
     let mut calls: Vec<_> = (0..300).map(|_| Box::pin(pair.ask("x"))).collect();
     let full = calls.iter_mut().filter_map(futures_util::FutureExt::now_or_never);
     let full: Vec<PeerError> = full.map(Result::unwrap_err).collect();
@@ -147,7 +147,7 @@ async fn a_node_without_a_cluster_sends_probes_alone_until_it_joins() {
         "{kept}"
     );
     caller.join(CLUSTER).unwrap();
-    // The lane pauses a moment after it has failed.
+    // The lane pauses briefly after a failure.
     wait_for(&pair.peers, "hello", LONG).await;
 }
 
@@ -263,17 +263,17 @@ async fn a_transport_that_stops_fails_what_waits_and_what_comes() {
     .await;
 }
 
-/// A connection that has introduced itself as node 1 on this lane.
+/// Opens a connection on `lane`, and completes the handshake as node 1.
 async fn connected(pair: &Pair, lane: Lane) -> TcpStream {
     let mut stream = TcpStream::connect(pair.address).await.unwrap();
     handshake::call(&mut stream, &member(1), 2, lane).await.unwrap();
     stream
 }
 
-/// Waits until the other end has closed, whatever it has said before.
+/// Waits until the other end closes the connection, and discards what it sends.
 async fn closed(mut stream: TcpStream) {
     let mut rest = Vec::new();
-    // A reset is a close too: not all that was sent had been read.
+    // A reset counts as a close. It occurs if the other end had unread input.
     let end = Tokio::timeout(LONG, stream.read_to_end(&mut rest)).await;
     assert!(end.is_ok(), "the connection is still open");
 }
@@ -289,7 +289,7 @@ async fn hostile_bytes_end_their_connection_and_no_other() {
         .unwrap();
     closed(stranger).await;
 
-    // On a lane of its own, so that it takes nobody's place.
+    // Use a separate lane, so that this connection does not replace the one in use.
     let mut garbage = connected(&pair, Lane::Append).await;
     garbage.write_all(&[0xFF; 64]).await.unwrap();
     closed(garbage).await;
@@ -327,12 +327,12 @@ async fn a_caller_that_floods_is_read_only_as_fast_as_it_is_served() {
         pair.echo.served.load(Ordering::Acquire) == 64
     })
     .await;
-    // None of the rest is taken while none of these has ended.
+    // No further call is read until one of these ends.
     let mut answers = FrameReader::new(read, 1_000);
     let none = Tokio::timeout(Duration::from_millis(50), answers.next()).await;
     assert!(none.is_err());
     assert_eq!(pair.echo.served.load(Ordering::Acquire), 64);
-    // Its next connection takes the place of this one, and nothing of this one stays.
+    // A newer connection replaces this one, and all of its calls are dropped.
     let _newer = connected(&pair, Lane::Request).await;
     eventually("all are dropped with their connection", || {
         pair.echo.dropped.load(Ordering::Acquire) == 64

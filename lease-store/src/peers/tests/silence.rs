@@ -1,4 +1,4 @@
-//! Peers that are slow, or gone without a word.
+//! Tests of peers that are slow, or fail without closing their connections.
 
 use std::sync::atomic::AtomicUsize;
 
@@ -8,7 +8,7 @@ use super::*;
 use crate::peers::handshake::{self, Room};
 use crate::peers::transport::NotSent;
 
-/// Takes connections as node 2 and then says nothing; counts them.
+/// Accepts and counts connections as node 2, and never answers a call.
 async fn mute() -> (SocketAddr, Arc<AtomicUsize>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -51,7 +51,7 @@ async fn a_peer_that_says_nothing_costs_each_call_its_own_time_and_then_its_conn
             tokio::task::yield_now().await;
         }
     }
-    // Not at the first call that is late: a slow disk is no reason to connect anew.
+    // One late call must not close the connection, because a slow disk is no reason to reconnect.
     assert!(began.elapsed() >= Duration::from_millis(500));
 }
 
@@ -74,7 +74,7 @@ async fn a_peer_that_is_late_keeps_its_connection_and_its_late_answer_is_nobodys
 
 #[tokio::test]
 async fn one_that_accepts_and_never_introduces_itself_is_given_up_and_nothing_was_sent() {
-    // The system accepts for it; nobody reads.
+    // The kernel accepts the connections, but nothing reads them.
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let peers = peers_at(listener.local_addr().unwrap());
     let short = request(&peers, "hello", Duration::from_millis(50))
@@ -116,7 +116,8 @@ async fn a_caller_that_never_introduces_itself_is_hung_up_on() {
     assert!(told.is_empty());
 }
 
-/// Forwards bytes both ways until it is told to swallow them: a cable that somebody pulls. What connects later passes.
+/// A relay that can silently stop forwarding on its open connections, like a pulled cable. Later connections
+/// work.
 struct Cable {
     address: SocketAddr,
     pulled: watch::Sender<u64>,
@@ -137,7 +138,7 @@ impl Cable {
                     tokio::select! {
                         biased;
                         _ = pull.changed() => {
-                            // Both ends stay open, and nothing passes any more.
+                            // Keep both ends open without forwarding anything.
                             pending::<()>().await;
                         }
                         _ = tokio::io::copy_bidirectional(&mut near, &mut far) => {}
