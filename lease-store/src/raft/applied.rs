@@ -1,11 +1,11 @@
-//! How far this node has applied the log, for whoever waits for an entry.
+//! Lets tasks wait until this node has applied a log entry.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use tokio::sync::Notify;
 
-/// The mark. Clones share it.
+/// This node's progress in applying the log. Clones share it.
 #[derive(Debug, Clone, Default)]
 pub(super) struct AppliedMark {
     shared: Arc<Shared>,
@@ -23,7 +23,7 @@ impl AppliedMark {
         self.shared.next.load(Ordering::Acquire)
     }
 
-    /// Raises the mark and wakes whoever waits. Only the state machine calls it, in the order of the log.
+    /// Advances the mark and wakes the waiters. Only the state machine calls this, in log order.
     pub(super) fn set(&self, next: u64) {
         self.shared.next.store(next, Ordering::Release);
         self.shared.raised.notify_waiters();
@@ -33,7 +33,7 @@ impl AppliedMark {
     pub(super) async fn wait(&self, index: u64) {
         loop {
             let mut raised = std::pin::pin!(self.shared.raised.notified());
-            // Registers before the look, so that an entry in between is not missed.
+            // Register before reading the mark, so that an entry applied in between is not missed.
             raised.as_mut().enable();
             if self.next() > index {
                 return;

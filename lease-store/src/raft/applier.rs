@@ -1,6 +1,6 @@
-//! What Raft drives: the thing that applies entries, shows a view of itself, and is replaced by a snapshot.
+//! The interface of the state machine that Raft drives: apply an entry, take a view, and install a snapshot.
 //!
-//! The rest of this folder is written against these traits and knows no lease.
+//! The rest of `raft/` uses only these traits, and knows nothing of leases.
 
 use std::io::{self, Read, Write};
 
@@ -9,17 +9,17 @@ use lease_core::Timestamp;
 
 /// A deterministic state machine: the same entries give the same state and the same outcomes on every node.
 pub trait Applier: Send + Sync + 'static {
-    /// What the proposer of an entry gets back.
+    /// The result that an entry's proposer receives.
     type Outcome: Send + Sync + 'static;
-    /// A consistent picture of the state, unchanged by entries applied later.
+    /// A consistent view of the state, which later entries do not change.
     type View: SnapshotView;
-    /// A whole state, decoded from a snapshot and not in force yet.
+    /// A complete state that has been decoded from a snapshot but not yet installed.
     type State: Send + 'static;
 
-    /// Applies one entry. It must never block, and a refusal is an outcome, not an error.
+    /// Applies one entry. It must not block. A refused command is an outcome, not an error.
     ///
     /// # Errors
-    /// This build cannot apply the entry: the node stops before it does anything that other nodes would not do.
+    /// This build cannot apply the entry. The node then stops, so that it cannot diverge from the others.
     fn apply(&mut self, at: Timestamp, body: &Bytes) -> Result<Self::Outcome, CannotApply>;
 
     /// Applies as much of an entry as takes a few milliseconds. After `None` it is called again with the same entry, once
@@ -31,39 +31,40 @@ pub trait Applier: Send + Sync + 'static {
         self.apply(at, body).map(Some)
     }
 
-    /// Takes a view. It is called between two entries and holds them up, so it must be cheap.
+    /// Takes a view. It runs between two entries and delays the second, so it must be cheap.
     fn view(&self) -> Self::View;
 
-    /// Decodes a whole state. It is called where blocking is allowed, with bytes whose checksums were right.
+    /// Decodes a complete state from bytes with verified checksums. It may block.
     ///
     /// # Errors
-    /// The bytes are no snapshot that this build knows.
+    /// The bytes are not in a snapshot format that this build supports.
     fn decode(from: &mut dyn Read) -> io::Result<Self::State>;
 
-    /// Puts a decoded state in force and gives back the one before it, which is then freed where blocking is allowed.
+    /// Installs a decoded state. Returns the previous state, which the caller frees on a thread that may
+    /// block.
     fn replace(&mut self, state: Self::State) -> Self::State;
 }
 
-/// A view that can be written down.
+/// A view that can be encoded as a snapshot.
 pub trait SnapshotView: Send + Sync + 'static {
-    /// Writes the state in its canonical form. It is called where blocking is allowed.
+    /// Writes the state in its canonical form. It may block.
     ///
     /// # Errors
-    /// `out` failed.
+    /// Writing to `out` failed.
     fn encode(&self, out: &mut dyn Write) -> io::Result<()>;
 }
 
-/// Why an entry cannot be applied by this build.
+/// The reason that this build cannot apply an entry.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CannotApply {
-    /// The bytes of the entry are no commands that this build knows.
+    /// The entry does not decode to commands that this build knows.
     #[error("the entry is malformed: {reason}")]
     Malformed {
-        /// What is wrong with them.
+        /// The decoding error.
         reason: String,
     },
-    /// The entry needs a newer version of the machine.
+    /// The entry needs a newer state machine version.
     #[error(
         "the entry requires state machine version {needed}, but this build supports {supported}; start a \
          newer build"
@@ -71,7 +72,7 @@ pub enum CannotApply {
     UnsupportedVersion {
         /// The version that the entry activates.
         needed: u32,
-        /// The highest version of this build.
+        /// The highest version that this build supports.
         supported: u32,
     },
 }

@@ -1,8 +1,9 @@
-//! Compares the rate of the leader's clock with that of this node, which follows it.
+//! Detects drift between the leader's clock and this follower's.
 //!
-//! Clients count their leases on clocks of their own, and allow for an error of the rate between any two. What a node
-//! can see of that is the stamps of entries against its own clock. A stamp arrives late, by what a commit takes; so of
-//! many the one with the least delay counts. It only watches: no deadline depends on it.
+//! Clients time their leases on their own clocks, and assume a bound on the difference between any two clock
+//! rates. A follower can check that assumption by comparing entry timestamps with its own clock. Each
+//! timestamp arrives late by the time that its commit took, so each span uses its least delayed sample. The
+//! result is only reported: no deadline depends on it.
 
 use std::time::Duration;
 
@@ -11,18 +12,18 @@ use lease_core::Timestamp;
 use super::types::LeaderId;
 use crate::runtime::Instant;
 
-/// One comparison: long enough that the delays of single entries do not matter.
+/// The length of one measurement, which is long enough that the delays of single entries do not matter.
 const SPAN: Duration = Duration::from_secs(60);
-/// With fewer stamps the least delay may still be a long one.
+/// The fewest samples in a span. With fewer, even the least delay may be long.
 const STAMPS_MIN: u32 = 10;
-/// What clients allow for by default, in parts per million.
+/// The rate error that clients assume by default, in parts per million.
 const RATE_ERROR_MAX_PPM: i128 = 1_000;
-/// No clock goes so wrong: this node works off a backlog.
+/// An apparent error this large means that this node is applying a backlog, not that a clock is wrong.
 const RATE_ERROR_OF_A_BACKLOG_PPM: i128 = 200_000;
-/// So many spans in a row must say the same.
+/// Drift is reported only after this many consecutive spans show it in the same direction.
 const SPANS_AGREEING: u32 = 3;
 
-/// What one leadership's stamps say of its clock.
+/// Measures the clock rate of the current leadership from its timestamps.
 #[derive(Debug, Clone)]
 pub(super) struct ClockDrift<I> {
     watched: Option<Watched<I>>,
@@ -34,13 +35,13 @@ struct Watched<I> {
     began_at: I,
     stamps: u32,
     least_late: Sample<I>,
-    /// That of the span before.
+    /// The least delayed sample of the previous span.
     before: Option<Sample<I>>,
-    /// Spans in a row in which the leader's clock was too fast; negative: too slow.
+    /// The number of consecutive spans in which the leader's clock was too fast or, if negative, too slow.
     off: i64,
 }
 
-/// A stamp, and when it was applied here.
+/// An entry's timestamp, and the local time at which it was applied.
 #[derive(Debug, Clone, Copy)]
 struct Sample<I> {
     stamp: Timestamp,
@@ -48,7 +49,7 @@ struct Sample<I> {
 }
 
 impl<I: Instant> Sample<I> {
-    /// How much faster the leader's clock went than this node's since `before`, in parts per million.
+    /// How much faster the leader's clock ran than this node's since `before`, in parts per million.
     fn gained_ppm(&self, before: &Self) -> Option<i128> {
         let here = i128::try_from((self.at - before.at).as_micros()).ok()?;
         let there = i128::from(self.stamp.millis_since(before.stamp)).saturating_mul(1_000);
@@ -64,13 +65,13 @@ impl<I: Instant> ClockDrift<I> {
         Self { watched: None }
     }
 
-    /// Forgets what was seen: this node leads.
+    /// Discards the samples, because this node is now the leader.
     pub(super) fn leads(&mut self) {
         self.watched = None;
     }
 
-    /// Takes note of a stamp of `leader`. Answers, once in a while, by how many parts per million its clock is faster than
-    /// this node's, if that is more than clients allow for.
+    /// Records a timestamp from `leader`. If enough spans have shown more drift than clients assume, returns
+    /// how much faster the leader's clock runs than this node's, in parts per million.
     pub(super) fn note(&mut self, leader: LeaderId, stamp: Timestamp, at: I) -> Option<i128> {
         let sample = Sample { stamp, at };
         match &mut self.watched {
@@ -92,7 +93,8 @@ impl<I: Instant> ClockDrift<I> {
 
 impl<I: Instant> Watched<I> {
     fn note(&mut self, sample: Sample<I>) -> Option<i128> {
-        // It came as much later as this clock went further than the stamps.
+        // Keep the sample with the least delay. The new one has less if the timestamps advanced more than the
+        // local clock.
         let passed = sample.at - self.least_late.at;
         let stamped = sample.stamp.millis_since(self.least_late.stamp);
         if passed < Duration::from_millis(stamped) {
@@ -137,7 +139,8 @@ mod tests {
     const LEADER: LeaderId = LeaderId { term: 3, node_id: 2 };
     const MINUTE: u64 = 60_000;
 
-    /// Ten minutes of stamps, one every 200 ms, of a clock with this error; each arrives late by what `late_ms` says.
+    /// Returns the drift reported over ten minutes of timestamps, one every 200 ms, from a clock with
+    /// `error_ppm`. `late_ms` gives the delay of each.
     fn told(error_ppm: i64, late_ms: impl Fn(u64) -> u64) -> Vec<i128> {
         let (start, mut clock_drift): (Now, _) = (Tokio::now(), ClockDrift::new());
         let seen = (0..10 * MINUTE).step_by(200).filter_map(|at| {
@@ -148,7 +151,7 @@ mod tests {
         seen.collect()
     }
 
-    /// Between 1 and 300 ms, now and then more.
+    /// A delay of 1 to 300 ms, and occasionally 900 ms.
     const fn as_it_comes(at: u64) -> u64 {
         let spread = at.wrapping_mul(0x9e37_79b9) >> 7;
         if at.is_multiple_of(7_000) {
@@ -177,7 +180,7 @@ mod tests {
 
     #[test]
     fn a_backlog_is_not_taken_for_a_clock() {
-        // Five minutes behind at first, and a minute less each minute.
+        // The node starts five minutes behind, and gains 30 s each minute.
         let behind = |at: u64| (5 * MINUTE).saturating_sub(at / 2);
         assert_eq!(told(0, behind), []);
     }
@@ -186,7 +189,7 @@ mod tests {
     fn each_leadership_has_a_clock_of_its_own() {
         let (start, mut clock_drift): (Now, _) = (Tokio::now(), ClockDrift::new());
         for second in 0..600 {
-            // Each new leader's clock goes on somewhat further ahead, and is right otherwise.
+            // Each new leader's clock starts slightly further ahead, but runs at the correct rate.
             let term = second / 70;
             let leader = LeaderId {
                 term,

@@ -1,17 +1,17 @@
-//! How records become bytes, on disk and between peers: one format byte, then bincode.
+//! Encodes records for the disk and for peers: one format byte, followed by bincode.
 //!
-//! Nobody else names bincode, so replacing it is this file and a new format number. What is encoded are the mirror
-//! structs of [`super::records`], never openraft's own: those gain fields between versions, and bincode has no names
-//! of fields to tell them apart by.
+//! No other Raft module uses bincode, so replacing it takes only this file and a new format number. The
+//! encoded types are the mirror structs of [`super::records`], never openraft's own. Those gain fields
+//! between versions, and bincode stores no field names by which to detect that.
 
 use lease_core::limits::ENTRY_BYTES_MAX;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// The first byte of every record. A record of another format is refused, never guessed at.
+/// The first byte of every record. A record with a different format byte is refused.
 const FORMAT: u8 = 1;
 
-/// Bytes of one record at the most: the largest entry and what surrounds its body.
+/// The size limit of a record: the largest entry, plus room for its metadata.
 pub(super) const RECORD_BYTES_MAX: usize = ENTRY_BYTES_MAX + 64 * 1_024;
 
 const CONFIG: bincode::config::Configuration<
@@ -20,28 +20,28 @@ const CONFIG: bincode::config::Configuration<
     bincode::config::Limit<RECORD_BYTES_MAX>,
 > = bincode::config::standard().with_limit::<RECORD_BYTES_MAX>();
 
-/// A record up to this length is read under a bound that fits it: a length in it that lies must not take the memory of the
-/// largest.
+/// A record up to this size is decoded under a smaller memory limit, so that a corrupt length field in it
+/// cannot allocate as much as the largest record.
 const SHORT_BYTES: usize = 64 * 1_024;
-/// What is counted for it at the most: 8 bytes for each number, which may take one.
+/// The memory limit for a short record. bincode counts 8 bytes for a number that may be encoded in one.
 const SHORT_COUNTED_MAX: usize = 8 * SHORT_BYTES;
 
-/// Why bytes are no record, or a record cannot become bytes.
+/// An error encoding or decoding a record.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CodecError {
-    /// The record is longer than it may be.
+    /// The record exceeds its size limit.
     #[error("record of {bytes} bytes exceeds the limit of {max}")]
     TooLong {
-        /// Its length.
+        /// The record's size.
         bytes: usize,
-        /// What is allowed.
+        /// The limit.
         max: usize,
     },
-    /// There is not even a format byte.
+    /// The input is empty.
     #[error("empty record")]
     Empty,
-    /// Another version of this software wrote it.
+    /// The record has a format that this build does not support.
     #[error(
         "unsupported record format {found} (this build reads format {FORMAT}); start the build that wrote \
          it, or a newer one"
@@ -50,16 +50,16 @@ pub enum CodecError {
         /// The format byte found.
         found: u8,
     },
-    /// The bytes do not make a record.
+    /// The bytes are not a valid record.
     #[error("malformed record: {reason}")]
     Malformed {
-        /// What is wrong with them.
+        /// The decoding error.
         reason: String,
     },
-    /// Something follows the record.
+    /// The input continues after the record.
     #[error("{bytes} trailing bytes after the record")]
     Trailing {
-        /// How many bytes.
+        /// The number of extra bytes.
         bytes: usize,
     },
 }
@@ -77,7 +77,7 @@ impl From<CodecError> for std::io::Error {
     }
 }
 
-/// The bytes of a record.
+/// Encodes a record.
 ///
 /// # Errors
 /// The record is longer than [`RECORD_BYTES_MAX`].
@@ -87,10 +87,10 @@ pub(super) fn encode<T: Serialize>(record: &T) -> Result<Vec<u8>, CodecError> {
     Ok(bytes)
 }
 
-/// Puts the bytes of a record behind those in `out`, and answers how many they are.
+/// Appends an encoded record to `out`, and returns its size.
 ///
 /// # Errors
-/// The record is longer than [`RECORD_BYTES_MAX`]; what is in `out` beyond its old length is worth nothing.
+/// The record is longer than [`RECORD_BYTES_MAX`]. The caller must discard any bytes that were appended.
 pub(super) fn encode_behind<T: Serialize>(record: &T, out: &mut Vec<u8>) -> Result<usize, CodecError> {
     let start = out.len();
     out.push(FORMAT);
@@ -100,10 +100,10 @@ pub(super) fn encode_behind<T: Serialize>(record: &T, out: &mut Vec<u8>) -> Resu
     Ok(bytes)
 }
 
-/// The record that is the whole of `bytes`, which may be at most `max` long.
+/// Decodes `bytes` as exactly one record of at most `max` bytes.
 ///
 /// # Errors
-/// The bytes are too long, of another format, malformed, or more than one record.
+/// The input is too long, has a different format, is malformed, or continues after the record.
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8], max: usize) -> Result<T, CodecError> {
     check_length(bytes.len(), max.min(RECORD_BYTES_MAX))?;
     let (&format, body) = bytes.split_first().ok_or(CodecError::Empty)?;
@@ -183,13 +183,13 @@ mod tests {
 
     #[test]
     fn a_length_that_lies_takes_no_more_than_a_short_record_may() {
-        // A text that claims 32 MiB, which the largest record might hold.
+        // A string that claims 32 MiB, which would fit in the largest record.
         let mut bytes = vec![FORMAT, 252];
         bytes.extend_from_slice(&(32_u32 << 20).to_le_bytes());
         let refused = decode::<String>(&bytes, RECORD_BYTES_MAX).unwrap_err();
         let reason = bincode::error::DecodeError::LimitExceeded.to_string();
         assert_eq!(refused, CodecError::Malformed { reason });
-        // As much as is counted for any record of its length.
+        // The worst case for a valid short record: each byte counts as 8.
         let numbers = vec![1_u64; SHORT_BYTES - 10];
         let bytes = encode(&numbers).unwrap();
         assert_eq!(decode::<Vec<u64>>(&bytes, RECORD_BYTES_MAX), Ok(numbers));

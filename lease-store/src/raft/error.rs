@@ -1,4 +1,4 @@
-//! What can go wrong between this folder and the rest of the store.
+//! The errors that `raft/` returns to the rest of the store.
 
 use std::path::PathBuf;
 
@@ -55,20 +55,20 @@ pub enum StartError {
     },
 }
 
-/// Why a proposal has no outcome.
+/// The failure of a proposal.
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum ProposeError {
-    /// It was refused before it was appended: it has not been applied and never will be.
+    /// The proposal was refused before it was appended. It has not been applied, and never will be.
     #[error("the proposal was rejected and not applied: {reason}")]
     NotApplied {
-        /// Why.
+        /// Why the proposal was refused.
         reason: Refusal,
     },
-    /// Nobody can tell: it may have been applied, or may be later.
+    /// The outcome is unknown: the proposal may have been applied, or may be applied later.
     #[error("the proposal may or may not be applied: {reason}")]
     Unknown {
-        /// Why.
+        /// Why the outcome is unknown.
         reason: Loss,
     },
 }
@@ -77,18 +77,18 @@ pub enum ProposeError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Refusal {
-    /// The leadership it was made in is over, or this node does not lead.
+    /// The leadership that the proposal names has ended, or this node is not the leader.
     #[error("the proposing leader's term has ended")]
     LeadershipOver {
-        /// The node that leads now, if this one knows.
+        /// The current leader, if known.
         leader: Option<u64>,
     },
-    /// It is longer than an entry may be.
+    /// The proposal exceeds the size limit of an entry.
     #[error("entry of {bytes} bytes exceeds the limit of {max}")]
     TooLong {
-        /// Its length.
+        /// The proposal's size.
         bytes: usize,
-        /// What is allowed.
+        /// The limit.
         max: usize,
     },
     /// The node has stopped.
@@ -96,17 +96,17 @@ pub enum Refusal {
     Stopped,
 }
 
-/// Why the fate of a proposal is not known.
+/// Why the outcome of a proposal is unknown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Loss {
-    /// Another leader took over while it was on its way.
+    /// Another leader took over while the proposal was in flight.
     #[error("another leader took over")]
     LeaderChanged {
-        /// The node that leads now, if this one knows.
+        /// The current leader, if known.
         leader: Option<u64>,
     },
-    /// The node stopped while it was on its way.
+    /// The node stopped while the proposal was in flight.
     #[error("the node stopped")]
     Stopped,
 }
@@ -123,24 +123,24 @@ impl ProposeError {
         )
     }
 
-    /// Whether the proposal may have been applied all the same.
+    /// Whether the proposal may have been applied despite the error.
     #[must_use]
     pub const fn may_have_applied(&self) -> bool {
         matches!(self, Self::Unknown { .. })
     }
 }
 
-/// Why a read cannot be shown to be up to date. Reads change nothing.
+/// Why a read cannot be proven linearizable. A failed read has no effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ReadError {
-    /// This node does not lead.
+    /// This node is not the leader.
     #[error("this node is not the leader")]
     NotLeader {
-        /// The node that leads, if this one knows.
+        /// The current leader, if known.
         leader: Option<u64>,
     },
-    /// Too few nodes answer.
+    /// No quorum has confirmed this node's leadership.
     #[error("no quorum is reachable")]
     NoQuorum,
     /// The node has stopped.

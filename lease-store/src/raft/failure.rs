@@ -1,7 +1,7 @@
-//! The first failure that makes a node unfit to go on, kept for whoever must stop the process.
+//! Records a node's first fatal error, for the task that must stop the process.
 //!
-//! A failed write or fsync is never retried: after one, nobody knows what the disk holds. The node answers nothing
-//! more, and a restart reads back what is really there.
+//! A failed write or fsync is never retried, because the contents of the disk are then unknown. The node
+//! stops answering, and a restart reads what is really on disk.
 
 use std::io;
 use std::sync::{Arc, OnceLock};
@@ -85,7 +85,7 @@ impl From<NodeFailure> for io::Error {
     }
 }
 
-/// Where the first failure is kept. Clones share it.
+/// Holds the node's first failure. Clones share it.
 #[derive(Debug, Clone, Default)]
 pub(super) struct FirstFailure {
     shared: Arc<Shared>,
@@ -98,7 +98,7 @@ struct Shared {
 }
 
 impl FirstFailure {
-    /// Keeps `failure` if it is the first.
+    /// Records `failure`, unless an earlier one is recorded.
     pub(super) fn set(&self, failure: NodeFailure) {
         if self.shared.first.set(failure).is_ok() {
             self.shared.happened.notify_waiters();
@@ -109,11 +109,11 @@ impl FirstFailure {
         self.shared.first.get().cloned()
     }
 
-    /// Waits for the first failure; for ever, if there is none.
+    /// Waits for the first failure. Never returns if there is none.
     pub(super) async fn wait(&self) -> NodeFailure {
         loop {
             let mut happened = std::pin::pin!(self.shared.happened.notified());
-            // Registers before the look, so that a failure in between is not missed.
+            // Register before checking, so that a failure in between is not missed.
             happened.as_mut().enable();
             if let Some(failure) = self.get() {
                 return failure;

@@ -1,8 +1,11 @@
-//! Which role this node plays, as far as it knows.
+//! This node's view of its Raft role.
 //!
-//! A leadership begins for us only when its own first entry is applied *here*: before that, entries of earlier
-//! leaderships may still be on their way. Its end is seen late at best (an isolated leader learns it from nobody), so
-//! the end is no fence: what fences is that each proposal names its leadership, and the quorum decides.
+//! A leadership counts as started only once this node has applied that leadership's first entry. Until then,
+//! entries of earlier leaderships may still be unapplied.
+//!
+//! A node learns late that its leadership has ended, and an isolated leader may never learn it. Safety
+//! therefore does not rest on the role: each proposal names its leadership, and commits only if a quorum
+//! still accepts that leadership.
 
 use lease_core::Timestamp;
 use openraft::async_runtime::watch::WatchReceiver as _;
@@ -14,37 +17,38 @@ use openraft_rt::Select2;
 use super::types::{LeaderId, LeadershipId, Types};
 use crate::runtime::Rt;
 
-/// The last stamped entry applied here before a leadership, and when: cluster time goes on from it.
+/// The last timestamp that this node applied before its leadership began, and when it did so. The new
+/// leader's cluster time is that timestamp plus the monotonic time since then.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Anchor<I> {
-    /// Its stamp.
+    /// The latest entry timestamp.
     pub stamp: Timestamp,
-    /// When it was applied here, or a snapshot that holds it was loaded, on this node's monotonic clock.
+    /// When this node applied the entry, or loaded a snapshot that contains it, on its monotonic clock.
     pub applied_at: I,
 }
 
-/// A leadership of this node whose first entry is applied here.
+/// A leadership of this node, whose first entry it has applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Leading<I> {
-    /// Which one it is: each proposal names it.
+    /// The id that each proposal must name.
     pub id: LeadershipId,
-    /// From where cluster time goes on; `None` if no entry was ever stamped.
+    /// The point from which cluster time continues, or `None` if no entry has had a timestamp.
     pub anchor: Option<Anchor<I>>,
 }
 
-/// What this node is.
+/// This node's role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role<I> {
-    /// It leads, as far as it knows.
+    /// This node is the leader, as far as it knows.
     Leading(Leading<I>),
-    /// It does not lead, or not yet.
+    /// This node is not the leader, or has not yet applied its first entry as leader.
     Following {
-        /// The node that leads, if this one knows: requests go there.
+        /// The leader to which requests should be forwarded, if known.
         leader: Option<u64>,
     },
 }
 
-/// Follows the role of this node. Values may be skipped, the latest never is.
+/// Watches this node's role. It may skip intermediate roles, but always reports the latest.
 pub struct LeadershipWatch<R: Rt, O: Send + Sync + 'static> {
     node: u64,
     started: Started<R, O>,
@@ -70,7 +74,7 @@ impl<R: Rt, O: Send + Sync + 'static> LeadershipWatch<R, O> {
         }
     }
 
-    /// The role at this moment.
+    /// Returns the current role.
     #[must_use]
     pub fn role(&self) -> Role<R::Instant> {
         let (leader, current_leader): (Option<LeaderId>, Option<u64>) = {
@@ -83,7 +87,7 @@ impl<R: Rt, O: Send + Sync + 'static> LeadershipWatch<R, O> {
             (Some(leader), Some(leading)) if leading.id == LeadershipId::from(leader) => {
                 Role::Leading(leading)
             }
-            // Its first entry is on the way: nobody can serve a request yet.
+            // This node is elected but has not applied its first entry, so no node can serve requests yet.
             (Some(_), _) => Role::Following { leader: None },
             (None, _) => Role::Following {
                 leader: current_leader.filter(|leader| *leader != self.node),
@@ -91,8 +95,8 @@ impl<R: Rt, O: Send + Sync + 'static> LeadershipWatch<R, O> {
         }
     }
 
-    /// Waits until the role is another than the last one returned; the first call returns at once. `None` once Raft
-    /// has stopped.
+    /// Waits until the role differs from the one last returned. The first call returns at once. Returns
+    /// `None` once Raft has stopped.
     ///
     /// # Cancel safety
     /// Cancel safe: a change that was not returned is returned by the next call.

@@ -1,7 +1,8 @@
-//! Raft: the only folder that knows openraft and bincode.
+//! Consensus and durable storage. Only this module and the async runtimes depend on openraft.
 //!
-//! Nothing of openraft leaves it: what is public here is in our own words. It knows no lease either, but drives
-//! whatever implements [`applier::Applier`]. Reading order: [`node`], `state_machine`, `log_store`, `snapshot`.
+//! Its public interface uses the store's own types instead of openraft's. It knows nothing of leases, and
+//! drives any [`applier::Applier`]. Read [`node`] first, and then `state_machine`, `log_store` and
+//! `snapshot`.
 
 mod applied;
 pub mod applier;

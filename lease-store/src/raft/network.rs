@@ -1,6 +1,7 @@
-//! The network of a node that has no peers.
+//! The Raft network of a standalone node.
 //!
-//! A single voter never calls anybody; if its membership names others all the same, they are out of reach.
+//! A single voter never makes a call. If its membership does list other nodes, they are reported as
+//! unreachable.
 
 use std::future::Future;
 use std::marker::PhantomData;
@@ -14,7 +15,7 @@ use super::snapshot::SnapshotData;
 use super::types::{LeaderId, Member, Membership, Types, Vote};
 use crate::runtime::Rt;
 
-/// Makes clients that reach nobody.
+/// Creates clients whose calls always fail.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct NoPeers;
 
@@ -58,7 +59,7 @@ impl<R: Rt, O: Send + Sync + 'static> RaftNetworkV2<Types<R, O>> for OutOfReach<
         Err(self.error().into())
     }
 
-    /// openraft's own default grants every pre-vote.
+    /// Overridden because openraft's default grants every pre-vote.
     async fn pre_vote(
         &mut self,
         _request: VoteRequest<Types<R, O>>,

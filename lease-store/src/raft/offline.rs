@@ -59,8 +59,8 @@ impl OfflineLog {
         })
     }
 
-    /// The indexes that this node knew to be committed, then each later one. The cluster may have stopped after any of
-    /// these ranges.
+    /// Yields the range of indexes that this node knew to be committed, and then one range for each later
+    /// entry. The cluster's last commit may be at the end of any of these ranges.
     pub(crate) fn ranges(&self) -> impl Iterator<Item = Range<u64>> {
         let ends = self.files.ends();
         let tail = next_index(ends.committed.as_ref()).max(self.first);

@@ -1,7 +1,7 @@
-//! Raft's way to the other nodes, over any transport.
+//! Implements openraft's network traits over any [`PeerTransport`].
 //!
-//! What it leaves to others: connections and their deadlines ([`crate::peers`]), and the serving side
-//! ([`super::peer_service`]).
+//! [`crate::peers`] manages the connections and enforces the timeouts. [`super::peer_service`] is the serving
+//! side.
 
 use std::future::Future;
 use std::io;
@@ -46,13 +46,13 @@ const CHUNK_BYTES_MAX: usize = 1_020 * 1_024;
 const CHUNK_HEADER_BYTES_MAX: usize = 64;
 /// The deadline for one chunk, before the allowance for its size.
 const CHUNK_WITHIN: Duration = Duration::from_secs(5);
-/// Pauses after a peer was out of reach, in milliseconds; the last one repeats. Below an election timeout, so that a
-/// peer that is back is not kept waiting until it stands for election.
+/// The backoff after a peer was unreachable, in milliseconds. The last value repeats. It is below the
+/// election timeout, so that a restarted peer hears from the leader before it campaigns.
 const PAUSES_MS: [u64; 4] = [50, 100, 200, 400];
 
 type Appended<'s, C> = BoxStream<'s, Result<AppendResult<C>, RPCError<C>>>;
 
-/// Makes clients that reach their nodes over `T`.
+/// Creates openraft's clients on the transport `T`.
 #[derive(Debug, Clone)]
 pub(super) struct PeerNetwork<T> {
     node: u64,
@@ -79,7 +79,7 @@ impl<T> PeerNetwork<T> {
     }
 }
 
-/// A way to one node.
+/// The client for one peer and lane.
 pub(super) struct PeerClient<R, O, T> {
     node: u64,
     target: u64,
@@ -147,8 +147,8 @@ impl<R: Rt, O: Send + Sync + 'static, T: PeerTransport> PeerClient<R, O, T> {
         answer.map_err(|error| self.error(&error, action, within))
     }
 
-    /// Raft pauses after `Unreachable` and tries again at once after the others: so those are for what may well
-    /// succeed then.
+    /// Raft backs off after `Unreachable` and retries the other errors at once, so those are used only where
+    /// an immediate retry is likely to succeed.
     fn error(&self, error: &PeerError, action: RPCTypes, timeout: Duration) -> RPCError<Types<R, O>> {
         match error {
             PeerError::NoAnswer { .. }
@@ -216,8 +216,8 @@ impl<R: Rt, O: Send + Sync + 'static, T: PeerTransport> PeerClient<R, O, T> {
             session,
             checksum: sum.finalize(),
         });
-        // It is decoded and installed there before the answer. One that gets lost must not keep the peer behind for as
-        // long as Raft would wait.
+        // The peer decodes and installs the snapshot before it answers. The call still has its own deadline,
+        // so that a lost message does not leave the peer behind for as long as Raft would wait.
         let within = CHUNK_WITHIN + time_for(offset);
         match self.offer(Kind::SnapshotEnd, end, within).await? {
             Some(over) => Ok(over),
@@ -225,7 +225,7 @@ impl<R: Rt, O: Send + Sync + 'static, T: PeerTransport> PeerClient<R, O, T> {
         }
     }
 
-    /// One step of sending a snapshot; a vote if the sending is over.
+    /// Sends one message of a snapshot transfer. Returns the peer's vote if the transfer has ended.
     async fn offer(
         &mut self,
         kind: Kind,
@@ -359,8 +359,9 @@ fn unreachable<C: openraft::RaftTypeConfig>(error: &impl ToString) -> RPCError<C
     RPCError::Unreachable(Unreachable::from_string(error.to_string()))
 }
 
-/// What a read off the runtime brought. A file that cannot be read was most likely superseded and cleared: the newer one
-/// is sent then. If it is the disk, the others still have theirs.
+/// Converts the result of a blocking snapshot read. An unreadable file has most likely been superseded and
+/// removed, and Raft's retry then sends the newer one. A disk error here is not fatal, because the other
+/// nodes have their own snapshots.
 fn read<C: openraft::RaftTypeConfig, V>(
     done: io::Result<Result<V, SnapshotError>>,
 ) -> Result<V, StreamingError<C>> {

@@ -1,10 +1,10 @@
-//! What Raft's nodes say to each other, as mirror structs of our own, and their conversions from and to openraft's.
+//! The Raft messages between nodes, as mirror structs, and their conversions to and from openraft's types.
 //!
-//! Golden files in `tests/data/raft/` guard the bytes of each. Enums are only appended to, fields never moved: a
-//! change of either needs a new version in the handshake of peers.
+//! Golden files in `tests/data/raft/` fix the encoding of each. Enum variants may only be appended, and
+//! fields must not move. Any other change needs a new version in the peer handshake.
 //!
-//! Whatever a peer sends is checked here as far as openraft takes it for granted: a vote that is the sender's own, and
-//! entries that follow each other.
+//! Decoding checks what openraft assumes about a message: that its vote is the sender's own, and that its
+//! entries are consecutive.
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use openraft::raft::{
@@ -18,12 +18,12 @@ use super::records::{LogIdRecord, PayloadRecord, SnapshotRecord, VoteRecord};
 use super::types::{Entry, LogId, Types, Vote, next_index};
 use crate::runtime::Rt;
 
-/// Bytes of anything but entries and pieces of a snapshot at the most. A membership fits.
+/// The size limit of every record except an entry. A membership or a snapshot chunk fits.
 const SMALL_BYTES_MAX: usize = 1_024 * 1_024;
-/// Entries of one call at the most.
+/// The most entries in one call.
 pub(super) const ENTRIES_MAX: usize = 4_096;
 
-/// What comes before the entries of an AppendEntries.
+/// The header of an AppendEntries request, which the entries follow.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct AppendRecord {
     vote: VoteRecord,
@@ -82,10 +82,10 @@ enum TransferAnswer {
 /// Announces a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct SnapshotBegin {
-    /// Tells this sending from others of the same sender.
+    /// Distinguishes this transfer from others of the same sender.
     pub(super) session: u64,
     pub(super) vote: VoteRecord,
-    /// What it covers; without its stamp, which is in the snapshot itself.
+    /// The snapshot's metadata. It omits the timestamp, which is in the snapshot itself.
     pub(super) covers: SnapshotRecord,
     pub(super) bytes: u64,
 }
@@ -98,26 +98,27 @@ pub(super) struct SnapshotChunk {
     pub(super) bytes: Bytes,
 }
 
-/// All pieces were sent: install it.
+/// Reports that all chunks were sent, and asks the peer to install the snapshot.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct SnapshotEnd {
     pub(super) session: u64,
-    /// Of all pieces together.
+    /// The CRC-32 of all chunks together.
     pub(super) checksum: u32,
 }
 
-/// The answer to each of the three.
+/// The answer to any message of a snapshot transfer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum SnapshotAnswer {
-    /// Send on.
+    /// Send the next message.
     GoOn,
-    /// It is installed, or not wanted from a leader that is over: the vote tells.
+    /// The transfer has ended. `vote` shows whether the snapshot was installed or its sender has been
+    /// deposed.
     Over { vote: VoteRecord },
-    /// It cannot be taken over.
+    /// The peer cannot accept the snapshot.
     Failed { reason: String },
 }
 
-/// What a peer sent makes no sense.
+/// The reason that a peer's message is invalid.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Nonsense {
     #[error(transparent)]
@@ -134,7 +135,8 @@ pub(super) enum Nonsense {
 
 type Append<R, O> = AppendEntriesRequest<Types<R, O>>;
 
-/// The bytes of as many of the entries as fit one call, and how many those are.
+/// Encodes as many entries as fit in `budget`, but always the first. Returns the message and the number of
+/// entries in it.
 pub(super) fn encode_append<R: Rt, O: Send + Sync + 'static>(
     request: &Append<R, O>,
     budget: usize,
@@ -321,18 +323,18 @@ pub(super) fn decode_transfer_answer<R: Rt, O: Send + Sync + 'static>(
     })
 }
 
-/// The bytes of any other message.
+/// Encodes a message other than an AppendEntries request.
 pub(super) fn encode<T: Serialize>(message: &T) -> Result<Bytes, CodecError> {
     codec::encode(message).map(Bytes::from)
 }
 
-/// Any other message, a piece of a snapshot the longest.
+/// Decodes a message other than an AppendEntries request. A snapshot chunk is the largest.
 pub(super) fn decode<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
     codec::decode(bytes, SMALL_BYTES_MAX)
 }
 
 impl VoteRecord {
-    /// The vote of a leader, which `from` is.
+    /// Converts the vote, and fails unless it is a committed vote for `from`.
     pub(super) fn of_leader(&self, from: u64) -> Result<Vote, Nonsense> {
         if self.node == from && self.committed {
             Ok(self.into())

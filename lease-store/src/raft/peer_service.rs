@@ -1,7 +1,11 @@
-//! Serves what the Raft of other nodes asks of this one.
+//! Serves the Raft messages of other nodes.
 //!
-//! It decodes, asks Raft, and encodes the answer; snapshots go through [`super::peer_snapshots`]. What this leaves to
-//! others: requests of the application and probes, which it refuses as unserved.
+//! It decodes each request, passes it to Raft, and encodes the answer. Snapshots go through
+//! [`super::peer_snapshots`]. Application requests and formation probes belong to other handlers, and are
+//! refused here.
+//!
+//! Appends also check the data directory against the cluster. The node quarantines its directory and stops if
+//! it no longer has entries that it acknowledged, or if the leader's log contradicts its committed entries.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -19,7 +23,8 @@ use super::peer_snapshots::PeerSnapshots;
 use crate::peers::{Kind, Lane, PeerHandler, Refusal};
 use crate::runtime::Rt;
 
-/// The serving side of Raft's network. It may serve before Raft runs: then it says so. Clones share it.
+/// The serving side of Raft's network. Until Raft runs, it refuses calls as not ready. Clones share their
+/// state.
 #[derive(derive_more::Debug)]
 pub struct RaftService<R: Rt, A: Applier> {
     #[debug(skip)]
@@ -33,7 +38,7 @@ struct Served<R: Rt, A: Applier> {
 }
 
 impl<R: Rt, A: Applier> RaftService<R, A> {
-    /// Serves nothing yet.
+    /// Creates a service that has no node yet.
     #[must_use]
     pub fn new() -> Self {
         Self {
@@ -41,7 +46,7 @@ impl<R: Rt, A: Applier> RaftService<R, A> {
         }
     }
 
-    /// Serves for `node` from now on. Only the first call counts.
+    /// Starts serving for `node`. Later calls have no effect.
     pub fn serve(&self, node: &RaftNode<R, A>) {
         self.served.get_or_init(|| Served {
             node: node.clone(),
@@ -94,7 +99,7 @@ impl<R: Rt, A: Applier> PeerHandler for RaftService<R, A> {
         };
         let raft = node.core();
         let sense = |error| nonsense(from, kind, &error);
-        // Raft answers unless it has stopped.
+        // The calls to Raft below fail only if it has stopped.
         let answer = match kind {
             Kind::Append => encode(&append(node, from, body).await?),
             Kind::Vote => {

@@ -1,10 +1,10 @@
-//! Takes snapshots from peers: one at a time from each, few in all, and nothing of a broken one stays.
+//! Receives snapshots from peers, at most one from each at a time. A failed transfer leaves no file behind.
 //!
 //! ```text
-//! begin ─► room under a passing name ─► chunks ─► end: sum, every block, what it covers ─► Raft installs it
+//! begin ─► temporary file ─► chunks ─► end: verify checksum, blocks and metadata ─► Raft installs it
 //! ```
-//! A leader that is over is told so at the beginning, before it sends all. Raft renames the file when it installs it,
-//! in its own order with the log.
+//! A deposed leader is refused at `begin`, before it sends any data. The file gets its final name only when
+//! Raft installs it, so that Raft orders the rename with its log operations.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -26,18 +26,19 @@ use super::types::{SnapshotMeta, Vote};
 use crate::peers::{Kind, Refusal};
 use crate::runtime::Rt;
 
-/// Snapshots that arrive at once. There is one leader; another one or two may not know yet that they are over.
+/// The most concurrent transfers. There is only one leader, but deposed leaders may not know yet that they
+/// are deposed.
 const SESSIONS_MAX: usize = 4;
-/// How long the next piece may take to come, before what has arrived is thrown away.
+/// A transfer is discarded if no chunk arrives for this long.
 const IDLE_MAX: Duration = Duration::from_secs(60);
 
-/// The snapshots that arrive at one node.
+/// One node's incoming snapshot transfers.
 pub(super) struct PeerSnapshots<R: Rt, A: Applier> {
     node: RaftNode<R, A>,
     sessions: Arc<Mutex<Sessions<R>>>,
 }
 
-/// By sender.
+/// The transfers in progress, by sender.
 type Sessions<R> = BTreeMap<u64, Session<R>>;
 
 struct Session<R: Rt> {
@@ -56,7 +57,7 @@ impl<R: Rt, A: Applier> PeerSnapshots<R, A> {
         }
     }
 
-    /// A snapshot is announced.
+    /// Starts a transfer, replacing any earlier one from the same sender.
     pub(super) async fn begin(&self, from: u64, begin: SnapshotBegin) -> Result<SnapshotAnswer, Refusal> {
         let sense = |error| nonsense(from, Kind::SnapshotBegin, &error);
         let vote = begin.vote.of_leader(from).map_err(sense)?;
@@ -70,7 +71,8 @@ impl<R: Rt, A: Applier> PeerSnapshots<R, A> {
             let vote = (&known).into();
             return Ok(SnapshotAnswer::Over { vote });
         }
-        // A leader's snapshot cannot hold what a later one has written; Raft would take this node down over it.
+        // A leader's snapshot cannot contain a later leader's entries. Raft would treat that as a fatal
+        // error.
         if meta
             .last_log_id
             .is_none_or(|last| last.leader_id > vote.leader_id)
@@ -113,14 +115,14 @@ impl<R: Rt, A: Applier> PeerSnapshots<R, A> {
         Ok(SnapshotAnswer::GoOn)
     }
 
-    /// The next piece is there.
+    /// Writes the next chunk of a transfer.
     pub(super) async fn chunk(&self, from: u64, chunk: SnapshotChunk) -> SnapshotAnswer {
         let Some(mut session) = self.take(from, chunk.session) else {
             return failed("the transfer is unknown or was aborted");
         };
         let SnapshotChunk { offset, bytes, .. } = chunk;
         let pass = self.node.enter_gate();
-        // A call that is given up meanwhile leaves no session: the sender begins again.
+        // If this call is dropped during the write, the session is dropped too, and the sender starts again.
         let written = R::run_blocking(move || {
             let written = session.incoming.write(offset, &bytes);
             drop(pass);
@@ -137,7 +139,8 @@ impl<R: Rt, A: Applier> PeerSnapshots<R, A> {
         }
     }
 
-    /// Checks and installs it, in a task of its own: a caller that is gone must not leave Raft with half a file.
+    /// Verifies and installs the snapshot. That runs in its own task, so that a dropped call cannot remove
+    /// the file while Raft is reading it.
     pub(super) async fn end(&self, from: u64, end: SnapshotEnd) -> Result<SnapshotAnswer, Refusal> {
         let Some(session) = self.take(from, end.session) else {
             return Ok(failed("the transfer is unknown or was aborted"));
@@ -145,17 +148,18 @@ impl<R: Rt, A: Applier> PeerSnapshots<R, A> {
         let (tell, told) = oneshot::channel();
         let node = self.node.clone();
         drop(R::spawn_on(node.node(), async move {
-            // A sender that is gone needs no answer.
+            // The call may have been dropped.
             let _ = tell.send(install(&node, from, session, end.checksum).await);
         }));
         told.await.unwrap_or(Err(Refusal::Stopped))
     }
 
-    /// Throws a session away that nobody goes on with.
+    /// Starts a task that discards the session once it has been idle for [`IDLE_MAX`].
     fn expire(&self, from: u64, id: u64) {
         let sessions: Weak<Mutex<Sessions<R>>> = Arc::downgrade(&self.sessions);
         drop(R::spawn_on(self.node.node(), async move {
-            // A session is away while a piece of it is written.
+            // A session is absent from the map while a chunk is being written, so one absence does not mean
+            // that it has ended.
             let mut away = 0;
             while away < 2 {
                 R::sleep(IDLE_MAX).await;
@@ -185,7 +189,7 @@ impl<R: Rt, A: Applier> PeerSnapshots<R, A> {
         sessions.remove(&from)
     }
 
-    /// Puts a session back, unless its sender has begun another.
+    /// Stores a session, unless its sender has begun another.
     fn put(&self, from: u64, session: Session<R>) {
         let mut sessions = self.lock();
         let stale = match sessions.entry(from) {
@@ -230,7 +234,8 @@ async fn install<R: Rt, A: Applier>(
         .core()
         .with_raft_state(|state| state.local_committed().copied());
     let committed = committed.await.map_err(|_| Refusal::Stopped)?;
-    // Raft would take this node down over it: two histories of one cluster id.
+    // The snapshot and the committed log are two histories of one cluster id. Raft would treat that as a
+    // fatal error.
     if last > committed && last.map(|id| id.index) <= committed.map(|id| id.index) {
         tracing::error!(
             peer = from,
@@ -246,7 +251,7 @@ async fn install<R: Rt, A: Applier>(
     };
     let installed = node.core().install_full_snapshot(vote, snapshot).await;
     let pass = node.enter_gate();
-    // What Raft had no use for is removed; off the runtime, since a file may be large.
+    // Remove the file if Raft did not use it. Removing a large file can block.
     let cleared = R::run_blocking(move || {
         drop(received);
         drop(pass);

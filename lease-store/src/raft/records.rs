@@ -1,7 +1,7 @@
-//! What is stored and sent, as mirror structs of our own, and their conversions from and to openraft's.
+//! Mirror structs of the openraft types that are stored or sent, and the conversions between them.
 //!
-//! Golden files in `tests/data/raft/` guard the bytes of each. Enums are only appended to, fields never moved: a
-//! change of either needs a new format number in [`super::codec`].
+//! Golden files in `tests/data/raft/` fix the encoding of each. Enum variants may only be appended, and
+//! fields must not move. Any other change needs a new format number in [`super::codec`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +23,7 @@ pub(super) struct LogIdRecord {
     pub(super) index: u64,
 }
 
-/// A vote, given or asked for.
+/// A vote that was granted or is requested.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct VoteRecord {
     pub(super) term: u64,
@@ -31,24 +31,25 @@ pub(super) struct VoteRecord {
     pub(super) committed: bool,
 }
 
-/// What the log on disk consists of.
+/// One record of the on-disk log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum LogRecord {
-    /// Begins each file: what holds before all that follows, so that the files before it can go.
+    /// The first record of each file. It repeats the log's state at that point, so that earlier files can be
+    /// removed.
     Begins(LogEndsRecord),
-    /// An entry, which follows the last one.
+    /// The next entry of the log.
     Entry { id: LogIdRecord, payload: PayloadRecord },
-    /// This node has voted.
+    /// This node's latest vote.
     Vote(VoteRecord),
-    /// What follows this entry is no longer in the log.
+    /// Removes the entries after this one, or all entries if it is `None`.
     TruncateAfter(Option<LogIdRecord>),
-    /// This entry and all before it are no longer in the log.
+    /// Removes this entry and all earlier ones.
     Purged(LogIdRecord),
     /// This entry and all before it are committed.
     Committed(LogIdRecord),
 }
 
-/// What is known of a log beside its entries.
+/// The state of a log apart from its entries.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct LogEndsRecord {
     pub(super) last: Option<LogIdRecord>,
@@ -57,7 +58,7 @@ pub(super) struct LogEndsRecord {
     pub(super) committed: Option<LogIdRecord>,
 }
 
-/// What an entry carries.
+/// The payload of an entry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum PayloadRecord {
     Blank,
@@ -65,14 +66,14 @@ pub(super) enum PayloadRecord {
     Membership(MembershipRecord),
 }
 
-/// Who is in the cluster: the voter sets (two during a change) and all nodes.
+/// The cluster's voter sets, of which there are two during a change, and all its nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct MembershipRecord {
     pub(super) voter_sets: Vec<BTreeSet<u64>>,
     pub(super) nodes: BTreeMap<u64, MemberRecord>,
 }
 
-/// One node.
+/// A member's peer address.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct MemberRecord {
     pub(super) address: String,
@@ -86,7 +87,7 @@ pub(super) struct SnapshotRecord {
     /// The entry that set the membership.
     pub(super) membership_at: Option<LogIdRecord>,
     pub(super) membership: MembershipRecord,
-    /// The stamp of the last stamped entry that the state contains, in milliseconds of cluster time.
+    /// The latest entry timestamp in the state, in milliseconds of cluster time.
     pub(super) last_stamp_ms: Option<u64>,
 }
 
@@ -193,7 +194,7 @@ impl TryFrom<MembershipRecord> for Membership {
     type Error = CodecError;
 
     fn try_from(record: MembershipRecord) -> Result<Self, CodecError> {
-        // No voter set at all is the membership of a node that has joined nothing yet: openraft's own default.
+        // A node that has not joined a cluster has openraft's default membership, which has no voter set.
         if record.voter_sets.is_empty() && record.nodes.is_empty() {
             return Ok(Self::default());
         }

@@ -1,23 +1,23 @@
-//! Which entries behind a snapshot have become too many bytes to keep for members that are behind.
+//! Limits the total size of the entries that are kept after a snapshot for lagging members.
 //!
-//! Raft keeps a number of entries; this keeps that number from meaning gigabytes where entries are large. It counts what
-//! is applied in this life: whatever an earlier one left lies below all of that, and goes first.
+//! openraft keeps a fixed number of entries, which could be gigabytes if they are large. Only entries applied
+//! since this process started are counted. Older entries have lower indexes, so they are purged first.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Entries are counted in groups of so many bytes.
+/// Entries are counted in groups of about this size.
 const GROUP_BYTES: u64 = 1_024 * 1_024;
 
-/// Entries that stand together.
+/// A run of consecutive entries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Group {
     last_index: u64,
     bytes: u64,
 }
 
-/// The newest entries, as many as may be kept.
+/// Tracks the newest entries that fit in the size limit.
 #[derive(Debug)]
 pub(super) struct Retention {
     bytes_max: u64,
@@ -26,12 +26,12 @@ pub(super) struct Retention {
     droppable: Droppable,
 }
 
-/// Up to where entries may be dropped, once they are in a snapshot.
+/// The index up to which entries may be purged, once a snapshot covers them. Clones share it.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Droppable(Arc<AtomicU64>);
 
 impl Droppable {
-    /// The last entry that may be dropped.
+    /// The last entry that may be purged.
     pub(super) fn upto(&self) -> Option<u64> {
         self.0.load(Ordering::Acquire).checked_sub(1)
     }

@@ -1,7 +1,8 @@
-//! Drives the applier: entries in, answers out, snapshots beside.
+//! Adapts an [`Applier`] to openraft: applies committed entries, returns their outcomes, and builds and
+//! installs snapshots.
 //!
-//! Owns: the applier, the mark up to where it applied, the membership. Everything that touches a file is done where
-//! blocking is allowed, so that entries go on being applied while a snapshot is written.
+//! The adapter owns the applier, the last applied log id and the membership. File operations run on blocking
+//! threads, so entries continue to be applied while a snapshot is written.
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -31,7 +32,7 @@ use super::work_gate::{WorkGate, WorkPass};
 use crate::disk::crash_point::CrashPoint;
 use crate::runtime::Rt;
 
-/// Bytes of entries applied in one go, before other tasks of the runtime get their turn.
+/// After applying this many bytes of entries, the task yields to the runtime's other tasks.
 const APPLY_SLICE_BYTES: usize = 128 * 1_024;
 
 type StartedSender<R, A> =
@@ -41,13 +42,14 @@ type StartedSender<R, A> =
 #[derive(Debug)]
 pub(super) struct Surroundings {
     pub(super) node: u64,
-    /// The leadership that this node knew of at its start: it is never resumed.
+    /// The leadership in this node's stored vote at startup. It is never resumed.
     pub(super) restored: Option<LeaderId>,
     pub(super) snapshots: Arc<SnapshotStore>,
     pub(super) failure: FirstFailure,
     pub(super) applied: AppliedMark,
     pub(super) gate: WorkGate,
-    /// Bytes of entries after which a snapshot is worth its cost, unless the last snapshot was larger still.
+    /// A snapshot is due after this many bytes of entries, or after the size of the last snapshot if that is
+    /// larger.
     pub(super) snapshot_after_bytes: u64,
     /// Woken when a snapshot is due.
     pub(super) snapshot_due: Arc<Notify>,
@@ -61,7 +63,8 @@ pub(super) struct StateMachine<R: Rt, A: Applier> {
     stamp: Option<Anchor<R::Instant>>,
     clock_drift: ClockDrift<R::Instant>,
     schedule: Schedule,
-    /// Only a `&mut self` uses it; the mutex makes it shareable, which the runtime's sender need not be.
+    /// Used only through `&mut self`. The mutex makes this struct `Sync`, which the runtime's sender need not
+    /// be.
     started: Mutex<StartedSender<R, A>>,
     around: Surroundings,
 }
@@ -103,8 +106,8 @@ impl<R: Rt, A: Applier> StateMachine<R, A> {
     async fn apply_proposal(&mut self, id: LogId, proposal: &Proposal) -> Result<A::Outcome, NodeFailure> {
         let index = id.index;
         let applier = &mut self.applier;
-        // A panic here would end openraft's task unseen; the node is stopped with its name instead. What the panic
-        // left half-done is never looked at again.
+        // A panic would end openraft's task silently, so it is turned into a node failure that names the
+        // entry. The partly updated state is never read again.
         let outcome = loop {
             let applied = catch_unwind(AssertUnwindSafe(|| {
                 applier.apply_slice(proposal.at, &proposal.body)
@@ -115,7 +118,7 @@ impl<R: Rt, A: Applier> StateMachine<R, A> {
                 None => tokio::task::yield_now().await,
             }
         };
-        // Cluster time never falls, whatever a leader stamped.
+        // Cluster time never decreases, even if an entry has an earlier timestamp.
         let stamp = self
             .stamp
             .map_or(proposal.at, |before| before.stamp.max(proposal.at));
@@ -125,7 +128,7 @@ impl<R: Rt, A: Applier> StateMachine<R, A> {
         Ok(outcome)
     }
 
-    /// Warns of a leader whose clock does not keep pace with this node's.
+    /// Logs a warning if the leader's clock drifts from this node's.
     fn watch_clock(&mut self, leader: LeaderId, stamp: Timestamp, applied_at: R::Instant) {
         if leader.node_id == self.around.node {
             self.clock_drift.leads();
@@ -139,7 +142,7 @@ impl<R: Rt, A: Applier> StateMachine<R, A> {
         }
     }
 
-    /// Tells of a leadership of this node at its own first entry.
+    /// Announces a new leadership of this node when that leadership's first entry is applied.
     fn note_leadership(&mut self, leader: LeaderId) {
         let before = self.last_applied.map(|id| id.leader_id);
         if leader.node_id != self.around.node || Some(leader) <= before.max(self.around.restored) {
@@ -149,7 +152,7 @@ impl<R: Rt, A: Applier> StateMachine<R, A> {
             id: leader.into(),
             anchor: self.stamp,
         };
-        // Nobody listens during a shutdown.
+        // There is no receiver during a shutdown.
         let _ = self
             .started
             .get_mut()
@@ -164,7 +167,8 @@ impl<R: Rt, A: Applier> StateMachine<R, A> {
         }
     }
 
-    /// Asks for a snapshot when one is due: by bytes, since entries differ a thousandfold in size.
+    /// Requests a snapshot if one is due. The schedule counts bytes, because entries differ a thousandfold in
+    /// size.
     fn ask_for_snapshot(&mut self) {
         let last_bytes = || self.around.snapshots.current().map_or(0, |last| last.bytes);
         if self.schedule.poll(self.around.snapshot_after_bytes, last_bytes) {
@@ -213,7 +217,7 @@ impl<R: Rt, A: Applier> RaftStateMachine<Types<R, A::Outcome>> for StateMachine<
                 self.fail(failure)
             })?;
             CrashPoint::AfterApply.pass();
-            // Everybody who waits is answered, for entries without commands too.
+            // Raft's own entries can have a responder too.
             if let Some(responder) = responder {
                 responder.send(outcome);
             }
@@ -241,7 +245,7 @@ impl<R: Rt, A: Applier> RaftStateMachine<Types<R, A::Outcome>> for StateMachine<
         });
         let (head, state) = adopted.await?.map_err(|error| self.fail(error.into()))?;
         let before = self.applier.replace(state);
-        // Freeing a large state takes a while.
+        // Freeing a large state would block the runtime.
         let freed = R::run_blocking(move || drop(before));
         self.last_applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
@@ -263,7 +267,7 @@ impl<R: Rt, A: Applier> RaftStateMachine<Types<R, A::Outcome>> for StateMachine<
 
 type CurrentSnapshot = Snapshot<LeaderId, super::types::Membership, SnapshotData>;
 
-/// Writes one view down, in a task of its own.
+/// Writes one view as a snapshot, in a separate task.
 pub(super) struct SnapshotBuilder<R: Rt, A: Applier> {
     view: Option<(A::View, WorkPass)>,
     meta: SnapshotMeta,

@@ -1,8 +1,8 @@
 //! Sizes replication messages to the measured throughput of a link.
 //!
-//! One message is in flight at a time. It should take several round trips to send, so that the link stays busy, and no
-//! longer, so that heartbeats do not queue behind it. Each response is progress: messages have deadlines, a transfer
-//! has none.
+//! One message is in flight at a time. It should take several round trips to send, so that the link stays
+//! busy, and no longer, so that heartbeats do not queue behind it. Each message has a deadline, but a
+//! transfer as a whole has none, because every response shows progress.
 
 use std::time::Duration;
 
@@ -60,7 +60,7 @@ impl Throughput {
         self.budget = budget.clamp(BUDGET_MIN, BUDGET_MAX);
     }
 
-    /// After a failure the link may be a different one.
+    /// Reduces the budget, because the next connection may use a slower path.
     pub(super) fn failed(&mut self) {
         self.budget = (self.budget / 2).clamp(BUDGET_MIN, BUDGET_INITIAL);
     }

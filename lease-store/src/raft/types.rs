@@ -1,4 +1,4 @@
-//! The types that Raft works with here: what is proposed, who is a member, which leadership it was.
+//! The types with which openraft is instantiated: proposals, members and leadership ids.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -13,12 +13,12 @@ use tokio::sync::oneshot;
 
 use crate::runtime::Rt;
 
-/// One proposal: a stamp and the encoded commands of one batch.
+/// A timestamp and the encoded commands of one batch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Proposal {
-    /// The point in cluster time at which the commands happen.
+    /// The cluster time at which the commands take effect.
     pub at: Timestamp,
-    /// The encoded commands; the applier alone reads them.
+    /// The encoded commands, which only the applier interprets.
     pub body: Bytes,
 }
 
@@ -28,13 +28,13 @@ impl fmt::Display for Proposal {
     }
 }
 
-/// One leadership of one node. Two leaderships of one term are legal and differ in the node, so neither number names
-/// one alone.
+/// Identifies one leadership. openraft allows two nodes to lead in the same term, one after the other, so the
+/// term alone is not unique.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LeadershipId {
     /// The term.
     pub term: u64,
-    /// The node that leads, or led.
+    /// The leader's node id.
     pub node: u64,
 }
 
@@ -44,10 +44,10 @@ impl fmt::Display for LeadershipId {
     }
 }
 
-/// What the cluster knows of a member beside its id.
+/// A member's data in the membership, apart from its id.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Member {
-    /// Where its peers reach it; empty for a node that has none.
+    /// The member's peer address, which is empty for a standalone node.
     pub address: String,
 }
 
@@ -60,10 +60,10 @@ pub(super) type Membership = openraft::Membership<u64, Member>;
 pub(super) type StoredMembership = openraft::StoredMembership<LeaderId, Membership>;
 pub(super) type SnapshotMeta = openraft::SnapshotMeta<LeaderId, Membership>;
 
-/// Bytes that an entry takes beside its body, about.
+/// The approximate size of an entry without its body.
 const ENTRY_OVERHEAD_BYTES: usize = 128;
 
-/// Bytes that an entry with this payload takes in the log and in memory, about.
+/// The approximate size of an entry with this payload, in the log and in memory.
 pub(super) fn size_of_payload(payload: &Payload) -> usize {
     let body = match payload {
         Payload::Normal(proposal) => proposal.body.len(),
@@ -72,7 +72,7 @@ pub(super) fn size_of_payload(payload: &Payload) -> usize {
     body.saturating_add(ENTRY_OVERHEAD_BYTES)
 }
 
-/// The index that follows an entry; 0 before the first.
+/// The index after `id`, or 0 if it is `None`.
 pub(super) fn next_index(id: Option<&LogId>) -> u64 {
     id.map_or(0, |id| id.index.saturating_add(1))
 }
@@ -95,10 +95,10 @@ impl From<LeadershipId> for LeaderId {
     }
 }
 
-/// The answer to one entry: `None` for entries of Raft's own, which carry no commands.
+/// The outcome of one entry, or `None` for Raft's own entries, which carry no commands.
 pub(super) type Answer<O> = Option<O>;
 
-/// The type configuration, over the runtime and over what the machine answers.
+/// openraft's type configuration, for the runtime `R` and the state machine's outcome `O`.
 pub struct Types<R, O>(PhantomData<fn() -> (R, O)>);
 
 impl<R: Rt, O: Send + Sync + 'static> RaftTypeConfig for Types<R, O> {
@@ -125,7 +125,7 @@ impl<R: Rt, O: Send + Sync + 'static> RaftTypeConfig for Types<R, O> {
     type ErrorSource = BoxedErrorSource;
 }
 
-/// Hands the answer to one proposal straight to its proposer, from the apply path.
+/// Sends a proposal's outcome from the apply path directly to its proposer.
 #[derive(Debug)]
 pub struct Reply<T>(oneshot::Sender<T>);
 
@@ -138,12 +138,12 @@ impl<T> Reply<T> {
 
 impl<R: Rt, O: Send + Sync + 'static, T: Send + 'static> Responder<Types<R, O>, T> for Reply<T> {
     fn on_complete(self, result: T) {
-        // A proposer that is gone needs no answer.
+        // The proposer may have stopped waiting.
         let _ = self.0.send(result);
     }
 }
 
-// Written out by hand: the derives would ask the same of R and O.
+// These traits are implemented by hand, because deriving them would require them of `R` and `O`.
 impl<R, O> Types<R, O> {
     const fn new() -> Self {
         Self(PhantomData)

@@ -1,11 +1,12 @@
-//! Counts work that runs beside the runtime, so that a shutdown can wait for it before the folder is let go.
+//! Counts file operations on blocking threads, so that a shutdown can wait for them before it unlocks the
+//! data directory.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use tokio::sync::Notify;
 
-/// The gate. Clones share it.
+/// The count of operations in progress. Clones share it.
 #[derive(Debug, Clone, Default)]
 pub(super) struct WorkGate {
     shared: Arc<Shared>,
@@ -17,7 +18,7 @@ struct Shared {
     empty: Notify,
 }
 
-/// One piece of work; dropping it ends it.
+/// Counts as one operation in progress until it is dropped.
 #[derive(Debug)]
 pub(super) struct WorkPass {
     shared: Arc<Shared>,
@@ -31,7 +32,7 @@ impl WorkGate {
         }
     }
 
-    /// Waits until no work is left.
+    /// Waits until no operation is in progress.
     pub(super) async fn empty(&self) {
         loop {
             let mut empty = std::pin::pin!(self.shared.empty.notified());

@@ -1,17 +1,17 @@
-//! The data directory: who owns it, and what proves that it is whole.
+//! The data directory: its lock, and the files that identify it and show that it is complete.
 //!
 //! ```text
-//! DIR/lock         held by the process that uses it; names that process
-//! DIR/identity     format, node id, cluster id: written last at creation, so a folder without it was never used
-//! DIR/incarnation  how many processes have served from here
-//! DIR/member       this node has voted: from now on an empty log means a lost log
-//! DIR/cluster      the cluster that this node agreed to form with others, before its first entry
-//! DIR/quarantine   why the node must not start from here again; normally absent
+//! DIR/lock         locked by the process that uses the directory; contains its process id
+//! DIR/identity     format, node id and cluster id; written last, so a directory without it was never used
+//! DIR/incarnation  the number of starts on this directory
+//! DIR/member       exists once this node has voted; an empty log then means that the log was lost
+//! DIR/cluster      the cluster that this node agreed to form with others, written before its first entry
+//! DIR/quarantine   why the node must not start on this directory again; normally absent
 //! DIR/log/         the Raft log
 //! DIR/snapshots/   the snapshots
 //! ```
-//! Every change is a new file, synced, renamed over the old one, and the folder synced. What this leaves to others:
-//! the contents of `log` and `snapshots`.
+//! A metadata file is changed by writing and syncing a new file, renaming it over the old one, and syncing
+//! the directory. Other modules manage the contents of `log` and `snapshots`.
 
 mod error;
 mod quarantine;
@@ -43,7 +43,7 @@ const CLUSTER: &str = "cluster";
 const LOG: &str = "log";
 const SNAPSHOTS: &str = "snapshots";
 
-/// Bytes of a small file at the most.
+/// The size limit of a metadata file.
 const SMALL_FILE_BYTES_MAX: u64 = 4_096;
 
 /// The directory of a stopped node, opened read-only. The node cannot start while this exists.
@@ -61,7 +61,7 @@ impl StoppedDir {
         let path = dir.join(LOCK);
         let lock = match File::open(&path) {
             Ok(lock) => check_lock(dir, &lock, lock.try_lock_shared()).map(|()| Some(lock))?,
-            // A copy may lack it.
+            // A copy of the directory may lack the lock file.
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
             Err(source) => return Err(io_error("open", &path, source)),
         };
@@ -74,7 +74,8 @@ impl StoppedDir {
     }
 }
 
-/// A data directory that this process alone uses, until [`DataDir::release`] or its last clone is gone.
+/// A data directory that this process has locked. The lock is held until [`DataDir::release`] is called or
+/// the last clone is dropped.
 #[derive(Debug, Clone)]
 pub struct DataDir {
     held: Arc<Held>,
@@ -91,25 +92,25 @@ struct Held {
 
 #[derive(Debug)]
 enum Place {
-    /// The folder, held by its lock.
+    /// A real directory, and its open lock file.
     Folder { lock: File },
     #[cfg(any(test, feature = "test-util"))]
     Simulated(super::testing::SimulatedDisk),
 }
 
 impl DataDir {
-    /// Opens the directory for this node, or makes a new one, and counts one more incarnation, durably. It blocks.
+    /// Opens or creates the directory for `node`, and durably increments its incarnation. It blocks.
     ///
     /// # Errors
-    /// It is in use, not ours, another node's, damaged, or the operating system refuses. A directory that is not
-    /// ours was not changed.
+    /// The directory is in use, holds unrelated files, belongs to another node, or is damaged or quarantined;
+    /// or a file operation failed. A directory with unrelated files is left unchanged.
     pub fn open(dir: &Path, node: u64) -> Result<Self, DataDirError> {
         create_durably(dir)?;
         // Relative paths would follow a later change of the working directory.
         let dir = fs::canonicalize(dir).map_err(|source| io_error("resolve", dir, source))?;
         is_used(&dir)?;
         let lock = take_lock(&dir)?;
-        // Looked at again, since another process may have made it in between.
+        // Check again under the lock, because another process may have initialized the directory in between.
         let (stored, cluster) = if is_used(&dir)? {
             read_identity(&dir)?
         } else {
@@ -162,29 +163,29 @@ impl DataDir {
         dir.join(IDENTITY).exists()
     }
 
-    /// Where it is, as an absolute path.
+    /// Returns the directory's absolute path.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.held.dir
     }
 
-    /// The node it belongs to.
+    /// Returns the id of the node that owns the directory.
     #[must_use]
     pub fn node(&self) -> u64 {
         self.held.node
     }
 
-    /// The random number that tells this store from all others. A node that formed a cluster with others has agreed to
-    /// the number of one of them: [`DataDir::agreed`].
+    /// Returns the random cluster id that was generated with this directory. Nodes that form a cluster
+    /// together use the id of one of them instead: see [`DataDir::agreed`].
     #[must_use]
     pub fn cluster(&self) -> u64 {
         self.held.cluster
     }
 
-    /// The cluster that this node agreed to form with others, if it did.
+    /// Returns the id of the cluster that this node has agreed to form with others, if any.
     ///
     /// # Errors
-    /// The note is damaged or cannot be read.
+    /// The `cluster` file is damaged or cannot be read.
     pub fn agreed(&self) -> Result<Option<u64>, DataDirError> {
         let Some(text) = self.held.read(CLUSTER)? else {
             return Ok(None);
@@ -192,15 +193,15 @@ impl DataDir {
         number(&self.held.dir.join(CLUSTER), &text, "cluster", 16).map(Some)
     }
 
-    /// Remembers the cluster that this node agrees to form with others, durably. It blocks.
+    /// Durably records the cluster that this node agrees to form with others. It blocks.
     ///
     /// # Errors
-    /// It cannot be written; then nothing was agreed.
+    /// The file cannot be written. The node must then not report that it has agreed.
     pub fn agree(&self, cluster: u64) -> Result<(), DataDirError> {
         self.held.write(CLUSTER, &format!("cluster {cluster:016x}\n"))
     }
 
-    /// How many processes have served from here, this one included.
+    /// Returns the number of starts on this directory, including this one.
     #[must_use]
     pub fn incarnation(&self) -> u64 {
         self.held.incarnation
@@ -214,13 +215,13 @@ impl DataDir {
         self.held.dir.join(SNAPSHOTS)
     }
 
-    /// Whether this node has ever voted, so that its log cannot be empty.
+    /// Whether this node has ever voted. If so, an empty log means that the log was lost.
     #[must_use]
     pub fn is_member(&self) -> bool {
         self.held.has(MEMBER)
     }
 
-    /// Remembers that this node has voted.
+    /// Durably records that this node has voted.
     pub(super) fn mark_member(&self) -> Result<(), DataDirError> {
         if self.is_member() {
             return Ok(());
@@ -236,7 +237,7 @@ impl DataDir {
             #[cfg(any(test, feature = "test-util"))]
             Place::Simulated(_) => return Ok(()),
         };
-        // None of these needs a file descriptor, of which the process may be short.
+        // These checks open no file, so they work when the process has run out of file descriptors.
         let is_same = match fs::metadata(self.held.dir.join(LOCK)) {
             Ok(found) => (found.dev(), found.ino()) == (held.dev(), held.ino()),
             Err(error) if error.kind() == io::ErrorKind::NotFound => false,
@@ -264,7 +265,7 @@ impl DataDir {
         }
     }
 
-    /// Lets another process have the directory. Nothing of it may be used afterwards.
+    /// Unlocks the directory for another process. This process must not use it afterward.
     pub(super) fn release(&self) {
         let unlocked = match &self.held.place {
             Place::Folder { lock } => lock.unlock(),
@@ -343,7 +344,8 @@ fn take_lock(dir: &Path) -> Result<File, DataDirError> {
         .open(&path);
     let mut lock = opened.map_err(|source| io_error("open", &path, source))?;
     check_lock(dir, &lock, lock.try_lock())?;
-    // For the message that another process shows; the lock itself is the kernel's and ends with this process.
+    // The process id is only for another process's error message. The kernel holds the lock, and releases it
+    // when this process exits.
     let noted = lock
         .set_len(0)
         .and_then(|()| writeln!(lock, "{}", std::process::id()));
@@ -371,7 +373,7 @@ fn create(dir: &Path, node: u64) -> Result<(u64, u64), DataDirError> {
     }
     let random = getrandom::u64().map_err(|error| io::Error::other(error.to_string()));
     let cluster = random.map_err(|source| io_error("generate a cluster id for", dir, source))?;
-    // Last, so that a crash before it leaves an unused directory.
+    // Write the identity last, so that a crash before it leaves an unused directory.
     let identity = format!("format {FORMAT}\nnode {node}\ncluster {cluster:016x}\n");
     write_small(dir, IDENTITY, &identity)?;
     Ok((node, cluster))
@@ -443,7 +445,7 @@ fn write_small(dir: &Path, name: &str, body: &str) -> Result<(), DataDirError> {
     sync_folder(dir)
 }
 
-/// Makes a folder and those above it, each synced into the one that holds it.
+/// Creates a directory and its missing ancestors, and syncs the parent of each.
 fn create_durably(dir: &Path) -> Result<(), DataDirError> {
     match fs::metadata(dir) {
         Ok(found) if found.is_dir() => return Ok(()),
@@ -461,7 +463,7 @@ fn create_durably(dir: &Path) -> Result<(), DataDirError> {
     create_durably(parent)?;
     match private_files::directory().create(dir) {
         Ok(()) => {}
-        // Another process was faster; the lock decides between us.
+        // Another process has just created it. The lock decides which process may use it.
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
         Err(source) => return Err(io_error("create", dir, source)),
     }

@@ -7,11 +7,11 @@ use super::{DataDir, DataDirError, Held, IDENTITY, INCARNATION, Place, field};
 use crate::raft::testing::SimulatedDisk;
 
 impl DataDir {
-    /// Opens what is on the disk for this node, or makes it new with this number for its cluster, and counts one more
-    /// incarnation.
+    /// Opens the simulated disk for `node`, and increments its incarnation. An empty disk is initialized with
+    /// the id `cluster`.
     ///
     /// # Errors
-    /// The disk is another node's.
+    /// The disk belongs to another node.
     pub fn simulated(disk: &SimulatedDisk, node: u64, cluster: u64) -> Result<Self, DataDirError> {
         let dir = PathBuf::from(format!("simulated disk of node {node}"));
         let number = |name, of: &str| {

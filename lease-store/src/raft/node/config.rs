@@ -1,4 +1,4 @@
-//! How a node is started, and what Raft is told for it.
+//! A node's configuration, and the openraft configuration derived from it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,76 +12,78 @@ use super::super::peer_rpc::ENTRIES_MAX;
 use super::super::types::Member;
 use crate::config::timeouts::RaftTimeouts;
 
-/// Some half a million commands, which a restart replays in about a second.
+/// About half a million commands, which a restart replays in about a second.
 const SNAPSHOT_AFTER_BYTES_DEFAULT: u64 = 64 * 1_024 * 1_024;
 
-/// Nobody else needs them; a few, since none at all is a path that Raft takes nowhere else. Their number bounds what
-/// stays on disk: an entry with the largest values has some megabytes.
+/// A standalone node has no follower that needs old entries. It keeps a few so that openraft follows the same
+/// code path as in a cluster, and only a few because an entry can be several megabytes.
 const ENTRIES_KEPT_ALONE: u64 = 16;
 
-/// With none at all, a follower that is sent a snapshot may find the entry behind it gone, and need another one, for ever.
-/// Source: openraft's issue 1828.
+/// With no entries kept, a follower that has received a snapshot can find the next entry purged and need
+/// another snapshot, indefinitely. Source: openraft's issue 1828.
 const ENTRIES_KEPT_MIN: u64 = 1;
 
-/// Some seconds of a busy cluster, so that a node that restarts finds its entries and needs no whole snapshot.
+/// A few seconds of a busy cluster's entries, so that a restarted node can catch up without a snapshot.
 const ENTRIES_KEPT_FOR_OTHERS: u64 = 20_000;
 
-/// The same where entries are large: what a few seconds of a busy disk write.
+/// The corresponding limit for large entries: what a busy disk writes in a few seconds.
 const BYTES_KEPT_DEFAULT: u64 = 256 * 1_024 * 1_024;
 
-/// Where a node keeps what it must not forget.
+/// Where a node keeps its log, vote and snapshots.
 #[derive(Debug, Clone)]
 pub enum Storage {
-    /// Nowhere: it forgets everything at a restart, its vote too, so it may only ever be alone.
+    /// In memory. A restart loses everything, including the vote, so this is safe only for a standalone node.
     Memory,
-    /// In a directory.
+    /// In a data directory.
     Directory(DataDir),
 }
 
-/// What a node does at its very first start. Later starts go on from what is stored.
+/// What a node does at its first start. Later starts use the stored membership.
 #[derive(Debug, Clone)]
 pub enum Formation {
-    /// It forms a cluster of itself alone.
+    /// Form a cluster with this node as its only member.
     Alone,
-    /// It forms a cluster with these members, itself among them. All members must be given the same list.
+    /// Form a cluster with these members, which include this node. Every member must be given the same list.
     With(BTreeMap<u64, Member>),
-    /// It waits to be added to a cluster.
+    /// Wait to be added to a cluster.
     Wait,
 }
 
-/// How a node is started.
+/// The configuration of a Raft node.
 #[derive(Debug, Clone)]
 pub struct NodeConfig {
-    /// Its id, never used before by another node.
+    /// The node id, which no other node may ever have used.
     pub node: u64,
-    /// Where it keeps its state.
+    /// Where the node keeps its state.
     pub storage: Storage,
-    /// What it does at its first start.
+    /// What the node does at its first start.
     pub formation: Formation,
-    /// Its timings.
+    /// The heartbeat interval and election timeouts.
     pub timings: Timings,
-    /// Entries that stay in the log behind a snapshot. Too few: a node that was away for a moment is sent a whole
-    /// snapshot. Too many: disk space.
+    /// How many entries stay in the log after a snapshot covers them. With too few, a node that was briefly
+    /// down needs a whole snapshot. More entries use more disk space.
     pub entries_kept: u64,
-    /// Bytes of entries that stay behind a snapshot at the most, whatever their number; the entries since then come on top.
-    /// Too few and too many: as for their number.
+    /// A limit on the total size of those entries, with the same trade-off. Entries that no snapshot covers
+    /// are always kept.
     pub bytes_kept: u64,
-    /// Bytes of entries after which a snapshot is taken, unless the last snapshot was larger still: writing it should
-    /// not cost more than the entries did. Too few: constant writing. Too many: a restart replays them all.
-    /// Each snapshot comes up to 30% earlier, at random.
+    /// A snapshot is taken after this many bytes of entries, or after the size of the last snapshot if that
+    /// is larger, so that snapshots cost no more to write than the log. A low value causes constant writing,
+    /// and a high value a long replay at restart. Each snapshot comes up to 30% earlier, at random.
     pub snapshot_after_bytes: u64,
 }
 
 /// The timings of Raft, in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Timings {
-    /// Between two heartbeats. Too short: idle load. Too long: it must fit several times into an election timeout.
+    /// The interval between heartbeats. It must fit several times into the election timeout. A shorter one
+    /// adds idle load.
     pub heartbeat_ms: u64,
-    /// The shortest silence after which a node stands for election, beyond the time in which it votes for nobody else.
-    /// Too short: a slow disk or a busy host starts elections under load.
+    /// The lower bound of the random election timeout, which starts when the leader's lease ends. If it is
+    /// too short, a slow disk or a busy host causes elections under load.
     pub election_min_ms: u64,
-    /// The longest one, and also the time in which a node that has heard a leader votes for nobody else: a failover takes
-    /// the sum of both, at the least. The further from the shortest, the rarer two nodes stand at once.
+    /// The upper bound of the election timeout. It is also the leader's lease: for this long after hearing
+    /// from a leader, a node votes for no other. Replacing a silent leader therefore takes at least the sum
+    /// of both bounds. The further apart they are, the less often two nodes campaign at once.
     pub election_max_ms: u64,
 }
 
@@ -122,7 +124,7 @@ impl From<RaftTimeouts> for Timings {
 }
 
 impl NodeConfig {
-    /// A node among others: it keeps what one that was away for a moment needs.
+    /// The defaults for a member of a cluster, which keeps enough entries for a peer that was briefly down.
     #[must_use]
     pub fn member(node: u64, storage: Storage, formation: Formation) -> Self {
         Self {
@@ -132,7 +134,7 @@ impl NodeConfig {
         }
     }
 
-    /// A node that is alone: it keeps few entries, since nobody else needs them.
+    /// The defaults for a standalone node, which keeps few entries because no follower needs them.
     #[must_use]
     pub fn alone(node: u64, storage: Storage) -> Self {
         Self {
@@ -146,7 +148,7 @@ impl NodeConfig {
         }
     }
 
-    /// With another rhythm of snapshots, where one is given. At least one entry is kept.
+    /// Overrides the snapshot settings that are `Some`. At least one entry is always kept.
     #[must_use]
     pub fn with_snapshots(mut self, after_bytes: Option<u64>, entries_kept: Option<u64>) -> Self {
         self.snapshot_after_bytes = after_bytes.unwrap_or(self.snapshot_after_bytes);
@@ -165,11 +167,12 @@ pub(super) fn raft_config(config: &NodeConfig) -> Result<Arc<openraft::Config>, 
         enable_pre_vote: Some(true),
         // A restarted leader would campaign without a pre-vote, and could depose its successor.
         enable_leader_restore: Some(false),
-        // Taken when the state machine asks for one: it counts bytes.
+        // The state machine requests snapshots itself, because it counts bytes and openraft counts entries.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: config.entries_kept,
         replication_lag_threshold: 20_000,
-        // One purge for a snapshot, not one for each entry; and no more left over than is kept on purpose.
+        // Purge in batches instead of once per entry, but never leave more entries unpurged than are kept
+        // anyway.
         purge_batch_size: config.entries_kept.clamp(1, 1_024),
         max_payload_entries: ENTRIES_MAX as u64,
         ..openraft::Config::default()

@@ -1,10 +1,11 @@
 //! Detects a leader whose log contradicts what this node has committed.
 //!
-//! That happens only if a quorum has lost entries, as after a rollback of volumes. Raft assumes that it cannot happen: it
-//! skips the leader's entries up to the local commit index, which would leave this node with a different state for ever.
+//! That happens only if a quorum has lost entries, as after a rollback of volumes. Raft assumes that it
+//! cannot happen: it skips the leader's entries up to the local commit index, which would leave this node
+//! with a permanently different state.
 //!
-//! If this node's volume is from a later term, Raft would instead depose that leader and elect this node, which would
-//! then contradict the majority. So in either case, it is this node that stops.
+//! If this node's volume is from a later term, Raft would instead depose that leader and elect this node,
+//! which would then contradict the majority. In either case, this node is the one that stops.
 
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::raft::AppendEntriesRequest;
@@ -32,7 +33,8 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
             return false;
         };
         let entries = append.entries.iter().map(|entry| entry.log_id);
-        // With the commit, the first heartbeat reveals a shorter log, before a read could be served from this state.
+        // Including the commit index lets the first heartbeat reveal a shorter log, before this node serves a
+        // read.
         let mut ids = entries.chain(append.prev_log_id).chain(append.leader_commit);
         append.vote >= vote && ids.any(|id| !fit_one_log(id, committed))
     }
@@ -57,7 +59,7 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
     }
 }
 
-/// In one log, the order of the ids is the order of their indexes.
+/// Whether both ids can belong to one log, in which ids and indexes have the same order.
 fn fit_one_log(one: LogId, other: LogId) -> bool {
     one.cmp(&other) == one.index.cmp(&other.index)
 }

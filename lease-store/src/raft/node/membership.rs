@@ -1,4 +1,4 @@
-//! Changes of the membership, each bound to the membership that it was decided on.
+//! Membership changes. Each takes effect only if the membership is still the one on which it was decided.
 
 use openraft::ChangeMembers;
 use openraft::async_runtime::watch::WatchReceiver as _;
@@ -11,51 +11,52 @@ use crate::raft::applier::Applier;
 use crate::raft::types::Member;
 use crate::runtime::Rt;
 
-/// One step of a change. Each is committed by a majority before the next one is decided.
+/// One step of a membership change. A majority commits each step before the next is decided.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MembershipStep {
-    /// A new node follows, without a vote.
+    /// Adds a node as a learner.
     Follow {
-        /// Its id.
+        /// The new node's id.
         node: u64,
-        /// Where its peers reach it.
+        /// The new node's peer address.
         address: String,
     },
-    /// It becomes known where a member is reached.
+    /// Sets a member's peer address.
     Locate {
         /// The member.
         node: u64,
-        /// Where its peers reach it.
+        /// The new peer address.
         address: String,
     },
-    /// A node that follows gets its vote.
+    /// Makes a learner a voter.
     Promote {
-        /// The node.
+        /// The learner.
         node: u64,
     },
-    /// A member is none any more.
+    /// Removes a voter or a learner.
     Remove {
         /// The member.
         node: u64,
     },
-    /// Ends a change of voters that was left half-way, as its leader was lost.
+    /// Completes a change of voters that was left in joint consensus when its leader was lost.
     Finish,
 }
 
-/// Why a step was not seen to be taken.
+/// The failure of a membership step.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum StepError {
-    /// Nothing was done: this node does not lead, or another change came in between. Decide anew.
+    /// Raft refused the step, for example because this node is not the leader or the membership has changed.
+    /// The caller must decide again.
     #[error("nothing was changed: {reason}")]
     NotDone {
-        /// What Raft said.
+        /// The Raft error.
         reason: String,
     },
-    /// Nobody can tell: it may be done, or half of it. Decide anew.
+    /// The step may have been applied, in whole or in part. The caller must decide again.
     #[error("the membership may or may not be changed: {reason}")]
     Unknown {
-        /// What Raft said.
+        /// The Raft error.
         reason: String,
     },
 }
@@ -69,14 +70,15 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
         members.map(|(id, _)| *id).eq([self.node()])
     }
 
-    /// Has `decide` look at the membership, and takes the step that it gives, if this node leads and the membership is still
-    /// the same. The outer result is what `decide` says in place of a step.
+    /// Passes the current status to `decide`, and takes the step that it returns, provided that this node
+    /// leads and the membership is unchanged. The outer error is the one that `decide` returned.
     ///
     /// # Errors
     /// [`StepError`] tells whether anything may have changed.
     ///
     /// # Cancel safety
-    /// A step whose call was dropped may be taken, or half of it: [`MembershipStep::Finish`] ends it.
+    /// If the future is dropped, the step may be applied in whole or in part. [`MembershipStep::Finish`]
+    /// completes a partial step.
     pub async fn step_members<E>(
         &self,
         decide: impl FnOnce(&NodeStatus) -> Result<MembershipStep, E>,
@@ -90,7 +92,7 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
         let same = Precondition::LastMembershipLogId {
             last_membership_log_id: seen,
         };
-        // Who has lost its vote is no member any more; it would follow for ever otherwise.
+        // `false` removes a former voter entirely. Otherwise it would remain a learner indefinitely.
         let changed = self.core().change_membership_if(change, false, [same]).await;
         Ok(match changed {
             Ok(_) => Ok(()),

@@ -1,7 +1,8 @@
-//! One node of Raft: what the rest of the store proposes to and asks.
+//! A Raft node, through which the rest of the store proposes entries and confirms reads.
 //!
-//! Owns: the log, the snapshots, the data directory's lock, and openraft. Everything here may be called from any
-//! task; handles are cheap to clone. What this leaves to others: batching, the cluster clock, forwarding to a leader.
+//! The node owns openraft, the log, the snapshots and the lock on the data directory. Its handles are cheap
+//! to clone, and any task may use them. Batching, cluster time and forwarding to the leader belong to the
+//! layers above.
 
 mod addresses;
 mod config;
@@ -77,35 +78,35 @@ struct Shared<R: Rt, A: Applier> {
     suspicion: Suspicion,
     dependent_voters: Mutex<BTreeSet<u64>>,
     stopping: AtomicBool,
-    /// Set right after the start: `None` if the node has no peers.
+    /// Set right after the start. The inner value is `None` if the node has no peers.
     peers: OnceLock<Option<CommitNotices>>,
     is_muted: OnceLock<Arc<AtomicBool>>,
 }
 
 impl<R: Rt, A: Applier> RaftNode<R, A> {
-    /// Opens what is stored, loads the state, and starts Raft. The node has no peers.
+    /// Opens the storage, loads the state, and starts Raft without peers.
     ///
-    /// It does not lead yet when this returns: [`RaftNode::leadership`] tells when it does.
+    /// The node is not yet the leader when this returns. [`RaftNode::leadership`] reports when it is.
     ///
     /// # Errors
-    /// Something stored is damaged, missing or cannot be opened; nothing was served and nothing changed.
+    /// Stored data is damaged, missing or unreadable. No request was served, and the data is unchanged.
     ///
     /// # Cancel safety
-    /// Not cancel safe: drop it only together with the process.
+    /// Not cancel safe: drop the future only when the process exits.
     pub async fn start(config: NodeConfig, applier: A) -> Result<Self, StartError> {
         let node = Self::start_on(config, applier, NoPeers).await?;
         node.shared.peers.get_or_init(|| None);
         Ok(node)
     }
 
-    /// As [`RaftNode::start`], for a node that reaches its peers over `transport`. They reach it by
-    /// [`super::peer_service::RaftService`]: what calls that must be stopped before this node is.
+    /// Like [`RaftNode::start`], for a node that calls its peers over `transport`. Their calls arrive through
+    /// [`super::peer_service::RaftService`], whose server must be stopped before this node.
     ///
     /// # Errors
-    /// Something stored is damaged, missing or cannot be opened; nothing was served and nothing changed.
+    /// Stored data is damaged, missing or unreadable. No request was served, and the data is unchanged.
     ///
     /// # Cancel safety
-    /// Not cancel safe: drop it only together with the process.
+    /// Not cancel safe: drop the future only when the process exits.
     pub async fn start_with_peers<T: PeerTransport>(
         config: NodeConfig,
         applier: A,
@@ -184,14 +185,15 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
         Ok(node)
     }
 
-    /// Hands a proposal over, to be appended if `leadership` is still this node's, and returns once it is in line.
-    /// Proposals of one task are appended in the order in which their calls return.
+    /// Queues a proposal, and returns a future for its outcome. Raft appends the proposal only if
+    /// `leadership` is still current on this node. One task's proposals are appended in the order in which
+    /// their calls return.
     ///
     /// # Errors
-    /// It is too long, or the node has stopped: it was never applied.
+    /// The proposal is too long, or the node has stopped. It was not applied.
     ///
     /// # Cancel safety
-    /// Not cancel safe: a proposal whose call was dropped may or may not be in line.
+    /// Not cancel safe: if the future is dropped, the proposal may or may not be queued.
     pub async fn propose(
         &self,
         at: Timestamp,
@@ -215,22 +217,22 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
             .responder(reply);
         match write.await {
             Ok(()) => Ok(Pending { answer }),
-            // Raft's queue is closed: it never saw the proposal.
+            // Raft's queue is closed, so Raft never received the proposal.
             Err(_) => Err(ProposeError::NotApplied {
                 reason: Refusal::Stopped,
             }),
         }
     }
 
-    /// Waits until this node has applied everything that was committed anywhere when it was called, and has shown by
-    /// a quorum that it led then. What is read here afterwards is linearizable, and what is read at another node too
-    /// once that has applied the entry whose index is returned.
+    /// Performs a ReadIndex: confirms this node's leadership with a quorum, and waits until it has applied
+    /// every entry that was committed before the call. A local read after that is linearizable. So is a read
+    /// on another node, once that node has applied the returned index.
     ///
     /// # Errors
-    /// This node does not lead, no quorum answers, or it has stopped.
+    /// This node is not the leader, no quorum answers, or the node has stopped.
     ///
     /// # Cancel safety
-    /// Cancel safe: nothing is changed.
+    /// Cancel safe: it changes nothing.
     pub async fn read_barrier(&self) -> Result<u64, ReadError> {
         match self.shared.raft.ensure_linearizable(ReadPolicy::ReadIndex).await {
             Ok(proven) => Ok(proven.index()),
@@ -260,18 +262,18 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
         }
     }
 
-    /// Follows the role of this node.
+    /// Returns a watch on this node's role.
     #[must_use]
     pub fn leadership(&self) -> LeadershipWatch<R, A::Outcome> {
         let server = self.shared.raft.server_metrics();
         LeadershipWatch::new(self.shared.node, self.shared.started.clone(), server)
     }
 
-    /// Waits for the failure that makes this node unfit to go on; for ever, if there is none. After it, the process
-    /// must say what happened and end.
+    /// Waits for a fatal error, and never returns if there is none. The process must then report the error
+    /// and exit.
     ///
     /// # Cancel safety
-    /// Cancel safe: a failure stays.
+    /// Cancel safe: the failure stays recorded.
     pub async fn failed(&self) -> NodeFailure {
         self.shared.failure.wait().await
     }
@@ -333,21 +335,21 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
         }
     }
 
-    /// The index after the last entry applied here; it never falls while the node runs.
+    /// The index after the last entry that this node has applied. It never decreases while the node runs.
     #[must_use]
     pub fn applied_next(&self) -> u64 {
         self.shared.applied.next()
     }
 
-    /// Waits until this node has applied the entry `index`; for ever, if it never does.
+    /// Waits until this node has applied the entry at `index`. There is no timeout.
     ///
     /// # Cancel safety
-    /// Cancel safe: nothing is changed.
+    /// Cancel safe: it changes nothing.
     pub async fn wait_applied(&self, index: u64) {
         self.shared.applied.wait(index).await;
     }
 
-    /// Where this node stands.
+    /// Returns this node's Raft status.
     #[must_use]
     pub fn status(&self) -> NodeStatus {
         let metrics = self.shared.raft.metrics();
@@ -355,14 +357,14 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
         NodeStatus::new(&metrics)
     }
 
-    /// Stops Raft, waits for work on files, syncs and closes the log, and lets the data directory go. What waits for
-    /// an answer gets none that says it failed. A second call does nothing.
+    /// Stops Raft, waits for file operations, syncs and closes the log, and unlocks the data directory.
+    /// Proposals in flight end with an unknown outcome. A second call does nothing.
     ///
     /// # Errors
-    /// The last sync failed. Nothing that was acknowledged is lost.
+    /// The node had already failed, or the last sync failed. No acknowledged write is lost.
     ///
     /// # Cancel safety
-    /// Not cancel safe: drop it only together with the process.
+    /// Not cancel safe: drop the future only when the process exits.
     pub async fn shutdown(&self) -> Result<(), NodeFailure> {
         if self.shared.stopping.swap(true, Ordering::AcqRel) {
             return Ok(());
@@ -381,7 +383,7 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
         }
     }
 
-    /// Its id.
+    /// Returns the node id.
     #[must_use]
     pub fn node(&self) -> u64 {
         self.shared.node
@@ -399,7 +401,7 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
         &self.shared.snapshots
     }
 
-    /// Holds up a shutdown until what is returned is dropped.
+    /// Delays a shutdown until the returned pass is dropped.
     pub(super) fn enter_gate(&self) -> WorkPass {
         self.shared.gate.enter()
     }
@@ -429,15 +431,16 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
         Ok(())
     }
 
-    /// Notes it when Raft stops by itself, and has it take a snapshot when one is due.
+    /// Starts a task that triggers each snapshot that is due, and records a failure if Raft stops
+    /// unexpectedly.
     fn keep_watch(&self, snapshot_due: Arc<Notify>) {
         let mut server = self.shared.raft.server_metrics();
         let metrics = self.shared.raft.metrics();
-        // Only the handles keep the node alive, not this task.
+        // A weak reference, so that this task does not keep the node alive.
         let shared = Arc::downgrade(&self.shared);
         let failure = self.shared.failure.clone();
         let watched = R::spawn_on(self.shared.node, async move {
-            // Raft drops its end when it stops. Its other metrics change with each entry, and would wake this task for it.
+            // Raft closes this channel when it stops. Its other metrics would wake this task for every entry.
             let mut ended = pin!(async { while server.changed().await.is_ok() {} });
             while let Select2::Second(()) = R::select2(ended.as_mut(), snapshot_due.notified()).await {
                 take_snapshot(&shared).await;
@@ -454,7 +457,7 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
             };
             failure.set(NodeFailure::Raft { reason });
         });
-        // It ends with Raft, and nobody waits for it.
+        // The task is detached, and ends with Raft.
         drop(watched);
     }
 }
@@ -476,9 +479,9 @@ impl<R: Rt, A: Applier> std::fmt::Debug for RaftNode<R, A> {
 
 async fn take_snapshot<R: Rt, A: Applier>(shared: &Weak<Shared<R, A>>) {
     let Some(shared) = shared.upgrade() else { return };
-    // These fail only if Raft has stopped, which whoever waits for its end sees.
+    // These triggers fail only if Raft has stopped, which the calling task detects separately.
     if let Some(upto) = shared.droppable.upto() {
-        // What is in no snapshot yet stays.
+        // Raft purges only entries that a snapshot already covers.
         let _ = shared.raft.trigger().purge_log(upto).await;
     }
     let _ = shared.raft.trigger().snapshot().await;

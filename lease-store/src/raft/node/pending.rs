@@ -1,4 +1,4 @@
-//! A proposal on its way to its outcome.
+//! The future outcome of a proposal.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -12,17 +12,17 @@ use super::super::error::{Loss, ProposeError, Refusal};
 use super::super::types::Types;
 use crate::runtime::Rt;
 
-/// A proposal on its way. Dropping it gives up the answer, not the proposal.
+/// A proposal in flight. Dropping it discards the outcome, but does not cancel the proposal.
 pub struct Pending<R: Rt, O: Send + Sync + 'static> {
     pub(super) answer: oneshot::Receiver<ClientWriteResult<Types<R, O>>>,
 }
 
-/// Where an entry stands, and what applying it answered.
+/// An applied proposal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Applied<O> {
     /// The index of the entry.
     pub index: u64,
-    /// What the machine answered.
+    /// The state machine's result.
     pub outcome: O,
 }
 
@@ -37,7 +37,7 @@ impl<R: Rt, O: Send + Sync + 'static> Future for Pending<R, O> {
                     index: written.log_id.index,
                     outcome,
                 }),
-                // Only entries of Raft's own have none.
+                // Only Raft's own entries have no outcome.
                 None => unknown(Loss::Stopped),
             },
             Ok(Err(ClientWriteError::ForwardToLeader(forward))) => Err(ProposeError::NotApplied {
@@ -48,7 +48,8 @@ impl<R: Rt, O: Send + Sync + 'static> Future for Pending<R, O> {
             Ok(Err(ClientWriteError::LogEntryDiscarded(forward))) => unknown(Loss::LeaderChanged {
                 leader: forward.leader_id,
             }),
-            // Neither is an answer to a proposal of commands; to know nothing is always true.
+            // A dropped responder means that Raft has stopped. The membership errors cannot occur for a
+            // proposal, and an unknown outcome is always safe to report.
             Ok(Err(ClientWriteError::ChangeMembershipError(_) | ClientWriteError::PreconditionFailed(_)))
             | Err(_) => unknown(Loss::Stopped),
         })

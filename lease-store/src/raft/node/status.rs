@@ -1,4 +1,4 @@
-//! Where a node stands, in plain numbers.
+//! A node's Raft status, without openraft's types.
 
 use std::time::Duration;
 

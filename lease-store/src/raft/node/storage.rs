@@ -1,4 +1,4 @@
-//! Opens what a node has stored, and sees whether its parts belong together.
+//! Opens a node's log and snapshots, and checks that they are consistent with each other.
 
 use std::io;
 use std::sync::Arc;
@@ -34,7 +34,7 @@ pub(super) async fn open_storage<R: Rt>(
     };
     match lost {
         Some(error) => {
-            // Lets the log's thread end, and its files go, before the error is shown.
+            // Stop the log's thread and close its files before returning the error.
             let _ = log.close().await;
             Err(error)
         }

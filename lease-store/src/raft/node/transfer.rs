@@ -1,4 +1,4 @@
-//! Handing the leadership over to a member that can take it.
+//! Transfers leadership to a voter that is ready to take it.
 
 use std::collections::BTreeSet;
 use std::sync::{MutexGuard, PoisonError};
@@ -10,46 +10,47 @@ use super::{RaftNode, Standing};
 use crate::raft::applier::Applier;
 use crate::runtime::Rt;
 
-/// A member that has been silent for longer is not handed the leadership: proposals are refused while it is on its
-/// way, and it may be gone.
+/// Leadership is not transferred to a member that has been silent for longer. That member may be down, and
+/// proposals are refused during a transfer.
 const SILENT_MAX: Duration = Duration::from_secs(1);
-/// Entries that a member may lack: it fetches them before it stands for election, and proposals are refused meanwhile.
+/// The most entries that the successor may lack. It must receive them before it campaigns, and proposals are
+/// refused meanwhile.
 const ENTRIES_LACKED_MAX: u64 = 1_000;
 /// How long a leader keeps serving while no successor reports a quorum. Reports lag a restart by a few pings.
 const REPORTS_WITHIN: Duration = Duration::from_millis(500);
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
-/// Why a leadership is not handed over. Nothing has changed.
+/// The reason that a leadership transfer did not start. Nothing has changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum TransferError {
-    /// This node does not lead.
+    /// This node is not the leader.
     #[error("this node is not the leader")]
     NotLeader {
-        /// The node that leads, if this one knows.
+        /// The current leader, if known.
         leader: Option<u64>,
     },
-    /// The other one is no member with a vote.
+    /// The target is not a voter.
     #[error("node {to} is not a voting member of the cluster")]
     NotAVoter {
-        /// Whom it was for.
+        /// The target node.
         to: u64,
     },
-    /// The other one has not answered for a while.
+    /// The target has not responded recently.
     #[error("node {to} has not responded within {SILENT_MAX:?}")]
     Silent {
-        /// Whom it was for.
+        /// The target node.
         to: u64,
     },
-    /// The other one lacks too much of the log.
+    /// The target's log is too far behind.
     #[error(
         "node {to} is {entries} entries behind, more than the limit of {ENTRIES_LACKED_MAX}; retry once \
          it has caught up"
     )]
     Behind {
-        /// Whom it was for.
+        /// The target node.
         to: u64,
-        /// How many entries it lacks.
+        /// The number of entries that it lacks.
         entries: u64,
     },
     /// The node has stopped.
@@ -78,11 +79,12 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Transfers leadership, preferring a voter that reaches a quorum without this node, and then the longest log.
-    /// Returns the new leader, or `None` if this node does not lead or no other has taken over `within` that time.
+    /// Transfers leadership, preferring a voter that reaches a quorum without this node, and then the longest
+    /// log. Returns the new leader, or `None` if this node does not lead or no other has taken over `within`
+    /// that time.
     ///
     /// # Cancel safety
-    /// Cancel safe: the request was made, or was not.
+    /// Cancel safe: the transfer is either requested in full or not at all.
     pub async fn hand_over(&self, within: Duration) -> Option<u64> {
         let own = self.node();
         let to = self.choose_successor().await?;
@@ -121,15 +123,15 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
         }
     }
 
-    /// Asks the cluster to make `to` its leader, and returns before that has happened. From now until the next
-    /// leader is there, about one round trip later, proposals are refused. If `to` fails to take over, an election
-    /// follows after the usual silence.
+    /// Starts a transfer of leadership to `to`, and returns before it completes. Proposals are refused until
+    /// there is a new leader, about one round trip later. If `to` fails to take over, an election follows
+    /// after the usual timeout.
     ///
     /// # Errors
-    /// Nothing was asked for: this node does not lead, or `to` could not take over at once.
+    /// This node is not the leader, or `to` cannot take over at once. No transfer was started.
     ///
     /// # Cancel safety
-    /// Cancel safe: the request was made, or was not.
+    /// Cancel safe: the transfer is either requested in full or not at all.
     pub async fn transfer_leader(&self, to: u64) -> Result<(), TransferError> {
         let status = self.status();
         if status.leader != Some(status.node) {

@@ -1,4 +1,5 @@
-//! The bytes of a snapshot: [`crate::disk::blocks`] with a magic number, whose head says what the snapshot covers.
+//! The snapshot format: [`crate::disk::blocks`] with a magic number, and a header that holds the snapshot's
+//! metadata.
 
 use std::io::{self, Read, Write};
 
@@ -8,15 +9,15 @@ use crate::disk::blocks::{BlockReader, BlockWriter, Magic};
 
 const MAGIC: Magic = *b"LEASSNP1";
 
-/// Bytes of the head at the most: it lists the members of the cluster.
+/// The size limit of the header, which lists the cluster's members.
 const HEAD_BYTES_MAX: usize = 1_024 * 1_024;
 
-/// Begins a snapshot that covers this; the state is written next.
+/// Writes the header, and returns the writer for the state.
 pub(in crate::raft) fn write_head<W: Write>(out: W, head: &SnapshotRecord) -> io::Result<BlockWriter<W>> {
     BlockWriter::begin(out, MAGIC, codec::encode(head)?)
 }
 
-/// Reads what a snapshot covers; the state is read next.
+/// Reads the header, and returns it with the reader for the state.
 pub(in crate::raft) fn read_head<R: Read>(from: R) -> io::Result<(SnapshotRecord, BlockReader<R>)> {
     let (head, reader) = BlockReader::begin(from, MAGIC)?;
     Ok((codec::decode(&head, HEAD_BYTES_MAX)?, reader))

@@ -1,4 +1,4 @@
-//! A snapshot as it arrives from a peer: under a passing name, and checked as a whole before Raft hears of it.
+//! Stores a peer's snapshot under a temporary name, and verifies all of it before Raft sees it.
 
 use std::fs::File;
 use std::io::{self, Write as _};
@@ -8,20 +8,20 @@ use super::{Draft, SnapshotData, SnapshotError, SnapshotStore};
 use crate::disk::crash_point::CrashPoint;
 use crate::raft::types::SnapshotMeta;
 
-/// Bytes of one snapshot at the most: far above what the machine's bounds allow, and a bound on what a peer can make
-/// this node keep.
+/// The size limit of a snapshot. It is far above what the state machine's limits allow, and bounds the space
+/// that a peer can make this node use.
 const BYTES_MAX: u64 = 64 * 1_024 * 1_024 * 1_024;
 
-/// Why a snapshot from a peer is not taken over. Nothing of it stays.
+/// The reason that a peer's snapshot was rejected. The received data is discarded.
 #[derive(Debug, thiserror::Error)]
 pub(in crate::raft) enum IncomingError {
-    /// It is longer than it may be, or pieces are missing, doubled or too many.
+    /// The snapshot is too large, or chunks are missing, duplicated or beyond the announced size.
     #[error("the received chunks do not match the announced snapshot")]
     Pieces,
-    /// What arrived is not what the peer read, or what it read is damaged.
+    /// The snapshot was corrupted in transit, or was already damaged on the peer.
     #[error("it is damaged: {reason}")]
     Damaged {
-        /// What is wrong.
+        /// The check that failed.
         reason: String,
     },
     /// This node's disk failed.
@@ -29,7 +29,7 @@ pub(in crate::raft) enum IncomingError {
     Storage(#[from] SnapshotError),
 }
 
-/// A snapshot that is arriving. Everything about it blocks. Dropping it removes what has arrived.
+/// A snapshot that is being received. Its methods block. Dropping it removes the received data.
 pub(in crate::raft) struct Incoming {
     meta: SnapshotMeta,
     bytes: u64,
@@ -43,10 +43,10 @@ enum Held {
     File { draft: Draft, file: File },
 }
 
-/// A snapshot that has arrived whole, until Raft has taken it over. Dropping it removes what Raft has not.
+/// A complete, verified snapshot. Dropping it removes the file unless Raft has installed it.
 pub(in crate::raft) struct Received {
     data: SnapshotData,
-    /// Removes the file if it still has its passing name.
+    /// Removes the file if it still has its temporary name.
     _draft: Option<Draft>,
 }
 
@@ -57,10 +57,10 @@ impl Received {
 }
 
 impl SnapshotStore {
-    /// Makes room for a snapshot of `bytes` bytes.
+    /// Starts receiving a snapshot of `bytes` bytes.
     ///
     /// # Errors
-    /// It is too long, or the disk failed.
+    /// The snapshot is too large, or the disk failed.
     pub(in crate::raft) fn receive(
         &self,
         meta: &SnapshotMeta,
@@ -87,10 +87,10 @@ impl SnapshotStore {
 }
 
 impl Incoming {
-    /// Adds the next piece.
+    /// Appends a chunk.
     ///
     /// # Errors
-    /// It is not the next one, or the disk failed.
+    /// The chunk is out of order or exceeds the announced size, or the disk failed.
     pub(in crate::raft) fn write(&mut self, offset: u64, piece: &[u8]) -> Result<(), IncomingError> {
         let received = self.received.saturating_add(piece.len() as u64);
         if offset != self.received || received > self.bytes {
@@ -108,10 +108,10 @@ impl Incoming {
         Ok(())
     }
 
-    /// Checks the whole: its length, its sum, every block of it, and that it is what was announced.
+    /// Verifies the snapshot's length, its checksum, each block, and that its metadata is as announced.
     ///
     /// # Errors
-    /// It is not, or the disk failed.
+    /// A check failed, or the disk failed.
     pub(in crate::raft) fn finish(self, checksum: u32) -> Result<Received, IncomingError> {
         if self.received != self.bytes {
             return Err(IncomingError::Pieces);
@@ -132,7 +132,7 @@ impl Incoming {
     }
 }
 
-/// A sender whose own file is damaged must not bring down whoever it sends it to.
+/// Verifies the metadata and every block, so that a damaged file on the sender cannot stop the receiver.
 fn check(data: &SnapshotData, meta: &SnapshotMeta) -> Result<(), IncomingError> {
     let damaged = |error: io::Error| IncomingError::Damaged {
         reason: error.to_string(),

@@ -1,8 +1,8 @@
-//! Where snapshots are kept: checksummed files, or memory.
+//! Stores snapshots in checksummed files, or in memory.
 //!
-//! A file is written under another name, synced, renamed, and the folder synced, so a crash leaves either all of it
-//! or none. Two are kept: the newest, and the one before it in case somebody is still being sent it. All methods that
-//! touch a file block, and are called where blocking is allowed.
+//! A file is written under a temporary name, synced and renamed, and then the directory is synced, so a crash
+//! leaves either the whole snapshot or none of it. The two newest are kept, because the older may still be in
+//! transfer to a peer. Every method that touches a file blocks, and must not be called on the async runtime.
 
 pub(super) mod format;
 mod incoming;
@@ -32,10 +32,10 @@ use crate::disk::crash_point::CrashPoint;
 use crate::disk::paced::{self, PacedFile};
 use crate::disk::{private_files, sync_directory};
 
-/// Snapshots kept at the most.
+/// The most snapshot files that are kept.
 const KEPT_MAX: usize = 2;
 
-/// Bytes read from a snapshot file at once.
+/// The size of the read buffer.
 const BUFFER_BYTES: usize = 256 * 1_024;
 
 /// How errors name a snapshot that has no file.
@@ -47,7 +47,7 @@ const UNFINISHED_SUFFIX: &str = "unfinished";
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum SnapshotError {
-    /// Its bytes are not what was written.
+    /// The snapshot is corrupt.
     #[error(
         "the snapshot {name} is damaged: {reason}. Move it away so that the node recovers from the \
          previous snapshot and the log. If those are insufficient, the node refuses to start. In a \
@@ -56,40 +56,40 @@ pub enum SnapshotError {
     Damaged {
         /// The file.
         name: String,
-        /// What is wrong.
+        /// The check that failed.
         reason: String,
     },
-    /// Its bytes are whole, and this build cannot read the state in them.
+    /// The snapshot is intact, but this build cannot decode its state.
     #[error(
         "this build cannot read the state in the snapshot {name}: start the build that wrote it, or a newer one"
     )]
     Unreadable {
         /// The file.
         name: String,
-        /// What the machine said.
+        /// The state machine's decoding error.
         #[source]
         source: io::Error,
     },
-    /// It does not hold what it is said to hold.
+    /// The snapshot's metadata differs from what was expected.
     #[error("the snapshot {name} does not have the expected contents")]
     Mismatch {
         /// The file.
         name: String,
     },
-    /// The operating system refused.
+    /// A file operation failed.
     #[error("cannot {operation} the snapshot {name}")]
     Io {
-        /// What was being done.
+        /// The operation.
         operation: &'static str,
         /// The file.
         name: String,
-        /// Its error.
+        /// The operating system's error.
         #[source]
         source: io::Error,
     },
 }
 
-/// The bytes of one snapshot, wherever they are. Clones are cheap.
+/// The contents of a snapshot, in a file or in memory. Clones are cheap.
 #[derive(Debug, Clone)]
 pub(super) enum SnapshotData {
     File(Arc<Path>),
@@ -108,7 +108,8 @@ impl SnapshotData {
         match self {
             Self::File(path) => {
                 let file = File::open(path).map_err(|error| self.io("open", error))?;
-                // Keeps the contents if the snapshot is superseded and removed meanwhile.
+                // The lock prevents truncation if the snapshot is superseded and removed while it is being
+                // read.
                 let _ = file.try_lock_shared();
                 Ok(Box::new(BufReader::with_capacity(BUFFER_BYTES, file)))
             }
@@ -120,10 +121,10 @@ impl SnapshotData {
         read_head(self.open()?).map_err(|error| self.broken(error))
     }
 
-    /// Decodes the state, every block checked first, and answers with what it covers.
+    /// Returns the header and the decoded state. Each block is verified before it is decoded.
     ///
     /// # Errors
-    /// The snapshot is damaged, or no state of this build.
+    /// The snapshot is damaged, or this build cannot decode its state.
     pub(super) fn decode<A: Applier>(&self) -> Result<(SnapshotRecord, A::State), SnapshotError> {
         let (head, mut reader) = self.begin()?;
         let state = match A::decode(&mut reader) {
@@ -162,7 +163,7 @@ impl SnapshotData {
     }
 }
 
-/// A snapshot that is in place.
+/// A complete, stored snapshot.
 #[derive(Debug, Clone)]
 pub(super) struct StoredSnapshot {
     pub(super) meta: SnapshotMeta,
@@ -186,10 +187,10 @@ impl SnapshotStore {
         }
     }
 
-    /// Opens a folder of snapshots, which exists, and clears what a crash left unfinished.
+    /// Opens an existing directory of snapshots, and removes the unfinished files that a crash has left.
     ///
     /// # Errors
-    /// The folder cannot be read, or the head of the newest snapshot is damaged.
+    /// The directory cannot be read, or the header of the newest snapshot is damaged.
     pub(super) fn in_folder(folder: PathBuf) -> Result<Self, SnapshotError> {
         let listed = |error| io_error("list", folder.display(), error);
         for entry in fs::read_dir(&folder).map_err(listed)? {
@@ -198,7 +199,8 @@ impl SnapshotStore {
                 fs::remove_file(&path).map_err(listed)?;
             }
         }
-        // A process that died behind its rename left a name that is not durable, and the log is purged on its word.
+        // A process that crashed right after a rename left a name that is not durable. Sync it before the log
+        // is purged up to that snapshot.
         sync_directory(&folder).map_err(listed)?;
         let newest = newest_in(&folder).map_err(listed)?;
         let current = newest.as_deref().map(stored_at).transpose()?;
@@ -212,10 +214,10 @@ impl SnapshotStore {
         self.lock().clone()
     }
 
-    /// Writes a view down and puts it in place.
+    /// Writes a view as a snapshot, which becomes the current one unless a newer one exists.
     ///
     /// # Errors
-    /// The disk failed; what was in place before still is.
+    /// The disk failed. The current snapshot is unchanged.
     pub(super) fn write(
         &self,
         meta: &SnapshotMeta,
@@ -240,10 +242,10 @@ impl SnapshotStore {
         Ok(self.put(meta, data, bytes))
     }
 
-    /// Takes over a snapshot from elsewhere: decodes it, and puts a copy in place if it is not already.
+    /// Decodes a snapshot that Raft is installing, and stores it if it is not stored already.
     ///
     /// # Errors
-    /// It is damaged, or the disk failed; what was in place before still is.
+    /// The snapshot is damaged, or the disk failed. The current snapshot is unchanged.
     pub(super) fn adopt<A: Applier>(
         &self,
         meta: &SnapshotMeta,
@@ -251,7 +253,7 @@ impl SnapshotStore {
     ) -> Result<(SnapshotRecord, A::State), SnapshotError> {
         let (held, draft) = match (&self.folder, data) {
             (Some(folder), SnapshotData::File(path)) if path.parent() == Some(folder) => {
-                // One that a peer has sent lies here under a passing name.
+                // A snapshot from a peer is already in this directory, under a temporary name.
                 let received = path.extension().is_some_and(|suffix| suffix == UNFINISHED_SUFFIX);
                 let draft = received.then(|| Draft::at(folder, path.to_path_buf(), meta));
                 (data.clone(), draft)
@@ -263,7 +265,7 @@ impl SnapshotStore {
                 (SnapshotData::File(draft.path.as_path().into()), Some(draft))
             }
         };
-        // Checked where it will stay, before it is put in place.
+        // Verify the local copy before it gets its final name.
         let (head, state) = held.decode::<A>()?;
         if head.meta().ok().as_ref() != Some(meta) {
             return Err(SnapshotError::Mismatch { name: held.name() });
@@ -277,7 +279,7 @@ impl SnapshotStore {
         Ok((head, state))
     }
 
-    /// Puts a snapshot in place unless a newer one is there, and clears older files.
+    /// Makes a snapshot the current one unless a newer one exists, and removes old files.
     pub(super) fn put(&self, meta: &SnapshotMeta, data: SnapshotData, bytes: u64) -> StoredSnapshot {
         let meta = meta.clone();
         let snapshot = StoredSnapshot { meta, data, bytes };
@@ -317,7 +319,7 @@ fn list(folder: &Path) -> io::Result<Vec<(u64, PathBuf)>> {
     Ok(files)
 }
 
-/// A file under a passing name, removed again unless it is finished.
+/// A file under a temporary name. Dropping it removes the file unless it was finished.
 struct Draft {
     folder: PathBuf,
     path: PathBuf,
@@ -326,7 +328,7 @@ struct Draft {
 }
 
 impl Draft {
-    /// A file of its own, also beside another draft of the same snapshot.
+    /// Creates a file with a unique name, so that two drafts of one snapshot do not collide.
     fn create(folder: &Path, meta: &SnapshotMeta) -> Result<(Self, File), SnapshotError> {
         static DRAFTS: AtomicU64 = AtomicU64::new(0);
         let number = DRAFTS.fetch_add(1, Ordering::Relaxed);
@@ -336,7 +338,7 @@ impl Draft {
         Ok((draft, file))
     }
 
-    /// A file that is there, or is about to be.
+    /// Takes ownership of `path`, whether or not the file exists yet.
     fn at(folder: &Path, path: PathBuf, meta: &SnapshotMeta) -> Self {
         Self {
             folder: folder.to_owned(),
@@ -367,7 +369,7 @@ impl Draft {
 impl Drop for Draft {
     fn drop(&mut self) {
         if !self.kept {
-            // Best effort: the next start clears it otherwise.
+            // Best effort: the next start removes the file if this fails.
             let _ = paced::remove(&self.path);
         }
     }
@@ -421,7 +423,7 @@ fn index_of(path: &Path) -> Option<u64> {
     path.file_stem()?.to_str()?.split('-').next()?.parse().ok()
 }
 
-/// Removes all but the newest files. Best effort: one that stays costs only room.
+/// Removes all but the newest files. A failure is only logged, because a leftover file costs only space.
 fn clear_old(folder: &Path) {
     for (_, path) in list(folder).unwrap_or_default().into_iter().rev().skip(KEPT_MAX) {
         if let Err(error) = paced::remove(&path) {

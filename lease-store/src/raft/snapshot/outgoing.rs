@@ -1,4 +1,4 @@
-//! The bytes of a snapshot as they leave for a peer, piece by piece.
+//! Reads a snapshot in chunks, for sending to a peer.
 
 use std::io::Read;
 
@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::{SnapshotData, SnapshotError, length_of};
 
-/// A snapshot that is being sent. Everything about it blocks.
+/// A snapshot that is being sent. Reading it blocks.
 pub(in crate::raft) struct Outgoing {
     data: SnapshotData,
     reader: Box<dyn Read + Send>,
@@ -15,10 +15,10 @@ pub(in crate::raft) struct Outgoing {
 }
 
 impl SnapshotData {
-    /// Opens the snapshot to be sent.
+    /// Opens the snapshot for sending.
     ///
     /// # Errors
-    /// It cannot be opened: it may have been superseded and cleared.
+    /// The file cannot be opened, for example because it was superseded and removed.
     pub(in crate::raft) fn outgoing(&self) -> Result<Outgoing, SnapshotError> {
         Ok(Outgoing {
             reader: self.open()?,
@@ -30,15 +30,15 @@ impl SnapshotData {
 }
 
 impl Outgoing {
-    /// Bytes in all.
+    /// The total size of the snapshot.
     pub(in crate::raft) fn bytes(&self) -> u64 {
         self.bytes
     }
 
-    /// The next bytes, at most `bytes_max`; none at the end.
+    /// Reads the next chunk of at most `bytes_max` bytes. An empty chunk marks the end.
     ///
     /// # Errors
-    /// The disk failed, or the file is shorter than it was.
+    /// The disk failed, or the file has been truncated.
     pub(in crate::raft) fn next(&mut self, bytes_max: usize) -> Result<Bytes, SnapshotError> {
         let left = self.bytes.saturating_sub(self.sent);
         let length = usize::try_from(left).unwrap_or(usize::MAX).min(bytes_max);

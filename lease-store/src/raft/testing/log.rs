@@ -1,10 +1,10 @@
-//! The simulated twin of the thread that owns the log on disk.
+//! The simulation's replacement for the log's writer thread.
 //!
-//! Owns: the order in which records are synced. Asks: nobody. Asked by: the log store, over the same queue and with the
-//! same messages as the thread. Stops: when told to, when its last handle is gone, or with its node.
+//! A task receives the same messages from the log store as the thread does. It stops on request, when its
+//! last handle is dropped, or with its node.
 //!
-//! It keeps what the thread keeps: records are synced in their order, an answer is given only once its record is
-//! synced, and the first error is the last operation that is tried.
+//! It gives the same guarantees: records are synced in order, a write is acknowledged only after its sync,
+//! and no operation is attempted after the first error.
 
 use std::collections::VecDeque;
 use std::future::pending;
@@ -20,23 +20,23 @@ use super::super::types::{Entry, LogId, size_of_payload};
 use super::{LogState, Record, SimulatedDisk, Syncs};
 use crate::runtime::Rt;
 
-/// What fails when the disk does.
+/// The operation that a disk failure is reported under.
 const OPERATION: &str = "syncing the simulated log";
 
 struct Writer<R: Rt> {
     disk: SimulatedDisk,
-    /// The log with all that is written, synced or not.
+    /// The log including its unsynced records.
     written: LogState,
     failure: FirstFailure,
     poisoned: Option<(io::ErrorKind, String)>,
     mark_member: MarkMember,
-    /// What waits for a sync, in order.
+    /// The writes that are waiting for a sync, in order.
     waiting: VecDeque<Waiting>,
-    /// The sync under way: until when, and for how many of those that wait.
+    /// When the sync in progress ends, and how many of the waiting writes it covers.
     under_way: Option<(R::Instant, usize)>,
 }
 
-/// The records of one message, and whom to answer.
+/// The number of records in one write, and its callback.
 struct Waiting {
     records: usize,
     reply: Done,
@@ -66,7 +66,7 @@ pub(in crate::raft) fn spawn<R: Rt>(
         waiting: VecDeque::new(),
         under_way: None,
     };
-    // It ends with its mailbox, and nobody joins it, as nobody joins the thread.
+    // The task is detached, like the thread. It ends when its mailbox closes.
     drop(R::spawn_on(node, writer.run(inbox)));
     (mailbox, ends)
 }
@@ -101,7 +101,7 @@ impl<R: Rt> Writer<R> {
             Message::SaveVote { vote, reply } => {
                 let mark_member = self.mark_member.clone();
                 let marked = Done::new(move |synced: io::Result<()>| {
-                    // Whoever asked is gone if this fails to arrive.
+                    // The caller may have stopped waiting.
                     let _ = reply.send(synced.and_then(|()| mark_member()));
                 });
                 self.write(
@@ -123,7 +123,7 @@ impl<R: Rt> Writer<R> {
                 bytes_max,
                 reply,
             } => {
-                // A reader that is gone needs no answer.
+                // The caller may have stopped waiting.
                 let _ = reply.send(self.read(start, end, bytes_max));
             }
             Message::Stop { reply, .. } => {
@@ -146,14 +146,15 @@ impl<R: Rt> Writer<R> {
         let _ = reply.send(self.standing());
     }
 
-    /// A commit past the end is one that a snapshot brought; it is written once the log got there.
+    /// Returns a record for a new commit index. An index beyond the end of the log comes from a snapshot, and
+    /// is written only once the log reaches it.
     fn commit(&self, committed: Option<LogId>) -> Option<Record> {
         let committed = committed?;
         let news = Some(committed) > self.written.committed && Some(committed) <= self.written.last();
         news.then_some(Record::Commit(committed))
     }
 
-    /// Writes records down, in memory as yet, and has them synced when it is their turn.
+    /// Adds records to the unsynced part of the disk, and queues them for the next sync.
     fn write(&mut self, records: Vec<Record>, reply: Done) {
         if let Err(error) = self.standing() {
             return reply.send(Err(error));
@@ -207,7 +208,7 @@ impl<R: Rt> Writer<R> {
         self.begin_sync();
     }
 
-    /// The error that came before, if any.
+    /// Returns the first error, if one has occurred.
     fn standing(&self) -> io::Result<()> {
         match &self.poisoned {
             Some((kind, text)) => Err(io::Error::new(*kind, text.clone())),
@@ -233,7 +234,7 @@ impl<R: Rt> Writer<R> {
     }
 }
 
-/// A disabled wait must still be an expression.
+/// Never completes if `at` is `None`. `select!` evaluates the expression of a disabled branch too.
 async fn sleep_until<R: Rt>(at: Option<R::Instant>) {
     match at {
         Some(at) => R::sleep_until(at).await,
@@ -248,7 +249,7 @@ fn answer(reply: Answer<()>) -> Done {
 }
 
 impl Done {
-    /// Keeps an error as the node's failure before it is passed on.
+    /// Records an error as the node's failure before passing it on.
     fn watched(self, operation: &'static str, failure: FirstFailure) -> Self {
         Self::new(move |result| {
             let result = result.map_err(|error| note(&failure, operation, error));

@@ -1,7 +1,7 @@
-//! The disk of a simulated node: what is on it, what was written and not synced yet, and how it misbehaves.
+//! The disk of a simulated node: its durable contents, its unsynced records, and its injected faults.
 //!
-//! It survives the crash of its node, with all that was synced and, by chance, a part of what was not. Snapshots are put
-//! in place whole or not at all, as their files are; the log is what [`log`] writes here.
+//! The disk survives a crash of its node, with everything that was synced and possibly a prefix of what was
+//! not. Snapshots are stored atomically, as their files are. [`log`] writes the log.
 
 pub(super) mod log;
 #[cfg(test)]
@@ -17,7 +17,7 @@ use openraft::entry::RaftEntry as _;
 use super::snapshot::SnapshotStore;
 use super::types::{Entry, LogId, Vote, next_index};
 
-/// A disk. Clones share it.
+/// A simulated disk. Clones share it.
 #[derive(Clone)]
 pub struct SimulatedDisk {
     shared: Arc<Mutex<Disk>>,
@@ -25,45 +25,46 @@ pub struct SimulatedDisk {
 }
 
 struct Disk {
-    /// The small files of the data directory, which are renamed into place, and so always whole.
+    /// The metadata files of the data directory. Real ones are replaced by a rename, so these change
+    /// atomically.
     notes: BTreeMap<&'static str, String>,
     synced: LogState,
-    /// Written after that, oldest first.
+    /// The records written since the last sync, oldest first.
     unsynced: VecDeque<Record>,
     behaviour: DiskBehaviour,
     counts: DiskCounts,
 }
 
-/// How a disk behaves.
+/// The latency and faults of a disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DiskBehaviour {
-    /// Shortest time that a sync takes.
+    /// The shortest duration of a sync.
     pub sync_min: Duration,
-    /// Longest time that a sync takes.
+    /// The longest duration of a sync.
     pub sync_max: Duration,
-    /// What comes of syncs.
+    /// Whether syncs succeed.
     pub syncs: Syncs,
 }
 
-/// What comes of a sync.
+/// The result of every sync.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Syncs {
-    /// It succeeds.
+    /// Syncs succeed.
     Succeed,
-    /// It fails: what it was for may or may not be on the disk.
+    /// Syncs fail, and their records may or may not be durable.
     Fail,
 }
 
-/// What has happened to a disk so far.
+/// Counters of a disk's syncs and crashes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct DiskCounts {
     /// Syncs that succeeded.
     pub synced: u64,
     /// Syncs that failed.
     pub failed: u64,
-    /// Records that a crash took away.
+    /// Unsynced records that a crash discarded.
     pub lost: u64,
-    /// Records that a crash found not synced, and left.
+    /// Unsynced records that survived a crash.
     pub spared: u64,
 }
 
@@ -77,7 +78,7 @@ pub(super) enum Record {
     Purge(LogId),
 }
 
-/// The log as its records make it.
+/// The state that results from a sequence of records.
 #[derive(Debug, Clone, Default)]
 pub(super) struct LogState {
     pub(super) entries: BTreeMap<u64, Entry>,
@@ -87,7 +88,7 @@ pub(super) struct LogState {
 }
 
 impl Default for DiskBehaviour {
-    /// Fast, and without errors.
+    /// A fast disk without errors.
     fn default() -> Self {
         Self {
             sync_min: Duration::from_micros(100),
@@ -126,25 +127,25 @@ impl SimulatedDisk {
         image
     }
 
-    /// Has it behave like this from now on.
+    /// Sets the disk's latency and faults.
     pub fn behave(&self, behaviour: DiskBehaviour) {
         self.lock().behaviour = behaviour;
     }
 
-    /// What has happened to it so far.
+    /// Returns the disk's counters.
     #[must_use]
     pub fn counts(&self) -> DiskCounts {
         self.lock().counts
     }
 
-    /// Records that are written and not synced.
+    /// Returns the number of unsynced records.
     #[must_use]
     pub fn unsynced(&self) -> usize {
         self.lock().unsynced.len()
     }
 
-    /// The power fails: of what was not synced, the first `kept` records stay, and the rest is lost. The node must have
-    /// crashed before.
+    /// Simulates a power failure: the first `kept` unsynced records survive, and the rest are lost. The node
+    /// must already have crashed.
     pub fn lose_unsynced(&self, kept: usize) {
         let mut disk = self.lock();
         let unsynced = std::mem::take(&mut disk.unsynced);
@@ -177,7 +178,7 @@ impl SimulatedDisk {
 }
 
 impl Disk {
-    /// The oldest records reach the disk for good.
+    /// Makes the oldest unsynced records durable.
     fn sync(&mut self, records: usize) {
         for record in self.unsynced.drain(..records.min(self.unsynced.len())) {
             self.synced.apply(&record);

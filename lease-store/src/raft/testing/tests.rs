@@ -1,4 +1,5 @@
-//! The simulated disk is a disk: openraft's own suite passes on it, and a crash takes what was not synced.
+//! Tests that the simulated disk passes openraft's storage suite, and that a crash loses only unsynced
+//! records.
 
 use std::sync::Arc;
 
@@ -89,7 +90,7 @@ fn a_crash_takes_what_was_not_synced_and_nothing_that_was() {
             let stayed: Vec<u64> = (0..3 + kept as u64).collect();
             assert_eq!(indexes(&mut log).await, stayed);
             assert_eq!(disk.counts().lost, 6 - kept as u64);
-            // It goes on from there.
+            // Appends continue after the surviving entries.
             append(&mut log, stayed.len() as u64, 5).await.unwrap();
             let read = RaftLogReader::<T>::entries_stream(&mut log, 0..5).await;
             assert_eq!(read.try_collect::<Vec<_>>().await.unwrap().len(), 5);

@@ -1,4 +1,4 @@
-//! Log files whose sectors are sound and whose records make no sense: such a log is opened, or refused as damaged.
+//! Fuzzes log files that have valid sectors and arbitrary records. Each must open, or be refused as damaged.
 
 use std::fs;
 use std::path::Path;
@@ -34,7 +34,7 @@ fn lay_out(records: &[u8], group: u64, file: &mut Vec<u8>) {
     }
 }
 
-/// Entries that follow each other, and between them what was recorded of other logs, bent or not.
+/// Generates a file of consecutive entries, mixed with intact and corrupted records from `corpus`.
 fn file(random: &mut Random, corpus: &[Vec<u8>]) -> Vec<u8> {
     let (mut file, mut index) = (Vec::new(), 0);
     for group in 1..=random.below(3) as u64 + 1 {
@@ -62,7 +62,7 @@ fn file(random: &mut Random, corpus: &[Vec<u8>]) -> Vec<u8> {
     file
 }
 
-/// What a log comes to, in words; `None` if it is refused as damaged.
+/// Opens a log and describes its contents, or returns `None` if it is refused as damaged.
 async fn opened(dir: &Path) -> Option<String> {
     let log = LogStore::on_disk(dir.to_owned(), Arc::new(|| Ok(())), FirstFailure::default()).await;
     let mut log = match log {
@@ -75,7 +75,7 @@ async fn opened(dir: &Path) -> Option<String> {
     };
     let entries = RaftLogReader::<Types<Tokio, ()>>::try_get_log_entries(&mut log, ..).await;
     let found = format!("{:?} {:?} {entries:?}", log.vote(), log.purged());
-    // An entry that cannot be taken has stopped the log.
+    // An entry that could not be decoded may have failed the log.
     let _ = log.close().await;
     Some(found)
 }
@@ -92,7 +92,7 @@ fn a_log_of_any_records_is_refused_or_opened_alike_twice() {
         assert_eq!(runtime.block_on(opened(dir.path())), first);
         read += u64::from(first.is_some());
     });
-    // A run that met only one side proves nothing.
+    // The run must include both accepted and refused logs.
     assert!(
         (tried / 20..tried).contains(&read),
         "{read} of {tried} were opened"

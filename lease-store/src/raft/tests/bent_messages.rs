@@ -1,4 +1,5 @@
-//! What Raft's nodes say to each other: any of it comes back, and what is bent is refused or read as something.
+//! Fuzzes Raft messages. Every valid one round-trips, and a corrupted one is refused or decodes to a valid
+//! message.
 
 use bytes::Bytes;
 use openraft::raft::{AppendEntriesRequest, VoteRequest, VoteResponse};
@@ -25,7 +26,7 @@ fn log_id(random: &mut Random) -> LogId {
     id(random).into()
 }
 
-/// The vote of the sender that leads.
+/// A vote of the sender as leader.
 fn leads(random: &mut Random) -> Vote {
     let vote = VoteRecord {
         node: SENDER,
@@ -35,7 +36,7 @@ fn leads(random: &mut Random) -> Vote {
     vote.into()
 }
 
-/// The vote of the sender that stands for election.
+/// A vote of the sender as candidate.
 fn stands(random: &mut Random) -> Vote {
     Vote {
         committed: false,
@@ -99,7 +100,7 @@ fn reads<M: Serialize + DeserializeOwned>(bytes: &[u8]) -> bool {
     settles(bytes, read, |message| encode(message).unwrap().to_vec())
 }
 
-/// Every message is read by one of these.
+/// The decoders of all message types.
 const READERS: [fn(&[u8]) -> bool; 10] = [
     |bytes| {
         let read = |bytes: &[u8]| decode_append::<Tokio, u64>(SENDER, Bytes::copy_from_slice(bytes)).ok();

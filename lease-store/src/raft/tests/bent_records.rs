@@ -1,4 +1,5 @@
-//! Records of the log: any of them comes back, and what is bent is refused or read as something.
+//! Fuzzes log records. Every valid one round-trips, and a corrupted one is refused or decodes to a valid
+//! record.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -94,6 +95,6 @@ fn a_bent_record_is_refused_or_read_as_something() {
         let is_read = settles(&random.bent(&corpus), decode, |record| encode(record).unwrap());
         read += u64::from(is_read);
     });
-    // A run that met only one side proves nothing.
+    // The run must include both accepted and refused records.
     assert!((tried / 50..tried).contains(&read), "{read} of {tried} were read");
 }

@@ -1,4 +1,4 @@
-//! Three nodes: leaders that go and come back, partitions, snapshots for those who were away.
+//! Tests of three nodes: leader changes, restarts, partitions, and catching up by snapshot.
 
 use std::fs;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use crate::tests::eventually;
 
 const fn as_it_is(_: &mut NodeConfig) {}
 
-/// Snapshots soon, and hardly any entries behind them.
+/// Takes snapshots often, and keeps few entries after them.
 const fn short_logs(config: &mut NodeConfig) {
     config.entries_kept = 8;
     config.snapshot_after_bytes = 8_000;
@@ -99,9 +99,9 @@ async fn a_follower_that_was_away_for_long_catches_up_by_a_snapshot_without_new_
     trio.all_have(1).await;
     trio.stop(away).await;
 
-    // A state of some megabytes, so that it travels in many pieces; it makes the snapshot due.
+    // A state of several megabytes makes a snapshot due, and needs many chunks to transfer.
     let node = &trio.running[&leader].node;
-    // As many as are purged in one go, and more.
+    // More entries than one purge batch.
     let mut pending = Vec::new();
     for at in 0..1_200 {
         let at = Timestamp::from_millis(at);
@@ -120,14 +120,14 @@ async fn a_follower_that_was_away_for_long_catches_up_by_a_snapshot_without_new_
         stamp = 2_000 + sum;
         sum = add(node, &lead, stamp, 1).await.unwrap();
     }
-    // It reaches to the end, so that the last stamp comes with it or not at all.
+    // The snapshot covers the whole log, so the follower can learn the last timestamp only from it.
     snapshot_everything(node).await;
 
     trio.restart(away).await;
     trio.all_have(sum).await;
     let count = trio.running[&away].counter.count();
     assert_eq!(count.ballast.len(), 3_000_000);
-    // By a snapshot, not by entries: those are gone.
+    // The follower must have caught up by snapshot, because the entries were purged.
     let purged = || trio.running[&away].node.status().purged_index;
     eventually("the entries are gone there too", || {
         purged().is_some_and(|purged| purged >= 8)
@@ -139,7 +139,7 @@ async fn a_follower_that_was_away_for_long_catches_up_by_a_snapshot_without_new_
         names.filter(|name| !name.ends_with(".snapshot")).count() == 0
     })
     .await;
-    // The leader learns of it by the answer to the last piece, which may still be on its way.
+    // The leader learns of the installation from the last answer, which may still be in flight.
     let leads = &trio.running[&leader].node;
     eventually("the leader knows what it has", || {
         let status = leads.status();
@@ -148,10 +148,10 @@ async fn a_follower_that_was_away_for_long_catches_up_by_a_snapshot_without_new_
         progress.is_some_and(|progress| progress.matched_index >= status.snapshot_index)
     })
     .await;
-    // Cluster time goes on from there where it leads.
+    // As leader, the follower continues cluster time from the snapshot's timestamp.
     let lead = trio.transfer_to(away).await;
     assert_eq!(lead.anchor.unwrap().stamp, Timestamp::from_millis(stamp));
-    // It is a whole member again, also after a restart.
+    // The follower keeps its state across a restart.
     trio.stop(away).await;
     trio.restart(away).await;
     trio.all_have(sum).await;
@@ -270,7 +270,7 @@ async fn a_leader_that_is_cut_off_proves_no_read_and_what_it_proposes_is_not_kep
     trio.stop_all().await;
 }
 
-/// One clock for each leadership, and none of them begins at the election.
+/// Each leadership continues cluster time from the last applied entry, not from its election.
 #[tokio::test(start_paused = true)]
 async fn cluster_time_goes_on_from_the_last_stamp_and_from_when_it_was_applied_here() {
     let trio = Trio::in_memory(as_it_is).await;
@@ -279,7 +279,7 @@ async fn cluster_time_goes_on_from_the_last_stamp_and_from_when_it_was_applied_h
         let stamped_at = Tokio::now();
         let sum = add(&trio.running[&leader].node, &lead, 1_000 * round, 1).await;
         trio.all_have(sum.unwrap()).await;
-        // Nothing is stamped for a while. Then another one leads, which has led before.
+        // No entry is written for a minute. Then leadership moves, in later rounds to a former leader.
         Tokio::sleep(Duration::from_secs(60)).await;
         let next = others(leader)[0];
         trio.running[&leader].node.transfer_leader(next).await.unwrap();
@@ -305,7 +305,7 @@ async fn a_node_that_comes_back_from_isolation_does_not_unseat_the_leader() {
     }
     mend(&trio);
     trio.all_have(20).await;
-    // It has asked before it stood, and nobody would have voted for it.
+    // The isolated node's pre-votes failed, so it never raised its term.
     assert_eq!(trio.running[&leader].node.status().term, term);
     assert_eq!(add(&trio.running[&leader].node, &lead, 99, 1).await.unwrap(), 21);
     trio.stop_all().await;

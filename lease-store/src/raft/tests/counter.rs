@@ -1,4 +1,5 @@
-//! The machine of these tests: it adds numbers up, and remembers when and how often.
+//! The state machine of these tests. It sums numbers, and records the count of entries and the latest
+//! timestamp.
 
 use std::io::{self, Read, Write};
 use std::path::Path;
@@ -16,17 +17,17 @@ use crate::runtime::{Rt, Tokio};
 
 pub(super) const NODE: u64 = 7;
 
-/// What the machine holds.
+/// The counter's state.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(in crate::raft) struct Count {
     pub(in crate::raft) sum: u64,
     pub(in crate::raft) entries: u64,
     pub(in crate::raft) at: u64,
-    /// Makes snapshots and bodies as large as a test wants them.
+    /// Padding that makes snapshots and entries as large as a test needs.
     pub(in crate::raft) ballast: Vec<u8>,
 }
 
-/// The machine; a clone shares the count, so that a test can look at it.
+/// The state machine. Clones share the state, so that a test can read it.
 #[derive(Debug, Clone, Default)]
 pub(in crate::raft) struct Counter {
     shared: Arc<Mutex<Count>>,
@@ -38,9 +39,9 @@ impl Counter {
     }
 }
 
-/// A number that this build of the machine does not know.
+/// A number that the counter refuses as needing a newer version.
 pub(super) const REFUSED: u64 = u64::MAX;
-/// A number that the machine panics over.
+/// A number that makes the counter panic.
 pub(super) const PANICS: u64 = u64::MAX - 1;
 
 /// The body that adds `number`.
@@ -146,7 +147,7 @@ pub(super) async fn add(node: &Node, leading: &Lead, at: u64, number: u64) -> Re
     Ok(applied.outcome)
 }
 
-/// Takes a snapshot that reaches to the end of the log. Raft ignores the request while it builds an earlier one.
+/// Takes a snapshot that covers the whole log. Raft ignores the request while it builds an earlier one.
 pub(super) async fn snapshot_everything(node: &Node) {
     let deadline = Tokio::now() + std::time::Duration::from_secs(30);
     while node.status().snapshot_index < node.applied_next().checked_sub(1) {

@@ -10,7 +10,7 @@ use super::super::failure::NodeFailure;
 use super::super::node::{NodeConfig, Storage};
 use super::counter::{Counter, NODE, Node, add, in_dir, lead};
 
-/// A body of a mebibyte that adds one.
+/// A 1 MiB body that adds one.
 fn large() -> Bytes {
     let mut body = BytesMut::with_capacity(1 << 20);
     body.put_u64_le(1);
@@ -136,7 +136,7 @@ async fn a_write_that_fails_stops_the_node_and_a_restart_loses_nothing_acknowled
     let (node, _) = in_dir(dir.path()).await;
     let leading = lead(&node).await;
     let mut acknowledged = add(&node, &leading, 1, 1).await.unwrap();
-    // The next log file cannot be made where no folder is.
+    // Without its directory, the log cannot create its next file.
     let (log, away) = (dir.path().join("log"), dir.path().join("away"));
     fs::rename(&log, &away).unwrap();
     loop {

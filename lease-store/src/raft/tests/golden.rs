@@ -1,7 +1,8 @@
-//! The bytes of everything stored, held by files in `tests/data/raft/`.
+//! Compares every stored format with its golden file in `tests/data/raft/`.
 //!
-//! A difference means that a log or snapshot written by the build before cannot be read any more: it needs a new format
-//! number and a way to read the old one. `UPDATE=1` writes the files anew, for a new kind of record.
+//! A difference means that logs or snapshots of earlier builds can no longer be read. Such a change needs a
+//! new format number and a reader for the old one. `UPDATE=1` rewrites the files, for adding a new kind of
+//! record.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -27,7 +28,7 @@ fn hex(bytes: &[u8]) -> String {
     bytes.chunks(32).map(|line| hex::encode(line) + "\n").collect()
 }
 
-/// Compares with the golden file, and gives back its bytes.
+/// Compares `bytes` with the golden file, and returns the file's bytes.
 pub(super) fn golden(name: &str, bytes: &[u8]) -> Vec<u8> {
     let path = path(name);
     if std::env::var_os("UPDATE").is_some() {

@@ -1,4 +1,4 @@
-//! Tests of the folder as a whole, on a small counting machine.
+//! Tests of `raft/` as a whole, with a small counting state machine.
 
 mod bent_logs;
 mod bent_messages;

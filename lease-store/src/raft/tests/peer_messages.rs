@@ -1,4 +1,4 @@
-//! What nodes say to each other: the recorded bytes, and bytes that make no sense.
+//! Tests of Raft messages: their golden bytes, and invalid input.
 
 use bytes::Bytes;
 use lease_core::Timestamp;
@@ -231,13 +231,15 @@ fn every_cut_of_a_message_is_an_error_and_no_damage_panics() {
     let entries_at: Vec<usize> = (1..bytes.len())
         .filter(|end| decode_append::<Tokio, u64>(LEADER, bytes.slice(..*end)).is_ok())
         .collect();
-    // Only between two entries: that is a shorter message, which the length of its frame rules out.
+    // A cut decodes only at an entry boundary. That gives a valid shorter message, which the frame's length
+    // rules out.
     assert_eq!(entries_at.len(), 3, "{entries_at:?}");
     for position in 0..bytes.len() {
         for bit in 0..8 {
             let mut flipped = bytes.to_vec();
             flipped[position] ^= 1 << bit;
-            // Some of these are other sound messages; frames have checksums. None may panic or take much memory.
+            // Some flips give a different valid message, which the frame's checksum rules out. None may panic
+            // or use much memory.
             let _ = decode_append::<Tokio, u64>(LEADER, flipped.into());
         }
     }

@@ -1,4 +1,4 @@
-//! Snapshots from peers: whole ones are installed, and nothing of any other stays.
+//! Tests that a peer's intact snapshot is installed, and that any other leaves no file behind.
 
 use std::fs;
 use std::path::Path;
@@ -22,7 +22,7 @@ use crate::tests::eventually;
 
 const SENDER: u64 = 2;
 
-/// What a leader that is node 2 sends of its state.
+/// A snapshot as node 2 sends it while it leads.
 struct Sent {
     meta: SnapshotMeta,
     vote: Vote,
@@ -61,7 +61,7 @@ fn sent() -> Sent {
     }
 }
 
-/// A node that takes snapshots.
+/// A node that receives snapshots.
 struct Taker {
     dir: tempfile::TempDir,
     node: Node,
@@ -116,7 +116,7 @@ impl Taker {
         self.ask(Kind::SnapshotEnd, end).await.unwrap()
     }
 
-    /// Sends all of it, with its own sum.
+    /// Sends the whole snapshot with a matching checksum.
     async fn whole(&self, sent: &Sent) -> SnapshotAnswer {
         assert_eq!(self.begin(sent).await, Ok(SnapshotAnswer::GoOn));
         let half = sent.bytes.len() / 2;
@@ -132,7 +132,7 @@ impl Taker {
         unfinished(self.dir.path())
     }
 
-    /// It is as it was, and well.
+    /// Asserts that the node is unchanged and has not failed.
     async fn expect_untouched(self) {
         eventually("nothing unfinished is left", || self.unfinished() == 0).await;
         assert_eq!(self.counter.count(), Count::default());
@@ -227,7 +227,7 @@ async fn pieces_that_are_missing_doubled_or_too_many_end_the_sending() {
         }
         let again = taker.chunk(&sent, from, to).await;
         assert!(failed(&again).contains("chunks"), "{again:?}");
-        // It is gone with its file: what follows finds nothing.
+        // The transfer and its file are gone, so a further chunk fails too.
         failed(&taker.chunk(&sent, 0, 10).await);
         assert_eq!(taker.unfinished(), 0);
     }
@@ -280,7 +280,7 @@ async fn a_snapshot_that_holds_more_than_its_leader_can_have_written_is_refused(
     taker.expect_untouched().await;
 }
 
-/// Its cluster has the same id and another history: somebody has put back an old copy of a directory.
+/// The sender has the same cluster id and a different history, as after restoring an old copy of a directory.
 #[tokio::test]
 async fn l22_a_snapshot_that_contradicts_what_is_committed_is_refused_and_the_node_goes_on() {
     let taker = Taker::start().await;

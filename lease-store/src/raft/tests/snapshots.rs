@@ -70,7 +70,7 @@ async fn the_anchor_of_cluster_time_outlives_its_entry() {
     })
     .await;
     run_past_a_snapshot(&node).await;
-    // The snapshot alone holds the last stamp, if it reaches to the end.
+    // Once a snapshot covers the whole log, only that snapshot has the last timestamp.
     let leading = lead(&node).await;
     let at = counter.count().at + 77;
     add(&node, &leading, at, 1).await.unwrap();
@@ -112,8 +112,8 @@ async fn large_entries_behind_a_snapshot_are_bounded_by_their_bytes() {
             .unwrap();
         pending.await.unwrap();
     }
-    // What is kept, what a group of the count holds, and what comes between two snapshots. Groups of four are dropped
-    // whole, so one less than the bound may be left.
+    // The upper bound allows for the limit, one retention group, and the entries between snapshots. Groups of
+    // four are purged whole, so up to one group less than the limit may remain.
     eventually("entries within the bound", || {
         (8 - 4..=8 + 4 + 2 * 4 + 4).contains(&kept(&node.status()))
     })
@@ -136,7 +136,7 @@ async fn a_damaged_snapshot_is_a_clear_error_and_is_left_as_it_was() {
         let error = Node::start(in_directory(dir.path()), Counter::default())
             .await
             .unwrap_err();
-        // The head is read at the opening, the rest when the state is loaded.
+        // The header is read when the store opens, and the rest when the state is loaded.
         let named = if let StartError::Snapshot(SnapshotError::Damaged { name, .. }) = &error {
             name.clone()
         } else if let StartError::Failed(NodeFailure::Snapshot { source }) = &error
@@ -184,7 +184,7 @@ async fn what_a_crash_left_of_a_snapshot_is_cleared() {
 }
 
 mod slow {
-    //! A machine whose view takes as long to write as the test wants.
+    //! A state machine whose snapshot blocks until the test releases it.
 
     use std::io::{self, Read, Write};
     use std::sync::{Arc, Mutex};
@@ -239,7 +239,7 @@ async fn entries_go_on_being_applied_while_a_snapshot_is_written() {
             break leading;
         }
     };
-    // Far past what makes a snapshot due; its builder waits for this test.
+    // Far more entries than make a snapshot due. Its builder is blocked meanwhile.
     for _ in 0..200 {
         node.propose(Timestamp::ZERO, adds(1), leading.id)
             .await
@@ -250,7 +250,7 @@ async fn entries_go_on_being_applied_while_a_snapshot_is_written() {
     assert_eq!(node.status().snapshot_index, None);
     go_on.send(()).unwrap();
     eventually("the snapshot", || node.status().snapshot_index.is_some()).await;
-    // Whatever else is being built is let go, so that the shutdown does not wait for it in vain.
+    // Release any further snapshots, so that the shutdown does not wait for them.
     for _ in 0..8 {
         let _ = go_on.send(());
     }

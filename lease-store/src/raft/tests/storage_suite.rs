@@ -1,4 +1,4 @@
-//! openraft's own suite for storage, on both logs and both places for snapshots.
+//! Runs openraft's storage suite on the in-memory and the on-disk stores.
 
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ fn machine(snapshots: SnapshotStore) -> Machine {
     machine_on(Arc::new(snapshots))
 }
 
-/// A machine that keeps its snapshots there.
+/// A state machine that stores its snapshots in `snapshots`.
 pub(in crate::raft) fn machine_on<R: Rt>(snapshots: Arc<SnapshotStore>) -> StateMachine<R, Counter> {
     let around = Surroundings {
         retention: Retention::new(u64::MAX, Droppable::default()),

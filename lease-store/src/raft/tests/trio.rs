@@ -1,4 +1,4 @@
-//! Three nodes in one process, over real sockets or over the network in memory.
+//! Three nodes in one process, over real sockets or the in-memory network.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -24,11 +24,11 @@ const CLUSTER: u64 = 0xC1C1;
 
 pub(super) type Lead = Leading<<Tokio as AsyncRuntime>::Instant>;
 
-/// A node that runs.
+/// A running node.
 pub(super) struct Running {
     pub(super) node: Node,
     pub(super) counter: Counter,
-    /// What is stopped before Raft is; nothing in memory.
+    /// The TCP server and transport, or `None` on the in-memory network.
     tcp: Option<Tcp>,
 }
 
@@ -38,11 +38,11 @@ struct Tcp {
     serves: <Tokio as AsyncRuntime>::JoinHandle<()>,
 }
 
-/// Three nodes, some of which run.
+/// Three nodes, each of which may be running or stopped.
 pub(super) struct Trio {
     dirs: TempDir,
     addresses: BTreeMap<u64, SocketAddr>,
-    /// Nodes that have a directory keep it; without, they are in memory and reach each other over this.
+    /// The network of in-memory nodes. Nodes with a directory use TCP instead.
     pub(super) net: MemoryNet<Tokio>,
     change: fn(&mut NodeConfig),
     pub(super) running: BTreeMap<u64, Running>,
@@ -121,7 +121,7 @@ impl Trio {
         config
     }
 
-    /// Starts a node again where it was.
+    /// Restarts a node on its directory and address.
     pub(super) async fn restart(&mut self, node: u64) {
         let server = TcpServer::bind(self.addresses[&node], identity(node)).await;
         self.start_with(node, server.unwrap()).await;
@@ -136,7 +136,7 @@ impl Trio {
         let peers = TcpPeers::new(identity(node), addresses.collect());
         let service = RaftService::new();
         let (stop, stopped) = watch::channel(());
-        // It listens before Raft runs, as a server does that forms its cluster first.
+        // Listen before Raft runs, as a real server does while it forms its cluster.
         let serves = Tokio::spawn_on(node, server.run(Arc::new(service.clone()), stopped));
         let counter = Counter::default();
         let config = self.config(node, Storage::Directory(dir));
@@ -151,7 +151,7 @@ impl Trio {
         self.running.insert(node, running);
     }
 
-    /// Stops a node: its listener first, then Raft, then its calls.
+    /// Stops a node's listener, then Raft, and then its transport.
     pub(super) async fn stop(&mut self, node: u64) {
         self.net.detach(node);
         let running = self.running.remove(&node).unwrap();
@@ -173,7 +173,7 @@ impl Trio {
         }
     }
 
-    /// Waits until one of `among` leads, and all of them say so. At their first start several stand at once.
+    /// Waits until all of `among` agree that one of them leads. Several may campaign at the first start.
     pub(super) async fn leader(&self, among: &[u64]) -> (u64, Lead) {
         let mut found = None;
         eventually("a leader", || {
@@ -215,7 +215,7 @@ impl Trio {
         panic!("node {to} won no election");
     }
 
-    /// Waits until all that run have this sum.
+    /// Waits until every running node has this sum.
     pub(super) async fn all_have(&self, sum: u64) {
         eventually("the same sum everywhere", || {
             self.running

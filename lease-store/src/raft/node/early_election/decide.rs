@@ -1,4 +1,4 @@
-//! Decides whether the leader is gone and which voter campaigns. Pure.
+//! Decides whether the leader is gone and which voter campaigns. It does no I/O.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ pub(super) struct Answer {
     pub(super) node: u64,
     pub(super) vote: Vote,
     pub(super) last_log: Option<LogId>,
-    /// It suspects its leader, or would grant an ordinary pre-vote.
+    /// Whether the node suspects its leader, or would grant an ordinary pre-vote.
     pub(super) agrees: bool,
 }
 
@@ -19,7 +19,7 @@ pub(super) struct Answer {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Probe {
     Leading,
-    /// It accepts no connection, is stopping, has restarted, or is sick.
+    /// The leader accepts no connection, is stopping, has restarted, or is too slow to serve.
     Gone,
     /// A live leader can cause this result.
     Inconclusive,

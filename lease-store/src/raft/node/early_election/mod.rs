@@ -1,13 +1,14 @@
-//! Replaces a leader whose process has ended, or which is sick, without waiting for the election timeout.
+//! Replaces a leader whose process has ended, or which is too slow, without waiting for the election timeout.
 //!
-//! When a connection from the leader closes, a follower calls the leader, and suspects it if the call is refused. It also
-//! suspects a leader that is reported as sick. It then polls the other voters, and the voter with the newest log
-//! campaigns once a quorum suspects the leader.
+//! When a connection from the leader closes, a follower calls the leader, and suspects it if the call is
+//! refused. It also suspects a leader that `node/health/` reports as *sick*, which means too slow to serve.
+//! It then polls the other voters. Once a quorum suspects the leader, the voter with the newest log campaigns
+//! at once. Silence alone is no evidence: a silent leader is replaced after the election timeout.
 //!
-//! A poll is a pre-vote request with the `leadership_transfer` flag, which openraft ignores there: a node without this
-//! module answers it as an ordinary pre-vote. The campaign is a leadership transfer to this node, because voters grant
-//! that during openraft's leader lease. No read or expiry relies on that lease, so a wrong suspicion costs only an
-//! election.
+//! A poll is a pre-vote request with the `leadership_transfer` flag, which openraft ignores there: a node
+//! without this module answers it as an ordinary pre-vote. The campaign is a leadership transfer to this
+//! node, because voters grant that during openraft's leader lease. No read or expiry relies on that lease, so
+//! a wrong suspicion costs only an election.
 
 mod decide;
 
