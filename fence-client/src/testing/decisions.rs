@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::config::Settings;
 use crate::runtime::clock::Moment;
-use crate::watchdog::{Caution, Decision, HoldId, Roster, Standing, Window};
+use crate::watchdog::{Caution, Decision, HoldId, RenewalState, Roster, Window};
 
 /// Determines how much earlier than the store a client considers a lease expired.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -115,9 +115,9 @@ impl Schedule {
     /// Returns the actions due at `now`.
     pub fn decide(&mut self, now: Duration, wish: impl Fn(u64) -> Wish) -> Todo {
         let Decision { lost, renew, wake_at } = self.0.decide(moment(now), |id| match wish(id.0) {
-            Wish::Wanted => Standing::Wanted,
-            Wish::Withheld => Standing::Withheld,
-            Wish::Over => Standing::Over,
+            Wish::Wanted => RenewalState::Wanted,
+            Wish::Withheld => RenewalState::Withheld,
+            Wish::Over => RenewalState::Over,
         });
         Todo {
             lost: lost.into_iter().map(|id| id.0).collect(),

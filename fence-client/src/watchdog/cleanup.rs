@@ -23,7 +23,7 @@ use crate::transport::caller::{Caller, Repeat};
 /// The most queued tasks: as many as a busy client submits while the store does not answer.
 const MAILBOX_DEPTH: usize = 65_536;
 /// The most concurrent tasks: enough to fill one connection, and few enough to leave room for other requests.
-const UNDER_WAY_MAX: usize = 64;
+const RUNNING_MAX: usize = 64;
 
 enum Message {
     Run(BoxFuture<'static, ()>),
@@ -110,7 +110,7 @@ async fn run(caller: Caller, mut inbox: mpsc::Receiver<Message>) {
         tokio::select! {
             biased;
             Some(()) = running.next() => {}
-            message = inbox.recv(), if running.len() < UNDER_WAY_MAX => match message {
+            message = inbox.recv(), if running.len() < RUNNING_MAX => match message {
                 Some(Message::Run(task)) => running.push(task),
                 Some(Message::Settle(reply)) => {
                     running.extend(releases(caller.pending.take_all()));
@@ -119,7 +119,7 @@ async fn run(caller: Caller, mut inbox: mpsc::Receiver<Message>) {
                 }
                 None => break,
             },
-            due = caller.pending.take_when_due(), if running.len() < UNDER_WAY_MAX => running.extend(releases(due)),
+            due = caller.pending.take_when_due(), if running.len() < RUNNING_MAX => running.extend(releases(due)),
         }
     }
     running.extend(releases(caller.pending.take_all()));

@@ -24,7 +24,7 @@ pub(crate) struct HoldId(pub(crate) u64);
 
 /// Whether a lease should be renewed, according to its hold at the time of the decision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Standing {
+pub(crate) enum RenewalState {
     /// The lease should be renewed.
     Wanted,
     /// The lease is unfed or being released. It may become wanted again before its deadline.
@@ -146,12 +146,12 @@ impl Roster {
     }
 
     /// Returns what to do at `now`, and marks the renewals that it returns as in flight.
-    pub(crate) fn decide(&mut self, now: Moment, standing: impl Fn(HoldId) -> Standing) -> Decision {
+    pub(crate) fn decide(&mut self, now: Moment, state_of: impl Fn(HoldId) -> RenewalState) -> Decision {
         let mut decision = Decision::default();
         while let Some((at, id)) = self.alarms.first().copied()
             && at <= now
         {
-            self.on_alarm(id, now, &standing, &mut decision);
+            self.on_alarm(id, now, &state_of, &mut decision);
         }
         if !decision.renew.is_empty() {
             let joining: Vec<_> = self
@@ -161,7 +161,7 @@ impl Roster {
                 .copied()
                 .collect();
             for (_, id) in joining {
-                if standing(id) == Standing::Wanted {
+                if state_of(id) == RenewalState::Wanted {
                     self.start(id, &mut decision);
                 }
             }
@@ -198,20 +198,20 @@ impl Roster {
         &mut self,
         id: HoldId,
         now: Moment,
-        standing: &impl Fn(HoldId) -> Standing,
+        state_of: &impl Fn(HoldId) -> RenewalState,
         decision: &mut Decision,
     ) {
         let Some(entry) = self.entries.get(&id).copied() else {
             return;
         };
-        match standing(id) {
-            Standing::Over => self.remove(id),
-            Standing::Wanted | Standing::Withheld if entry.end() <= now => {
+        match state_of(id) {
+            RenewalState::Over => self.remove(id),
+            RenewalState::Wanted | RenewalState::Withheld if entry.end() <= now => {
                 self.remove(id);
                 decision.lost.push(id);
             }
-            Standing::Wanted => self.start(id, decision),
-            Standing::Withheld => self.change(id, |entry| {
+            RenewalState::Wanted => self.start(id, decision),
+            RenewalState::Withheld => self.change(id, |entry| {
                 // Check again soon, so that a lease that is fed before its deadline can still be renewed.
                 let pause = entry.backoff().base.max(PAUSE_MIN);
                 entry.attempt = Attempt::Due {

@@ -32,8 +32,8 @@ fn roster_of_one() -> Roster {
     roster
 }
 
-fn wanted(_: HoldId) -> Standing {
-    Standing::Wanted
+fn wanted(_: HoldId) -> RenewalState {
+    RenewalState::Wanted
 }
 
 fn lost(decision: &Decision) -> &[HoldId] {
@@ -133,7 +133,7 @@ fn c13_an_unfed_lease_is_not_renewed_and_not_released_but_lost_at_its_deadline()
     let mut roster = roster_of_one();
     let mut now = at(2_000);
     while roster.len() > 0 {
-        let decision = roster.decide(now, |_| Standing::Withheld);
+        let decision = roster.decide(now, |_| RenewalState::Withheld);
         assert_eq!(decision.renew, []);
         assert!(decision.lost.is_empty() || now == at(5_894));
         now = decision.wake_at.unwrap_or(now);
@@ -143,7 +143,7 @@ fn c13_an_unfed_lease_is_not_renewed_and_not_released_but_lost_at_its_deadline()
 #[test]
 fn a_lease_that_is_fed_again_in_time_is_renewed_again() {
     let mut roster = roster_of_one();
-    let unfed = roster.decide(at(2_000), |_| Standing::Withheld);
+    let unfed = roster.decide(at(2_000), |_| RenewalState::Withheld);
     let next = unfed.wake_at.unwrap();
     assert!(next <= at(2_200));
     assert_eq!(roster.decide(next, wanted).renew, [ONE]);
@@ -169,7 +169,10 @@ fn c13_a_maximum_hold_ends_a_lease_that_would_stand_longer() {
 #[test]
 fn c03_what_is_over_is_forgotten_without_a_word() {
     let mut roster = roster_of_one();
-    assert_eq!(roster.decide(at(2_000), |_| Standing::Over), Decision::default());
+    assert_eq!(
+        roster.decide(at(2_000), |_| RenewalState::Over),
+        Decision::default()
+    );
     assert_eq!(roster.len(), 0);
 }
 
@@ -191,26 +194,30 @@ struct NaiveLease {
 }
 
 impl Naive {
-    fn decide(&mut self, now: Moment, standing: impl Fn(HoldId) -> Standing) -> (Vec<HoldId>, Vec<HoldId>) {
+    fn decide(
+        &mut self,
+        now: Moment,
+        state_of: impl Fn(HoldId) -> RenewalState,
+    ) -> (Vec<HoldId>, Vec<HoldId>) {
         let (mut lost, mut renew) = (Vec::new(), Vec::new());
         for (id, lease) in self.leases.clone() {
             let end = lease.window.deadline.min(lease.maximum_until);
             let may_renew = !lease.in_flight && lease.window.deadline < lease.maximum_until;
             let due = may_renew && lease.next <= now;
-            match standing(id) {
-                Standing::Over if end <= now || due => drop(self.leases.remove(&id)),
-                Standing::Over => {}
+            match state_of(id) {
+                RenewalState::Over if end <= now || due => drop(self.leases.remove(&id)),
+                RenewalState::Over => {}
                 _ if end <= now => {
                     self.leases.remove(&id);
                     lost.push(id);
                 }
-                Standing::Wanted if due => renew.push(id),
-                Standing::Withheld if due => {
+                RenewalState::Wanted if due => renew.push(id),
+                RenewalState::Withheld if due => {
                     let lease = self.leases.get_mut(&id).unwrap();
                     lease.next = now.after((lease.ttl / 32).max(ms(1)));
                     lease.failures = 0;
                 }
-                Standing::Wanted | Standing::Withheld => {}
+                RenewalState::Wanted | RenewalState::Withheld => {}
             }
         }
         if !renew.is_empty() {
@@ -221,7 +228,7 @@ impl Naive {
                 } else {
                     lease.next
                 };
-                if may_join && join <= now && standing(*id) == Standing::Wanted && !renew.contains(id) {
+                if may_join && join <= now && state_of(*id) == RenewalState::Wanted && !renew.contains(id) {
                     renew.push(*id);
                 }
             }
@@ -278,7 +285,7 @@ enum Step {
     },
     Become {
         id: u64,
-        standing: u8,
+        state: u8,
     },
     Forget {
         id: u64,
@@ -293,7 +300,7 @@ fn step() -> impl Strategy<Value = Step> {
         6 => (0_u64..900).prop_map(|millis| Step::Pass { millis }),
         3 => id.clone().prop_map(|id| Step::Confirm { id }),
         2 => (id.clone(), any::<u64>()).prop_map(|(id, random)| Step::Fail { id, random }),
-        1 => (id.clone(), 0_u8..3).prop_map(|(id, standing)| Step::Become { id, standing }),
+        1 => (id.clone(), 0_u8..3).prop_map(|(id, state)| Step::Become { id, state }),
         1 => id.prop_map(|id| Step::Forget { id }),
     ]
 }
@@ -302,8 +309,8 @@ proptest! {
     #[test]
     fn the_roster_decides_as_the_rules_say(steps in proptest::collection::vec(step(), 1..120)) {
         let (mut roster, mut naive) = (Roster::default(), Naive::default());
-        let standings: RefCell<BTreeMap<HoldId, Standing>> = RefCell::default();
-        let standing = |id| standings.borrow().get(&id).copied().unwrap_or(Standing::Wanted);
+        let states: RefCell<BTreeMap<HoldId, RenewalState>> = RefCell::default();
+        let state_of = |id| states.borrow().get(&id).copied().unwrap_or(RenewalState::Wanted);
         let mut sent: BTreeMap<HoldId, (Moment, Duration)> = BTreeMap::new();
         let mut now = at(1);
         for step in steps {
@@ -316,7 +323,7 @@ proptest! {
                     let (next, join) = (window.renew_at, window.join_at);
                     let lease = NaiveLease { window, maximum_until, ttl, next, join, failures: 0, in_flight: false };
                     naive.leases.insert(id, lease);
-                    standings.borrow_mut().remove(&id);
+                    states.borrow_mut().remove(&id);
                     sent.remove(&id);
                 }
                 Step::Pass { millis } => now = now.after(ms(millis)),
@@ -329,23 +336,23 @@ proptest! {
                     roster.failed(HoldId(id), now, random);
                     naive.failed(HoldId(id), now, random);
                 },
-                Step::Become { id, standing } => {
-                    let standing = match standing {
-                        0 => Standing::Wanted,
-                        1 => Standing::Withheld,
-                        _ => Standing::Over,
+                Step::Become { id, state } => {
+                    let state = match state {
+                        0 => RenewalState::Wanted,
+                        1 => RenewalState::Withheld,
+                        _ => RenewalState::Over,
                     };
-                    standings.borrow_mut().insert(HoldId(id), standing);
+                    states.borrow_mut().insert(HoldId(id), state);
                 }
                 Step::Forget { id } => {
                     roster.remove(HoldId(id));
                     naive.leases.remove(&HoldId(id));
                 }
             }
-            let mut decision = roster.decide(now, standing);
+            let mut decision = roster.decide(now, state_of);
             decision.lost.sort();
             decision.renew.sort();
-            let (lost, renew) = naive.decide(now, standing);
+            let (lost, renew) = naive.decide(now, state_of);
             prop_assert_eq!(&decision.lost, &lost);
             prop_assert_eq!(&decision.renew, &renew);
             prop_assert_eq!(roster.len(), naive.leases.len());
@@ -355,7 +362,7 @@ proptest! {
             }
             // No lease stays in the roster after its end.
             for lease in naive.leases.values() {
-                prop_assert!(lease.window.deadline.min(lease.maximum_until) > now || !standings.borrow().is_empty());
+                prop_assert!(lease.window.deadline.min(lease.maximum_until) > now || !states.borrow().is_empty());
             }
             prop_assert_eq!(roster.alarms.len(), roster.entries.len());
         }

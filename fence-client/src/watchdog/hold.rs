@@ -16,7 +16,7 @@ use crate::error::loss::LossReason;
 use crate::runtime::clock::{Clock, Moment};
 use crate::transport::error::CallError;
 use crate::watchdog::validity::{Feeding, Terms};
-use crate::watchdog::{HoldId, Standing};
+use crate::watchdog::{HoldId, RenewalState};
 
 /// The phase of a lease's lifecycle.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -81,8 +81,8 @@ pub(crate) struct Hold {
 }
 
 impl Hold {
-    pub(crate) fn new(id: HoldId, fence: Fence, owner: OwnerId, ttl: Ttl, standing: (Clock, Terms)) -> Self {
-        let (clock, terms) = standing;
+    pub(crate) fn new(id: HoldId, fence: Fence, owner: OwnerId, ttl: Ttl, timing: (Clock, Terms)) -> Self {
+        let (clock, terms) = timing;
         let state = State {
             phase: Phase::Held,
             before_release: Phase::Held,
@@ -212,21 +212,21 @@ impl Hold {
     }
 
     /// Whether the lease should be renewed now.
-    pub(crate) fn standing(&self) -> Standing {
+    pub(crate) fn renewal_state(&self) -> RenewalState {
         let now = self.clock.now();
         let state = self.state.borrow();
         let hungry = state.terms.feeding.is_some_and(|feeding| feeding.is_hungry(now));
         match state.phase {
-            Phase::Held if hungry => Standing::Withheld,
-            Phase::Held => Standing::Wanted,
-            Phase::Releasing => Standing::Withheld,
-            Phase::Released | Phase::ReleaseUnknown | Phase::Lost(_) => Standing::Over,
+            Phase::Held if hungry => RenewalState::Withheld,
+            Phase::Held => RenewalState::Wanted,
+            Phase::Releasing => RenewalState::Withheld,
+            Phase::Released | Phase::ReleaseUnknown | Phase::Lost(_) => RenewalState::Over,
         }
     }
 
     /// Whether a renewal may be sent at this moment: the lease is valid, fed, and not being released.
     pub(crate) fn may_be_renewed(&self) -> bool {
-        self.standing() == Standing::Wanted && self.check().is_ok()
+        self.renewal_state() == RenewalState::Wanted && self.check().is_ok()
     }
 
     /// Requires the holder to call [`Hold::feed`] at least once per `interval` from now on.

@@ -83,12 +83,12 @@ fn an_unfed_lease_is_not_renewed_and_says_so_when_it_ends() {
     let fixture = Fixture::new(None);
     fixture.hold.set_feeding(Duration::from_millis(300));
     fixture.set(299);
-    assert_eq!(fixture.hold.standing(), Standing::Wanted);
+    assert_eq!(fixture.hold.renewal_state(), RenewalState::Wanted);
     fixture.set(300);
-    assert_eq!(fixture.hold.standing(), Standing::Withheld);
+    assert_eq!(fixture.hold.renewal_state(), RenewalState::Withheld);
     assert!(fixture.hold.check().is_ok(), "it is not released");
     fixture.hold.feed();
-    assert_eq!(fixture.hold.standing(), Standing::Wanted);
+    assert_eq!(fixture.hold.renewal_state(), RenewalState::Wanted);
     fixture.set(1_000);
     assert_eq!(fixture.hold.check(), Err(LossReason::NotFed));
 }
@@ -132,7 +132,7 @@ fn a_release_of_unknown_outcome_never_stands_again_but_may_be_repeated() {
     assert_eq!(fixture.hold.leave(), Left::Last);
     fixture.hold.release_unknown();
     assert_eq!(fixture.hold.check(), Err(LossReason::Released));
-    assert_eq!(fixture.hold.standing(), Standing::Over);
+    assert_eq!(fixture.hold.renewal_state(), RenewalState::Over);
     assert_eq!(fixture.hold.leave(), Left::Last);
     assert!(fixture.hold.is_in_doubt());
     fixture.hold.release_failed();
@@ -193,5 +193,5 @@ fn a_handle_that_is_dropped_while_its_release_fails_leaves_nobody_to_renew_for()
     assert_eq!(fixture.hold.leave(), Left::Last);
     assert_eq!(fixture.hold.drop_handle(), Left::Over);
     fixture.hold.release_failed();
-    assert_eq!(fixture.hold.standing(), Standing::Over);
+    assert_eq!(fixture.hold.renewal_state(), RenewalState::Over);
 }

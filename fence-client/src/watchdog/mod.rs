@@ -38,7 +38,7 @@ use batch::{Answers, Renewed};
 
 #[cfg(any(test, feature = "test-util"))]
 pub(crate) use decide::Decision;
-pub(crate) use decide::{HoldId, Roster, Standing};
+pub(crate) use decide::{HoldId, RenewalState, Roster};
 pub(crate) use window::{Caution, Window};
 
 /// The mailbox drains quickly, because the watchdog never waits while it handles a message.
@@ -172,16 +172,16 @@ impl Watchdog {
     fn act(&mut self, renewing: &mut FuturesUnordered<Renewing>) -> Option<Moment> {
         let watched = &self.watched;
         let over = RefCell::new(Vec::new());
-        let standing = |id| {
-            let standing = watched
+        let state_of = |id| {
+            let state = watched
                 .get(&id)
-                .map_or(Standing::Over, |watched| watched.hold.standing());
-            if standing == Standing::Over {
+                .map_or(RenewalState::Over, |watched| watched.hold.renewal_state());
+            if state == RenewalState::Over {
                 over.borrow_mut().push(id);
             }
-            standing
+            state
         };
-        let decision = self.roster.decide(self.clock.now(), standing);
+        let decision = self.roster.decide(self.clock.now(), state_of);
         for id in &decision.lost {
             if let Some(watched) = self.watched.remove(id) {
                 watched.hold.expire();
@@ -225,7 +225,7 @@ impl Watchdog {
             RenewReply::Lost { reason } => {
                 hold.ended(reason);
                 // If a release is in flight, its own reply decides how the lease ends.
-                if hold.standing() == Standing::Over {
+                if hold.renewal_state() == RenewalState::Over {
                     self.forget(hold.id);
                 } else {
                     self.roster.failed(hold.id, self.clock.now(), jitter());

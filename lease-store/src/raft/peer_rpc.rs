@@ -46,7 +46,7 @@ pub(super) enum AppendAnswer {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct VoteAsk {
+struct VoteRequestRecord {
     vote: VoteRecord,
     last: Option<LogIdRecord>,
     leadership_transfer: bool,
@@ -60,7 +60,7 @@ struct VoteAnswer {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct TransferAsk {
+struct TransferRequestRecord {
     from_leader: VoteRecord,
     to: u64,
     last: Option<LogIdRecord>,
@@ -226,7 +226,7 @@ impl AppendAnswer {
 pub(super) fn encode_vote<R: Rt, O: Send + Sync + 'static>(
     request: &VoteRequest<Types<R, O>>,
 ) -> Result<Bytes, CodecError> {
-    encode(&VoteAsk {
+    encode(&VoteRequestRecord {
         vote: (&request.vote).into(),
         last: request.last_log_id.as_ref().map(Into::into),
         leadership_transfer: request.leadership_transfer_from.is_some(),
@@ -240,9 +240,9 @@ pub(super) fn decode_vote<R: Rt, O: Send + Sync + 'static>(
     bytes: &[u8],
     current: Vote,
 ) -> Result<VoteRequest<Types<R, O>>, Nonsense> {
-    let ask: VoteAsk = decode(bytes)?;
-    let mut request = VoteRequest::new(ask.vote.of_candidate(from)?, ask.last.map(Into::into));
-    request.leadership_transfer_from = ask.leadership_transfer.then_some(current);
+    let record: VoteRequestRecord = decode(bytes)?;
+    let mut request = VoteRequest::new(record.vote.of_candidate(from)?, record.last.map(Into::into));
+    request.leadership_transfer_from = record.leadership_transfer.then_some(current);
     Ok(request)
 }
 
@@ -271,7 +271,7 @@ pub(super) fn decode_vote_answer<R: Rt, O: Send + Sync + 'static>(
 pub(super) fn encode_transfer<R: Rt, O: Send + Sync + 'static>(
     request: &TransferLeaderRequest<Types<R, O>>,
 ) -> Result<Bytes, CodecError> {
-    encode(&TransferAsk {
+    encode(&TransferRequestRecord {
         from_leader: request.from_leader().into(),
         to: *request.to_node_id(),
         last: request.last_log_id().map(Into::into),
@@ -282,12 +282,12 @@ pub(super) fn decode_transfer<R: Rt, O: Send + Sync + 'static>(
     from: u64,
     bytes: &[u8],
 ) -> Result<TransferLeaderRequest<Types<R, O>>, Nonsense> {
-    let ask: TransferAsk = decode(bytes)?;
-    let leader = ask.from_leader.of_leader(from)?;
+    let record: TransferRequestRecord = decode(bytes)?;
+    let leader = record.from_leader.of_leader(from)?;
     Ok(TransferLeaderRequest::new(
         leader,
-        ask.to,
-        ask.last.map(Into::into),
+        record.to,
+        record.last.map(Into::into),
     ))
 }
 

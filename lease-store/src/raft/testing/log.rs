@@ -33,7 +33,7 @@ struct Writer<R: Rt> {
     /// The writes that are waiting for a sync, in order.
     waiting: VecDeque<Waiting>,
     /// When the sync in progress ends, and how many of the waiting writes it covers.
-    under_way: Option<(R::Instant, usize)>,
+    sync_in_progress: Option<(R::Instant, usize)>,
 }
 
 /// The number of records in one write, and its callback.
@@ -64,7 +64,7 @@ pub(in crate::raft) fn spawn<R: Rt>(
         poisoned: None,
         mark_member,
         waiting: VecDeque::new(),
-        under_way: None,
+        sync_in_progress: None,
     };
     // The task is detached, like the thread. It ends when its mailbox closes.
     drop(R::spawn_on(node, writer.run(inbox)));
@@ -74,7 +74,7 @@ pub(in crate::raft) fn spawn<R: Rt>(
 impl<R: Rt> Writer<R> {
     async fn run(mut self, mut inbox: mpsc::Receiver<Message>) {
         loop {
-            let synced_at = self.under_way.map(|(at, _)| at);
+            let synced_at = self.sync_in_progress.map(|(at, _)| at);
             tokio::select! {
                 biased;
                 () = sleep_until::<R>(synced_at) => self.on_synced(),
@@ -139,7 +139,7 @@ impl<R: Rt> Writer<R> {
                 Done::new(drop).watched(OPERATION, self.failure.clone()),
             );
         }
-        while let Some((at, _)) = self.under_way {
+        while let Some((at, _)) = self.sync_in_progress {
             R::sleep_until(at).await;
             self.on_synced();
         }
@@ -172,18 +172,18 @@ impl<R: Rt> Writer<R> {
     }
 
     fn begin_sync(&mut self) {
-        if self.under_way.is_some() || self.waiting.is_empty() {
+        if self.sync_in_progress.is_some() || self.waiting.is_empty() {
             return;
         }
         let behaviour = self.disk.lock().behaviour;
         let span = behaviour.sync_max.saturating_sub(behaviour.sync_min);
         let span_us = u64::try_from(span.as_micros()).unwrap_or(u64::MAX).max(1);
         let takes = behaviour.sync_min + Duration::from_micros(R::random_u64() % span_us);
-        self.under_way = Some((R::now() + takes, self.waiting.len()));
+        self.sync_in_progress = Some((R::now() + takes, self.waiting.len()));
     }
 
     fn on_synced(&mut self) {
-        let Some((_, count)) = self.under_way.take() else {
+        let Some((_, count)) = self.sync_in_progress.take() else {
             return;
         };
         let done: Vec<Waiting> = self.waiting.drain(..count).collect();
