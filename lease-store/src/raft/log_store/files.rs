@@ -1,11 +1,13 @@
-//! The log on disk: files of groups of records, written to the newest.
+//! The on-disk log: a sequence of files that hold groups of records. Only the newest file is written.
 //!
 //! ```text
 //! DIR/00000000000000000001.wal    named by the number of its first group
 //! ```
-//! Each file begins with what holds before it, so those that no entry needs any more are removed, the oldest first. The
-//! newest has room ahead, written as zeros: a group that goes there changes neither the length nor the blocks of the file,
-//! so its sync writes nothing but the group. What this leaves to others: when records are synced, and who is told.
+//! Each file begins with the log's state at that point, so older files can be removed, oldest first, once
+//! they hold no needed entry. The newest file is preallocated with zeros. Writing a group there changes
+//! neither the file's length nor its block allocation, so the sync writes only the group.
+//!
+//! The writer thread decides when to sync, and acknowledges the writes.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
@@ -22,48 +24,48 @@ use super::window::Ends;
 use crate::disk::crash_point::CrashPoint;
 use crate::disk::{paced, sync_directory};
 
-/// Bytes of one file, after which the next is begun. Old entries are dropped in whole files, so this is also about what is
-/// kept too long.
+/// A new file is started once the newest has this size. Entries are removed in whole files, so about this
+/// much purged data can remain on disk.
 const FILE_BYTES_MAX: u64 = 64 * 1_024 * 1_024;
-/// Sectors by which the room ahead grows: 256 KiB, which a disk writes within a millisecond.
+/// Preallocation grows by this many sectors: 256 KiB, which a disk writes within a millisecond.
 const ROOM_SECTORS: u64 = 512;
-/// Bytes of buffers that are kept after a large group.
+/// The capacity that each buffer keeps after a large group.
 const BUFFER_BYTES_KEPT: usize = 1_024 * 1_024;
-/// Bytes that a file is read by at the start.
+/// The size of the read buffer for the scan at startup.
 const READ_BUFFER_BYTES: usize = 1_024 * 1_024;
-/// Bytes of the length before each record.
+/// The size of the length prefix of each record.
 const LENGTH_BYTES: usize = 4;
-/// The number of the first group of all, and so of the first file.
+/// The number of a new log's first group, and therefore of its first file.
 const FIRST_GROUP: u64 = 1;
 
 /// The files of one log.
 #[derive(Debug)]
 pub(in crate::raft) struct LogFiles {
     folder: PathBuf,
-    /// By the number of their first group.
+    /// The open files, by the number of their first group.
     files: BTreeMap<u64, File>,
     newest: Newest,
     index: Index,
     /// The number of the next group.
     next_group: u64,
-    /// The records of that group.
+    /// The encoded records of the next group.
     gathered: Vec<u8>,
-    /// The sectors of the group that is written; kept for its memory.
+    /// The sectors of the group being written. The field exists to reuse the allocation.
     laid_out: Vec<u8>,
 }
 
-/// The file that is written to.
+/// The file to which groups are written.
 #[derive(Debug, Clone, Copy)]
 struct Newest {
     number: u64,
-    /// Sectors that are written.
+    /// The number of sectors written.
     sectors: u64,
-    /// Sectors that the file has, the rest of them zeros.
+    /// The file's length in sectors. Those beyond `sectors` are zeros.
     room: u64,
     entered: Entered,
 }
 
-/// Whether the folder's own entry of the newest file is on disk.
+/// Whether the newest file's directory entry is durable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Entered {
     Synced,
@@ -71,10 +73,10 @@ enum Entered {
 }
 
 impl LogFiles {
-    /// Opens the log in a folder, or begins one where there is none.
+    /// Opens the log in `folder`, or creates one if there is none.
     ///
     /// # Errors
-    /// Damage is [`io::ErrorKind::InvalidData`]; nothing was changed then.
+    /// Damage is reported as [`io::ErrorKind::InvalidData`], and leaves the files unchanged.
     pub(super) fn open(folder: PathBuf) -> io::Result<Self> {
         let mut log = Self::load(folder, File::options().read(true).write(true))?;
         log.settle()?;
@@ -99,7 +101,7 @@ impl LogFiles {
             files.insert(number, file);
             last = Some((number, scanned));
         }
-        // Only what was purged is ever removed.
+        // Files are removed only after a purge, so a log without one must have its first file.
         if index.ends.purged.is_none() && files.keys().next().is_some_and(|oldest| *oldest != FIRST_GROUP) {
             return Err(damaged("the first file is missing"));
         }
@@ -138,20 +140,20 @@ impl LogFiles {
         }
     }
 
-    /// The ends of the log, with all that was put.
+    /// The state of the log, including records that are not yet written.
     pub(in crate::raft) const fn ends(&self) -> &Ends {
         &self.index.ends
     }
 
-    /// Bytes that wait for [`LogFiles::write`].
+    /// The number of bytes buffered for [`LogFiles::write`].
     pub(super) const fn gathered_bytes(&self) -> usize {
         self.gathered.len()
     }
 
-    /// Adds a record to the group that is written next.
+    /// Adds a record to the next group.
     ///
     /// # Errors
-    /// It does not follow from those before, is too long, or there can be no new file for it.
+    /// The record is inconsistent with earlier ones or too long, or a new file cannot be created.
     pub(super) fn put(&mut self, record: &LogRecord) -> io::Result<()> {
         if self.gathered.is_empty() {
             if self.newest.sectors.saturating_mul(SECTOR_BYTES as u64) >= FILE_BYTES_MAX {
@@ -198,10 +200,10 @@ impl LogFiles {
         Ok(())
     }
 
-    /// Writes the group, which is no more durable for it.
+    /// Writes the buffered group without syncing it.
     ///
     /// # Errors
-    /// The system refused. What the disk holds of the group is not known.
+    /// The write failed. It is unknown how much of the group is on disk.
     pub(super) fn write(&mut self) -> io::Result<()> {
         if self.gathered.is_empty() {
             return Ok(());
@@ -229,10 +231,10 @@ impl LogFiles {
         Ok(())
     }
 
-    /// Makes all that was written durable.
+    /// Makes every written group durable.
     ///
     /// # Errors
-    /// The system refused. What the disk holds is not known.
+    /// The sync failed. The contents of the disk are unknown.
     pub(super) fn sync(&mut self) -> io::Result<()> {
         self.newest_file()?.sync_data()?;
         CrashPoint::AppendSynced.pass();
@@ -243,10 +245,11 @@ impl LogFiles {
         Ok(())
     }
 
-    /// Removes the files that no entry stands in, once that is synced.
+    /// Removes the files that precede the oldest entry. The purge that made them obsolete must already be
+    /// synced.
     ///
     /// # Errors
-    /// The system refused.
+    /// A file cannot be removed.
     pub(super) fn remove_old(&mut self) -> io::Result<()> {
         let needed = self.index.oldest_file().unwrap_or(self.newest.number);
         while let Some(oldest) = self.files.first_entry()
@@ -258,7 +261,7 @@ impl LogFiles {
         Ok(())
     }
 
-    /// The records of the entries from `start` on, before `end`. All of them must be written.
+    /// Reads the records of the entries in `start..end`, all of which must have been written.
     pub(in crate::raft) fn read(
         &self,
         start: u64,
@@ -307,7 +310,7 @@ fn read_file(file: &File, number: u64, index: &mut Index) -> io::Result<Scanned>
         while let Some((length, behind)) = rest.split_first_chunk::<LENGTH_BYTES>() {
             let bytes = u32::from_le_bytes(*length) as usize;
             if bytes == 0 {
-                // The last sector is filled up with zeros.
+                // The rest of the group's last sector is padding.
                 break;
             }
             let Some((record, behind)) = behind.split_at_checked(bytes) else {
@@ -329,7 +332,7 @@ fn read_file(file: &File, number: u64, index: &mut Index) -> io::Result<Scanned>
     })
 }
 
-/// The numbers of the files in a folder, the lowest first.
+/// The numbers of the log files in `folder`, in ascending order.
 fn numbers(folder: &Path) -> io::Result<Vec<u64>> {
     let mut numbers = Vec::new();
     for entry in fs::read_dir(folder)? {

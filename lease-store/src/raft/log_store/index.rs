@@ -1,4 +1,4 @@
-//! What the records of a log come to: its ends, and where each entry stands on disk.
+//! The in-memory index of the on-disk log: its state, and the position of each entry.
 
 use std::collections::VecDeque;
 use std::io;
@@ -8,21 +8,21 @@ use super::super::types::{LogId, next_index};
 use super::scan::damaged;
 use super::window::{Ends, further};
 
-/// Where a record stands.
+/// The position of a record on disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Place {
-    /// The number of its file.
+    /// The number of the record's file.
     pub(super) file: u64,
-    /// Its first byte, counted in the content of the file's sectors.
+    /// The offset of the record's first byte, counting only the content of the file's sectors.
     pub(super) at: u64,
     pub(super) bytes: usize,
 }
 
-/// The log as its records make it, the entries without what they carry.
+/// The state that results from a log's records, without the entries' payloads.
 #[derive(Debug, Default)]
 pub(super) struct Index {
     pub(super) ends: Ends,
-    /// Those entries that files hold, up to the last one.
+    /// The positions of the stored entries, in order, ending with the last entry.
     places: VecDeque<Place>,
 }
 
@@ -30,21 +30,22 @@ impl Index {
     /// Applies the next record.
     ///
     /// # Errors
-    /// It does not follow from those before it.
+    /// The record is inconsistent with earlier ones.
     pub(super) fn apply(&mut self, record: &LogRecord, place: Place) -> io::Result<()> {
         let first = self.first();
         let ends = &mut self.ends;
         match record {
             LogRecord::Begins(state) => {
                 let state = state.into();
-                // Only the oldest file says what is not known yet.
+                // The oldest file supplies the initial state. Every later file must repeat the state reached
+                // so far.
                 if *ends != Ends::default() && *ends != state {
                     return Err(damaged("a log file is not contiguous with the previous one"));
                 }
                 *ends = state;
             }
             LogRecord::Entry { id, .. } => {
-                // The first entry of all may have any index.
+                // The first entry of an empty log may have any index.
                 let due = ends.last.map_or(id.index, |last| next_index(Some(&last)));
                 if id.index != due {
                     let text = format!("found entry {}, expected entry {due}", id.index);
@@ -73,12 +74,12 @@ impl Index {
         Ok(())
     }
 
-    /// The first entry that files hold, or the one to come.
+    /// The index of the first stored entry, or of the next entry if there is none.
     pub(super) fn first(&self) -> u64 {
         next_index(self.ends.last.as_ref()).saturating_sub(self.places.len() as u64)
     }
 
-    /// Where the entries from `start` on stand, before `end`.
+    /// The positions of the entries in `start..end`.
     pub(super) fn places(&self, start: u64, end: u64) -> impl Iterator<Item = Place> + '_ {
         let first = self.first();
         let skip = as_count(start.saturating_sub(first));
@@ -86,15 +87,15 @@ impl Index {
         self.places.iter().skip(skip).take(count).copied()
     }
 
-    /// The oldest file that an entry stands in.
+    /// The file that holds the oldest entry.
     pub(super) fn oldest_file(&self) -> Option<u64> {
         self.places.front().map(|place| place.file)
     }
 
-    /// Whether all entries are there that were not purged.
+    /// Checks that the entries begin right after the last purged one.
     ///
     /// # Errors
-    /// Some are missing: a file is.
+    /// Entries are missing, which means that a file is missing.
     pub(super) fn check(&self) -> io::Result<()> {
         let Some(purged) = &self.ends.purged else {
             return Ok(());

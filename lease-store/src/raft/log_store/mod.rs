@@ -1,7 +1,7 @@
-//! The Raft log behind openraft's storage traits: on disk, or in memory.
+//! Implements openraft's log storage traits, on disk or in memory.
 //!
-//! Reads of recent entries are answered from memory; everything else goes through the one thread in [`writer`], so
-//! no runtime thread ever waits for a disk. Clones share one log.
+//! Recent entries are read from memory. Every other operation goes through the thread in [`writer`], so no
+//! runtime thread waits for the disk. Clones share one log.
 
 mod files;
 mod index;
@@ -10,7 +10,7 @@ mod sectors;
 mod window;
 mod writer;
 
-/// What the simulated twin of the thread answers to.
+/// The writer thread's interface, which the simulation's writer implements too.
 #[cfg(any(test, feature = "test-util"))]
 pub(super) mod twin {
     pub(in crate::raft) use super::window::Ends;
@@ -42,18 +42,18 @@ use super::types::{Entry, LogId, Types, Vote, next_index};
 use crate::histogram::Histogram;
 use crate::runtime::Rt;
 
-/// Bytes of the newest entries that a log on disk holds in memory. Entries are read back within milliseconds, and a
-/// follower that lags is served from here too for a while.
+/// The size limit of an on-disk log's cache of recent entries. Raft reads entries back within milliseconds,
+/// and a slightly lagging follower is served from the cache too.
 const WINDOW_BYTES_MAX: usize = 32 * 1_024 * 1_024;
 
-/// The same on a simulated disk: little, so that entries are read back from there too.
+/// The cache limit on a simulated disk. It is small, so that the simulation also reads entries from the disk.
 #[cfg(any(test, feature = "test-util"))]
 const WINDOW_BYTES_SIMULATED: usize = 8 * 1_024;
 
-/// Entries that may always stay in memory within those bytes: well above the number in flight.
+/// The lowest limit on the number of cached entries, which is well above the number in flight.
 const WINDOW_ENTRIES_MIN: u64 = 64;
 
-/// Bytes of entries read at once where the reader may come again for the rest.
+/// The size limit of a read whose caller can request the rest separately.
 const READ_BYTES_MAX: usize = 4 * 1_024 * 1_024;
 
 /// The log of one node.
@@ -67,13 +67,13 @@ pub(super) struct LogStore {
 
 #[derive(Debug, Clone)]
 enum Backing {
-    /// The window is all there is.
+    /// The window holds the whole log.
     Memory,
     Disk(mpsc::Sender<Message>),
 }
 
 impl LogStore {
-    /// A log that forgets everything at a restart.
+    /// Creates a log that is lost at a restart.
     pub(super) fn in_memory() -> Self {
         Self {
             window: Arc::new(Mutex::new(Window::new(Ends::default(), usize::MAX))),
@@ -82,10 +82,11 @@ impl LogStore {
         }
     }
 
-    /// Opens the log in `dir`, which exists. `mark_member` is called, off the runtime, before a vote is given.
+    /// Opens the log in the existing directory `dir`. The writer thread calls `mark_member` before it
+    /// acknowledges a vote.
     ///
     /// # Errors
-    /// It is damaged or cannot be opened.
+    /// The log is damaged or cannot be opened.
     pub(super) async fn on_disk(
         dir: PathBuf,
         mark_member: MarkMember,
@@ -121,12 +122,12 @@ impl LogStore {
         self.window().entries_max = entries.max(WINDOW_ENTRIES_MIN);
     }
 
-    /// The vote on disk at the last start or later.
+    /// The latest durable vote.
     pub(super) fn vote(&self) -> Option<Vote> {
         self.window().vote
     }
 
-    /// The last entry that is no longer in the log, since a snapshot holds it.
+    /// The last entry that was purged because a snapshot covers it.
     pub(super) fn purged(&self) -> Option<LogId> {
         self.window().purged
     }
@@ -154,7 +155,7 @@ impl LogStore {
         RaftLogStorage::<Types<R, ()>>::purge(self, snapshot).await
     }
 
-    /// Syncs and closes the log. Whatever is asked of it later fails.
+    /// Syncs and closes the log. Later disk operations fail.
     ///
     /// # Errors
     /// The last sync failed.
@@ -171,7 +172,7 @@ impl LogStore {
         self.window.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Puts entries into the window and answers with the newest commit known.
+    /// Adds entries to the window, and returns the last known committed entry.
     fn remember(&self, entries: impl IntoIterator<Item = Entry>) -> Option<LogId> {
         let mut window = self.window();
         for entry in entries {
@@ -206,7 +207,7 @@ impl LogStore {
 }
 
 impl LogStore {
-    /// A piece of what is to be applied, which must begin at `start` if the log reaches that far.
+    /// Reads a batch of entries to apply. Fails if the log extends beyond `start` but lacks that entry.
     async fn read_gapless(&self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         let entries = self.read(&(start..end), READ_BYTES_MAX).await?;
         let reached = start < end.min(next_index(self.window().last.as_ref()));
@@ -243,7 +244,7 @@ impl<R: Rt, O: Send + Sync + 'static> RaftLogReader<Types<R, O>> for LogStore {
         let first = self.read_gapless(start, end).await;
         let next = after(&first, end);
         let log = self.clone();
-        // What is applied is read in pieces, so that a long way behind does not become a large part of memory.
+        // Read in batches, so that applying a long backlog does not load all of it into memory.
         let rest = stream::unfold(next, move |start| {
             let log = log.clone();
             async move {
@@ -286,8 +287,8 @@ impl<R: Rt, O: Send + Sync + 'static> RaftLogStorage<Types<R, O>> for LogStore {
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
-        // Written with the next entries: a node that restarts waits for a leader before it answers anything, so an
-        // older mark only means that the last few entries are applied a little later.
+        // The commit index is written with the next entries. A restarted node waits for a leader before it
+        // serves, so a stale index only delays applying the last few entries.
         let mut window = self.window();
         window.committed = window.committed.max(committed);
         Ok(())
@@ -345,7 +346,7 @@ impl<R: Rt, O: Send + Sync + 'static> RaftLogStorage<Types<R, O>> for LogStore {
     }
 }
 
-/// The index after a piece, if the piece was good and the range is not read to its end.
+/// The index at which the next batch starts, or `None` if `piece` failed, was empty or reached `end`.
 fn after(piece: &io::Result<Vec<Entry>>, end: u64) -> Option<u64> {
     let next = piece.as_ref().ok()?.last()?.index().checked_add(1)?;
     (next < end).then_some(next)

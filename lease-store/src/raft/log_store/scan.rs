@@ -1,32 +1,33 @@
-//! Reads a log file from its beginning, and tells a group that a crash cut off from damage.
+//! Scans a log file, and distinguishes a group that a crash left incomplete from damage.
 
 use std::io::{self, Read};
 
 use super::sectors::{self, SECTOR_BYTES, Sector, SectorBytes};
 
-/// What a file holds.
+/// The result of scanning a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Scanned {
-    /// Sectors up to the end of its last whole group.
+    /// The number of sectors up to the end of the last complete group.
     pub(super) sectors: u64,
-    /// The number that the next group gets.
+    /// The number of the next group.
     pub(super) next_group: u64,
     pub(super) tail: Tail,
 }
 
-/// What stands behind the last whole group.
+/// What follows the last complete group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Tail {
-    /// Nothing.
+    /// Only zeros, or the end of the file.
     Free,
-    /// A part of a group that was never synced, so that nobody was told of it.
+    /// Part of a group that was never synced, and therefore never acknowledged.
     CutOff,
 }
 
-/// Reads a file whose first group is `first_group`, and hands each whole group over, with the place of its first sector.
+/// Reads a file that starts at `first_group`. Calls `on_group` with the position of each complete group's
+/// first sector, and its content.
 ///
-/// A group is written only once the one before is synced. So of the last group alone may sectors be missing; anything else
-/// is an error, and so is each sector that is not as it was written.
+/// A group is written only after the previous one is synced, so only the last group may lack sectors. Any
+/// other gap is an error, and so is any sector with a bad checksum.
 pub(super) fn scan(
     from: &mut impl Read,
     first_group: u64,
@@ -37,7 +38,7 @@ pub(super) fn scan(
         next_group: first_group,
         tail: Tail::Free,
     };
-    // Of the group that is being read: its content, and what its next sector must say is left.
+    // The content of the current group so far, and the `left` value that its next sector must have.
     let mut content = Vec::new();
     let mut due: Option<u32> = None;
     let mut any_missing = false;
@@ -77,7 +78,8 @@ pub(super) fn scan(
     Ok(found)
 }
 
-/// The next sector; `None` at the end of the file. A part of one there is as good as none: it was never synced.
+/// Returns the next sector, or `None` at the end of the file. A partial sector there is ignored, because it
+/// was never synced.
 fn next_sector(from: &mut impl Read) -> io::Result<Option<SectorBytes>> {
     let mut bytes = [0; SECTOR_BYTES];
     match from.read_exact(&mut bytes) {
@@ -107,7 +109,7 @@ mod tests {
         file
     }
 
-    /// The groups that are found, filled up with zeros as they are, and what follows them.
+    /// Returns the groups in `file`, with their padding, and the state of its tail.
     fn found(file: &[u8]) -> io::Result<(Vec<Vec<u8>>, Tail)> {
         let mut groups = Vec::new();
         let scanned = scan(&mut &*file, FIRST, |_, content| {

@@ -1,41 +1,41 @@
-//! The bytes of a log file: sectors, each with a checksum of its own.
+//! The layout of a log file: a sequence of sectors, each with its own checksum.
 //!
-//! What is written at once is a *group*. It begins a sector, and its last one is filled up with zeros. All of a file is
-//! zeros until a group is written there, and a group is written only once the one before is synced. So each sector of a
-//! sound file is as it was written, or still zeros; and zeros stand nowhere but behind the last group that was synced.
+//! A *group* is the unit of one write. It starts at a sector boundary, and its last sector is padded with
+//! zeros. Unwritten parts of a file are zeros, and a group is written only after the previous one is synced.
+//! In an undamaged file, every sector is therefore valid or all zeros, and zero sectors occur only after the
+//! last synced group.
 //!
 //! ```text
-//! checksum (u32)   of all that follows, begun with the place of the sector in its file
-//! left (u32)       sectors of the same group that follow this one
-//! group (u64)      its number: that of the group before, and one
+//! checksum (u32)   CRC-32 of the sector's position in its file, followed by the fields below
+//! left (u32)       the number of sectors of this group that follow
+//! group (u64)      the group's number, which is one more than the previous group's
 //! content          496 bytes
 //! ```
-//! Numbers are little-endian. Disks write a sector of 512 bytes whole or not at all.
+//! Numbers are little-endian. The format assumes that a disk writes a 512-byte sector atomically.
 
-/// Bytes of a sector.
 pub(super) const SECTOR_BYTES: usize = 512;
-/// Bytes of a sector before its content.
+/// The size of a sector's header.
 const HEAD_BYTES: usize = 16;
-/// Bytes of content in a sector.
+/// The size of a sector's content.
 pub(super) const CONTENT_BYTES: usize = SECTOR_BYTES - HEAD_BYTES;
 
 pub(super) type SectorBytes = [u8; SECTOR_BYTES];
 
-/// What stands in a sector.
+/// A decoded sector.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Sector<'bytes> {
-    /// Nothing was written here, or it never reached the disk.
+    /// The sector was never written, or the write never reached the disk.
     Zeros,
     Written {
         group: u64,
         left: u32,
         content: &'bytes [u8],
     },
-    /// It is not as it was written.
+    /// The sector's checksum does not match.
     Damaged,
 }
 
-/// Puts a group behind what is in `out`. `place` is where its first sector goes in the file.
+/// Appends the sectors of a group to `out`. `place` is the position of the first sector in the file.
 pub(super) fn lay_out(content: &[u8], group: u64, place: u64, out: &mut Vec<u8>) {
     let pieces = content.chunks(CONTENT_BYTES);
     let count = u32::try_from(pieces.len()).unwrap_or(u32::MAX);
@@ -52,7 +52,7 @@ pub(super) fn lay_out(content: &[u8], group: u64, place: u64, out: &mut Vec<u8>)
     }
 }
 
-/// What stands in the sector at `place` of its file.
+/// Decodes the sector at position `place` of its file.
 pub(super) fn read(bytes: &SectorBytes, place: u64) -> Sector<'_> {
     if bytes == &[0; SECTOR_BYTES] {
         return Sector::Zeros;

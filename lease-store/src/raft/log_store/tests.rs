@@ -55,7 +55,7 @@ async fn all(log: &mut LogStore) -> Vec<Entry> {
     RaftLogReader::<T>::try_get_log_entries(log, ..).await.unwrap()
 }
 
-/// The sectors of a file that are written, without the room behind them.
+/// The written sectors of a file, without the preallocated zeros.
 fn used(file: &Path) -> Vec<u8> {
     let mut bytes = fs::read(file).unwrap();
     let last = bytes.iter().rposition(|byte| *byte != 0).unwrap();
@@ -71,7 +71,7 @@ fn file(dir: &Path) -> PathBuf {
         .unwrap()
 }
 
-/// A log with a record of each kind, closed.
+/// Writes and closes a log that has a record of each kind.
 async fn written(dir: &Path) -> Vec<Entry> {
     let mut log = open(dir).await.unwrap();
     RaftLogStorage::<T>::save_vote(&mut log, &vote(1)).await.unwrap();
@@ -134,7 +134,7 @@ async fn a_tail_that_a_crash_cut_off_is_dropped_and_the_rest_kept() {
         fs::write(&torn_file, [&whole, tail].concat()).unwrap();
         let mut log = open(torn.path()).await.unwrap();
         assert_eq!(all(&mut log).await, entries);
-        // It goes on as if the cut-off record had never been.
+        // The log continues as if the incomplete record had never been written.
         append(&mut log, [entry(6, 1)]).await;
         log.close().await.unwrap();
         let mut log = open(torn.path()).await.unwrap();
@@ -190,7 +190,7 @@ async fn files_that_no_entry_needs_are_removed_and_the_newest_knows_what_held_be
     assert_eq!(indexes, (101..=150).collect::<Vec<u64>>());
     assert_eq!(entries[0], entry(101, 1 << 20));
     log.close().await.unwrap();
-    // Without the older one, entries are missing that were never dropped.
+    // Removing the older file loses entries that were never purged.
     fs::remove_file(
         fs::read_dir(dir.path())
             .unwrap()
@@ -217,7 +217,7 @@ async fn entries_older_than_memory_holds_are_read_from_disk() {
     let entries = all(&mut log).await;
     assert_eq!(entries.len(), 40);
     assert_eq!(entries[0], entry(0, 1 << 20));
-    // In pieces, for the state machine.
+    // The state machine reads in batches.
     let stream = RaftLogReader::<T>::entries_stream(&mut log, 3..39).await;
     let streamed: Vec<Entry> = stream.try_collect().await.unwrap();
     assert_eq!(streamed, entries[3..39]);

@@ -1,7 +1,8 @@
-//! The log as memory knows it: its ends, the vote, and the newest entries.
+//! The in-memory part of the log: its bounds, the vote, and the newest entries.
 //!
-//! In memory-only mode it is the whole log. On disk it is a cache of bounded size in front of the log thread: Raft
-//! reads each entry back soon after it appended it, to send it and to apply it, and finds it here.
+//! For an in-memory log, the window holds every entry. For an on-disk log, it is a bounded cache in front of
+//! the writer thread. Raft reads each entry back soon after appending it, to replicate and apply it, and
+//! those reads hit the cache.
 
 use std::collections::VecDeque;
 
@@ -12,7 +13,7 @@ use super::super::types::{Entry, LogId, Vote, next_index, size_of_payload};
 #[derive(Debug)]
 pub(super) struct Window {
     entries: VecDeque<Entry>,
-    /// The index of the first entry held here, or of the next one to come.
+    /// The index of the first entry in the window, or of the next entry if the window is empty.
     first: u64,
     bytes: usize,
     bytes_max: usize,
@@ -23,16 +24,16 @@ pub(super) struct Window {
     pub(super) committed: Option<LogId>,
 }
 
-/// Where entries asked for are.
+/// The result of reading from the window.
 #[derive(Debug, PartialEq)]
 pub(super) enum Found {
-    /// All of them, or the first ones up to the limit.
+    /// The requested entries, or a prefix of them within the size limit.
     Here(Vec<Entry>),
-    /// At least the first is older than what is held here: the bounds to read them with, the end exclusive.
+    /// The range starts before the window, so `start..end` must be read from disk.
     Older { start: u64, end: u64 },
 }
 
-/// The ends of a log that is opened again.
+/// The state of a log apart from its entries.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(in crate::raft) struct Ends {
     pub(in crate::raft) last: Option<LogId>,
@@ -71,7 +72,8 @@ impl Window {
         self.entries.push_back(entry);
     }
 
-    /// Lets go of the oldest entries past either bound. Called only once the log thread was handed all of them.
+    /// Evicts the oldest entries until both limits are met. Every entry must already have been sent to the
+    /// writer thread.
     pub(super) fn evict(&mut self) {
         while (self.bytes > self.bytes_max || self.entries.len() as u64 > self.entries_max)
             && self.drop_first()
@@ -106,7 +108,8 @@ impl Window {
         }
     }
 
-    /// The entries in `start..end`, as far as the log has them, at most `bytes_max` but at least one.
+    /// Returns the entries in `start..end` that the log has, up to `bytes_max`. The first entry may exceed
+    /// that limit.
     pub(super) fn read(&self, start: u64, end: u64, bytes_max: usize) -> Found {
         let start = start.max(next_index(self.purged.as_ref()));
         let end = end.min(next_index(self.last.as_ref()));
@@ -119,7 +122,7 @@ impl Window {
         Found::Here(self.collect(start, end, bytes_max))
     }
 
-    /// The same, where the log has nothing older than what is held here.
+    /// Like [`Window::read`], for a log that has no entries outside the window.
     pub(super) fn read_all_there_is(&self, start: u64, end: u64, bytes_max: usize) -> Vec<Entry> {
         match self.read(start.max(self.first), end, bytes_max) {
             Found::Here(entries) => entries,

@@ -1,10 +1,12 @@
-//! The thread that owns the log on disk.
+//! The thread that owns the on-disk log.
 //!
-//! Owns: the files. Asks: nobody. Asked by: [`super::LogStore`], over one queue, so that votes, entries, truncations and
-//! reads happen in the order in which Raft asked for them. Stops: when told to, or when its last handle is gone.
+//! [`super::LogStore`] sends every operation through one queue, so votes, entries, truncations and reads
+//! happen in the order in which Raft requested them. The thread stops on request, or when its last handle is
+//! dropped.
 //!
-//! What was asked for while the disk was busy is written and synced together. An answer is given only once its record is
-//! synced. The first error is the last operation that is tried: all later ones get the same error, and the node stops.
+//! Operations that arrive while the disk is busy are written and synced together (group commit). A write is
+//! acknowledged only after its sync. After the first error no operation is attempted: all later ones return
+//! the same error, and the node stops.
 
 use std::io;
 use std::path::PathBuf;
@@ -21,10 +23,12 @@ use crate::disk::crash_point::CrashPoint;
 use crate::histogram::Histogram;
 use crate::runtime::{Rt as _, Tokio};
 
-/// Operations that wait for the thread at the most. Raft waits for each but appends, and has few of those in flight.
+/// The most queued operations. Raft waits for most operations to finish, and has only a few appends in
+/// flight.
 pub(in crate::raft) const MAILBOX_DEPTH: usize = 256;
 
-/// Bytes of records after which a group is written, although more are asked for: a few milliseconds of a disk.
+/// A group is written once it has this size, even if more operations are queued. Writing it takes a few
+/// milliseconds.
 const GROUP_BYTES: usize = 4 * 1_024 * 1_024;
 
 pub(in crate::raft) type Answer<T> = oneshot::Sender<io::Result<T>>;
@@ -33,7 +37,7 @@ pub(in crate::raft) type Answer<T> = oneshot::Sender<io::Result<T>>;
 pub(in crate::raft) enum Message {
     Append {
         entries: Vec<Entry>,
-        /// The newest commit known, written along; it needs no sync of its own.
+        /// The last known committed entry. It is written with the entries, so it needs no sync of its own.
         committed: Option<LogId>,
         reply: Done,
     },
@@ -45,7 +49,7 @@ pub(in crate::raft) enum Message {
         keep: Option<LogId>,
         reply: Answer<()>,
     },
-    /// Has no answer: what is purged is in a snapshot, and purging later loses nothing.
+    /// Has no reply: a snapshot covers the entries, so a delayed purge loses nothing.
     Purge {
         upto: LogId,
     },
@@ -61,7 +65,8 @@ pub(in crate::raft) enum Message {
     },
 }
 
-/// Calls back once a record is on disk, or failed. Dropping it unanswered is a failure too: so it is when the thread ends.
+/// A callback for the result of a write and its sync. Dropping it reports a failure, as happens when the
+/// thread ends.
 pub(in crate::raft) struct Done {
     call: Option<Box<dyn FnOnce(io::Result<()>) + Send>>,
 }
@@ -91,8 +96,8 @@ impl Drop for Done {
     }
 }
 
-/// Remembers outside of the log that this node has voted. It also keeps the folder locked for as long as the thread
-/// lives.
+/// Records outside the log that this node has voted. The closure also keeps the data directory locked while
+/// the thread runs.
 pub(in crate::raft) type MarkMember = Arc<dyn Fn() -> io::Result<()> + Send + Sync>;
 
 /// Why the log cannot be opened.
@@ -106,18 +111,18 @@ pub enum OpenLogError {
         dir.display()
     )]
     Damaged {
-        /// The folder of the log.
+        /// The log directory.
         dir: PathBuf,
-        /// What was found.
+        /// The damage that was found.
         #[source]
         source: io::Error,
     },
-    /// The operating system refused.
+    /// A file operation failed.
     #[error("cannot open the Raft log in {}", dir.display())]
     Io {
-        /// The folder of the log.
+        /// The log directory.
         dir: PathBuf,
-        /// Its error.
+        /// The operating system's error.
         #[source]
         source: io::Error,
     },
@@ -126,7 +131,8 @@ pub enum OpenLogError {
 /// Opens the log and starts its thread.
 ///
 /// # Errors
-/// The log is damaged or cannot be opened; nothing was changed but a torn tail that was never acknowledged.
+/// The log is damaged or cannot be opened. The files are unchanged, except that an incomplete, unacknowledged
+/// group may have been truncated.
 pub(super) async fn spawn(
     dir: PathBuf,
     mark_member: MarkMember,
@@ -157,7 +163,7 @@ pub(super) async fn spawn(
                 }
             }
             Err(error) => {
-                // Lets the folder go before the answer.
+                // Release this thread's hold on the directory lock before replying.
                 drop(mark_member);
                 drop(opened.send(Err(error)));
             }
@@ -188,12 +194,12 @@ fn open(dir: PathBuf) -> Result<LogFiles, OpenLogError> {
 
 struct Writer {
     log: LogFiles,
-    /// Whom to tell once the group that is gathered is synced.
+    /// The callbacks to run once the current group is synced.
     waiting: Vec<Done>,
     failure: FirstFailure,
     syncs: Arc<Histogram>,
     poisoned: Option<(io::ErrorKind, String)>,
-    /// After the log, so that the folder stays locked until that is closed.
+    /// Declared after `log`, so that the directory stays locked until the log's files are closed.
     mark_member: MarkMember,
 }
 
@@ -249,7 +255,7 @@ impl Writer {
             CrashPoint::AfterVote.pass();
             let marked = synced
                 .and_then(|()| mark_member().map_err(|error| note(&failure, "marking a member", error)));
-            // Whoever asked is gone if this fails to arrive.
+            // The caller may have stopped waiting.
             let _ = reply.send(marked);
         }));
     }
@@ -292,7 +298,7 @@ impl Writer {
             }
             Ok(entries)
         });
-        // A reader that is gone needs no answer.
+        // The caller may have stopped waiting.
         let _ = reply.send(entries);
     }
 
@@ -300,13 +306,13 @@ impl Writer {
         self.put_committed(committed);
         self.commit();
         let stopped = self.standing();
-        // The locks go with the log and the mark, so both must be gone before the answer.
+        // Close the files and release this thread's hold on the directory lock before replying.
         drop(self.log);
         drop(self.mark_member);
         let _ = reply.send(stopped);
     }
 
-    /// Adds a record to the group. If that fails, whoever waits for the group is told.
+    /// Adds a record to the current group. A failure is reported to the group's callbacks.
     fn put(&mut self, record: &LogRecord) {
         let _ = self.attempt("writing the log", |log| log.put(record));
     }
@@ -317,7 +323,8 @@ impl Writer {
             committed: held,
             ..
         } = *self.log.ends();
-        // A commit past the end is one that a snapshot brought; it is written once the log got there.
+        // A commit index beyond the end of the log comes from a snapshot, and is written only once the log
+        // reaches it.
         if let Some(news) = committed
             && committed > held
             && committed <= last
@@ -326,11 +333,11 @@ impl Writer {
         }
     }
 
-    /// Writes and syncs the group, and tells whoever waits for it.
+    /// Writes and syncs the current group, and runs its callbacks.
     fn commit(&mut self) {
         if self.log.gathered_bytes() > 0 {
             let began = Tokio::now();
-            // An error stays, and is told below.
+            // `attempt` records any error, and the callbacks below receive it.
             let _ = self
                 .attempt("writing the log", LogFiles::write)
                 .and_then(|()| self.attempt("syncing the log", LogFiles::sync))
@@ -342,7 +349,7 @@ impl Writer {
         }
     }
 
-    /// The error that came before, if any.
+    /// Returns the first error, if one has occurred.
     fn standing(&self) -> io::Result<()> {
         match &self.poisoned {
             Some((kind, text)) => Err(io::Error::new(*kind, text.clone())),
@@ -350,7 +357,7 @@ impl Writer {
         }
     }
 
-    /// Does one thing with the log, unless something failed before.
+    /// Runs one operation on the log, unless an earlier one has failed.
     fn attempt<T>(
         &mut self,
         operation: &'static str,
@@ -364,7 +371,7 @@ impl Writer {
     }
 }
 
-/// Keeps `error` as the node's failure, and gives back an equal one.
+/// Records `error` as the node's failure, and returns a copy of it.
 pub(in crate::raft) fn note(failure: &FirstFailure, operation: &'static str, error: io::Error) -> io::Error {
     let again = io::Error::new(error.kind(), error.to_string());
     failure.set(NodeFailure::storage(operation, error));
