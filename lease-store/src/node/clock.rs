@@ -1,9 +1,9 @@
-//! Cluster time as one leadership counts it.
+//! The clock from which a leader timestamps its entries.
 //!
-//! There is one clock for each leadership: it is made when the leadership's own first entry is applied on the leading
-//! node, and dropped with it. It goes on from the last stamp before that entry, plus the monotonic time that this node
-//! has seen pass since it applied that stamp. So cluster time never runs ahead of real time, and a change of leaders
-//! costs it almost nothing.
+//! The state machine sees no time other than entry timestamps, which are called *cluster time*. Each leadership has its
+//! own clock, created after the election. The clock continues from the last timestamp in the log, plus the monotonic
+//! time that has passed since this node applied that entry. Cluster time therefore never runs faster than real time,
+//! and loses almost nothing in a leader change.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use lease_core::Timestamp;
 
 use crate::runtime::Instant;
 
-/// The clock of one leadership. It only says what time it is; who may stamp with it is decided by Raft.
+/// The clock of one leadership. Holding it gives no right to propose: Raft decides that.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ClusterClock<I> {
     anchor: Timestamp,
@@ -19,12 +19,12 @@ pub(crate) struct ClusterClock<I> {
 }
 
 impl<I: Instant> ClusterClock<I> {
-    /// A clock that stood at `anchor` when this node's monotonic clock stood at `anchored_at`.
+    /// Creates a clock that reads `anchor` at the local time `anchored_at`.
     pub(crate) const fn new(anchor: Timestamp, anchored_at: I) -> Self {
         Self { anchor, anchored_at }
     }
 
-    /// The stamp at the local time `now`. Rounded down: cluster time never runs ahead.
+    /// The cluster time at the local time `now`. It is rounded down, so that it never runs ahead.
     pub(crate) fn at(&self, now: I) -> Timestamp {
         let passed = if now > self.anchored_at {
             now - self.anchored_at
@@ -35,7 +35,7 @@ impl<I: Instant> ClusterClock<I> {
             .after_millis(u64::try_from(passed.as_millis()).unwrap_or(u64::MAX))
     }
 
-    /// How long from the local time `now` until this clock shows `stamp`; zero once it has.
+    /// The time from the local time `now` until this clock reads `stamp`, or zero if it already has.
     pub(crate) fn until(&self, stamp: Timestamp, now: I) -> Duration {
         let target = Duration::from_millis(stamp.millis_since(self.anchor));
         let passed = if now > self.anchored_at {

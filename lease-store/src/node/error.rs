@@ -1,4 +1,4 @@
-//! What a call of the store can fail with, beside the machine's own answers.
+//! The errors of store calls, as opposed to the outcomes that the state machine returns.
 
 use std::sync::Arc;
 

@@ -1,14 +1,11 @@
-//! Tells the machine of nodes that stay lost, so that no lease is granted to a caller parked there.
+//! Reports unreachable nodes to the state machine, which then cancels their waiters.
 //!
-//! Owns: which nodes it has reported. Asks: the health table, Raft. Asked by: nobody. Stops: when nobody tells it
-//! the role any more.
+//! Otherwise the waiters of a dead node would get the lease one after another, each for a whole TTL. Only the leader
+//! reports, based on its [pings](crate::node::health). The task stops when the role is no longer published.
 //!
-//! Only the leader can tell, since it alone hears from everybody. Without this, the callers of a dead node would be
-//! granted one after another, each for a whole ttl.
-//!
-//! What is told names the leadership that observed it, and goes to Raft directly. The proposer would forward it to a
-//! successor: a leader that was cut off hears from nobody, and the cluster would throw out the callers of nodes that are
-//! well.
+//! A report is proposed directly to Raft, under the leadership that made the observation. It must not go through the
+//! proposer, which would forward it to the next leader: a partitioned leader finds every peer unreachable, and would
+//! cancel the waiters of healthy nodes.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -24,14 +21,15 @@ use crate::node::role::{Leading, Role};
 use crate::raft::error::ProposeError;
 use crate::runtime::Rt;
 
-/// How often the leader looks.
+/// How often the leader checks for unreachable nodes.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// How long a look may take: what Raft does not answer is told again at the next one.
+/// The timeout of one report. A report that fails is repeated at the next check.
 const TELL_WITHIN: Duration = Duration::from_secs(1);
-/// How long a node must be silent. Longer than an election and a slow restart: its callers lose their places.
+/// How long a node must be silent before it is reported. Its waiters lose their positions, so this is longer than an
+/// election or a slow restart.
 const LOST_AFTER: Duration = Duration::from_secs(5);
 
-/// What the actor works with.
+/// The failure detector task and its dependencies.
 pub(crate) struct FailureDetector<R: Rt> {
     pub(crate) node: Node<R>,
     pub(crate) role: watch::Receiver<Role<R::Instant>>,
@@ -49,7 +47,7 @@ impl<R: Rt> FailureDetector<R> {
                     if changed.is_err() {
                         break;
                     }
-                    // A new leader counts anew.
+                    // Each leadership makes its own reports.
                     reported.clear();
                 }
                 () = R::sleep(LOOK_EVERY) => self.look(&mut reported).await,
@@ -63,7 +61,7 @@ impl<R: Rt> FailureDetector<R> {
         };
         let lost = self.health.borrow().silent_for(LOST_AFTER);
         reported.retain(|node| lost.contains(node));
-        // One at a time, because the others may answer meanwhile.
+        // Report one node at a time, because the others may answer in the meantime.
         let Some(&node) = lost.difference(reported).next() else {
             return;
         };
@@ -76,10 +74,10 @@ impl<R: Rt> FailureDetector<R> {
         }
     }
 
-    /// Returns when the machine knows; only under the leadership that has observed it.
+    /// Commits that `node` is lost. Fails if the leadership `leading` has ended.
     async fn tell(&self, leading: &Leading<R::Instant>, node: u64) -> Result<(), TellError> {
         let Some(incarnation) = self.replica.look(|machine| machine.incarnation(node)) else {
-            // It never parked anybody.
+            // A node without a recorded incarnation has no waiters.
             return Ok(());
         };
         let body = encode(&Command::NodeLost { node, incarnation })?;
@@ -101,7 +99,7 @@ fn encode(command: &Command) -> Result<Bytes, codec::CodecError> {
     codec::join(&[EncodedCommand::new(command)?])
 }
 
-/// Why the machine may not know. It is told again.
+/// Why a report may not have been committed.
 #[derive(Debug, thiserror::Error)]
 enum TellError {
     #[error(transparent)]
@@ -130,7 +128,7 @@ mod tests {
     use crate::raft::types::LeadershipId;
     use crate::runtime::Tokio;
 
-    /// A leader that was cut off is deposed before it knows.
+    /// A partitioned leader can be deposed without knowing it.
     #[tokio::test]
     async fn a_leadership_that_is_over_tells_nobody_of_lost_nodes() {
         let replica = Replica::default();

@@ -1,7 +1,7 @@
-//! Requests that go to the leader, since it alone stamps entries and proves reads.
+//! The interface for calls to other nodes, which `cluster::forward` implements over the peer transport.
 //!
-//! What travels is the request, never a stamped entry: the leader stamps it with its own clock, in its own leadership.
-//! It leaves to `cluster::forward` how bytes reach another node.
+//! Only the leader timestamps entries and confirms reads, so a follower forwards both kinds of request. It sends
+//! commands, never timestamped entries: the leader uses its own clock and its own leadership.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -18,14 +18,15 @@ use crate::node::role::Leading;
 use crate::peers::Sighting;
 use crate::runtime::Instant;
 
-/// How long a leader may take. Shorter than its callers wait here, so that they are told what is known.
+/// The timeout of a forwarded request. It is shorter than a caller's timeout, so that the caller learns how the request
+/// ended.
 pub(crate) const FORWARD_TIMEOUT: Duration = Duration::from_millis(1_800);
 
-/// One command on its way to the leader.
+/// A command that is sent to the leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Forwarded {
     pub(crate) command: EncodedCommand,
-    /// How long its caller has waited: the leader does not propose what comes too late for an answer.
+    /// How long the caller has waited. The leader does not propose a command whose caller has timed out.
     pub(crate) age: Duration,
     /// The leader refuses the command if it arrives later, or in another term. A node's own commands have no deadline.
     pub(crate) deadline: Option<LeaderTime>,
@@ -117,20 +118,20 @@ pub(crate) enum Attempt {
     Refused(String),
 }
 
-/// One answer for each command, in order.
+/// One result for each command, in order.
 pub(crate) type Outcomes = Vec<Result<Outcome, StoreError>>;
 
 pub(crate) type Answer<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// A way to the leader.
+/// Sends requests to the leader and to other peers.
 pub(crate) trait Forward: Send + Sync + 'static {
-    /// Has the leader propose commands; one answer for each. A node that does not lead refuses them all.
+    /// Forwards commands, and returns one result for each. A node that is not the leader refuses them all.
     fn submit(&self, leader: u64, commands: Vec<Forwarded>) -> Answer<'_, Outcomes>;
 
-    /// Has the leader change the members of the cluster.
+    /// Forwards a membership change.
     fn change_members<'a>(&'a self, leader: u64, change: &'a Change) -> Answer<'a, Attempt>;
 
-    /// Has the leader prove that it leads.
+    /// Requests a ReadIndex from the leader.
     fn barrier(&self, leader: u64) -> Answer<'_, Result<Barrier, StoreError>>;
 
     /// Makes a round trip to any peer, without touching a disk. `None` if it does not answer.
@@ -157,7 +158,7 @@ pub(crate) trait Forward: Send + Sync + 'static {
     /// See [`crate::peers::PeerTransport::open_reverse`].
     fn open_reverse(&self, _peer: u64) {}
 
-    /// Whether a message of more than one packet reaches a peer. One that is stuck delays no other request.
+    /// Returns whether a message of more than one packet reaches a peer. A probe that is stuck delays no other request.
     fn probe_large(&self, _peer: u64) -> Answer<'_, bool> {
         Box::pin(std::future::ready(false))
     }
@@ -168,16 +169,16 @@ pub(crate) trait Forward: Send + Sync + 'static {
     }
 }
 
-/// What a leader has proven: everything acknowledged before it was asked lies at or below this index.
+/// The result of a ReadIndex. Every write that was acknowledged before the request is at or below `index`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Barrier {
-    /// The entry up to which a reader must have applied.
+    /// The index that the reader must have applied before it reads.
     pub(crate) index: u64,
-    /// The cluster's time at the leader after the proof.
+    /// The cluster time on the leader, read after it confirmed its leadership.
     pub(crate) time: Timestamp,
 }
 
-/// For a node that is alone: there is nobody to ask.
+/// The [`Forward`] of a node without peers. Every request fails.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct NobodyElse;
 

@@ -19,7 +19,8 @@ pub(crate) fn with_applied(known: &Incarnations, replica: &Replica, status: &Nod
     })
 }
 
-/// The incarnations in the whole log. After a crash, a node does not know that its last entries were committed.
+/// Reads the incarnations from the whole log, including unapplied entries. After a crash, a node does not know that its
+/// last entries were committed.
 pub(crate) async fn stored<R: Rt>(node: &Node<R>, replica: &Replica) -> io::Result<Incarnations> {
     let unapplied = node.unapplied_bodies().await?;
     let mut incarnations = Incarnations::new();

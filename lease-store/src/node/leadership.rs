@@ -1,10 +1,17 @@
-//! Turns Raft's leadership into this node's role and the cluster's clock.
+//! Derives this node's [`Role`] and cluster clock from Raft's leadership, and publishes them. The task stops when Raft
+//! stops.
 //!
-//! Owns: the role. Asks: Raft. Asked by: nobody; it publishes. Stops: when Raft stops.
+//! # Incarnations
 //!
-//! A leadership is opened by an entry of its own: it tells the machine which life of this node parks callers now, and
-//! raises the token counter above all that a lost part of the log can have issued. Only when that
-//! entry is applied does the role become `Leading`, so nothing is granted before this start's floor.
+//! Each start of a node is a new *incarnation*. The node commits it before it serves, which cancels the waiters of its
+//! earlier incarnations. A follower does so through the leader. If the cluster already knows the incarnation, the data
+//! directory is an old copy, and the node quarantines it and stops.
+//!
+//! # Opening a leadership
+//!
+//! A new leader first commits an entry with its incarnation and a token floor. The floor comes from the wall clocks
+//! that pings report, and raises the token counter above every token that a lost part of the log can have issued. The
+//! role becomes [`Role::Leading`] only after that entry is applied, so nothing is granted below the floor.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -29,29 +36,29 @@ use crate::raft::leadership::{LeadershipWatch, Leading as Elected, Role as RaftR
 use crate::raft::node::Standing;
 use crate::runtime::{Rt, unix_time};
 
-/// How long until a role that could not be taken up is tried again.
+/// The delay before retrying after a failure to assume a role or to raise the token floor.
 const TRY_AGAIN_AFTER: Duration = Duration::from_millis(200);
 /// How often a node checks whether its addition is committed, or its peers have reported their clocks.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
-/// How long a new leader waits for a clock that would decide between two others: the time to reconnect to a peer.
+/// How long a new leader waits for a third clock when two disagree. It is enough to reconnect to a peer.
 const CLOCKS_WITHIN: Duration = Duration::from_millis(500);
 /// How often the token counter is compared with the wall clock, which can be corrected at any time.
 const COMPARE_EVERY: Duration = Duration::from_secs(1);
 
-/// How far this node has come in registering its incarnation with the state machine.
+/// This node's progress in registering its incarnation with the state machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Registration {
     Unchecked,
-    /// No earlier process has used the incarnation. From here on, this one may have.
+    /// No earlier process has used the incarnation. The check must not be repeated, because this process may have
+    /// registered the incarnation since.
     Checked,
     Done,
 }
 
-/// What the leadership actor works with.
+/// The leadership task and its dependencies.
 pub(crate) struct Leadership<R: Rt> {
     pub(crate) node: Node<R>,
     pub(crate) replica: Replica,
-    /// This node's id and which life of it this is.
     pub(crate) id: u64,
     pub(crate) incarnation: u64,
     pub(crate) floor: TokenFloor,
@@ -60,7 +67,8 @@ pub(crate) struct Leadership<R: Rt> {
     pub(crate) limit_overrides: LimitOverrides,
     pub(crate) quotas: Vec<Quota>,
     pub(crate) forward: Arc<dyn Forward>,
-    /// One for each actor that follows the role: a channel with one waiter is deterministic in a simulation.
+    /// One channel for each task that watches the role. A channel with a single receiver is deterministic in the
+    /// simulation.
     pub(crate) roles: Vec<watch::Sender<Role<R::Instant>>>,
 }
 
@@ -133,8 +141,8 @@ impl<R: Rt> Leadership<R> {
         self.publish(Role::Following { leader: None });
     }
 
-    /// What this node may do in a role that Raft gave it, once the cluster knows of its life. A leadership is
-    /// `provisional` if its floor comes from inconclusive clocks.
+    /// Registers this node's incarnation if necessary, opens the leadership if this node was elected, and returns the
+    /// role to publish. Sets `provisional` if the token floor came from inconclusive clocks.
     async fn take_up(
         &self,
         role: RaftRole<R::Instant>,
@@ -165,12 +173,12 @@ impl<R: Rt> Leadership<R> {
         Ok(taken)
     }
 
-    /// Fails if an earlier process has used this incarnation, as when a copy of the directory is put back. This node
-    /// would then be given the cached outcomes of that process's commands.
+    /// Fails if an earlier process has used this incarnation, as happens when a copy of the data directory is restored.
+    /// This node would otherwise receive the cached outcomes of that process's commands.
     async fn check_incarnation(&self, role: RaftRole<R::Instant>, leader: u64) -> Result<(), OpenError> {
         let previous = self.incarnation.saturating_sub(1);
         if matches!(role, RaftRole::Following { .. }) {
-            // A follower's replica may be behind. The leader's refuses the previous incarnation if it knows a later one.
+            // A follower's replica may lag. The leader refuses the previous incarnation if it knows a later one.
             return self.introduce(leader, previous).await;
         }
         match self
@@ -182,7 +190,7 @@ impl<R: Rt> Leadership<R> {
         }
     }
 
-    /// Has the leader tell the machine which life of this node parks callers from now on.
+    /// Commits `incarnation` for this node through the leader.
     async fn introduce(&self, leader: u64, incarnation: u64) -> Result<(), OpenError> {
         let introduction = Forwarded {
             command: EncodedCommand::new(&self.node_started(incarnation))?,
@@ -197,8 +205,9 @@ impl<R: Rt> Leadership<R> {
         }
     }
 
-    /// Whether this node's addition is committed. Before that it may be lost with its leader, and the machine must not hear
-    /// of the node: a life without a member is that of one who has left, whose id is closed for ever.
+    /// Whether this node's addition to the cluster is committed. The incarnation must not be registered earlier,
+    /// because a leader change can still undo the addition. A node with an incarnation but no membership counts as
+    /// removed, and its id is retired permanently.
     fn is_admitted(&self) -> bool {
         let status = self.node.status();
         let own = status.members.iter().find(|member| member.node == self.id);
@@ -285,7 +294,7 @@ impl<R: Rt> Leadership<R> {
         let floor = self
             .floor
             .at_election(opened, &readings.clocks, readings.voters)?;
-        // The floor comes first: what is due may be granted to others in this very entry.
+        // The floor must come first, because this same entry may expire leases and grant them to waiters.
         let raise = floor.map(|floor| Command::RaiseTokenFloor { floor: floor.token });
         let mut commands: Vec<Command> = raise.into_iter().collect();
         commands.push(self.node_started(self.incarnation));
@@ -294,7 +303,7 @@ impl<R: Rt> Leadership<R> {
         if self.limits.is_some() || limits != stored {
             commands.push(Command::SetLimits(limits));
         }
-        // Changing them counts all leases once.
+        // Quotas are set only if they differ, because setting them recounts all leases.
         if !self.replica.look(|machine| machine.quotas().eq(&self.quotas)) {
             commands.push(Command::SetQuotas(self.quotas.clone()));
         }
@@ -306,7 +315,8 @@ impl<R: Rt> Leadership<R> {
         let body = encode(&commands)?;
         let pending = self.node.propose(clock.at(R::now()), body, elected.id).await?;
         pending.await?;
-        // Among several voters, the floor may not be from this node's clock, and no election is that quick.
+        // Only a single voter waits. With several, the floor may come from another node's clock, and an election takes
+        // longer than the wait.
         if let Some(floor) = floor.filter(|_| readings.voters == 1) {
             floor.wait_out::<R>().await;
         }
@@ -336,7 +346,7 @@ fn encode(commands: &[Command]) -> Result<Bytes, codec::CodecError> {
     codec::join(&encoded?)
 }
 
-/// Why a leadership was not opened. Another one may be, here or elsewhere.
+/// Why this node could not assume a role.
 #[derive(Debug, thiserror::Error)]
 enum OpenError {
     #[error("a majority of the voters has not answered a ping yet")]

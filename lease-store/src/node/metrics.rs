@@ -28,7 +28,7 @@ pub struct Metrics {
     pub(crate) peer_tls: OnceLock<lease_tls::Node>,
 }
 
-/// The counters that are drawn as rates.
+/// The counters that the dashboard shows as rates.
 #[derive(Debug, Clone, Copy, Serialize)]
 pub(crate) struct Counters {
     pub(crate) requests: u64,
@@ -37,7 +37,7 @@ pub(crate) struct Counters {
     pub(crate) entries: u64,
 }
 
-// Part of the API since 0.1.0. A panic cannot leave counters or the TLS handle half updated.
+// These impls are part of the public API. A panic cannot leave the counters or the TLS handle half updated.
 impl std::panic::UnwindSafe for Metrics {}
 impl std::panic::RefUnwindSafe for Metrics {}
 
@@ -100,12 +100,12 @@ impl Metrics {
         self.connections_refused.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// A command has its outcome, which took so long from its arrival on.
+    /// Records the time from a command's submission to its outcome.
     pub(crate) fn committed(&self, took: Duration) {
         self.commits.note(took);
     }
 
-    /// How many commands had their outcome within which time.
+    /// The histogram of commit latencies.
     pub(crate) fn commits(&self) -> Vec<Within> {
         self.commits.read()
     }

@@ -1,8 +1,11 @@
-//! Grants and waits whose caller is gone: what must be undone, soon and surely.
+//! Queues the cleanup of grants and waiters whose callers have gone.
 //!
-//! A caller leaves in the middle of things (a future is dropped, a socket breaks), so whatever notices it cannot wait.
-//! It leaves a command here, and the proposer takes these first into its next entry. The queue needs no bound of its
-//! own: each entry in it stems from a caller that the store's own bounds admitted, and adds at most one command.
+//! An *orphan* is a grant whose caller has gone before it got the reply. It is released, unless the caller can recover
+//! it by retrying with a request id.
+//!
+//! A caller's departure is noticed where nothing can wait, such as in `Drop` or after a socket error. That code queues
+//! a cleanup command here, and the proposer puts it first in the next entry. The queue needs no limit of its own,
+//! because each caller that the store's limits admitted adds at most one command.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -13,32 +16,31 @@ use lease_core::machine::{Command, LeaseKey, Once, Operation, Outcome, ReleaseCa
 use lease_core::{Attachment, FenceToken};
 use tokio::sync::Notify;
 
-/// The commands that undo what nobody waits for any more.
+/// The queue of cleanup commands.
 #[derive(Debug, Default)]
 pub(crate) struct Orphans {
     commands: Mutex<VecDeque<Undoing>>,
     added: Notify,
-    /// What was left here and is not undone yet, also while it is on its way.
+    /// The number of cleanup commands that are queued or in flight.
     open: AtomicUsize,
 }
 
-/// One command that undoes something.
+/// A cleanup command.
 #[derive(Debug, Clone)]
 pub(crate) struct Undoing {
-    /// What to propose.
     pub(crate) command: EncodedCommand,
-    /// The parked caller whose wait it ends.
+    /// The waiter that the command detaches.
     pub(crate) detaches: Option<Attachment>,
-    /// The number of a forwarded command whose answer nobody waits for.
+    /// The sequence number of the forwarded command that this command withdraws.
     pub(crate) withdraws: Option<u64>,
 }
 
-/// What becomes of a grant whose answer could not be delivered.
+/// What happens to a grant whose reply cannot be delivered.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum IfUndelivered {
-    /// It stays, because its request can be retried or it is not a lock.
+    /// The grant is kept, because its request can be retried or it is not a lock.
     Keep,
-    /// It is released at once: nobody can ever use or release it.
+    /// The grant is released at once, because no client can ever use or release it.
     Release(LeaseKey),
 }
 
@@ -59,61 +61,60 @@ impl IfUndelivered {
 }
 
 impl Orphans {
-    /// Undoes a grant if its caller can never learn of it.
+    /// Releases the grant in an undelivered outcome, if `policy` requires it.
     pub(crate) fn undelivered(&self, outcome: &Outcome, policy: &IfUndelivered) {
         if let Some((key, token)) = policy.orphan(outcome) {
             self.release(key, token);
         }
     }
 
-    /// Releases a grant whose answer could not be written to its caller.
+    /// Releases a grant whose reply could not be delivered.
     pub(crate) fn release(&self, key: LeaseKey, token: FenceToken) {
         tracing::debug!(lease = %key.name, %token, "releasing a grant whose client disconnected");
         let cause = ReleaseCause::Orphaned;
         self.add(&Command::Release { key, token, cause }, None, None);
     }
 
-    /// Takes a wait out of its queue, since its caller is gone.
+    /// Detaches a waiter whose caller has gone.
     pub(crate) fn detach(&self, attachment: Attachment) {
         self.add(&Command::Detach { attachment }, Some(attachment), None);
     }
 
-    /// Undoes a forwarded command whose outcome nobody knows, and whose caller was told so.
+    /// Withdraws a forwarded command whose caller got an unknown outcome.
     pub(crate) fn withdraw(&self, once: Once, key: LeaseKey) {
         tracing::debug!(lease = %key.name, number = once.number, "withdrawing a command that received no response");
         self.add(&Command::Withdraw { once, key }, None, Some(once.number));
     }
 
-    /// The next command to propose.
     pub(crate) fn pop(&self) -> Option<Undoing> {
         self.lock().pop_front()
     }
 
-    /// Takes back a command that was surely not applied, or may not have been: each of them may be applied twice. It
-    /// wakes nobody: whatever hindered it is likely still there.
+    /// Requeues a command that failed or has an unknown outcome. Every cleanup command is idempotent. This does not
+    /// wake the proposer, because the cause of the failure probably persists.
     pub(crate) fn again(&self, undoing: Undoing) {
         self.lock().push_back(undoing);
     }
 
-    /// Whether there is a command.
+    /// Whether any command is queued.
     pub(crate) fn any(&self) -> bool {
         !self.lock().is_empty()
     }
 
-    /// Waits until there may be a command.
+    /// Waits until a command may have been added.
     ///
     /// # Cancel safety
-    /// Cancel safe: the next call returns at once if a command came meanwhile.
+    /// Cancel safe: the next call returns at once if a command was added in the meantime.
     pub(crate) async fn added(&self) {
         self.added.notified().await;
     }
 
-    /// One command was applied.
+    /// Records that a cleanup command was applied.
     pub(crate) fn undone(&self) {
         self.open.fetch_sub(1, Ordering::AcqRel);
     }
 
-    /// How many are not applied yet.
+    /// The number of cleanup commands that have not been applied yet.
     pub(crate) fn open(&self) -> usize {
         self.open.load(Ordering::Acquire)
     }
@@ -129,12 +130,12 @@ impl Orphans {
                 });
                 self.added.notify_one();
             }
-            // Its name came through the log before, so it fits an entry.
+            // Not expected: the name has been in an earlier command, so it fits in an entry.
             Err(error) => tracing::error!(%error, "cannot encode an orphan cleanup command"),
         }
     }
 
-    /// Nothing under this lock can panic half-way, so a poisoned one is as good as a sound one.
+    /// Ignores poisoning, because no update under this lock can panic halfway.
     fn lock(&self) -> MutexGuard<'_, VecDeque<Undoing>> {
         self.commands.lock().unwrap_or_else(PoisonError::into_inner)
     }

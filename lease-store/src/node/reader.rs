@@ -1,11 +1,13 @@
-//! Proves for many readers at once that somebody still leads, and that this node has applied as far: one ReadIndex for
-//! all that wait.
+//! Makes local reads linearizable, with one ReadIndex for all waiting readers.
 //!
-//! Owns: the readers of the round being filled. Asks: Raft. Asked by: the store's readers. Stops: when its last handle
-//! is dropped, or nobody tells it the role any more.
+//! The node obtains a ReadIndex from the leader, and waits until it has applied that index. Each reader then gets a
+//! cluster time from after the leader's confirmation, and may read the local replica. The replica holds every write
+//! that was acknowledged before the read began.
 //!
-//! What it hands out is the cluster's time at a moment after the proof. Whoever gets it may look at the machine: all
-//! that was acknowledged before the read was called is applied there.
+//! [`Store`](crate::Store) handles two further cases. A standalone node skips the ReadIndex, because no other node can
+//! lead. A read that finds an overdue lease first commits its expiry.
+//!
+//! The task stops when its last handle is dropped or the role is no longer published.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -20,16 +22,16 @@ use crate::node::replica::Node;
 use crate::node::role::Role;
 use crate::runtime::{Instant, Rt};
 
-/// Readers of one round at the most; more wait at their callers.
+/// The maximum number of readers that share one ReadIndex. Further readers wait for a slot.
 const MAILBOX_DEPTH: usize = 1_024;
 
-/// How long a reader waits for a proof. A node that has lost its quorum answers after that.
+/// How long a reader waits for a ReadIndex. Without a quorum, a read fails after this time.
 const PROOF_WITHIN: Duration = Duration::from_millis(1_500);
 
-/// How long until a proof that failed is tried again.
+/// The delay before a failed ReadIndex is retried.
 const PROVE_AGAIN_AFTER: Duration = Duration::from_millis(50);
 
-/// One reader, and since when it waits.
+/// A waiting reader and the time of its request.
 #[derive(Debug)]
 struct Asked<I> {
     at: I,
@@ -42,13 +44,13 @@ impl<I: Instant> Asked<I> {
     }
 }
 
-/// The way to the reader.
+/// The sending side of the reader's mailbox.
 #[derive(Debug)]
 pub(crate) struct ReaderHandle<I> {
     mailbox: mpsc::Sender<Asked<I>>,
 }
 
-/// What the reader works with.
+/// The reader task and its dependencies.
 pub(crate) struct Reader<R: Rt> {
     pub(crate) node: Node<R>,
     pub(crate) role: watch::Receiver<Role<R::Instant>>,
@@ -56,10 +58,11 @@ pub(crate) struct Reader<R: Rt> {
 }
 
 impl<I: Instant> ReaderHandle<I> {
-    /// Waits until all that was acknowledged before is applied here, and answers with the cluster's time after that.
+    /// Waits until every write that was acknowledged before this call is applied here. Returns a cluster time from
+    /// after the start of the call.
     ///
     /// # Errors
-    /// [`StoreError::Unavailable`] if this node does not lead, or cannot prove in time that it still does.
+    /// [`StoreError::Unavailable`] if no leader confirms its leadership in time.
     ///
     /// # Cancel safety
     /// Cancel safe: nothing is changed.
@@ -79,7 +82,7 @@ impl<I> Clone for ReaderHandle<I> {
 }
 
 impl<R: Rt> Reader<R> {
-    /// The handle, and the task to run.
+    /// Returns the handle and the task to spawn.
     pub(crate) fn with_mailbox(self) -> (ReaderHandle<R::Instant>, impl Future<Output = ()> + Send) {
         let (mailbox, inbox) = mpsc::channel(MAILBOX_DEPTH);
         (ReaderHandle { mailbox }, self.run(inbox))
@@ -95,7 +98,7 @@ impl<R: Rt> Reader<R> {
                     asked = inbox.recv_many(&mut readers, MAILBOX_DEPTH) => if asked == 0 { break },
                 }
             }
-            // Whoever came meanwhile has the next proof as well.
+            // Readers that arrived in the meantime share the next ReadIndex.
             while readers.len() < MAILBOX_DEPTH
                 && let Ok(asked) = inbox.try_recv()
             {
@@ -111,14 +114,15 @@ impl<R: Rt> Reader<R> {
             let now = R::now();
             let waits = |asked: &mut Asked<R::Instant>| goes_on && asked.waits_until() > now;
             for asked in readers.extract_if(.., |asked| !waits(asked)) {
-                // A reader that is gone needs no answer.
+                // The reader may have gone.
                 let _ = asked.reply.send(proven.clone());
             }
         }
     }
 
-    /// Proves it, again and again while nobody leads, until `deadline`; at once again when the role changes, since whoever
-    /// was asked may not answer any more. `None` once nobody tells the role.
+    /// Obtains a ReadIndex, and retries until `deadline` while no leader is available. A role change restarts the
+    /// attempt at once, because the previous leader may never reply. Returns `None` once the role is no longer
+    /// published.
     async fn prove(&mut self, deadline: R::Instant) -> Option<Result<Timestamp, StoreError>> {
         let Self { node, role, forward } = self;
         loop {
@@ -143,7 +147,7 @@ impl<R: Rt> Reader<R> {
     }
 }
 
-/// Proves it here, or has the leader prove it and waits until this node has applied as far.
+/// Makes one attempt at a ReadIndex, on this node or through the leader, and waits until the index is applied here.
 pub(crate) async fn try_to_prove<R: Rt>(
     node: &Node<R>,
     role: Role<R::Instant>,
@@ -155,7 +159,7 @@ pub(crate) async fn try_to_prove<R: Rt>(
                 return Err(StoreError::Failed(Arc::new(failure)));
             }
             match node.read_barrier().await {
-                // The clock of the leadership that was asked. Another one is another role, and then this is not heard.
+                // This is the clock of the leadership in `role`. If the role changes, the reader discards this attempt.
                 Ok(_) => Ok(leading.time(R::now())),
                 Err(error) => {
                     tracing::debug!(%error, "cannot confirm leadership for a linearizable read");

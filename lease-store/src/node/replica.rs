@@ -1,7 +1,8 @@
-//! This node's copy of the lease machine: fed by Raft, looked at by readers.
+//! This node's replica of the lease state machine. Raft applies entries to it, and readers query it.
 //!
-//! What an entry did is told to the parked callers and the event ring before the next entry is applied; neither ever
-//! waits. It leaves to others what time it is and when an entry is due.
+//! The effects of an entry reach the waiters and the event history before the next entry is applied. Applying never
+//! blocks on another task, so the bounded channels cannot deadlock. The replica has no clock: it publishes its next
+//! deadline as a [`Schedule`], and the timers act on it.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::io::{self, Read, Write};
@@ -21,7 +22,7 @@ use crate::raft::node::RaftNode;
 /// The Raft node that replicates leases.
 pub(crate) type Node<R> = RaftNode<R, LeaseApplier>;
 
-/// The machine that readers share with the applier. A reader holds it for a look, never across an await.
+/// The state machine, shared between readers and the applier. Its lock is never held across an await.
 #[derive(Debug, Clone)]
 pub(crate) struct Replica {
     machine: Arc<Mutex<LeaseMachine>>,
@@ -30,23 +31,23 @@ pub(crate) struct Replica {
     expiries: Arc<AtomicU64>,
 }
 
-/// When something is due, as the last entry left it.
+/// What the timers need to know about the state machine, as of the last applied entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct Schedule {
     /// The next deadline of a lease or a wait, or the time to prune a backlog of ended leases.
     pub(crate) next_due: Option<Timestamp>,
-    /// Whether a lease lives, with or without a deadline. A count would wake the timers at every entry.
+    /// Whether any lease is held, with or without a deadline. A count would wake the timers at every entry.
     pub(crate) has_leases: bool,
 }
 
-/// What Raft drives.
+/// Applies Raft's committed entries and snapshots to the replica.
 #[derive(Debug)]
 pub(crate) struct LeaseApplier {
     replica: Replica,
     waiters: Arc<Waiters>,
     events: Arc<Events>,
     schedule: watch::Sender<Schedule>,
-    /// The rest of a long entry.
+    /// A long entry that has been applied in part.
     deferred: Option<Applying>,
 }
 
@@ -60,13 +61,14 @@ impl Default for Replica {
     }
 }
 
-/// Not from the seam: it decides nothing, which every seed that the simulation runs twice shows.
+/// The seed of the state machine's hash tables. It need not come from the runtime's seeded generator, because it
+/// affects no outcome. The simulation checks this by running seeds twice.
 fn secret() -> u64 {
     RandomState::new().hash_one(())
 }
 
 impl Replica {
-    /// A look at the machine as of the last entry applied here.
+    /// Reads the state machine as of the last entry applied here.
     pub(crate) fn look<T>(&self, look: impl FnOnce(&LeaseMachine) -> T) -> T {
         look(&self.lock())
     }
@@ -75,7 +77,7 @@ impl Replica {
         MachineVersion::new(self.version.load(Ordering::Relaxed))
     }
 
-    /// The leases that expired in the entries that this process has applied.
+    /// The number of leases that expired in the entries that this process has applied.
     pub(crate) fn expiries(&self) -> u64 {
         self.expiries.load(Ordering::Relaxed)
     }
@@ -86,8 +88,7 @@ impl Replica {
         self.expiries.fetch_add(count as u64, Ordering::Relaxed);
     }
 
-    /// A panic in `apply` stops the node before anybody could see a half-applied entry, so a poisoned lock hides
-    /// nothing from those who may still look.
+    /// Ignores poisoning. A panic in `apply` stops the node before a half-applied entry can be served.
     fn lock(&self) -> MutexGuard<'_, LeaseMachine> {
         self.machine.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -1,4 +1,4 @@
-//! What this node may do right now: nothing alone, or lead.
+//! The role of this node: follower or leader.
 
 use crate::runtime::Instant;
 use lease_core::Timestamp;
@@ -6,15 +6,15 @@ use lease_core::Timestamp;
 use crate::node::clock::ClusterClock;
 use crate::raft::types::LeadershipId;
 
-/// The role of this node, as its leadership actor last saw it.
+/// The role of this node, as the leadership task last published it.
 ///
-/// It opens the way for proposals and never closes it safely: a leader that was deposed learns of it late. What closes
-/// it is Raft, which refuses a proposal that names a leadership that is over.
+/// The role may be stale, because a deposed leader learns of it late. Safety does not depend on the role: Raft refuses
+/// a proposal that names a leadership that has ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Role<I> {
-    /// Another node leads, or nobody.
+    /// Another node leads, or there is no leader.
     Following {
-        /// Who leads, as far as is known.
+        /// The leader, if this node knows one.
         leader: Option<u64>,
     },
     /// This node leads, and the first entry of its leadership is applied here.
@@ -24,14 +24,12 @@ pub(crate) enum Role<I> {
 /// One leadership of this node, with its clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Leading<I> {
-    /// Which leadership.
     pub(crate) id: LeadershipId,
-    /// The clock that it stamps with.
     pub(crate) clock: ClusterClock<I>,
 }
 
 impl<I: Instant> Role<I> {
-    /// The leadership, if this node leads.
+    /// The leadership, if this node is the leader.
     pub(crate) const fn leading(&self) -> Option<&Leading<I>> {
         match self {
             Self::Leading(leading) => Some(leading),
@@ -39,7 +37,7 @@ impl<I: Instant> Role<I> {
         }
     }
 
-    /// Who leads, as far as is known.
+    /// The leader's id, if it is known.
     pub(crate) const fn leader(&self) -> Option<u64> {
         match self {
             Self::Leading(leading) => Some(leading.id.node),
@@ -49,7 +47,7 @@ impl<I: Instant> Role<I> {
 }
 
 impl<I: Instant> Leading<I> {
-    /// The cluster's time at the local time `now`.
+    /// The cluster time at the local time `now`.
     pub(crate) fn time(&self, now: I) -> Timestamp {
         self.clock.at(now)
     }

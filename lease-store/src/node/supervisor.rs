@@ -1,7 +1,8 @@
-//! Keeps a running store together, and takes it apart in order.
+//! Owns a store's tasks, fails the node if one of them ends early, and shuts them down in order.
 //!
-//! Owns: the tasks. Asks: Raft. Asked by: whoever shuts the store down. Stops: after a shutdown, or when the last
-//! handle of the store is dropped.
+//! A shutdown begins on request, or when the last handle of the store is dropped. Before it requests one, the store
+//! transfers leadership and the server closes its client connections. The supervisor then releases orphans, stops the
+//! peer transport, stops Raft and its log, and joins the remaining tasks.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -15,28 +16,28 @@ use crate::node::waiters::Waiters;
 use crate::raft::failure::NodeFailure;
 use crate::runtime::{Rt, TaskEnd, Tasks};
 
-/// Each shutdown is one message; a second one finds the store stopped.
+/// Each shutdown request is one message. A later request finds the store stopped.
 const MAILBOX_DEPTH: usize = 4;
-/// How long the actors may take to end once Raft has stopped. They only have to notice it.
+/// How long the tasks may take to end after Raft has stopped. They have no work left to finish.
 const ACTORS_END_WITHIN: Duration = Duration::from_secs(10);
 
-/// How long a shutdown waits until what nobody can use any more is undone: longer than a commit takes, and no longer, since
-/// there may be no quorum.
+/// How long a shutdown waits for cleanup commands to commit. It is enough for a commit, and short because there may be
+/// no quorum.
 const UNDONE_WITHIN: Duration = Duration::from_secs(1);
-/// How often it is looked whether it is.
+/// How often a shutdown checks whether the cleanup commands have committed.
 const LOOK_EVERY: Duration = Duration::from_millis(5);
 /// How long to wait for the underlying cause after a task ends.
 const CAUSE_WITHIN: Duration = Duration::from_millis(100);
 
 type Reply = oneshot::Sender<Result<(), Arc<NodeFailure>>>;
 
-/// The way to the supervisor. The store stops when the last one is dropped.
+/// The sending side of the supervisor's mailbox. The store stops when the last handle is dropped.
 #[derive(Debug, Clone)]
 pub(crate) struct SupervisorHandle {
     mailbox: mpsc::Sender<Reply>,
 }
 
-/// The serving of peers, which ends before Raft does: Raft's own shutdown does not hold off their calls.
+/// The tasks that serve peers. They must stop before Raft does, because Raft's shutdown does not block incoming calls.
 pub(crate) struct PeerServing<R: Rt> {
     stop: watch::Sender<()>,
     tasks: Tasks<R>,
@@ -44,7 +45,7 @@ pub(crate) struct PeerServing<R: Rt> {
 }
 
 impl<R: Rt> PeerServing<R> {
-    /// `stop` ends the tasks, and `hang_up` this node's own calls.
+    /// `stop` ends the tasks, and `hang_up` closes this node's outgoing connections.
     pub(crate) fn new(
         stop: watch::Sender<()>,
         tasks: Tasks<R>,
@@ -57,7 +58,7 @@ impl<R: Rt> PeerServing<R> {
         }
     }
 
-    /// Stops it, and returns when it has stopped.
+    /// Stops the tasks, waits for them, and closes the outgoing connections.
     pub(crate) async fn stop(mut self) {
         self.stop.send_replace(());
         let late = self.tasks.join_all(ACTORS_END_WITHIN).await;
@@ -68,7 +69,7 @@ impl<R: Rt> PeerServing<R> {
     }
 }
 
-/// What the supervisor works with.
+/// The supervisor task and the parts that it stops.
 pub(crate) struct Supervisor<R: Rt> {
     pub(crate) peers: Option<PeerServing<R>>,
     pub(crate) node: Node<R>,
@@ -78,14 +79,14 @@ pub(crate) struct Supervisor<R: Rt> {
 }
 
 impl SupervisorHandle {
-    /// Stops the store: nothing is answered any more, and the data directory is free when this returns.
+    /// Stops the store. When this returns, the store serves no requests and its data directory is unlocked.
     ///
     /// # Errors
-    /// The storage failed before or at the last sync. Nothing that was acknowledged is lost.
+    /// The storage failed before or during the last sync. No acknowledged write is lost.
     pub(crate) async fn stop(&self) -> Result<(), Arc<NodeFailure>> {
         let (reply, stopped) = oneshot::channel();
         if self.mailbox.send(reply).await.is_err() {
-            // It has stopped already.
+            // The store has already stopped.
             return Ok(());
         }
         stopped.await.unwrap_or(Ok(()))
@@ -93,7 +94,7 @@ impl SupervisorHandle {
 }
 
 impl<R: Rt> Supervisor<R> {
-    /// The handle, and the task to run.
+    /// Returns the handle and the task to spawn.
     pub(crate) fn with_mailbox(self) -> (SupervisorHandle, impl Future<Output = ()> + Send) {
         let (mailbox, inbox) = mpsc::channel(MAILBOX_DEPTH);
         (SupervisorHandle { mailbox }, self.run(inbox))
@@ -109,7 +110,8 @@ impl<R: Rt> Supervisor<R> {
                     self.waiters.close();
                 }
                 Some(end) = next_end(&mut self.tasks, self.peers.as_mut()), if self.waiters.is_open() => {
-                    // Tasks also end when Raft fails or the last handle is dropped. Let those causes show first.
+                    // Tasks also end when Raft fails or the last handle is dropped. Wait briefly, so that the real
+                    // cause is reported.
                     if R::timeout(CAUSE_WITHIN, self.node.failed()).await.is_err() && !inbox.is_closed() {
                         self.node.task_ended(end.name);
                     }
@@ -131,7 +133,7 @@ impl<R: Rt> Supervisor<R> {
             .into_iter()
             .chain(std::iter::from_fn(|| inbox.try_recv().ok()))
         {
-            // Whoever asked may have left.
+            // The caller may have gone.
             let _ = reply.send(stopped.clone());
         }
     }
@@ -145,7 +147,7 @@ async fn next_end<R: Rt>(actors: &mut Tasks<R>, peers: Option<&mut PeerServing<R
     }
 }
 
-/// Grants that nobody can learn of any more are released while there is still a log to write to.
+/// Waits for the pending cleanup commands to commit, while the log is still open.
 async fn undo_what_is_left<R: Rt>(node: &Node<R>, orphans: &Orphans) {
     let deadline = R::now() + UNDONE_WITHIN;
     while orphans.open() > 0 && node.failure().is_none() {

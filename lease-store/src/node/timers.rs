@@ -1,10 +1,10 @@
-//! Commits a tick when something is due.
+//! Commits a tick at each deadline. Leases expire only through committed entries, so the leader must propose one.
 //!
-//! Owns: nothing but the wait. Asks: the proposer. Asked by: nobody. Stops: when the machine's schedule, the role or
-//! the proposer is gone.
+//! While any lease is held, the leader also commits a tick at least once a second. The last timestamp in the log is
+//! then at most a second old at a restart or a leader change. If overdue work remains after a tick, the next tick
+//! follows at once.
 //!
-//! While leases live it commits a tick at least once a second as well, so that a restart or a change of leaders finds
-//! cluster time no further back than that. While anything due remains, the next tick follows at once.
+//! The task stops when the role or the state machine's schedule is no longer published.
 
 use std::future::pending;
 use std::time::Duration;
@@ -17,12 +17,12 @@ use crate::node::replica::Schedule;
 use crate::node::role::Role;
 use crate::runtime::Rt;
 
-/// Longest time between ticks while leases live.
+/// The longest time between ticks while any lease is held.
 const TICK_AT_LEAST_EVERY: Duration = Duration::from_secs(1);
-/// Pause after a tick that could not be committed: the leadership is likely over.
+/// The delay after a failed tick, which usually means that the leadership has ended.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(50);
 
-/// What the timers work with.
+/// The timer task and its dependencies.
 pub(crate) struct Timers<R: Rt> {
     role: watch::Receiver<Role<R::Instant>>,
     schedule: watch::Receiver<Schedule>,
@@ -54,7 +54,7 @@ impl<R: Rt> Timers<R> {
         }
     }
 
-    /// How long until the next tick; `None` while this node does not lead or nothing lives.
+    /// The time until the next tick. Returns `None` if this node is not the leader, or if nothing is held or scheduled.
     fn next_wait(&mut self) -> Option<Duration> {
         let leading = *self.role.borrow_and_update().leading()?;
         let schedule = *self.schedule.borrow_and_update();
@@ -75,7 +75,7 @@ impl<R: Rt> Timers<R> {
     }
 }
 
-/// A disabled wait must still be an expression.
+/// Sleeps for `wait`, or forever if it is `None`.
 async fn sleep<R: Rt>(wait: Option<Duration>) {
     match wait {
         Some(wait) => R::sleep(wait).await,

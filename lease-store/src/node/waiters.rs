@@ -1,9 +1,15 @@
-//! The callers that are parked here until the machine has an answer for them.
+//! The registry of callers on this node that are waiting for a lease.
 //!
-//! The machine tells every attachment that was queued its end exactly once, also one whose caller is gone; and a
-//! caller that leaves is struck once its detaching is applied. So an entry of this registry always goes away. It asks
-//! nobody: whoever applies entries completes a parked caller directly, and effects
-//! never wait for a proposal that waits for effects.
+//! Wait queues are replicated state. The state machine identifies each waiter by an [`Attachment`], and this registry
+//! maps the attachment to the caller's reply channel. A new [incarnation](crate::node::leadership) of the node cancels
+//! the waiters of earlier ones, and the leader cancels the waiters of
+//! [unreachable nodes](crate::node::failure_detector).
+//!
+//! Every registry entry is eventually removed. The state machine reports the end of each queued wait exactly once, even
+//! if the caller has gone, and a caller that leaves is removed when its `Detach` is applied.
+//!
+//! The applier completes waiters directly and never blocks. It therefore cannot deadlock with a proposal that is
+//! waiting to be applied.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,7 +21,7 @@ use tokio::sync::oneshot;
 
 use crate::node::orphans::{IfUndelivered, Orphans};
 
-/// The registry of one life of one node.
+/// The waiters of this incarnation of the node.
 #[derive(Debug)]
 pub(crate) struct Waiters {
     node: u64,
@@ -28,7 +34,7 @@ pub(crate) struct Waiters {
 #[derive(Debug)]
 enum Parking {
     Open(BTreeMap<u64, Parked>),
-    /// The node has stopped: nobody will have an answer any more.
+    /// The node has stopped, so no outcome will arrive.
     Closed,
 }
 
@@ -38,7 +44,7 @@ struct Parked {
     if_undelivered: IfUndelivered,
 }
 
-/// A caller's place. Dropping it before its answer came tells the machine that the caller is gone.
+/// A caller's registration. Dropping it before the outcome arrives detaches the waiter.
 #[derive(Debug)]
 pub(crate) struct Place {
     attachment: Attachment,
@@ -48,12 +54,12 @@ pub(crate) struct Place {
     waiters: Arc<Waiters>,
 }
 
-/// How far a caller's wait has come.
+/// The progress of a caller's wait.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stage {
-    /// Its command may or may not be in the log.
+    /// The command may or may not be in the log.
     Proposed,
-    /// It has its answer, or needs none.
+    /// The caller has its outcome, or needs none.
     Settled,
 }
 
@@ -72,7 +78,7 @@ impl Waiters {
         }
     }
 
-    /// Makes a place for a caller, before its command is proposed.
+    /// Registers a caller. This must precede the proposal of its command.
     pub(crate) fn park(self: &Arc<Self>, if_undelivered: IfUndelivered) -> Place {
         let number = self.next_number.fetch_add(1, Ordering::Relaxed);
         let (reply, answer) = oneshot::channel();
@@ -94,7 +100,7 @@ impl Waiters {
         }
     }
 
-    /// Completes the parked callers that an entry has an answer for.
+    /// Delivers the outcomes of the waits that an entry ended.
     pub(crate) fn wake(&self, effects: &[Effect]) {
         for effect in effects {
             let Effect::Woken { attachment, outcome } = effect else {
@@ -124,9 +130,12 @@ impl Waiters {
         }
     }
 
-    /// After a snapshot took the place of entries: whoever was granted what it waited for in one of them is told so now.
-    /// Whoever's wait ended otherwise has to ask again, under its request id if it has one. So has a caller whose command
-    /// comes only after the snapshot: nobody tells the two apart, so its wait is given up as it leaves.
+    /// Updates the waiters after a snapshot has replaced entries.
+    ///
+    /// A waiter that was granted its lease in those entries gets the grant now. A waiter that the snapshot does not
+    /// list gets no outcome and must retry, with its request id if it has one. Either its wait has ended, or its
+    /// command comes after the snapshot. The two cases cannot be told apart, so the waiter is also detached when its
+    /// [`Place`] is dropped.
     pub(crate) fn reconcile(&self, look: impl Fn(Attachment) -> Known) {
         let mut over = Vec::new();
         if let Parking::Open(parked) = &mut *self.lock() {
@@ -140,7 +149,7 @@ impl Waiters {
                 over.extend(parked.remove(&number).map(|parked| (parked, granted)));
             }
         }
-        // Callers wake here, outside the lock.
+        // Wake the callers outside the lock.
         for (parked, granted) in over {
             if let Some(outcome) = granted {
                 self.tell(parked, outcome);
@@ -148,12 +157,12 @@ impl Waiters {
         }
     }
 
-    /// Strikes a caller whose wait was taken out of the queue: its end was told, or it never stood there.
+    /// Removes a caller that has been detached or was never queued.
     pub(crate) fn forget(&self, attachment: Attachment) {
         self.take(attachment.number);
     }
 
-    /// How many are parked.
+    /// The number of registered callers.
     pub(crate) fn len(&self) -> usize {
         match &*self.lock() {
             Parking::Open(parked) => parked.len(),
@@ -161,15 +170,15 @@ impl Waiters {
         }
     }
 
-    /// Whether callers are parked here; not after [`Waiters::close`].
+    /// Whether [`Waiters::close`] has not been called yet.
     pub(crate) fn is_open(&self) -> bool {
         matches!(&*self.lock(), Parking::Open(_))
     }
 
-    /// Sends everybody away without an answer, for good: the node has stopped.
+    /// Ends every current and future wait without an outcome, because the node has stopped.
     pub(crate) fn close(&self) {
         let parking = std::mem::replace(&mut *self.lock(), Parking::Closed);
-        // Callers wake here, outside the lock.
+        // Wake the callers outside the lock.
         drop(parking);
     }
 
@@ -180,29 +189,29 @@ impl Waiters {
         }
     }
 
-    /// Nothing under this lock can panic half-way, so a poisoned one is as good as a sound one.
+    /// Ignores poisoning, because no update under this lock can panic halfway.
     fn lock(&self) -> MutexGuard<'_, Parking> {
         self.parked.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Place {
-    /// What the machine knows this caller by.
+    /// The id of this waiter in the state machine.
     pub(crate) const fn attachment(&self) -> Attachment {
         self.attachment
     }
 
-    /// The command was answered at once, or was surely not applied: nobody waits.
+    /// Unregisters a caller that was never queued, because its command completed at once or was certainly not applied.
     pub(crate) fn leave(mut self) {
         self.stage = Stage::Settled;
         self.waiters.forget(self.attachment);
     }
 
-    /// The machine's answer; `None` if nobody gives it here any more: the machine is told that the caller is gone, since
-    /// its wait may stand in a queue yet.
+    /// Waits for the outcome. Returns `None` if this node can no longer deliver it. The waiter is then detached,
+    /// because it may still be in a queue.
     ///
     /// # Cancel safety
-    /// Dropping the future gives the wait up: the machine is told that the caller is gone.
+    /// Dropping the future abandons the wait and detaches the waiter.
     pub(crate) async fn answer(mut self) -> Option<Outcome> {
         let answer = (&mut self.answer).await.ok()?;
         self.stage = Stage::Settled;

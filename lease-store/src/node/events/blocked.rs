@@ -1,7 +1,8 @@
 //! Callers on this node that wait for a key to change, as `BLPOP` does.
 //!
 //! The creation of a list wakes one caller. Each caller that leaves wakes two more, because elements may remain. The
-//! attempts are therefore proportional to the elements, and a long list is still drained by many callers at once.
+//! number of attempts is therefore proportional to the number of elements, and many callers can still drain a long list
+//! at once.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -69,7 +70,7 @@ impl Blocked {
         }
     }
 
-    /// A snapshot may have changed any key.
+    /// Wakes every caller, because a snapshot may have changed any key.
     pub(super) fn wake_all(&self) {
         self.lock()
             .values()

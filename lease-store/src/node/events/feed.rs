@@ -1,4 +1,6 @@
-//! From whoever applies entries to whoever tells subscribers: it never waits, and a gap is told.
+//! The queue of events from the applier to the task that notifies subscribers.
+//!
+//! The applier never waits for it. If the queue is full, events are dropped and the receiver gets a [`Gap`].
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -8,16 +10,15 @@ use tokio::sync::{Notify, mpsc};
 
 use super::{News, event};
 
-/// Entries that wait to be told at the most: seconds of a busy store.
+/// The maximum number of entries whose events are queued: a few seconds' worth on a busy store.
 const ENTRIES_MAX: usize = 4_096;
-/// Bytes of what they say, at the most.
+/// The maximum total size of the queued events.
 const BYTES_MAX: usize = 64 * 1_024 * 1_024;
 
-/// Something was left out: what comes next does not join on to what came before.
+/// Events were dropped or skipped, so the feed is incomplete.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Gap;
 
-/// What both ends know.
 #[derive(Debug, Default)]
 struct Shared {
     listened: AtomicBool,
@@ -25,21 +26,21 @@ struct Shared {
     bytes: AtomicUsize,
 }
 
-/// The end at which entries are applied.
+/// The sending end, used by the applier.
 #[derive(Debug, Default)]
 pub(super) struct Source {
     shared: Arc<Shared>,
     sender: Mutex<Option<mpsc::Sender<Vec<News>>>>,
 }
 
-/// The end at which they are told.
+/// The receiving end.
 #[derive(Debug)]
 pub(crate) struct Feed {
     shared: Arc<Shared>,
     receiver: mpsc::Receiver<Vec<News>>,
 }
 
-/// Whether anybody listens: nothing is fed for nobody.
+/// Turns the feed on and off. It is off while there are no subscribers.
 #[derive(Debug)]
 pub(crate) struct Listened(Arc<Shared>);
 
@@ -54,7 +55,7 @@ impl Listened {
 }
 
 impl Source {
-    /// A feed in place of the one before.
+    /// Creates a feed, and closes the previous one.
     pub(super) fn feed(&self) -> (Feed, Listened) {
         let (sender, receiver) = mpsc::channel(ENTRIES_MAX);
         *self.lock() = Some(sender);
@@ -83,14 +84,14 @@ impl Source {
         self.shared.gap_came.notify_one();
     }
 
-    /// Nothing under this lock can panic half-way, so a poisoned one is as good as a sound one.
+    /// Ignores poisoning, because no update under this lock can panic halfway.
     fn lock(&self) -> MutexGuard<'_, Option<mpsc::Sender<Vec<News>>>> {
         self.sender.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Feed {
-    /// What one entry said, or that some were left out; `None` once nothing is applied any more.
+    /// Returns the events of the next entry, or a [`Gap`]. Returns `None` once the feed is closed.
     ///
     /// # Cancel safety
     /// Cancel safe: nothing is lost.

@@ -1,6 +1,7 @@
-//! What happened to leases on this node: a bounded ring, filled as entries are applied.
+//! The recent lease events of this node, in a bounded ring that is filled as entries are applied.
 //!
-//! It is a memory for people, local to one node and lost at its restart. What was forgotten is not invented.
+//! The history is for operators. It is not replicated, is lost at a restart, and may be incomplete. The same events go
+//! to subscribers ([`feed`]) and wake blocked callers ([`blocked`]).
 
 mod blocked;
 mod feed;
@@ -17,10 +18,10 @@ pub(crate) use self::blocked::Wake;
 use self::feed::Source;
 pub(crate) use self::feed::{Feed, Listened};
 
-/// Events that the ring holds: some minutes of a busy store, at about 120 bytes each.
+/// The ring's capacity: a few minutes on a busy store, at about 120 bytes for each event.
 const EVENTS_MAX: usize = 65_536;
-/// Bytes of names, owners and reasons that the ring holds: no bound for usual names, but the value of a `SET` is an
-/// owner too, and its key a name, of a megabyte each.
+/// The maximum total size of the names, owners and reasons in the ring. Typical names never reach it, but `SET` stores
+/// its key as a name and its value as an owner, and each can be a megabyte.
 const EVENTS_BYTES_MAX: usize = 64 * 1_024 * 1_024;
 
 /// A change to a lease.
@@ -51,7 +52,7 @@ pub enum LeaseEventKind {
 }
 
 impl LeaseEvent {
-    /// Bytes of the name, the owner and an operator's words.
+    /// The total size of the name, the owner and the reason for a forced release.
     fn bytes(&self) -> usize {
         let words = match &self.kind {
             LeaseEventKind::Ended {
@@ -69,16 +70,14 @@ impl LeaseEvent {
     }
 }
 
-/// What an entry had to say.
+/// An event of an applied entry, for subscribers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum News {
-    /// Something happened to a lease.
+    /// A lease was granted or ended.
     Lease(LeaseEvent),
-    /// Somebody said something on a channel.
+    /// A message was published on a channel.
     Said {
-        /// The channel.
         channel: SharedBytes,
-        /// What was said.
         message: SharedBytes,
     },
 }
@@ -92,7 +91,7 @@ impl News {
     }
 }
 
-/// The ring, and the feed of whoever tells others.
+/// Distributes the effects of applied entries to the ring, the feed and the blocked callers.
 #[derive(Debug, Default)]
 pub(crate) struct Events {
     ring: Mutex<Ring>,
@@ -107,7 +106,7 @@ struct Ring {
 }
 
 impl Ring {
-    /// Takes an event in, and drops the oldest past either bound.
+    /// Appends an event, and drops the oldest ones to stay within both limits.
     fn push(&mut self, event: LeaseEvent) {
         self.bytes = self.bytes.saturating_add(event.bytes());
         while (self.events.len() >= EVENTS_MAX || self.bytes > EVENTS_BYTES_MAX)
@@ -121,7 +120,7 @@ impl Ring {
 }
 
 impl Events {
-    /// Takes note of what an entry did. Never waits for anything but a reader's copy.
+    /// Records the effects of an entry. It waits only for readers that are copying from the ring.
     pub(crate) fn record(&self, effects: &[Effect]) {
         let mut ring = self.lock();
         effects
@@ -133,13 +132,13 @@ impl Events {
         self.blocked.wake(effects);
     }
 
-    /// Entries were left out here: a snapshot took their place.
+    /// Records that a snapshot replaced entries, whose events this node will never see.
     pub(crate) fn skip(&self) {
         self.source.lose();
         self.blocked.wake_all();
     }
 
-    /// The feed of what entries do from now on, while somebody listens; the one before ends.
+    /// Creates a feed of future events, and closes the previous one.
     pub(crate) fn feed(&self) -> (Feed, Listened) {
         self.source.feed()
     }
@@ -156,7 +155,7 @@ impl Events {
             .collect()
     }
 
-    /// Nothing under this lock can panic half-way, so a poisoned one is as good as a sound one.
+    /// Ignores poisoning, because no update under this lock can panic halfway.
     fn lock(&self) -> MutexGuard<'_, Ring> {
         self.ring.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -230,7 +229,7 @@ mod tests {
         const VALUE_BYTES: usize = 1_024 * 1_024;
         let events = Events::default();
         let key = LeaseKey::new(Database::ZERO, LeaseName::new("a").unwrap());
-        // One value in all of them: what is counted here is what each would take if they differed.
+        // The events share one value, but the ring counts its size for each of them.
         let owner = OwnerId::redis_value(vec![b'v'; VALUE_BYTES]).unwrap();
         let grants: Vec<Effect> = (1..=200)
             .map(|token| Effect::Granted {

@@ -1,18 +1,27 @@
-//! Finds a *sick* node: one that still answers, but too slowly to serve. Raft's timeouts only find a silent one.
+//! Tracks the health of every member, from pings.
+//!
+//! One task, the [`Prober`], pings every other member and records the replies in one table, [`Health`], which is pure.
+//! The [stall rule](crate::node::stalls), readiness, early elections, the failure detector, the choice of a successor
+//! and the token floor all use these pings. [`reach`] derives which members can call each other, and [`wall_clocks`]
+//! collects their clocks.
+//!
+//! # Slow nodes
+//!
+//! Raft's timeouts detect only a silent node. This module also detects a *sick* one, which still answers, but too
+//! slowly to serve.
 //!
 //! Every node pings every other member once per *round*. A ping that is not answered within a third of the stall limit
-//! is a *miss*, and so is a round that the node skips because it is paused. Two decisions follow from the misses:
+//! is a *miss*, and so is a round that the node skips because it is paused. Three decisions follow from the misses:
 //!
-//! - A follower suspects a leader with many misses, provided that it has good links to a majority. If all links are
-//!   slow, no other leader would do better.
-//! - A node with many misses of its own is sick, provided that another node leads and does not share its slow
-//!   links. It then sends its clients away.
+//! - A follower suspects a leader with many misses, provided that the follower has good links to a majority. If all
+//!   links are slow, no other leader would do better.
+//! - A node with many misses of its own is sick, provided that another node leads and does not share its slow links. A
+//!   sick node disconnects its clients.
+//! - Each peer has a [`Condition`], which shows whether the cluster is degraded.
 //!
-//! Prompt pings do not show that writes commit. A peer also *blocks writes* while it reports that it cannot commit them,
-//! or while a probe of more than one packet does not reach it. A leader that keeps blocking writes is suspected too.
-//!
-//! [`Health`] is the pure record, and [`Prober`] keeps it current. It also answers who [`reach`]es whom, and what the
-//! [`wall_clocks`] show.
+//! Prompt pongs do not prove that writes commit. A peer *blocks writes* while its pongs report that its readiness probe
+//! (`api::readiness`) fails, or while probes of more than one packet do not reach it. A leader that keeps blocking
+//! writes is also suspected.
 
 mod prober;
 mod reach;
@@ -31,25 +40,26 @@ use crate::node::forward::{Incarnations, PeerRole, Pong, Readiness};
 use crate::raft::types::LeadershipId;
 use crate::runtime::Instant;
 
-/// The rounds that are remembered: 3 s by default.
+/// The number of rounds in a window, which spans 3 s by default.
 const WINDOW: u32 = 30;
-/// The rounds that show whether a fault continues.
+/// The number of latest rounds that show whether a fault continues.
 const RECENT_ROUNDS: u32 = 9;
-/// The misses in a window that make it bad. One pause causes as many only if it is long enough for an election.
+/// A window with at least this many misses is bad. A single pause causes this many only if it is long enough for an
+/// election.
 const MISSES_BAD: u32 = 10;
-/// The misses that a good window may have.
+/// A window with at most this many misses is good.
 const MISSES_GOOD: u32 = 2;
-/// The misses that one outage or pause counts for, however long it is. A node that has recovered from one is not sick.
+/// One outage or pause counts as at most this many misses, so that a node that has recovered from it is not sick.
 const MISSES_PER_OUTAGE: u32 = 6;
-/// The answers in a row in which a leader must report a slow quorum to be believed. A single one can be chance.
+/// A leader's quorum counts as slow only after this many consecutive pongs have reported it. One report can be chance.
 const SLOW_QUORUM_ANSWERS: u32 = 3;
-/// If load made a leader slow, its successor will be slow too. So after a burst of handovers, there is one in this many
-/// rounds, until a leader has been well for a window.
+/// If load made a leader slow, its successor will be slow too. After a burst of handovers, only one is therefore
+/// allowed in this many rounds, until a leader has been healthy for a whole window.
 const ROUNDS_PER_HANDOVER: u32 = 10 * WINDOW;
 const HANDOVER_BURST: u32 = 3;
-/// The prompt pongs after which a large probe is overdue.
+/// A large probe is overdue after this many prompt pongs.
 const LARGE_PROBE_PONGS: u32 = 15;
-/// The pongs for which a leader may block writes before its followers are not ready. It is usually replaced sooner.
+/// Followers are not ready once the leader has blocked writes for this many pongs. It is usually replaced sooner.
 const BLOCKED_PONGS_MAX: u32 = 15;
 
 /// Receivers are notified when this node becomes sick or recovers.
@@ -65,18 +75,18 @@ pub(crate) struct Health<I> {
     /// The last leadership known. It remains during an election.
     leadership: Option<LeadershipId>,
     elected_at: I,
-    /// Every miss of the leader since it took over from another node.
+    /// The leader's misses since it took over from another node, without the cap on one outage.
     leader: Window,
-    /// The leader's prompt answers since it last missed one or blocked writes.
+    /// The number of prompt pongs from the leader since it last missed a ping or blocked writes.
     leader_streak: u32,
-    /// The leader's latest answers in a row during which it blocked writes.
+    /// The number of consecutive pongs for which the leader has blocked writes.
     leader_blocked: u32,
-    /// Grows with each handover, and falls with each round.
+    /// Limits the rate of handovers. It grows with each handover, and falls with each round.
     handover_debt: u32,
     sickness: Option<Sickness>,
-    /// Of this node, for its peers.
+    /// This node's readiness, which its pongs report.
     pub(crate) readiness: Readiness,
-    /// As of the latest round, for its peers.
+    /// The members' incarnations as of the latest round, which this node's pongs report.
     pub(crate) incarnations: Incarnations,
 }
 
@@ -91,19 +101,19 @@ enum Sickness {
 struct Link<I> {
     votes: bool,
     window: Window,
-    /// The misses since its last answer.
+    /// The number of misses since the peer's last pong.
     unanswered: u32,
     round_trip: Option<Duration>,
-    /// How many more answers with a slow quorum it may give, and still count as the leader of a prompt one.
+    /// Positive while the peer counts as a leader with a prompt quorum. Each pong that reports a slow quorum lowers it.
     serves: u32,
     readiness: Readiness,
-    /// Its prompt pongs since it last answered a large probe.
+    /// The number of prompt pongs since the peer last answered a large probe.
     small_answers: u32,
-    /// The rounds since then.
+    /// The number of rounds since the peer last answered a large probe.
     large_answer_age: u32,
-    /// The rounds of the current leadership that have begun since its latest pong.
+    /// The number of rounds under the current leadership since the peer's last pong.
     silent_rounds: u32,
-    /// The rounds in a row in which it has reported that it does not reach this node.
+    /// The number of consecutive rounds in which the peer has reported that it does not reach this node.
     one_way_rounds: u32,
     report: Option<Report<I>>,
 }
@@ -234,7 +244,7 @@ impl<I: Instant> Health<I> {
         self.leadership.filter(|_| fails && has_successor && is_due)
     }
 
-    /// For how long this node, as the leader, has been without its quorum. Slow answers still count as a quorum.
+    /// How long this node, as the leader, has been without a quorum. Peers that answer slowly still count toward it.
     fn quorum_lost_for(&self, acknowledged_ago: Option<Duration>) -> Option<Duration> {
         let ago = acknowledged_ago.unwrap_or_else(|| self.round_at - self.elected_at);
         let is_answered = self.has_majority(|link| link.unanswered < MISSES_PER_OUTAGE);
@@ -250,7 +260,7 @@ impl<I: Instant> Health<I> {
         self.stall_limit / 3
     }
 
-    /// Begins a round. `peers` says for each other member whether it votes.
+    /// Begins a round. `peers` maps each other member to whether it is a voter.
     fn begin_round(&mut self, peers: &BTreeMap<u64, bool>, leadership: Option<LeadershipId>, now: I) {
         self.handover_debt = self.handover_debt.saturating_sub(1);
         if leadership.is_some_and(|new| !self.is_leader(new.node)) {
@@ -324,7 +334,7 @@ impl<I: Instant> Health<I> {
         }
     }
 
-    /// Records any pong, also one to a ping between two rounds.
+    /// Records any pong, including the reply to a ping between two rounds.
     fn note_report(&mut self, peer: u64, report: Report<I>) {
         if let Some(link) = self.links.get_mut(&peer) {
             (link.report, link.silent_rounds) = (Some(report), 0);

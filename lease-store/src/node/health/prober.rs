@@ -1,6 +1,7 @@
-//! The only task that pings. It feeds [`Health`] and the stall [`Detector`], and reports its conclusions to Raft.
+//! The only task that sends pings. It updates [`Health`] and the stall [`Detector`], and reports the conclusions to
+//! Raft.
 //!
-//! Stops when the role is no longer published.
+//! The task stops when the role is no longer published.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,13 +21,14 @@ use crate::raft::node::{NodeStatus, Standing};
 use crate::raft::types::LeadershipId;
 use crate::runtime::Rt;
 
-/// Equal to the default interval of the rounds. Those slow down with a longer election timeout, but pings do not.
+/// Equal to the default interval between rounds. A longer election timeout slows the rounds, but not the pings.
 const PING_INTERVAL: Duration = Duration::from_millis(100);
-/// Writes wait until a new leader has answered as the leader.
+/// The delay before pinging a leader again that has not answered as the leader. It is short because writes wait for
+/// that pong.
 const RETRY_AFTER: Duration = Duration::from_millis(50);
 const ROUNDS_PER_LARGE_PROBE: u64 = 5;
 
-/// The task of a node that has peers.
+/// The prober task and its dependencies. Only a node with peers runs it.
 pub(crate) struct Prober<R: Rt> {
     pub(crate) node: Node<R>,
     pub(crate) replica: Replica,
@@ -125,7 +127,7 @@ impl<R: Rt> Prober<R> {
             .report_dependent_voters(self.health.borrow().dependent_voters());
     }
 
-    /// Returns whether `peer` should lead, but has not answered as the leader.
+    /// Pings `peer` and records the result. Returns `true` if `peer` is the known leader but has not answered as one.
     async fn ping(&self, peer: u64, ping: Ping<R::Instant>) -> bool {
         let Ping { sent_at, role, .. } = ping;
         let answer = match ping.is_of_round {
@@ -172,7 +174,7 @@ impl<R: Rt> Prober<R> {
         Some(pong)
     }
 
-    /// Another member's sighting counts only where this node cannot check the address itself.
+    /// Adopts a peer's sightings of other members, but only of those whose address this node cannot check itself.
     fn adopt_sightings(&self, pong: &Pong) {
         let sightings = pong.reached.iter().flatten();
         for (&member, &sighting) in sightings.filter(|(member, _)| **member != self.node.node()) {

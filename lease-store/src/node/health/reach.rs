@@ -1,5 +1,8 @@
-//! Who reaches whom. This node's row of that table comes from its pings and its lanes, and every other row from
-//! a peer's pongs.
+//! Tracks which members can call which others.
+//!
+//! A node *reaches* a peer if the peer answers its pings and every lane can connect. Each pong lists the members that
+//! its sender reaches, with their processes and IP addresses. If a peer's pongs keep omitting this node, the prober
+//! opens reverse connections for that peer's calls.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -8,7 +11,7 @@ use super::{Health, Link};
 use crate::raft::node::NodeStatus;
 use crate::runtime::Instant;
 
-/// The misses in a row after which a peer no longer counts as reached. One lost packet causes fewer.
+/// After this many consecutive misses, a peer no longer counts as reached. One lost packet causes fewer.
 const MISSES_UNREACHED: u32 = 3;
 
 impl<I> Link<I> {
@@ -20,7 +23,7 @@ impl<I> Link<I> {
         self.answers_pings() && self.report.as_ref().is_some_and(|report| report.has_all_lanes)
     }
 
-    /// Whether the peer says that it does not reach `member`. A silent peer or an older release says nothing.
+    /// Whether the peer reports that it does not reach `member`. A silent peer or an older release reports nothing.
     fn lacks(&self, member: u64) -> bool {
         let reached = self
             .report
@@ -50,8 +53,8 @@ impl<I: Instant> Health<I> {
             .collect()
     }
 
-    /// The members that have been silent for `time` under the current leadership. Counting rounds leaves out this
-    /// node's own pauses.
+    /// The members that have been silent for `time` under the current leadership. Silence is counted in rounds, which
+    /// excludes this node's own pauses.
     pub(crate) fn silent_for(&self, time: Duration) -> BTreeSet<u64> {
         let links = self.links.iter();
         let silent = links.filter(|(_, link)| self.interval() * link.silent_rounds > time);
@@ -67,7 +70,7 @@ impl<I: Instant> Health<I> {
         })
     }
 
-    /// Whether `peer` does not answer on every lane at the address that this node has, or is not in its membership.
+    /// Whether `peer` is absent from this node's membership, or fails to answer on some lane at its recorded address.
     pub(super) fn is_missing(&self, peer: u64) -> bool {
         self.links.get(&peer).is_none_or(|link| {
             link.unanswered >= MISSES_UNREACHED || (link.answers_pings() && !link.is_reached())
@@ -84,7 +87,8 @@ impl<I: Instant> Health<I> {
         }
     }
 
-    /// The peers that answer this node, but have been unable to call it for longer than after a restart.
+    /// The peers that answer this node, but have been unable to call it for longer than reconnecting after a restart
+    /// takes.
     pub(super) fn blocked_peers(&self) -> Vec<u64> {
         let links = self.links.iter();
         let blocked = links.filter(|(_, link)| link.one_way_rounds > MISSES_UNREACHED);

@@ -106,7 +106,8 @@ impl Follower {
 
 #[test]
 fn the_blame_goes_to_the_node_whose_links_are_slow() {
-    // The replies, the leader's own round trip, whether it is suspected, and whether this node is sick.
+    // Each case: the replies, the leader's round trip to its quorum, whether the leader is suspected, and whether this
+    // node is sick.
     for (replies, quorum_ms, suspects, is_sick) in [
         ([Prompt, Prompt], 0, false, false),
         ([Late, Prompt], 500, true, false),

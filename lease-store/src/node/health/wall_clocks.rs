@@ -8,7 +8,7 @@ use super::Health;
 use crate::raft::node::NodeStatus;
 use crate::runtime::Instant;
 
-/// Longer than an election. An older report may come from a clock that has been corrected since.
+/// Older reports are ignored, because their clocks may have been corrected since. The limit is longer than an election.
 const REPORT_AGE_MAX: Duration = Duration::from_secs(3);
 /// Two clocks confirm each other if they differ by less than this.
 const TOLERANCE: Duration = Duration::from_millis(500);
@@ -24,7 +24,7 @@ pub(crate) struct Readings {
 }
 
 impl<I: Instant> Health<I> {
-    /// The voters' clocks at `now`, when this node's shows `own`.
+    /// The voters' clocks at `now`, given that this node's wall clock reads `own`.
     pub(crate) fn wall_clocks(&self, status: &NodeStatus, own: Duration, now: I) -> Readings {
         let mut readings = Readings {
             clocks: vec![own],
@@ -59,7 +59,7 @@ impl Readings {
         2 * self.answers > self.voters
     }
 
-    /// Whether further answers are needless: these outvote one wrong clock, or there are no more.
+    /// Whether no further pong is needed: the readings outvote one wrong clock, or every voter has answered.
     pub(crate) fn is_conclusive(&self) -> bool {
         match self.clocks[..] {
             [_, _, _, ..] => true,

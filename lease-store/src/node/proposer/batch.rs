@@ -1,4 +1,4 @@
-//! One log entry being filled, and whom each of its commands is for.
+//! Fills one log entry with commands, and records the requester of each.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -15,30 +15,31 @@ use crate::node::orphans::{Orphans, Undoing};
 use crate::node::stalls::{Deadline, Queue, Stalls};
 use crate::runtime::Instant;
 
-/// Bytes of one entry, unless a single command is larger: keeps the log's cache and a follower's frame small.
+/// The size at which an entry takes no more commands. Small entries keep the log's cache and the frames sent to
+/// followers small.
 const ENTRY_BYTES_TARGET: usize = 1_024 * 1_024;
 
-/// Where an answer goes.
 pub(super) type ReplyTo = oneshot::Sender<Result<Outcome, StoreError>>;
 
-/// One command and whom to answer.
+/// A submitted command whose caller has not received a reply yet.
 #[derive(Debug)]
 pub(super) struct Ask<I> {
     pub(super) request: Request,
     pub(super) origin: Origin,
-    /// What the machine knows it by, once it was forwarded under a number.
+    /// The number by which the state machine recognizes a duplicate. It is assigned when a command that is not
+    /// idempotent is first forwarded.
     pub(super) number: Option<u64>,
     pub(super) doubt: Doubt,
-    /// Its place among all that was asked here.
+    /// The command's position in this node's order of submission.
     pub(super) sequence: u64,
     pub(super) deadline: Deadline<I>,
     pub(super) reply: ReplyTo,
-    /// Holds the bytes of its command.
+    /// The command's share of the proposer's byte budget, released on drop.
     pub(super) _room: Option<OwnedSemaphorePermit>,
 }
 
 impl<I: Instant> Ask<I> {
-    /// How long it waits for a leader.
+    /// The time at which the command stops waiting for a leader.
     pub(super) fn waits_until(&self) -> I {
         match self.doubt {
             Doubt::None => self.deadline.for_leader(),
@@ -47,7 +48,7 @@ impl<I: Instant> Ask<I> {
     }
 }
 
-/// Whether a command was sent off before, and nobody knows what became of it.
+/// Whether an earlier attempt to send a command had an unknown outcome.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Doubt {
     None,
@@ -57,13 +58,13 @@ pub(super) enum Doubt {
 /// Where a command comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Origin {
-    /// A caller of this node: it may be forwarded to the leader.
+    /// A caller on this node. The command may be forwarded to the leader.
     Here,
-    /// Another node that took this one for the leader: it is never forwarded again, or it could go in circles.
+    /// A peer that believed this node to be the leader. The command is never forwarded again, so it cannot loop.
     Peer,
 }
 
-/// Whom one command of an entry is for.
+/// The source of one command in an entry: a caller, or the cleanup of an orphan.
 #[derive(Debug)]
 pub(super) enum Whose<I> {
     Caller(Ask<I>),
@@ -71,7 +72,8 @@ pub(super) enum Whose<I> {
 }
 
 impl<I: Instant> Whose<I> {
-    /// Its command as it is sent to the leader. What undoes something is never too old.
+    /// Prepares `command` for forwarding. A cleanup command has no age or deadline, so the leader never drops it as
+    /// late.
     pub(super) fn forwarded(&self, command: EncodedCommand, stalls: Option<&Stalls<I>>, now: I) -> Forwarded {
         let (age, deadline) = match self {
             Self::Caller(ask) => (
@@ -88,17 +90,18 @@ impl<I: Instant> Whose<I> {
     }
 }
 
-/// One entry being filled.
+/// The commands of one entry, before it is proposed or forwarded.
 pub(super) struct Batch<I> {
     pub(super) whose: Vec<Whose<I>>,
-    /// Callers that left before their command was sent off, or sent again.
+    /// Commands that were left out because their callers have gone.
     pub(super) gone: Vec<Ask<I>>,
     bytes: usize,
 }
 
 impl<I: Instant> Batch<I> {
-    /// Fills an entry with what waits: what must be undone, `first`, what was put aside, and what stands in the
-    /// mailbox. It never holds more commands than an entry may: every replica would stop at it, for good.
+    /// Fills an entry from these sources, in order: cleanup commands, `first`, `waiting` and `inbox`.
+    ///
+    /// The entry never exceeds [`BATCH_COMMANDS_MAX`] commands. A larger one would stop every replica permanently.
     pub(super) fn fill(
         orphans: &Orphans,
         first: Option<Ask<I>>,
@@ -131,7 +134,7 @@ impl<I: Instant> Batch<I> {
         batch
     }
 
-    /// Whether one more command fits, and `kept` after it.
+    /// Whether one more command fits while `kept` slots stay reserved.
     const fn has_room_beside(&self, kept: usize) -> bool {
         self.whose.len().saturating_add(kept) < BATCH_COMMANDS_MAX && self.bytes < ENTRY_BYTES_TARGET
     }
@@ -140,7 +143,7 @@ impl<I: Instant> Batch<I> {
         !self.has_room_beside(0)
     }
 
-    /// A caller that is gone before its command is in the log is left out.
+    /// Adds a command, unless its caller has gone.
     fn push_ask(&mut self, ask: Ask<I>) {
         if ask.reply.is_closed() {
             self.gone.push(ask);
@@ -149,7 +152,7 @@ impl<I: Instant> Batch<I> {
         }
     }
 
-    /// Takes out the commands that have missed their deadlines.
+    /// Removes and returns the commands that have missed their deadlines.
     pub(super) fn take_late(&mut self, stalls: Option<&Stalls<I>>, queue: Queue<I>, now: I) -> Vec<Ask<I>> {
         self.take(|ask| {
             if let Some(stalls) = stalls {
@@ -159,7 +162,7 @@ impl<I: Instant> Batch<I> {
         })
     }
 
-    /// Takes out what other nodes forwarded.
+    /// Removes and returns the commands that peers forwarded.
     pub(super) fn take_of_peers(&mut self) -> Vec<Ask<I>> {
         self.take(|ask| ask.origin == Origin::Peer)
     }
@@ -224,7 +227,7 @@ mod tests {
         orphans
     }
 
-    /// Fills until nothing waits; answers with the commands of each entry.
+    /// Fills entries until no command is left, and returns the number of commands in each.
     fn fill_all(
         orphans: &Orphans,
         mut first: Option<Ask<Instant>>,

@@ -22,7 +22,8 @@ pub(super) const SLOW_DISK: Duration = Duration::from_micros(1_500);
 /// faster, because one is served while the other is synced.
 const SERVICE_TIME: Duration = Duration::from_micros(10);
 const DELAY_MAX: Duration = Duration::from_millis(2);
-/// Commits without a delay after one whose callers did not return. Independent callers then seldom pay for it.
+/// After a delay whose callers did not return, this many commits are not delayed. Callers that send independently of
+/// each other therefore seldom pay for a delay.
 const COMMITS_SKIPPED: u8 = 8;
 
 #[derive(Debug)]
@@ -44,8 +45,8 @@ impl<I: Instant> CommitDelay<I> {
         self.plan.is_some()
     }
 
-    /// Plans the next delay after a commit that `began` here, with `callers` answered or waiting. There is
-    /// none once any commit has been faster than `fastest_min`.
+    /// Plans the next delay after a commit that began at `began`. `callers` counts the callers that were just answered
+    /// or are waiting. No delay is planned once any commit has been faster than `fastest_min`.
     pub(super) fn committed(&mut self, began: Option<I>, now: I, callers: usize, fastest_min: Duration) {
         let commit = began.map_or(Duration::ZERO, |began| now - began);
         self.fastest = began.map_or(self.fastest, |_| self.fastest.min(commit));
@@ -56,7 +57,7 @@ impl<I: Instant> CommitDelay<I> {
         self.skipped = self.skipped.saturating_sub(1);
     }
 
-    /// Moves commands into `waiting` until all callers are back or the time is over.
+    /// Moves commands into `waiting` until the planned number has arrived or the delay has elapsed.
     pub(super) async fn wait<R: Rt<Instant = I>, T: Send>(
         &mut self,
         inbox: &mut mpsc::Receiver<T>,

@@ -1,4 +1,4 @@
-//! What became of a batch, and what its callers are told.
+//! Handles a completed batch: replies to each caller, or queues its command for a retry.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use crate::raft::error::{ProposeError, Refusal};
 use crate::raft::types::LeadershipId;
 use crate::runtime::Rt;
 
-/// A batch that has its outcomes, or will not have them.
+/// A batch that is no longer in flight.
 pub(super) struct Done<I> {
     pub(super) whose: Vec<Whose<I>>,
     pub(super) sent_at: I,
@@ -21,8 +21,8 @@ pub(super) struct Done<I> {
 }
 
 impl<I: Copy> Done<I> {
-    /// When the batch was proposed, if that was here and only for callers here. A follower holds commands back during a commit, so
-    /// its callers cannot be waited for.
+    /// When the batch was proposed, if this node proposed it and it holds no forwarded command. A follower holds
+    /// commands back during a commit, so a commit delay cannot wait for its callers.
     pub(super) fn proposed_at(&self) -> Option<I> {
         let is_of_peer = |whose: &Whose<I>| matches!(whose, Whose::Caller(ask) if ask.origin == Origin::Peer);
         match self.completion {
@@ -32,19 +32,17 @@ impl<I: Copy> Done<I> {
     }
 }
 
-/// What became of a batch.
+/// The result of proposing or forwarding a batch.
 pub(super) enum Completion {
-    /// Proposed here.
     Proposed {
         id: LeadershipId,
         result: Result<Vec<Outcome>, ProposeError>,
     },
-    /// Forwarded.
     Forwarded(Vec<Result<Outcome, StoreError>>),
 }
 
 impl<R: Rt> Proposer<R> {
-    /// Answers the callers of a batch.
+    /// Delivers the outcomes of a batch, and queues the commands that can be retried.
     pub(super) fn on_done(
         &self,
         Done {
@@ -84,7 +82,7 @@ impl<R: Rt> Proposer<R> {
             Completion::Forwarded(outcomes) => {
                 let last_applied = outcomes.iter().rposition(Result::is_ok);
                 for (position, (whose, outcome)) in whose.into_iter().zip(outcomes).enumerate() {
-                    // A retry would take effect after a command that was sent behind it.
+                    // Do not retry: the command would take effect after one that was submitted later.
                     if Some(position) < last_applied || sent_at < state.forwarded_at {
                         self.deliver(whose, outcome, state);
                         continue;
@@ -100,8 +98,8 @@ impl<R: Rt> Proposer<R> {
         }
     }
 
-    /// What was surely not applied, and what may be applied again, is tried again while its caller still waits: a change
-    /// of leaders need not be seen.
+    /// Delivers an outcome, or queues the command for a retry if it was certainly not applied or is safe to resend.
+    /// These retries hide a short failover from callers.
     fn deliver_or_put_aside(
         &self,
         whose: Whose<R::Instant>,
@@ -118,7 +116,8 @@ impl<R: Rt> Proposer<R> {
         }
     }
 
-    /// Keeps a caller until there is a leader, or its time is over.
+    /// Queues a command until a leader is available, in its original order. Refuses it instead if it is late, if a peer
+    /// forwarded it, or if this node has failed.
     pub(super) fn put_aside(&self, mut ask: Ask<R::Instant>, state: &mut State<R::Instant>) {
         if let Some(stalls) = &*self.stalls.borrow() {
             ask.deadline.hold(stalls);
@@ -177,11 +176,11 @@ impl<R: Rt> Proposer<R> {
     ) {
         let outcome =
             match outcome {
-                // The machine has forgotten what it answered to the first copy, or never saw one.
+                // The state machine has no cached outcome for the first copy, which may or may not have been applied.
                 Ok(Outcome::Refused(
                     MachineRefusal::NotRemembered | MachineRefusal::StaleIncarnation { .. },
                 )) if ask.number.is_some() && ask.doubt == Doubt::MayBeApplied => Err(StoreError::Unknown),
-                // One of its copies may have been applied.
+                // This attempt failed, but an earlier copy may have been applied.
                 Err(error) if ask.doubt == Doubt::MayBeApplied && !error.may_have_applied() => {
                     Err(StoreError::Unknown)
                 }
@@ -200,7 +199,8 @@ impl<R: Rt> Proposer<R> {
         if let Some(number) = number {
             let may_hold = outcome.as_ref().is_err_and(StoreError::may_have_applied);
             match &request.if_undelivered {
-                // Whoever is told that nobody knows must not find later that it was granted after all.
+                // The caller gets an unknown outcome and no token, so it could never release the lock. Withdraw the
+                // command.
                 IfUndelivered::Release(key) if may_hold => {
                     self.orphans.withdraw(state.numbers.once(number), key.clone());
                 }
@@ -222,7 +222,7 @@ impl<R: Rt> Proposer<R> {
         }
     }
 
-    /// A caller that left, or waited too long, before its command was sent off, or sent again.
+    /// Fails a command that will not be sent, because its caller has gone or its deadline has passed.
     pub(super) fn give_up(&self, ask: Ask<R::Instant>, state: &mut State<R::Instant>) {
         self.answer(ask, Err(StoreError::Unavailable { leader: None }), state);
     }
@@ -246,7 +246,7 @@ impl<R: Rt> Proposer<R> {
 }
 
 impl<I> Ask<I> {
-    /// Whether a second copy does no harm: it is harmless by its nature, or the machine knows it by its number.
+    /// Whether this node may resend the command: it comes from a local caller, and it is either idempotent or numbered.
     const fn may_be_sent_again(&self) -> bool {
         let harmless = matches!(self.request.repeat, Repeat::Harmless);
         matches!(self.origin, Origin::Here) && (harmless || self.number.is_some())

@@ -1,4 +1,4 @@
-//! Submits commands to the proposer, which applies them in the order of submission.
+//! Submits commands to the proposer. They are applied in the order of submission.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -72,17 +72,18 @@ impl Request {
 #[derive(Debug, Clone)]
 pub(crate) struct ProposerHandle<I> {
     pub(super) mailbox: mpsc::Sender<Ask<I>>,
-    /// The bytes that may still be submitted.
+    /// The byte budget: one permit for each byte that may still be submitted.
     pub(super) room: Arc<Semaphore>,
     pub(super) orphans: Arc<Orphans>,
-    /// Numbers the commands, so that one that is retried keeps its position.
+    /// Counts submissions, so that a retried command keeps its position.
     pub(super) submitted: Arc<AtomicU64>,
-    /// Held while a forwarded batch is submitted, so that the next cannot overtake one that waits for room.
+    /// Held while a forwarded batch is submitted, so that a later batch cannot overtake one that is waiting for
+    /// capacity.
     pub(super) peer_order: Arc<Mutex<()>>,
     pub(crate) stalls: SharedStalls<I>,
 }
 
-/// Room for one command in the proposer: for its bytes, and in the mailbox.
+/// Reserved capacity for one command: its bytes and a mailbox slot.
 pub(crate) struct Permit<'a, I>(OwnedSemaphorePermit, mpsc::Permit<'a, Ask<I>>);
 
 impl<I: Instant> ProposerHandle<I> {
@@ -95,8 +96,8 @@ impl<I: Instant> ProposerHandle<I> {
             .await
     }
 
-    /// Proposes the commands that another node forwarded, in order, except those that have missed their deadlines. That
-    /// node limits how long it waits for the outcomes.
+    /// Proposes the commands that a peer forwarded, in order, except those that have missed their deadlines. The wait
+    /// for the outcomes has no timeout here, because the peer has one.
     pub(crate) async fn propose_for_peer<R: Rt<Instant = I>>(
         &self,
         commands: Vec<Forwarded>,
@@ -128,7 +129,7 @@ impl<I: Instant> ProposerHandle<I> {
         outcomes
     }
 
-    /// Reserves room for a command, if there is some now.
+    /// Reserves capacity for a command, if that needs no waiting.
     pub(crate) fn try_reserve(&self, request: &Request) -> Option<Permit<'_, I>> {
         let room = Arc::clone(&self.room)
             .try_acquire_many_owned(request.bytes())
@@ -136,7 +137,7 @@ impl<I: Instant> ProposerHandle<I> {
         Some(Permit(room, self.mailbox.try_reserve().ok()?))
     }
 
-    /// Waits for room for a command. After an error, the command is certainly not applied.
+    /// Waits for capacity for a command. After an error, the command is certainly not applied.
     pub(crate) async fn reserve<R: Rt<Instant = I>>(
         &self,
         request: &Request,
@@ -145,7 +146,7 @@ impl<I: Instant> ProposerHandle<I> {
         if let Some(permit) = self.try_reserve(request) {
             return Ok(permit);
         }
-        // Boxed: the wait is rare, and would be most of every caller's future.
+        // The wait is rare. It is boxed because it would otherwise be most of the size of every caller's future.
         Box::pin(async move {
             let freed = async {
                 let room = Arc::clone(&self.room).acquire_many_owned(request.bytes()).await.ok()?;
@@ -192,7 +193,8 @@ impl<I: Instant> ProposerHandle<I> {
 
 /// Receives the outcome of a submitted command.
 ///
-/// If it is dropped first, a command that is not yet in the log is discarded, and a grant is treated as undelivered.
+/// If the receipt is dropped before the outcome is read, a command that has not been sent yet is discarded, and a grant
+/// is treated as undelivered.
 pub(crate) struct Receipt<I> {
     receiver: oneshot::Receiver<Result<Outcome, StoreError>>,
     pub(crate) started_at: I,

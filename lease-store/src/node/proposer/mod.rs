@@ -1,18 +1,32 @@
-//! Joins what many callers ask for into one log entry, and hands each its outcome: the group commit.
+//! The proposer: batches the commands of many callers into one log entry, so that they share one sync (group commit).
 //!
-//! Owns: the batch being filled, and what is under way. Asks: Raft, and on a follower the leader. Asked by: the store's
-//! callers, `timers`, other nodes. Stops: when its last handle is dropped, or nobody tells it the role any more.
+//! The store's callers, the timers and peers submit commands through a [`ProposerHandle`], and get a [`Receipt`] for
+//! each. Commands are applied in the order of submission. The task stops when its last handle is dropped or the role is
+//! no longer published.
 //!
-//! The stamp of an entry is taken after its last command is in, and never used for another entry. Every entry names the
-//! leadership that stamped it, so nothing that waited here through a change of leaders can commit. A follower forwards
-//! the commands alone.
+//! # On the leader
 //!
-//! Every command has a [deadline](crate::node::stalls::Deadline), after which it is refused if it was not sent. A caller
-//! that gets no outcome in time is told that it is unknown. Its grant, if one comes later, is an orphan.
+//! The proposer drains its mailbox into one entry. It timestamps the entry after adding the last command, and never
+//! reuses the timestamp. Each proposal names the leadership that timestamped it, so an entry that waited through a
+//! leader change cannot commit.
 //!
-//! What a follower forwards can be forwarded again when no answer came: it is harmless twice, or goes under a number by
-//! which the machine knows it ([`sequence`]). So a leader that is killed is not noticed by who waits, as long as another one
-//! takes over in time. The exception is a batch that another one has followed, because a retry would change their order.
+//! At most two entries are in flight. In a cluster, the second carries only a backlog that did not fit in the first.
+//!
+//! # On a follower
+//!
+//! The proposer forwards commands, never timestamped entries, one batch at a time. If the leader answers pings but
+//! commits slowly, the next batch follows after [`SLOW_COMMIT`](crate::node::stalls::SLOW_COMMIT). Each command carries
+//! its age, so that the leader can drop it if its caller has timed out. A command travels at most one hop.
+//!
+//! If a batch gets no reply or the leader changes, the proposer resends the batch, so callers do not notice a short
+//! failover. Resending is safe because each command is either idempotent or has a [`sequence`] number. A batch is not
+//! resent once a later one has been forwarded, because that would reorder their commands.
+//!
+//! # Deadlines
+//!
+//! Every command has a [deadline](crate::node::stalls::Deadline), and is refused if it has not been sent by then. A
+//! caller whose outcome does not arrive in time gets [`StoreError::Unknown`]. A grant that arrives later is an
+//! [orphan](crate::node::orphans).
 
 mod batch;
 mod commit_delay;
@@ -51,28 +65,28 @@ use crate::runtime::{Rt, unix_millis};
 pub(crate) use self::handle::{ProposerHandle, Receipt, Request};
 pub(crate) use self::sequence::Life;
 
-/// Two full batches: what waits beyond that waits at its caller.
+/// Two full batches. Further callers wait for a slot.
 const MAILBOX_DEPTH: usize = 2 * BATCH_COMMANDS_MAX;
-/// Bytes of the commands that are asked and not answered: what waits beyond that waits at its caller. A few of the largest
-/// commands, or a mailbox full of usual ones many times over.
+/// The total size of the commands that are submitted but not yet answered. Further callers wait for capacity. The
+/// budget holds a few of the largest commands, or many full mailboxes of typical ones.
 const BYTES_ASKED_MAX: usize = 64 * 1_024 * 1_024;
-/// Entries in flight: while one is written, the next is filled. More were measured to be slower.
+/// With two entries in flight, the next is filled while one is written. Higher limits measured slower.
 const ENTRIES_IN_FLIGHT_MAX: usize = 2;
 /// In a cluster, an entry costs every node a message and a sync, so a second one is sent only if this many commands
 /// did not fit in the first.
 const SECOND_ENTRY_COMMANDS_MIN: usize = 64;
-/// How long until a leader that was not there is called again. A new one may be known before.
+/// The delay before forwarding again after a retryable failure. A new leader may be elected in the meantime.
 const FORWARD_AGAIN_AFTER: Duration = Duration::from_millis(50);
-/// How long until a leadership that Raft did not serve is tried again. It may stand all the same: Raft refuses proposals
-/// while it has not heard from a quorum lately, and takes them once it has.
+/// The delay before proposing again under a leadership whose proposal Raft refused. The leadership may still be valid:
+/// Raft refuses proposals while it has no recent contact with a quorum, and accepts them again afterward.
 const PROPOSE_AGAIN_AFTER: Duration = Duration::from_millis(50);
-/// How long a command that undoes something waits after it was hindered.
+/// The delay before a failed cleanup command is retried.
 const UNDO_AGAIN_AFTER: Duration = Duration::from_millis(500);
 
 type OnItsWay<I> = Pin<Box<dyn Future<Output = Done<I>> + Send>>;
 type UnderWay<I> = FuturesUnordered<OnItsWay<I>>;
 
-/// Where commands go now.
+/// Where the next batch goes.
 #[derive(Debug, Clone, Copy)]
 enum Route<I> {
     Here(Leading<I>),
@@ -80,7 +94,7 @@ enum Route<I> {
     Nowhere,
 }
 
-/// What the proposer works with.
+/// The proposer task and its dependencies.
 pub(crate) struct Proposer<R: Rt> {
     pub(crate) node: Node<R>,
     pub(crate) replica: Replica,
@@ -88,14 +102,14 @@ pub(crate) struct Proposer<R: Rt> {
     pub(crate) forward: Arc<dyn Forward>,
     pub(crate) orphans: Arc<Orphans>,
     pub(crate) waiters: Arc<Waiters>,
-    /// Whose commands these are, where they are forwarded.
+    /// Identifies this process in the sequence numbers of forwarded commands.
     pub(crate) life: Life,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) stalls: SharedStalls<R::Instant>,
 }
 
 impl<R: Rt> Proposer<R> {
-    /// The handle, and the task to run.
+    /// Returns the handle and the task to spawn.
     pub(crate) fn with_mailbox(self) -> (ProposerHandle<R::Instant>, impl Future<Output = ()> + Send) {
         let (mailbox, inbox) = mpsc::channel(MAILBOX_DEPTH);
         let handle = ProposerHandle {
@@ -182,7 +196,7 @@ impl<R: Rt> Proposer<R> {
         }
     }
 
-    /// Whether another entry may be proposed, with `asked` commands in the mailbox.
+    /// Whether another entry may be proposed while `asked` commands are in the mailbox.
     fn has_room(&self, in_flight: usize, asked: usize, state: &State<R::Instant>) -> bool {
         let commands_min = match state.delay.is_planned() {
             true => BATCH_COMMANDS_MAX,
@@ -192,7 +206,8 @@ impl<R: Rt> Proposer<R> {
         in_flight == 0 || (in_flight < ENTRIES_IN_FLIGHT_MAX && asked + state.waiting.len() >= commands_min)
     }
 
-    /// Stamps a batch, which takes no more commands now, and sends it off; or forwards it as it is.
+    /// Proposes or forwards a filled batch, without the commands that must no longer be sent. Returns `None` if nothing
+    /// was sent.
     async fn send(
         &self,
         mut batch: Batch<R::Instant>,
@@ -208,7 +223,7 @@ impl<R: Rt> Proposer<R> {
             self.give_up(ask, state);
         }
         if matches!(route, Route::To(_)) {
-            // The node that took this one for the leader sends them itself, while their callers wait.
+            // Forwarded commands travel one hop. Their sender retries them with the new leader.
             for ask in batch.take_of_peers() {
                 self.refuse(ask, state);
             }
@@ -288,8 +303,8 @@ impl<R: Rt> Proposer<R> {
     }
 }
 
-/// The commands of a batch as they are sent off. What is forwarded and must not be applied twice gets its number now, and
-/// keeps it wherever it goes from here.
+/// Encodes the commands of a batch. A command that is not idempotent gets its sequence number when it is first
+/// forwarded, and keeps that number on every retry, even if this node becomes the leader.
 fn encode<I>(batch: &mut Batch<I>, route: &Route<I>, state: &mut State<I>) -> Vec<EncodedCommand> {
     if matches!(route, Route::To(_)) {
         for whose in &mut batch.whose {
@@ -308,7 +323,8 @@ fn encode<I>(batch: &mut Batch<I>, route: &Route<I>, state: &mut State<I>) -> Ve
             ..
         }) => {
             let numbered = request.command.numbered(&state.numbers.once(*number));
-            // The largest command is a fraction of the largest entry.
+            // Numbering cannot exceed the size limit, because the largest command is far smaller than the largest
+            // entry.
             numbered.unwrap_or_else(|_| request.command.clone())
         }
         Whose::Caller(ask) => ask.request.command.clone(),
@@ -326,7 +342,7 @@ fn too_long(commands: &[EncodedCommand]) -> Refusal {
     }
 }
 
-/// A disabled wait must still be an expression.
+/// Sleeps until `at`, or forever if it is `None`.
 async fn sleep_until<R: Rt>(at: Option<R::Instant>) {
     match at {
         Some(at) => R::sleep_until(at).await,
@@ -334,7 +350,7 @@ async fn sleep_until<R: Rt>(at: Option<R::Instant>) {
     }
 }
 
-/// Waits until there is something to undo; what was hindered is tried again after a while.
+/// Waits for a new cleanup command, or until a failed one is due for a retry.
 async fn orphans_ready<R: Rt>(orphans: &Orphans) {
     if orphans.any() {
         R::timeout(UNDO_AGAIN_AFTER, orphans.added()).await.unwrap_or(());

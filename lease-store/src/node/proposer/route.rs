@@ -1,4 +1,4 @@
-//! Where commands go now, and what the proposer remembers between batches.
+//! Chooses where the next batch goes, and holds the proposer's state between batches.
 
 use std::collections::VecDeque;
 
@@ -13,28 +13,29 @@ use crate::node::stalls::{Queue, SLOW_COMMIT};
 use crate::raft::types::LeadershipId;
 use crate::runtime::{Instant, Rt};
 
-/// What the proposer remembers between batches.
 pub(super) struct State<I> {
-    /// Callers that wait for a leader, oldest first.
+    /// Commands that were taken from the mailbox but are not in flight, oldest first.
     pub(super) waiting: VecDeque<Ask<I>>,
-    /// A leadership of this node that Raft did not serve, and until when it is left alone: its end is seen late.
+    /// The leadership whose proposal Raft last refused, and when to try it again. The role alone is not enough, because
+    /// it shows the end of a leadership late.
     pub(super) refused: Option<(LeadershipId, I)>,
-    /// Where the batches under way went. Another way is taken only once they are back: what they bring back comes first.
+    /// The destination of the batches in flight. It changes only after they have completed, because their retries must
+    /// precede newer commands.
     pub(super) target: Option<Target>,
     pub(super) target_since: I,
     /// When the last batch was forwarded.
     pub(super) forwarded_at: I,
-    /// When the last batch was sent that had no room for more commands.
+    /// When the last full batch was sent.
     pub(super) full_batch_at: I,
-    /// No forwarding before: the leader that is known was not there.
+    /// Nothing is forwarded before this time, because the last attempt failed.
     pub(super) not_before: Option<I>,
-    /// Each stops the wait for a forwarded batch when it is dropped.
+    /// One sender for each forwarded batch in flight. Dropping it ends the wait for that batch.
     pub(super) recalls: Vec<oneshot::Sender<()>>,
     pub(super) numbers: Numbers,
     pub(super) delay: CommitDelay<I>,
 }
 
-/// Where a batch went.
+/// The destination of a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Target {
     Here(LeadershipId),
@@ -64,7 +65,7 @@ impl<I: Instant> State<I> {
         }
     }
 
-    /// When something is to be done although nothing happens.
+    /// The next time at which a waiting command expires or a retry is due.
     pub(super) fn wakes_at(&self) -> Option<I> {
         let overdue = self.waiting.iter().map(Ask::waits_until).min();
         let again = self.refused.map(|(_, until)| until);
@@ -83,9 +84,11 @@ impl<I> Route<I> {
 }
 
 impl<R: Rt> Proposer<R> {
-    /// To the current leadership of this node, unless it failed, or Raft has just refused it; else to the leader that is
-    /// known. A batch that was forwarded to another leader is called back: its commands can be sent again, and their
-    /// callers shall not wait for one that may be gone.
+    /// Chooses the destination of the next batch: this node if it leads, and otherwise the known leader. There is none
+    /// after this node has failed, or during the delay before a retry.
+    ///
+    /// If the leader has changed, this also ends the wait for the batches that went to the previous one. That node may
+    /// be down, and the commands can be resent.
     pub(super) fn route(&mut self, state: &mut State<R::Instant>) -> Route<R::Instant> {
         let role = *self.role.borrow_and_update();
         if state.not_before.is_some_and(|at| R::now() >= at) {
@@ -109,14 +112,16 @@ impl<R: Rt> Proposer<R> {
         }
     }
 
-    /// Whether the last forwarded batch waits at a leader that commits slowly, so that the next may follow it. Pings
-    /// share its connection, so the answer to a later one shows that the batch cannot be overtaken.
+    /// Whether the last forwarded batch is waiting at a leader that commits slowly, so that the next may follow it.
+    /// Pings use the same connection as batches, so the reply to a later ping proves that the batch cannot be
+    /// overtaken.
     pub(super) fn is_committing_slowly(&self, state: &State<R::Instant>) -> bool {
         let (sent_at, stalls) = (state.forwarded_at, self.stalls.borrow());
         stalls.is_some_and(|stalls| stalls.has_answered_since(sent_at)) && R::now() >= sent_at + SLOW_COMMIT
     }
 
-    /// A forwarded command needs a deadline on the leader's clock, which the first ping brings.
+    /// Whether `leader` has answered a ping. A forwarded command needs a deadline on the leader's clock, which the pong
+    /// reports.
     fn has_reached(&self, leader: u64) -> bool {
         self.stalls.borrow().is_none_or(|stalls| stalls.knows(leader))
     }

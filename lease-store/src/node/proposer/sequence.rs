@@ -1,22 +1,25 @@
-//! The numbers under which a node forwards what must not be applied twice.
+//! Sequence numbers, which ensure that a forwarded command is applied at most once.
+//!
+//! A command that is not idempotent carries its own number and the sender's lowest open number. The state machine
+//! caches outcomes from that lowest number up, and answers a duplicate from the cache. It refuses any lower number.
 
 use std::collections::BTreeSet;
 
 use lease_core::machine::Once;
 
-/// One life of one node, as the machine knows it.
+/// One start of one node, as the state machine identifies it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Life {
     pub(crate) node: u64,
     pub(crate) incarnation: u64,
 }
 
-/// The numbers of one life, in the order in which they were first sent off.
+/// Issues the numbers of one incarnation, in the order in which commands are first forwarded.
 #[derive(Debug)]
 pub(super) struct Numbers {
     life: Life,
     next: u64,
-    /// Those whose answer, or whose withdrawal, is still to come: all others below the next one are done with.
+    /// The numbers whose outcome or withdrawal is still pending. Every other number below `next` is settled.
     open: BTreeSet<u64>,
 }
 
@@ -29,7 +32,7 @@ impl Numbers {
         }
     }
 
-    /// A number that was not given before.
+    /// Returns a new number, which stays open until it is settled.
     pub(super) fn issue(&mut self) -> u64 {
         let number = self.next;
         self.next = number.saturating_add(1);
@@ -37,7 +40,7 @@ impl Numbers {
         number
     }
 
-    /// What the machine is told of an open number.
+    /// The header that is sent with the command that has this open number.
     pub(super) fn once(&self, number: u64) -> Once {
         Once {
             node: self.life.node,
@@ -47,7 +50,7 @@ impl Numbers {
         }
     }
 
-    /// Its answer is known, or nobody will ask for it again.
+    /// Closes a number whose command will never be sent again.
     pub(super) fn settle(&mut self, number: u64) {
         self.open.remove(&number);
     }

@@ -1,4 +1,4 @@
-//! Decides until when one write may be forwarded or proposed. Pure.
+//! Computes the deadline by which a write must be forwarded or proposed. Pure: time is an argument.
 
 use std::time::Duration;
 
@@ -10,8 +10,8 @@ use crate::node::forward::{FORWARD_TIMEOUT, Forwarded};
 use crate::node::role::Leading;
 use crate::runtime::Instant;
 
-/// How long a forwarded batch holds back the next one. A batch that was followed cannot be retried, so this is well
-/// above a usual commit.
+/// How long a forwarded batch holds back the next one. A batch cannot be retried once the next has been sent, so this
+/// is well above the time of a typical commit.
 pub(crate) const SLOW_COMMIT: Duration = Duration::from_millis(200);
 /// How long a caller waits for a leader to be known. An election takes about as long.
 const LEADER_WITHIN: Duration = Duration::from_millis(1_500);
@@ -40,8 +40,8 @@ pub(crate) enum IfLate {
 }
 
 impl IfLate {
-    /// A request id does not make an acquisition harmless, because it is not remembered if the name was held. A renewal
-    /// with a TTL could shorten a later one.
+    /// Classifies a write. A request id does not make an acquisition harmless, because the id is not recorded if the
+    /// name was held. A renewal with a TTL is harmful because it could shorten a later renewal.
     pub(crate) fn of(write: &Operation) -> Self {
         let keeps_ttl = |renewal: &Renewal| renewal.ttl.is_none();
         let Operation::Command(command) = write else {
@@ -63,16 +63,17 @@ impl IfLate {
 pub(crate) struct Arrival<I> {
     /// The earliest time at which it may have reached the cluster.
     pub(crate) received_at: I,
-    /// When no request of its connection was ahead of it any more.
+    /// When the request became the first in its connection's pipeline.
     pub(crate) turn_at: I,
 }
 
-/// The state of the proposer's queue, as far as it excuses a wait.
+/// The facts about the proposer's queue that exempt a wait from the stall limit.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Queue<I> {
-    /// Since when it has been the leader's queue. A retry would wait behind a write that joined it since.
+    /// Since when this node has been the leader. A write that was queued after that cannot be overtaken, because its
+    /// client's retry would join the same queue.
     pub(crate) leading_since: Option<I>,
-    /// When the last full batch left it. Writes wait behind full batches on healthy nodes too.
+    /// When the last full batch left the queue. Writes wait behind full batches on healthy nodes too.
     pub(crate) full_batch_at: I,
 }
 
@@ -85,7 +86,7 @@ pub(crate) struct Deadline<I> {
 }
 
 impl<I: Instant> Deadline<I> {
-    /// For a command that has not waited yet.
+    /// The deadline of a command that has not waited yet.
     pub(crate) fn starting(now: I) -> Self {
         let arrival = Arrival {
             received_at: now,
@@ -94,7 +95,7 @@ impl<I: Instant> Deadline<I> {
         Self::new(arrival, now)
     }
 
-    /// For a client's command that is submitted now. Its earlier delays count only if it is harmful when late.
+    /// The deadline of a client's command that is submitted now. Earlier delays count only for [`IfLate::Harmful`].
     pub(crate) fn of_client(arrival: Arrival<I>, if_late: IfLate, now: I) -> Self {
         match if_late {
             IfLate::Harmful => Self::new(arrival, now),
@@ -102,7 +103,7 @@ impl<I: Instant> Deadline<I> {
         }
     }
 
-    /// For a command that a follower forwarded; `None` if it is late, or was meant for another term.
+    /// The deadline of a forwarded command. Returns `None` if the command is late or was meant for another term.
     pub(crate) fn of_peer(
         forwarded: &Forwarded,
         stalls: Option<&Stalls<I>>,
@@ -137,8 +138,8 @@ impl<I: Instant> Deadline<I> {
         self.at = self.at.min(stalls.deadline(self.arrival.received_at));
     }
 
-    /// Applies the stall limit to a write that is about to be sent: to its stalls, and to any wait that `queue` does
-    /// not excuse.
+    /// Applies the stall limit to a write that is about to be sent. The limit covers stalls, and every wait that
+    /// `queue` does not exempt.
     pub(crate) fn dequeue(&mut self, stalls: &Stalls<I>, queue: Queue<I>, now: I) {
         let excused_until = match queue.leading_since {
             Some(since) if self.started_at >= since => now,

@@ -1,5 +1,5 @@
-//! Keeps a node's [`Stalls`](super::Stalls) current: a timer shows that the process runs, and pings that the leader is
-//! reachable. The [`Prober`](crate::node::health::Prober) runs it.
+//! Keeps a node's [`Stalls`](super::Stalls) current. A timer shows that the process is running, and pings show that the
+//! leader is reachable. The [`Prober`](crate::node::health::Prober) runs the detector.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ impl<R: Rt> Detector<R> {
     pub(crate) async fn keep_ticking(&self) {
         loop {
             R::sleep(TICK).await;
-            // Connections that are ready to read run first.
+            // Let connections with pending input run before the tick is recorded.
             tokio::task::yield_now().await;
             self.stalls.send_if_modified(|stalls| {
                 stalls.iter_mut().for_each(|stalls| stalls.tick(R::now()));
@@ -30,8 +30,8 @@ impl<R: Rt> Detector<R> {
         }
     }
 
-    /// Heartbeats usually show a quorum. Pings are needed too, because heartbeats do not overlap on a slow link, and
-    /// followers of release 0.2.0 answer them only after a sync.
+    /// Records a contact if a quorum has recently answered this leader's heartbeats. Pings are needed too, because
+    /// heartbeats do not overlap on a slow link, and followers of release 0.2.0 answer them only after a sync.
     pub(crate) fn note_heartbeats(&self, leading: &Leading<R::Instant>, status: &NodeStatus) {
         let quorum_age = match status.quorum_members().count() {
             1 => Some(Duration::ZERO),

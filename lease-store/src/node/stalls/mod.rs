@@ -1,11 +1,18 @@
-//! The rule that refuses a write which has waited through a pause or a partition.
+//! Refuses a write that has waited through a pause or a partition.
 //!
-//! Its client may have timed out and continued on another node, so applying it could undo that client's later writes.
-//! A node is *stalled* while it does not run, or cannot reach a leader that has a quorum. A write may wait through a
-//! stall for a fixed time. The same limit applies to any other delay before the write reaches the leader's queue, except
-//! for waiting behind full batches or behind requests of its own connection, which happens on healthy nodes too.
+//! The write's client may have timed out and continued on another node, so applying it could undo that client's later
+//! writes. A node is *stalled* while it is paused, or cannot reach a leader that has a quorum. A write may wait through
+//! a stall for a fixed time, the *stall limit*. The same limit applies to any other delay before the write reaches the
+//! leader's queue. Waiting behind full batches or behind requests of the same connection is exempt, because it happens
+//! on healthy nodes too.
 //!
-//! [`Stalls`] is the pure record, [`Detector`] keeps it current, and [`Deadline`] applies it to one write.
+//! - [`Stalls`] is the pure record of a node's stalls.
+//! - [`Detector`] keeps it current. A timer shows when the node was paused, and pings show when it last reached a
+//!   leader with a quorum.
+//! - A connection dates its input from when its socket was last empty (`server::resp::arrival`).
+//! - [`Deadline`] derives each write's deadline from these times, and the proposer refuses a write that has missed it.
+//!
+//! A forwarded write carries its deadline on the leader's clock, which pongs report, so the leader enforces it too.
 
 mod deadline;
 mod detector;
@@ -22,7 +29,7 @@ use crate::node::clock::ClusterClock;
 use crate::node::forward::{FORWARD_TIMEOUT, LeaderTime};
 use crate::runtime::Instant;
 
-/// Round trips that must fit in the limit for a leader to be near. A write after a ReadIndex can take seven.
+/// A leader is near if this many round trips fit in the stall limit. A write that follows a ReadIndex can take seven.
 const NEAR_ROUND_TRIPS: u32 = 15;
 
 /// `None` on a node without peers, whose clients have nowhere else to retry. Receivers are notified of each contact.
@@ -39,7 +46,7 @@ pub(crate) struct Stalls<I> {
     contact_at: I,
     /// When the latest answered ping was sent.
     pinged_at: I,
-    /// When the latest ping was sent whose round trip showed the leader to be near.
+    /// When the latest ping that showed the leader to be near was sent.
     near_at: I,
     /// When the latest stall that exceeded the limit ended.
     stall_ended_at: I,
@@ -57,7 +64,7 @@ pub(crate) struct Contact<I> {
     pub(crate) began: I,
     /// How long the leader had been without a quorum's reply.
     pub(crate) quorum_age: Duration,
-    /// Read between `began` and the end of the round trip.
+    /// The leader's time, read during the round trip.
     pub(crate) time: Option<LeaderTime>,
 }
 
@@ -94,13 +101,13 @@ impl<I: Instant> Stalls<I> {
         }
     }
 
-    /// Whether the leader has answered a ping that was sent after `at`. An older release does not count, because it may
-    /// interleave two batches.
+    /// Whether the leader has answered a ping that was sent after `at`. Always false for a leader of an older release,
+    /// which may interleave two batches.
     pub(crate) fn has_answered_since(&self, at: I) -> bool {
         self.clock.is_some() && self.pinged_at > at
     }
 
-    /// Whether round trips to the leader have been long for more than the limit.
+    /// Whether the leader has not been near for longer than the stall limit.
     pub(crate) fn is_distant(&self) -> bool {
         self.pinged_at > self.near_at + self.limit
     }
@@ -157,7 +164,7 @@ impl<I: Instant> Stalls<I> {
         stalled.filter(|_| self.contact_age(now).is_some())
     }
 
-    /// Records the end of a batch. One that timed out was a stall, such as a hung disk or a lost message.
+    /// Records the end of a batch. A batch that timed out, as after a hung disk or a lost message, counts as a stall.
     pub(crate) fn note_batch(&mut self, sent_at: I, now: I) {
         if now >= sent_at + FORWARD_TIMEOUT {
             self.stall_ended_at = now;

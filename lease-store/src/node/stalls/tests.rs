@@ -151,7 +151,8 @@ fn a_writes_deadline_counts_stalls_and_unexcused_waits() {
     // The node is stalled from 1,000 to 3,000 ms. Every write leaves the queue at 5,000 ms.
     let mut follower = Follower::new();
     follower.pings(3_000..=5_000);
-    // [received, turn, submitted], leading since, last full batch, and the deadline.
+    // Each case: the times [received, turn, submitted], the start of the leadership, the last full batch, and the
+    // expected deadline.
     let cases = [
         ("no wait", Harmful, [5_000, 5_000, 5_000], None, 0, 5_750),
         ("in the socket", Harmful, [4_000, 4_000, 5_000], None, 0, 4_750),

@@ -13,7 +13,7 @@ enum Release {
     Older,
 }
 
-/// A follower that is never stalled: whichever node leads answers every ping.
+/// A follower that is never stalled, because the current leader answers every ping.
 async fn in_contact(others: &Arc<Others>, release: Release) -> Follower {
     let follower = Follower::of(Arc::clone(others)).await;
     let (stalls, role) = (follower.proposer.stalls.clone(), follower.role.subscribe());

@@ -1,4 +1,4 @@
-//! What a follower's callers are told when the leader's answers do not come.
+//! Tests of the outcomes that a follower's callers get when forwarded requests or their replies are lost.
 #![expect(
     clippy::disallowed_methods,
     reason = "callers run beside the proposer, on tokio's paused clock"
@@ -29,13 +29,13 @@ type Instant = <Tokio as AsyncRuntime>::Instant;
 
 const OWN: u64 = 1;
 
-/// What becomes of one submission.
+/// The fault that is injected into one submission.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Lost {
     Nothing,
     TheRequest,
     TheAnswer,
-    /// Applied, and then the leader stands still.
+    /// Applied, and then the leader pauses without replying.
     TheLeader,
     /// The first command is refused, and the others are applied.
     TheFirstCommand,
@@ -45,16 +45,17 @@ enum Lost {
     TimeAndTheRequest,
 }
 
-/// Longer than the stall limit and than a client's timeout, but no timeout of the follower.
+/// Longer than the stall limit and a client's timeout, but shorter than every timeout of the follower.
 const SLOW_COMMIT: Duration = Duration::from_millis(1_200);
 
-/// The machine of the other nodes, and what they do with the next submissions; with the ones after those, nothing is lost.
+/// Simulates the other nodes with one state machine. Each submission takes the next fault from `losses`, and succeeds
+/// if none is left.
 #[derive(Debug)]
 struct Others {
     machine: Mutex<LeaseMachine>,
     losses: Mutex<VecDeque<Lost>>,
     seen: Mutex<Vec<(u64, Submission)>>,
-    /// How old the first command of each submission was.
+    /// The age of the first command of each submission.
     ages: Mutex<Vec<Duration>>,
 }
 
@@ -209,7 +210,7 @@ impl Follower {
         }
     }
 
-    /// From now on it leads.
+    /// Makes this node the leader.
     async fn lead(&self) {
         let mut watched = self.node.leadership();
         let id = loop {
@@ -221,7 +222,7 @@ impl Follower {
         self.role.send_replace(Role::Leading(Leading { id, clock }));
     }
 
-    /// What another node is told that has forwarded a command.
+    /// Submits a command as if a peer had forwarded it, and returns the reply to that peer.
     async fn of_peer(&self, age: Duration) -> Result<Outcome, StoreError> {
         let command = EncodedCommand::tick();
         let forwarded = Forwarded {
@@ -430,7 +431,7 @@ async fn the_leader_is_told_how_old_a_request_is_and_leaves_out_what_comes_too_l
     assert!(in_time.is_ok(), "{in_time:?}");
 }
 
-/// Two seconds, and what the paused clock rounds up.
+/// Two seconds, plus the rounding of the paused clock.
 const ANSWER_WITHIN_AT_MOST: Duration = Duration::from_millis(2_010);
 
 #[tokio::test(start_paused = true)]
