@@ -1,8 +1,9 @@
 //! The client addresses of all members, exchanged in [`Kind::ClientAddresses`](crate::peers::Kind) calls.
 //!
-//! The call carries the caller's addresses and the answer the callee's: a format byte, then the client address and
-//! optionally the Sentinel address, as text separated by a space. Further words are ignored. A node of version 0.1.0
-//! refuses the call and keeps the connection, so it has no entry. Addresses are not replicated state.
+//! The request carries the caller's addresses, and the reply those of the callee. Each is a format byte, then the
+//! client address and optionally the Sentinel address, as text separated by a space. Further words are ignored. A node
+//! of version 0.1.0 refuses the call and keeps the connection, so it has no entry. Addresses are exchanged outside the
+//! log, and are not replicated state.
 
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
@@ -74,7 +75,7 @@ impl Directory {
         self.entries.subscribe()
     }
 
-    /// `None` records a failed exchange, which keeps the last known addresses.
+    /// Records the result of an exchange. `None` is a failure, which keeps the last known addresses.
     fn record(&self, node: u64, addresses: Option<Addresses>) {
         self.entries.send_if_modified(|entries| {
             let is_reachable = addresses.is_some();

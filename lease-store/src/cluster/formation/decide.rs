@@ -1,11 +1,11 @@
-//! When a cluster may form: a pure function of what all listed peers answer.
+//! Decides whether a cluster may form, as a pure function of the listed peers' replies.
 //!
-//! A node that was wiped would forget its vote, and could help two leaders to the same term. So an empty node never
-//! joins by itself what exists already, and a cluster begins only when *all* listed nodes are there, empty, and were
-//! given the same list. The lowest of them then writes the first entry; the others wait for it.
+//! A wiped node has forgotten its vote, and could help to elect two leaders in one term. An empty node therefore never
+//! joins an existing cluster by itself. A cluster forms only when *all* listed nodes are reachable, are empty, and have
+//! the same member list. The node with the lowest id then writes the first entry, and the others wait for it.
 //!
-//! One node with a wrong list ends nobody but itself: it is outnumbered. Where no list has a majority of its nodes behind
-//! it yet, all wait and say so, since none of them can know which one is right.
+//! A node with a wrong list stops only itself, once a majority of another list's nodes share that list. Until some list
+//! has such a majority, all nodes wait and log the mismatch, because none can know which list is right.
 
 use std::collections::BTreeMap;
 
@@ -13,53 +13,47 @@ use thiserror::Error;
 
 use crate::raft::data_dir::REJOIN;
 
-/// The members that a node was given: ids and peer addresses.
+/// A node's configured members: their ids and peer addresses.
 pub(crate) type MemberList = BTreeMap<u64, String>;
 
-/// What a node says of itself when it is probed.
+/// The state that a node reports in reply to a formation probe.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Standing {
-    /// The members that it was given.
     pub(crate) list: MemberList,
-    /// How far it has come.
     pub(crate) stage: Stage,
-    /// How many nodes were given its list, itself among them, as far as it has seen.
+    /// The number of nodes known to have the same list, including this one.
     pub(crate) alike: usize,
 }
 
-/// How far a node has come.
+/// A node's progress in forming a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Stage {
-    /// It has voted or holds entries: it is part of this cluster.
+    /// The node has voted or holds entries, so it belongs to this cluster.
     Member {
-        /// The cluster.
         cluster: u64,
     },
-    /// It has seen all others empty, and waits for the first entry of this cluster.
+    /// The node has found all others empty, and is waiting for the first entry of this cluster.
     Adopted {
-        /// The cluster.
         cluster: u64,
     },
-    /// It knows nothing. If it is the lowest, the cluster will have this id.
+    /// The node has no state. If its id is the lowest, the cluster's id will be `proposed`.
     Empty {
-        /// A random number, drawn when its directory was made.
+        /// A random number, chosen when the data directory was created.
         proposed: u64,
     },
 }
 
-/// What to do next.
+/// The next step of a starting node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Decision {
-    /// Ask again: somebody is not there yet.
+    /// Probe again, because a peer is unreachable or has a different list.
     Wait,
-    /// All are empty and agree: the cluster has this id.
+    /// All nodes are empty and have the same list. Form the cluster with this id.
     Form {
-        /// The cluster.
         cluster: u64,
     },
-    /// This node is part of the cluster already, or of its beginning: go on.
+    /// This node already belongs to the cluster, or agreed to form it. Continue to start.
     GoOn {
-        /// The cluster.
         cluster: u64,
     },
 }
@@ -135,7 +129,7 @@ pub enum FormationError {
     },
 }
 
-/// Decides for the node `own` on its list, by what the others answered (`None`: not reached).
+/// Decides the next step of node `own` from its peers' replies. `None` stands for an unreachable peer.
 pub(crate) fn decide(
     own: u64,
     standing: &Standing,
@@ -181,7 +175,7 @@ pub(crate) fn decide(
     }))
 }
 
-/// A member waits for no peer, but must not contradict a majority of its list.
+/// A member waits for no peer, but fails if a majority of its list belongs to one other cluster.
 fn rejoin(
     own: u64,
     list: &MemberList,
@@ -195,7 +189,7 @@ fn rejoin(
     }
 }
 
-/// Whether all others have agreed to the cluster of `ours`.
+/// Whether every peer has adopted the cluster id of `ours`.
 pub(crate) fn all_agree(
     ours: &Standing,
     peers: &BTreeMap<u64, Option<Standing>>,
@@ -214,14 +208,14 @@ pub(crate) fn all_agree(
     Ok(all)
 }
 
-/// How many nodes were given the list of `ours`, itself among them.
+/// The number of nodes that have the same list as `ours`, including this one.
 pub(crate) fn alike(ours: &Standing, peers: &BTreeMap<u64, Option<Standing>>) -> usize {
     let others = peers.values().flatten();
     let alike = others.filter(|theirs| theirs.list == ours.list).count();
     alike.saturating_add(1)
 }
 
-/// The peers that were given another list.
+/// The peers that have a different list.
 pub(crate) fn unlike(ours: &Standing, peers: &BTreeMap<u64, Option<Standing>>) -> Vec<u64> {
     let unlike = |theirs: &Option<Standing>| theirs.as_ref().is_some_and(|theirs| theirs.list != ours.list);
     let others = peers.iter().filter(|(_, theirs)| unlike(theirs));
@@ -238,7 +232,7 @@ fn check_peer(peer: u64, theirs: &Standing, known: Option<u64>) -> Result<(), Fo
     }
 }
 
-/// Whether this node's list may be the right one: it is not while most nodes of another list have that one.
+/// Fails if this node's list lacks a majority, while another list is shared by a majority of its own nodes.
 fn check_lists(ours: &Standing, peers: &BTreeMap<u64, Option<Standing>>) -> Result<(), FormationError> {
     if is_most_of(&ours.list, alike(ours, peers)) {
         return Ok(());
@@ -260,7 +254,7 @@ fn is_most_of(list: &MemberList, alike: usize) -> bool {
 }
 
 impl Stage {
-    /// The cluster that this node is part of, or would begin.
+    /// The id of the cluster that the node belongs to or proposes.
     pub(crate) const fn cluster(self) -> u64 {
         match self {
             Self::Member { cluster } | Self::Adopted { cluster } => cluster,
@@ -288,7 +282,7 @@ mod tests {
         }
     }
 
-    /// An empty node with the list of these nodes, which `alike` of them were given.
+    /// An empty node whose list holds `nodes`, and that knows of `alike` nodes with that list.
     fn with_list(nodes: &[u64], alike: usize) -> Standing {
         Standing {
             list: list(nodes),
@@ -333,18 +327,18 @@ mod tests {
     #[test]
     fn whoever_has_a_wrong_list_is_outnumbered_and_ends_alone() {
         let wrong = Some(with_list(&[2, 3], 1));
-        // The others wait for it, at the list that most of them have.
+        // Nodes 1 and 2 have the majority's list, and wait for node 3.
         let seen_by_one = BTreeMap::from([(2, Some(at(empty(20)))), (3, wrong.clone())]);
         assert_eq!(decide(1, &at(empty(10)), &seen_by_one), Ok(Decision::Wait));
         assert_eq!(unlike(&at(empty(10)), &seen_by_one), [3]);
         assert_eq!(alike(&at(empty(10)), &seen_by_one), 2);
-        // It sees one of them alone, which tells it of the other.
+        // Node 3 probes only node 2, which reports that a second node has its list.
         let seen_by_three = BTreeMap::from([(2, Some(with_list(&[1, 2, 3], 2)))]);
         assert_eq!(
             decide(3, &with_list(&[2, 3], 1), &seen_by_three),
             Err(FormationError::OtherList { peer: 2 })
         );
-        // Or both, before they know of each other.
+        // Node 3 probes both, before they have found each other.
         let seen_by_three = BTreeMap::from([(1, Some(at(empty(10)))), (2, Some(at(empty(20))))]);
         assert_eq!(
             decide(3, &with_list(&[1, 2, 3, 4], 1), &seen_by_three),

@@ -1,6 +1,6 @@
-//! The beginning of a cluster: who is there, and whether they may form one.
+//! Forms a new cluster: probes the listed peers until [`decide`] allows this node to proceed.
 //!
-//! It leaves to Raft everything after the first entry, and to [`decide`] the rule.
+//! Raft handles everything from the first entry on.
 
 mod decide;
 mod wire;
@@ -19,17 +19,16 @@ use crate::runtime::Rt;
 pub use decide::FormationError;
 pub(crate) use decide::{Decision, Stage, Standing};
 
-/// How often the others are asked.
 const PROBE_EVERY: Duration = Duration::from_millis(300);
-/// How long one may take to answer.
+/// The timeout of one probe.
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
-/// After so many rounds it is said who is waited for.
+/// Log the missing peers once in this many rounds.
 const SAY_EVERY_ROUNDS: u32 = 16;
 
 /// The peers that a starting node cannot reach.
 pub(crate) type MissingPeers = watch::Sender<Vec<u64>>;
 
-/// What this node tells whoever probes it. Clones share it.
+/// The state that this node reports to probes, shared between clones.
 #[derive(Debug, Clone)]
 pub(crate) struct OwnStanding(Arc<Mutex<Standing>>);
 
@@ -50,13 +49,14 @@ impl OwnStanding {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).alike = nodes;
     }
 
-    /// The answer to a probe; what the other says of itself is asked for, not taken from its probes.
+    /// Encodes the reply to a probe. An incoming probe conveys nothing: this node learns a peer's state only by probing
+    /// it.
     pub(crate) fn answer(&self) -> Bytes {
         wire::encode(&self.get())
     }
 }
 
-/// Asks the others until it is known whether to form a cluster, or to go on with one. It waits for as long as it takes.
+/// Probes the peers until this node may form a cluster or continue with its own. There is no timeout.
 ///
 /// # Errors
 /// [`FormationError`] if this node must not start.
@@ -88,11 +88,11 @@ pub(crate) async fn settle<R: Rt, T: PeerTransport>(
     Ok(Decision::Wait)
 }
 
-/// Waits until all others have agreed to the cluster that this node agreed to. Only then may it begin: whoever still
-/// looked for an empty cluster would take this one for somebody else's.
+/// Waits until every peer has adopted this node's cluster id. The first entry must not be written earlier, because a
+/// peer that is still empty would find an existing cluster and refuse to start.
 ///
 /// # Errors
-/// [`FormationError`] if somebody agreed to another one.
+/// [`FormationError`] if a peer has adopted another cluster id.
 ///
 /// # Cancel safety
 /// Cancel safe: nothing is changed.
@@ -107,7 +107,7 @@ pub(crate) async fn await_agreement<R: Rt, T: PeerTransport>(
         if decide::all_agree(&ours, &answers)? {
             return Ok(());
         }
-        // Mostly they need one more round, and nobody is to be named.
+        // Peers usually need only one more round, so the first is not logged.
         if round > 0 && round.is_multiple_of(SAY_EVERY_ROUNDS) {
             say_who_is_waited_for(&decide::unlike(&ours, &answers), &answers);
         }
@@ -116,7 +116,7 @@ pub(crate) async fn await_agreement<R: Rt, T: PeerTransport>(
     Ok(())
 }
 
-/// What the others answer; who of them has the same list is told to whoever asks this node from now on.
+/// Probes every peer, and updates the count of nodes with the same list, which this node reports in turn.
 async fn probe_all<T: PeerTransport>(
     own: u64,
     standing: &OwnStanding,

@@ -1,7 +1,7 @@
-//! The bytes of a probe: what a node says of itself before there is a cluster.
+//! The encoding of the reply to a formation probe.
 //!
-//! A format byte, a stage, the cluster that it names, how many nodes have its list, and the members: each an id and an
-//! address behind its length. All numbers are little-endian.
+//! The fields are a format byte, the stage, the cluster id, the number of nodes with the same list, and the members.
+//! Each member is an id and a length-prefixed address. All numbers are little-endian.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use thiserror::Error;
@@ -14,10 +14,10 @@ const MEMBER: u8 = 1;
 const ADOPTED: u8 = 2;
 const EMPTY: u8 = 3;
 
-/// Members of one list at the most: a Raft cluster has few.
+/// The maximum number of members in a decoded list, far above the size of any cluster.
 const MEMBERS_MAX: usize = 64;
 
-/// Bytes that are no probe of this build.
+/// The bytes are not a reply that this release can decode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("malformed or unsupported bootstrap probe")]
 pub(super) struct Malformed;
@@ -35,7 +35,7 @@ pub(super) fn encode(standing: &Standing) -> Bytes {
     out.put_u8(u8::try_from(standing.alike).unwrap_or(u8::MAX));
     for (node, address) in &standing.list {
         out.put_u64_le(*node);
-        // An address is a host name and a port, checked where it is configured.
+        // The length fits, because an address is a host and a port that the configuration has validated.
         out.put_u16_le(u16::try_from(address.len()).unwrap_or(u16::MAX));
         out.put_slice(address.as_bytes());
     }

@@ -30,7 +30,7 @@ pub(crate) struct RequestHandler<R: Rt> {
 }
 
 impl<R: Rt> RequestHandler<R> {
-    /// The answer to one request; `None` if it is none that this build knows.
+    /// Returns the reply to one request, or `None` if the request cannot be decoded.
     pub(crate) async fn handle(&self, request: Bytes) -> Option<Bytes> {
         let request = Request::decode(request)
             .inspect_err(|error| tracing::warn!(%error, "peer sent a malformed request"));
@@ -44,7 +44,8 @@ impl<R: Rt> RequestHandler<R> {
         })
     }
 
-    /// Only a leader takes them, at once or not at all: behind what this node itself forwards they would wait for nothing.
+    /// Proposes forwarded commands. A node that is not the leader refuses them at once, so that they do not wait behind
+    /// its own forwarded batches only to be refused later.
     async fn submit(&self, commands: Vec<Forwarded>) -> Outcomes {
         let role = *self.role.borrow();
         if role.leading().is_none() {

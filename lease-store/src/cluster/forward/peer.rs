@@ -1,4 +1,4 @@
-//! The way to the leader over the network between the nodes.
+//! Implements [`Forward`] over the peer transport.
 
 use bytes::Bytes;
 
@@ -10,10 +10,9 @@ use crate::node::forward::{
 };
 use crate::peers::{Kind, Lane, PeerError, PeerTransport, Refusal, Sighting};
 
-/// Fills an Ethernet frame. Every release ignores the body of a formation probe.
+/// The body of a large probe, which exceeds one Ethernet frame. Every release ignores the body of a formation probe.
 const PADDING: &[u8] = &[0; 2_048];
 
-/// Forwards over a transport.
 pub(crate) struct OverPeers<T>(pub(crate) T);
 
 impl<T: PeerTransport> OverPeers<T> {
@@ -40,7 +39,7 @@ impl<T: PeerTransport> Forward for OverPeers<T> {
             };
             decode_outcomes(answer, asked).unwrap_or_else(|error| {
                 tracing::error!(leader, %error, "cannot decode the leader's response");
-                // They may have been applied.
+                // The leader may have applied the commands.
                 std::iter::repeat_n(Err(StoreError::Unknown), asked).collect()
             })
         })

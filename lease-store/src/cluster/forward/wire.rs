@@ -1,7 +1,7 @@
-//! The bytes of forwarded requests and their answers.
+//! The encoding of forwarded requests and their replies.
 //!
-//! A message is a format byte, a kind, and its parts: numbers little-endian, byte strings behind their length as `u32`.
-//! Frames are bounded where they are read; nothing here reserves memory by a count that a peer claims.
+//! A message is a format byte, a kind and the fields. Numbers are little-endian, and byte strings have a `u32` length
+//! prefix. The transport limits the size of a frame, and this module never allocates by a count that a peer sent.
 
 use std::time::Duration;
 
@@ -19,7 +19,6 @@ use crate::node::forward::{
 };
 use crate::peers::Sighting;
 
-/// The format of these messages.
 const FORMAT: u8 = 1;
 
 const SUBMIT: u8 = 1;
@@ -39,7 +38,7 @@ const UNAVAILABLE: u8 = 2;
 const UNKNOWN: u8 = 3;
 const TOO_LARGE: u8 = 4;
 
-/// What one node asks of the leader.
+/// A request from a peer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Request {
     Ping,
@@ -48,7 +47,7 @@ pub(super) enum Request {
     ChangeMembers(Change),
 }
 
-/// Bytes that are no message of this build.
+/// The bytes are not a message that this release can decode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("malformed or unsupported forwarded message")]
 pub(super) struct Malformed;
@@ -131,7 +130,8 @@ pub(super) fn encode_outcomes(outcomes: &Outcomes) -> Bytes {
     out.freeze()
 }
 
-/// Reads the answer to a submission of `asked` commands; another number of outcomes could be anybody's.
+/// Decodes the reply to a submission of `asked` commands. Any other number of outcomes is an error, because they could
+/// not be matched to their commands.
 pub(super) fn decode_outcomes(bytes: Bytes, asked: usize) -> Result<Outcomes, Malformed> {
     let mut bytes = body_of(SUBMIT, bytes)?;
     let outcomes = (0..asked)
@@ -196,7 +196,7 @@ pub(super) fn decode_pong(bytes: Bytes) -> Result<Pong, Malformed> {
     })
 }
 
-/// A count, and for each member its id, its process or zero, and its address as text, which may be empty.
+/// Writes a count, and for each member its id, its process or zero, and its address as text, which may be empty.
 fn put_reached(out: &mut BytesMut, reached: &Reached) {
     out.put_u8(u8::try_from(reached.len()).unwrap_or(u8::MAX));
     for (node, sighting) in reached {
@@ -221,7 +221,7 @@ fn take_reached(bytes: &mut Bytes) -> Result<Reached, Malformed> {
     Ok(reached)
 }
 
-/// A count, and for each member its id and its incarnation.
+/// Writes a count, and for each member its id and its incarnation.
 fn put_incarnations(out: &mut BytesMut, incarnations: &Incarnations) {
     out.put_u8(u8::try_from(incarnations.len()).unwrap_or(u8::MAX));
     for (node, incarnation) in incarnations {
@@ -239,7 +239,7 @@ fn take_incarnations(bytes: &mut Bytes) -> Result<Incarnations, Malformed> {
     Ok(incarnations)
 }
 
-/// No leader has term zero, which stands for `None`.
+/// `None` is written as term zero, which no leader has.
 fn put_time(out: &mut BytesMut, time: Option<LeaderTime>) {
     out.put_u64_le(time.map_or(0, |at| at.term));
     out.put_u64_le(time.map_or(0, |at| at.time.as_millis()));
@@ -277,7 +277,8 @@ fn take_outcome(bytes: &mut Bytes) -> Result<Outcome, Malformed> {
     codec::decode_outcome(&take_bytes(bytes)?).map_err(|_| Malformed)
 }
 
-/// A node that has stopped is one that is not there, but for what was under way.
+/// `ShutDown` is sent as `Unavailable`. `Failed` is sent as `Unknown`, because a command in flight may have been
+/// applied.
 fn put_error(out: &mut BytesMut, error: &StoreError) {
     match error {
         StoreError::Unavailable { leader } => {
@@ -314,7 +315,7 @@ pub(super) fn message(kind: u8) -> BytesMut {
     out
 }
 
-/// What follows the format byte and the expected kind.
+/// Checks the format byte and the kind, and returns the rest of the message.
 pub(super) fn body_of(kind: u8, mut bytes: Bytes) -> Result<Bytes, Malformed> {
     (take_head(&mut bytes)? == kind).then_some(bytes).ok_or(Malformed)
 }

@@ -1,4 +1,4 @@
-//! What nodes forward to each other: any of it comes back, and what is bent is refused or read as something.
+//! Fuzz tests of forwarded messages: every message survives a round trip, and corrupted bytes never cause a panic.
 
 use std::time::Duration;
 
@@ -112,14 +112,14 @@ fn whatever_is_forwarded_comes_back() {
     });
 }
 
-/// Everything forwarded is read by one of these.
+/// One decoder for each type of forwarded message.
 const READERS: [fn(&[u8]) -> bool; 4] = [
     |bytes| {
         let read = |bytes: &[u8]| Request::decode(Bytes::copy_from_slice(bytes)).ok();
         settles(bytes, read, |request| request.encode().to_vec())
     },
     |bytes| {
-        // Whoever asked knows how many there are.
+        // The message does not hold the number of outcomes, so try each.
         let of = |bytes: &[u8], count| decode_outcomes(Bytes::copy_from_slice(bytes), count).ok();
         let read = |bytes: &[u8]| (0..10).find_map(|count| of(bytes, count));
         settles(bytes, read, |outcomes| encode_outcomes(outcomes).to_vec())
@@ -139,7 +139,7 @@ fn what_is_bent_is_refused_or_read_as_something() {
     try_readers(&recorded("sent", "forward-"), READERS);
 }
 
-/// Each level would take some of the stack, and a message has room for millions.
+/// Decoding nested lists would recurse, and a message has room for millions of levels.
 #[test]
 fn lists_of_outcomes_hold_no_lists() {
     let list = |inner| vec![Ok(Outcome::RenewedMany(vec![inner]))];
@@ -149,7 +149,7 @@ fn lists_of_outcomes_hold_no_lists() {
     for inner in [Outcome::RenewedMany(Vec::new()), Outcome::Transaction(Vec::new())] {
         assert!(decode(encode_outcomes(&list(inner)).to_vec()).is_err());
     }
-    // The tag of a list, and that it holds one.
+    // Each level is the tag of a list and a length of one.
     let nested = [8_u8, 1].repeat(500_000);
     let mut bytes = vec![1, 1, 1];
     bytes.extend(u32::try_from(nested.len()).unwrap().to_le_bytes());

@@ -1,4 +1,4 @@
-//! What nodes forward to each other has the recorded bytes, and what was recorded is read.
+//! Golden tests: forwarded messages encode to the recorded bytes, and the recorded bytes still decode.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
-//! The bytes of a change of the members, and of what became of it.
+//! The encoding of a membership change and its result.
 //!
-//! A change is its kind, its node and, of a node that is added, where it is reached. The answer is one byte, and the reason of
-//! a refusal, in words: only people read it.
+//! A change is its kind, its node id and, for an addition or an update, the node's address. The result is one byte. A
+//! refusal adds its reason as text, which is only shown to the operator.
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 

@@ -1,12 +1,15 @@
-//! Changes the members, one step after the other, and brings to its end what is left half-way.
+//! Performs membership changes one step at a time, and completes those that a previous leader left unfinished.
 //!
-//! Owns: the order of changes at this node. Asks: Raft, or the leader. Asked by: operators, here and over other nodes. Stops:
-//! when nobody tells it the role any more.
+//! Only the leader changes the membership. A follower forwards an operator's request, for at most one hop. The task
+//! stops when its last handle is dropped or the role is no longer published.
 //!
-//! Only a leader changes anything; elsewhere a change is handed on to it, once. A node that was added gets its vote from
-//! whichever leads when it has caught up, so it matters to nobody that the leader which took it in is gone by then. The
-//! id of a node that has left is closed in the machine: its callers lose their places, and no later life of that id is
-//! ever served.
+//! The leader also does the following without a request:
+//!
+//! - It promotes a learner that has caught up. A new node joins as a learner, and any leader can promote it, so the
+//!   addition survives a leader change.
+//! - It retires the id of a removed node in the state machine. That cancels the node's waiters, and refuses every later
+//!   incarnation with that id.
+//! - It activates a new state machine version through the log, once every member supports it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,15 +27,17 @@ use crate::node::role::{Leading, Role};
 use crate::raft::node::{MembershipStep, TransferError};
 use crate::runtime::Rt;
 
-/// Each change of an operator is one message, and few come at once.
+/// Each requested change is one message, and operators send few at once.
 const MAILBOX_DEPTH: usize = 8;
-/// How often the leader looks whether something is left to do.
+/// How often the leader checks for unfinished work.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// How long one step may take: two commits. Without a majority it would take for ever, and hold up all others.
+/// The timeout of one step, which takes two commits. Without a quorum, a step would never end and would block all
+/// others.
 const STEP_WITHIN: Duration = Duration::from_secs(2);
-/// How long a new leader listens before it calls others silent.
+/// How long a new leader waits to hear from its peers before it refuses a change because they are silent.
 const HEARS_ALL_AFTER: Duration = Duration::from_secs(2);
-/// Steps of one change at the most: to say where this node is, to end an older change, and the one that was asked for.
+/// The limit on the steps of one change. A change may have to record this node's address and finish an earlier change
+/// before its own step.
 const STEPS_MAX: usize = 8;
 
 #[derive(Debug)]
@@ -42,17 +47,17 @@ struct Asked {
     reply: oneshot::Sender<Attempt>,
 }
 
-/// The way to the controller.
+/// The sending side of the controller's mailbox.
 #[derive(Debug, Clone)]
 pub(crate) struct ControllerHandle {
     mailbox: mpsc::Sender<Asked>,
 }
 
-/// What the controller works with.
+/// The controller task and its dependencies.
 pub(crate) struct Controller<R: Rt> {
     pub(crate) node: Node<R>,
     pub(crate) role: watch::Receiver<Role<R::Instant>>,
-    /// When the role was last told.
+    /// When the role last changed.
     pub(crate) role_since: R::Instant,
     pub(crate) replica: Replica,
     pub(crate) forward: Arc<dyn Forward>,
@@ -76,7 +81,7 @@ impl ControllerHandle {
 }
 
 impl<R: Rt> Controller<R> {
-    /// The handle, and the task to run.
+    /// Returns the handle and the task to spawn.
     pub(crate) fn with_mailbox(self) -> (ControllerHandle, impl Future<Output = ()> + Send) {
         let (mailbox, inbox) = mpsc::channel(MAILBOX_DEPTH);
         (ControllerHandle { mailbox }, self.run(inbox))
@@ -95,7 +100,7 @@ impl<R: Rt> Controller<R> {
                 asked = inbox.recv() => match asked {
                     Some(Asked { reply, .. }) if reply.is_closed() => {}
                     Some(Asked { change, origin, reply }) => {
-                        // Whoever asked may have left.
+                        // The caller may have gone.
                         let _ = reply.send(self.on_asked(&change, origin).await);
                     }
                     None => break,
@@ -128,11 +133,11 @@ impl<R: Rt> Controller<R> {
                 Ok(Stepped::NotKnown) => return Attempt::Again,
                 Err(Instead::Done) => {
                     tracing::info!(?change, "membership change complete");
-                    // Closes the id of whoever has left, before it is told that it has.
+                    // Retire the id of a removed node before reporting that the change is done.
                     self.on_look().await;
                     return Attempt::Done;
                 }
-                // It may not have heard of them yet.
+                // A new leader may not have heard from its peers yet.
                 Err(Instead::Refuse(Objection::NoMajority { .. } | Objection::NeededForQuorum { .. }))
                     if self.is_new_in_its_role() =>
                 {
@@ -149,7 +154,7 @@ impl<R: Rt> Controller<R> {
         self.role_since + HEARS_ALL_AFTER > R::now()
     }
 
-    /// Does what no operator has to ask for.
+    /// Does the work that needs no request: finishes changes, promotes learners, retires ids and activates versions.
     async fn on_look(&self) {
         let Some(leading) = self.role.borrow().leading().copied() else {
             return;
@@ -219,17 +224,17 @@ impl<R: Rt> Controller<R> {
 
     async fn transfer(&self, to: u64) -> Attempt {
         match self.node.transfer_leader(to).await {
-            // Whoever leads next says whether it is done.
+            // The retry checks whether `to` has become the leader.
             Ok(()) if to != self.node.node() => Attempt::Again,
             Ok(()) => Attempt::Done,
             Err(TransferError::NotLeader { .. } | TransferError::Stopped) => Attempt::Again,
-            // It may not have heard of that one yet.
+            // A new leader may not have heard from the target yet.
             Err(TransferError::Silent { .. }) if self.is_new_in_its_role() => Attempt::Again,
             Err(error) => Attempt::Refused(error.to_string()),
         }
     }
 
-    /// This node is to leave: the next leader is asked for it.
+    /// Transfers leadership before this node is removed. The caller then retries the removal with the next leader.
     async fn hand_over(&self) -> Attempt {
         match self.node.hand_over(STEP_WITHIN).await {
             Some(leader) => {
@@ -243,7 +248,7 @@ impl<R: Rt> Controller<R> {
         }
     }
 
-    /// Has the machine know something, under the leadership that has seen it. It is told again at the next look.
+    /// Commits a command under the leadership that decided on it. After a failure, the next check repeats it.
     async fn tell(&self, leading: &Leading<R::Instant>, command: &Command) {
         let Ok(body) = EncodedCommand::new(command).and_then(|command| codec::join(&[command])) else {
             return;
@@ -261,11 +266,11 @@ impl<R: Rt> Controller<R> {
     }
 }
 
-/// What became of a step.
+/// The result of a step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stepped {
-    /// It is committed.
+    /// The step is committed.
     Done,
-    /// Not done, or not known to be.
+    /// The step failed, or its outcome is unknown.
     NotKnown,
 }

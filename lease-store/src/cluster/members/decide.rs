@@ -1,7 +1,6 @@
-//! What a leader does for a change of the members, and what it brings to its end by itself: pure functions over what it
-//! knows of the others.
+//! Chooses the leader's next membership step, as pure functions of what it knows about the members.
 //!
-//! The rule of all of them: no step that would leave the cluster without a majority of nodes that answer, and no id twice.
+//! Two invariants hold: no step leaves the cluster without a majority of responsive voters, and no node id is reused.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,49 +12,48 @@ use crate::config::{MEMBERS_MAX, is_address};
 use crate::node::forward::Change;
 use crate::raft::node::{MemberStatus, MembershipStep, NodeStatus, PeerProgress, Standing};
 
-/// How long a member may have been silent to count as one that answers: some heartbeats.
+/// A member counts as responsive if it has answered within this time, which spans several heartbeats.
 const SILENT_MAX: Duration = Duration::from_secs(2);
-/// Entries that a node may lack when it gets its vote: it has them a moment later.
+/// A learner may be promoted while it lags by this many entries, because it will receive them in a moment.
 const ENTRIES_LACKED_MAX: u64 = 1_000;
 /// The longest DNS name, with its trailing dot.
 const HOST_BYTES_MAX: usize = 254;
-/// Stands for the life of a node that has left: no later one begins.
+/// The incarnation that retires a node id. No later incarnation can exceed it.
 pub(super) const LEFT: u64 = u64::MAX;
 
-/// What a leader decides on.
+/// The inputs of a decision.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Seen<'a> {
-    /// The members, and how far they are.
+    /// The members and their replication progress.
     pub(super) status: &'a NodeStatus,
-    /// Every node that ever served here, with its newest life.
+    /// The latest incarnation of every node that has ever served in this cluster.
     pub(super) lives: &'a BTreeMap<u64, u64>,
-    /// Where this node listens for its peers, if it does.
     pub(super) listens: Listens,
 }
 
-/// How the peers of a node reach it.
+/// Where this node listens for its peers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Listens {
-    /// They do not: it was started to be alone.
+    /// The node was started standalone, without a peer listener.
     Not,
-    /// Somewhere; which of the machine's addresses others know it by was not said.
+    /// On a wildcard address or port 0, so the address that peers should dial is unknown.
     Anywhere,
-    /// Here.
+    /// On this address.
     At(std::net::SocketAddr),
 }
 
-/// What is done in place of a step.
+/// Why a change has no next step.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Instead {
-    /// Nothing: all is as it was asked for.
+    /// The membership is already as requested.
     Done,
-    /// The leadership goes to another node first, which is asked again then.
+    /// Leadership must be transferred first, and the change retried with the new leader.
     HandOver,
-    /// Nothing: it cannot be.
+    /// The change is not allowed.
     Refuse(Objection),
 }
 
-/// Why a change is refused, and what to do. Nothing was changed.
+/// Why a change is refused, with advice for the operator. The membership is unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub(super) enum Objection {
     #[error("node ids start at 1")]
@@ -98,19 +96,19 @@ pub(super) enum Objection {
     NeededForQuorum { node: u64 },
 }
 
-/// What the leader does next for `change`.
+/// Returns the leader's next step for `change`.
 pub(super) fn decide(change: &Change, seen: Seen<'_>) -> Result<MembershipStep, Instead> {
     match change {
         Change::Add { node, address } => add(*node, address, seen),
         Change::Update { node, address } => update(*node, address, seen),
         Change::Remove { node } => remove(*node, seen.status),
-        // Whoever leads is asked for it directly.
+        // A transfer needs no membership step. The controller performs it directly.
         Change::Transfer { .. } => Err(Instead::Done),
     }
 }
 
-/// The members are as they were asked to be. But Raft shows a change from when it is appended, and one that is not committed
-/// can be lost with its leader.
+/// The result for a membership that is already as requested. Raft reports a change as soon as it is appended, and a
+/// leader change can still undo it, so it is done only once it is committed.
 const fn done(status: &NodeStatus) -> Result<MembershipStep, Instead> {
     if status.change_under_way {
         Ok(MembershipStep::Finish)
@@ -130,7 +128,7 @@ fn add(node: u64, address: &str, seen: Seen<'_>) -> Result<MembershipStep, Inste
     let free = free_id(seen);
     if let Some(known) = members.iter().find(|member| member.node == node) {
         return match known.address.as_str() {
-            // The first node of a cluster, which has had no others yet.
+            // The member started standalone, so it has no recorded address yet.
             "" if seen.listens == Listens::Not => refuse(Objection::ListensNot),
             "" => Ok(MembershipStep::Locate {
                 node,
@@ -240,8 +238,8 @@ fn remove(node: u64, status: &NodeStatus) -> Result<MembershipStep, Instead> {
     }
 }
 
-/// What a leader does by itself: ends what another one left half-way, and gives a node that follows its vote once it has
-/// caught up and the machine knows of its life, so that its id is never given again.
+/// Returns a step that needs no request: finishing an incomplete change, or promoting a learner that has caught up. The
+/// learner's incarnation must be in the state machine first, so that its id can never be reused.
 pub(super) fn next_step(seen: Seen<'_>) -> Option<MembershipStep> {
     let status = seen.status;
     if status.change_under_way {
@@ -262,8 +260,8 @@ pub(super) fn next_step(seen: Seen<'_>) -> Option<MembershipStep> {
         .then_some(MembershipStep::Promote { node })
 }
 
-/// A node that has served here and is no member any more, and whose id is not closed yet. While a change may still be undone
-/// there is none.
+/// Returns a former member whose id has not been retired yet. Returns `None` while a change is uncommitted, because the
+/// removal could still be undone.
 pub(super) fn left_open(status: &NodeStatus, lives: &BTreeMap<u64, u64>) -> Option<u64> {
     if status.change_under_way {
         return None;
@@ -276,7 +274,7 @@ pub(super) fn left_open(status: &NodeStatus, lives: &BTreeMap<u64, u64>) -> Opti
     open.find(|node| !is_member(*node))
 }
 
-/// The newest rules that every member knows, if they are newer than those in force.
+/// The newest state machine version that every member supports, if it is newer than the active one.
 pub(super) fn newer_rules(
     active: MachineVersion,
     members: &[MemberStatus],
@@ -294,7 +292,7 @@ fn voters(status: &NodeStatus) -> impl Iterator<Item = &MemberStatus> {
     members.filter(|member| member.standing == Standing::Voter)
 }
 
-/// Who is silent of these, if the others are no majority of them.
+/// Returns the silent nodes among `voters`, if the responsive ones are not a majority.
 fn without_majority(voters: &[&MemberStatus], own: u64) -> Option<Vec<u64>> {
     let silent = voters.iter().filter(|voter| voter.node != own && !answers(voter));
     let silent: Vec<u64> = silent.map(|voter| voter.node).collect();
@@ -315,7 +313,7 @@ fn lacks(member: &MemberStatus, last_index: Option<u64>) -> u64 {
     next(last_index).saturating_sub(next(matched))
 }
 
-/// An id above all that were ever used.
+/// An id higher than any that has been used.
 fn free_id(seen: Seen<'_>) -> u64 {
     let members = seen.status.members.iter().map(|member| member.node);
     let used = members.chain(seen.lives.keys().copied());

@@ -1,4 +1,4 @@
-//! What a leader makes of a change, and of what it knows of the others.
+//! Tests of the leader's membership decisions.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -19,7 +19,7 @@ fn at(node: u64) -> String {
     format!("host-{node}:7422")
 }
 
-/// A member that was heard of so many milliseconds ago and has so many of 10,000 entries.
+/// A member that last answered `heard_ms` ago, and holds `entries` of the log's 10,000 entries.
 fn member(node: u64, standing: Standing, heard_ms: u64, entries: u64) -> MemberStatus {
     MemberStatus {
         node,
@@ -40,7 +40,7 @@ fn silent(node: u64) -> MemberStatus {
     member(node, Standing::Voter, 60_000, 9_000)
 }
 
-/// Node 1 leads these.
+/// The status of node 1 as the leader of `members`.
 fn led(members: Vec<MemberStatus>) -> NodeStatus {
     NodeStatus {
         node: 1,
@@ -61,7 +61,7 @@ fn lives(nodes: &[u64]) -> BTreeMap<u64, u64> {
     nodes.iter().map(|node| (*node, 1)).collect()
 }
 
-/// What the leader of `status` does, with every node up to 3 known.
+/// The leader's decision when nodes 1 to 3 have recorded incarnations.
 fn decided(change: &Change, status: &NodeStatus) -> Result<MembershipStep, Instead> {
     let lives = lives(&[1, 2, 3]);
     let (lives, listens) = (&lives, HERE);
