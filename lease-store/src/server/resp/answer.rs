@@ -1,4 +1,4 @@
-//! What a request is answered, and what must be undone if the answer cannot be written.
+//! A reply, and the grant to release if the reply cannot be written.
 
 use lease_core::FenceToken;
 use lease_core::machine::LeaseKey;
@@ -6,16 +6,14 @@ use lease_core::wire::Reply;
 
 use crate::api::service::CallError;
 
-/// One answer.
 #[derive(Debug)]
 pub(super) struct Answer {
-    /// As it is sent.
     pub(super) reply: Reply,
-    /// A grant that only this caller can use, and that has no request id under which it could ask again.
+    /// A grant that only this caller can use, and that it cannot recover by retrying, because it sent no request id.
     pub(super) unclaimed: Option<Unclaimed>,
 }
 
-/// A grant to release if its caller is gone before the answer could be written to it.
+/// A grant to release if its caller disconnects before the reply is written.
 pub(super) type Unclaimed = (LeaseKey, FenceToken);
 
 impl From<Result<Reply, CallError>> for Answer {

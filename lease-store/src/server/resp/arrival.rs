@@ -1,6 +1,7 @@
 //! Bounds how long input has waited in a socket, for [the rule on late writes](crate::node::stalls).
 //!
-//! Sockets do not say when their input arrived. It counts as received when the socket was last known to be empty.
+//! A socket does not report when its input arrived. Input therefore counts as received when the socket was last known
+//! to be empty.
 
 use std::future::poll_fn;
 use std::pin::pin;

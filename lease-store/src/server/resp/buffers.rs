@@ -1,30 +1,30 @@
-//! The memory that all connections hold together: requests half read, transactions begun, answers not taken.
+//! Limits the total memory of all connections: partly read requests, open transactions and unwritten replies.
 //!
-//! Each of those has its own bound, but ten thousand connections at their bounds would be more than any machine has. So
-//! large buffers share one budget, and whoever would pass it is cut off, as by Redis's `maxmemory-clients`.
+//! Each of these has its own limit, but ten thousand connections at their limits would exhaust any host. Large buffers
+//! therefore share one budget, and a connection that would exceed it is closed, as with Redis's `maxmemory-clients`.
 
 use std::sync::Arc;
 
 use lease_core::limits::BUFFER_KEEP_BYTES;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Bytes of large buffers of all connections: several of the largest requests and answers at once.
+/// The shared budget, which holds several of the largest requests and replies at once.
 const SHARED_BYTES: usize = 512 * 1_024 * 1_024;
-/// Bytes that every connection may hold whatever the others do: no lock client comes near them.
+/// A connection that holds at most this much does not draw on the budget. Lock clients stay far below it.
 const OWN_BYTES: usize = 4 * BUFFER_KEEP_BYTES;
 
 /// The budget of one listener.
 #[derive(Debug)]
 pub(super) struct Buffers(Arc<Semaphore>);
 
-/// What one connection has of it. Dropped, it is given back.
+/// One connection's share of the budget, released on drop.
 #[derive(Debug)]
 pub(super) struct Share {
     budget: Arc<Semaphore>,
     taken: Option<OwnedSemaphorePermit>,
 }
 
-/// The budget does not have that much.
+/// The budget is exhausted.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct NoRoom;
 
@@ -42,7 +42,7 @@ impl Buffers {
 }
 
 impl Share {
-    /// The connection holds so many bytes now, in all.
+    /// Sets the total number of bytes that the connection holds.
     pub(super) fn resize(&mut self, bytes: usize) -> Result<(), NoRoom> {
         self.taken = None;
         if bytes > OWN_BYTES {

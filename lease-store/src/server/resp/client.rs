@@ -1,4 +1,4 @@
-//! `CLIENT`: what connection libraries say about themselves.
+//! The `CLIENT` subcommands with which client libraries set up and identify a connection.
 
 use lease_core::redis::{shown, syntax_error};
 use lease_core::wire::{Reply, Request};
@@ -42,8 +42,9 @@ fn set_info(option: &[u8], value: &[u8]) -> Reply {
     }
 }
 
-/// With `OPTIN` a key is followed only behind `CLIENT CACHING YES`, which is not served: so nothing ever has to be
-/// invalidated. A client that asked for anything else would trust a cache that nobody invalidates.
+/// Accepts `CLIENT TRACKING` only in forms that need no invalidation messages, which this server never sends. With
+/// `OPTIN`, a key is tracked only after `CLIENT CACHING YES`, which is not supported. In any other mode, the client
+/// would trust a stale cache.
 fn tracking(mode: &[u8], options: &[&[u8]]) -> Reply {
     let all_known = options.iter().all(|word| is(word, "OPTIN") || is(word, "NOLOOP"));
     let opts_in = options.iter().any(|word| is(word, "OPTIN"));

@@ -1,9 +1,10 @@
-//! Serves one socket: reads all requests there are, asks for them, and writes all answers in one call.
+//! Serves one client socket: reads the available requests, executes them, and writes their replies in one call.
 //!
-//! Owns: the socket and its session. Asks: the store. Asked by: nobody. Stops: when the client leaves, breaks the
-//! protocol or does not read its answers, or the server stops or loses its quorum.
+//! The task ends when the client disconnects, violates the protocol or does not read its replies, and when the server
+//! stops or loses its quorum.
 //!
-//! It reads no further while answers wait to be written, so a client that never reads costs one batch of answers.
+//! It reads no input while replies are waiting to be written, so a client that never reads costs only one batch of
+//! replies.
 
 use std::future::pending;
 use std::io;
@@ -40,13 +41,14 @@ use crate::runtime::{AsyncRuntime, Rt as _, Tokio};
 use crate::server::access::User;
 use crate::server::access::audit::Denials;
 
-/// Answers are written once they are this long, in bytes, even if more requests are there.
+/// Replies are written once they reach this size, even if more requests are buffered.
 pub(super) const WRITE_BYTES: usize = 64 * 1_024;
-/// How long a client may take to read a batch of answers before it is cut off.
+/// How long a client may take to read a batch of replies before it is disconnected.
 const WRITE_WITHIN: Duration = Duration::from_secs(30);
-/// Bytes that a client may send ahead while it waits in a queue.
+/// How much further input is read from a client while it waits in a queue.
 pub(super) const READ_AHEAD_BYTES_MAX: usize = 64 * 1_024;
-/// After a protocol error, input is discarded until the client pauses for the first time span, or the second is over.
+/// After a protocol error, input is discarded until the client pauses for this long, or until [`DRAIN_WITHIN`] has
+/// passed.
 const DRAIN_IDLE: Duration = Duration::from_secs(1);
 const DRAIN_WITHIN: Duration = Duration::from_secs(30);
 
@@ -65,14 +67,14 @@ pub(super) struct Connection {
     pub(super) wall_ms: i64,
     pub(super) out: BytesMut,
     pub(super) share: Share,
-    /// Grants in `out` that their caller cannot ask for again, each with where its answer ends there.
+    /// The grants to release if their replies are not written, each with the offset in `out` at which its reply ends.
     pub(super) unclaimed: Vec<(usize, Unclaimed)>,
-    /// Answers in `out`, and how many of them are errors.
+    /// The number of replies in `out`. `failed` counts the errors among them.
     pub(super) served: u64,
     pub(super) failed: u64,
 }
 
-/// What a connection knows of its server.
+/// The server's settings and shared state, as its connections see them.
 #[derive(Debug, Clone)]
 pub(super) struct Facts {
     pub(super) port: u16,
@@ -90,15 +92,15 @@ pub(super) struct Facts {
 /// Why a connection ends.
 #[derive(Debug)]
 pub(super) enum End {
-    /// The client left, or cannot be written to.
+    /// The client has disconnected, or is dropped without further replies.
     Gone,
-    /// The server ends it, with what is in `out` as its last words.
+    /// The server closes the connection after writing `out`.
     Closing,
     /// Like `Closing`, after a protocol error. The client may still be sending.
     Broken,
 }
 
-/// Something from outside that concerns a connection.
+/// An external event that a connection must handle.
 #[derive(Debug)]
 enum Signal {
     /// The server is stopping or has lost its quorum.
@@ -180,7 +182,8 @@ impl Connection {
         }
     }
 
-    /// Waits in a queue. A client that leaves meanwhile gives its place up: the call is dropped.
+    /// Waits for a blocking call. If the client disconnects, the call is dropped, which gives up its place in the
+    /// queue.
     pub(super) async fn wait(
         &mut self,
         mut call: AnswerFuture,
@@ -223,7 +226,8 @@ impl Connection {
         }
     }
 
-    /// Passes messages on; `None` is the end of whoever did not keep up.
+    /// Writes `message` and any further queued messages. `None` means that the subscriber fell behind, and ends the
+    /// connection.
     async fn pass_on(&mut self, message: Option<Message>) -> Result<(), End> {
         let mut next = Some(message.ok_or(End::Gone)?);
         while let Some(message) = next {
@@ -261,7 +265,7 @@ impl Connection {
         self.unclaimed.extend(answer.unclaimed.map(|grant| (end, grant)));
     }
 
-    /// Counts what this connection holds against what all may hold together. Called before it waits for its client.
+    /// Charges this connection's buffers to the shared budget. Called before any wait for the client.
     fn weigh(&mut self) -> Result<(), End> {
         let held = [
             self.decoder.capacity_bytes(),
@@ -279,7 +283,8 @@ impl Connection {
         })
     }
 
-    /// Writes the answers. Once they are written, their grants are the caller's, who may disconnect and keep them.
+    /// Writes the replies. A grant belongs to the client once its reply is written, even if the client then
+    /// disconnects.
     pub(super) async fn flush(&mut self) -> Result<(), End> {
         self.registration.update(&self.session);
         self.weigh()?;
@@ -295,12 +300,12 @@ impl Connection {
             Some(ended) => ended.map_err(|_| End::Gone),
             None => Box::pin(self.write_rest(&mut written)).await,
         };
-        // Whatever was written is its reader's, also when the rest was not.
+        // Grants whose replies were written are delivered, even if the rest of the write failed.
         self.unclaimed.retain(|(end, _)| *end > written);
         ended?;
         CrashPoint::AfterReply.pass();
         self.out.clear();
-        // What a large answer took is given back: its connection may be idle from now on.
+        // Free a large buffer, because the connection may now stay idle.
         if self.out.capacity() > BUFFER_KEEP_BYTES {
             self.out = BytesMut::new();
         }
@@ -319,7 +324,8 @@ impl Connection {
     }
 }
 
-/// The next message, or that the connection was cut off; never, if it listens to nothing. Cancel safe.
+/// Returns the next message, or `None` if the subscriber fell behind. Never completes without a subscriber. Cancel
+/// safe.
 async fn heard(subscriber: Option<&mut Subscriber>) -> Option<Message> {
     match subscriber {
         Some(subscriber) => subscriber.next().await,
@@ -334,7 +340,7 @@ async fn cut_off(subscriber: Option<&Subscriber>) {
     }
 }
 
-/// Ends when a client has had its time to read.
+/// Completes when the client's time to read its replies has run out.
 async fn too_slow(client: u64) {
     Tokio::sleep(WRITE_WITHIN).await;
     tracing::info!(
@@ -343,7 +349,7 @@ async fn too_slow(client: u64) {
     );
 }
 
-/// Writes all of it; `written` tells how much of it was, at any moment.
+/// Writes all of `out`. `written` is always current, even if the future is dropped.
 async fn write_all(socket: &mut Stream<TcpStream>, out: &[u8], written: &mut usize) -> io::Result<()> {
     while let Some(rest) = out.get(*written..).filter(|rest| !rest.is_empty()) {
         match socket.write(rest).await? {
@@ -351,7 +357,7 @@ async fn write_all(socket: &mut Stream<TcpStream>, out: &[u8], written: &mut usi
             more => *written = written.saturating_add(more),
         }
     }
-    // Within TLS the last of it may still be here.
+    // TLS may still be buffering the last bytes.
     socket.flush().await
 }
 
@@ -361,7 +367,7 @@ async fn drain(socket: &mut Stream<TcpStream>, decoder: &mut RequestDecoder) {
     while let Ok(Ok(1..)) = Tokio::timeout(DRAIN_IDLE, read(socket, decoder)).await {}
 }
 
-/// Cancel safe, as the socket's own read.
+/// Reads from the socket into the decoder. Cancel safe.
 pub(super) async fn read(socket: &mut Stream<TcpStream>, decoder: &mut RequestDecoder) -> io::Result<usize> {
     let mut space = decoder.space();
     socket.read_buf(&mut space).await

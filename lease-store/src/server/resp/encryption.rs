@@ -1,4 +1,4 @@
-//! The handshake of a connection, before its first request.
+//! The TLS handshake of a client connection.
 
 use std::io;
 use std::net::SocketAddr;
@@ -13,18 +13,18 @@ use tokio::net::TcpStream;
 use super::connection::Connection;
 use crate::runtime::{AsyncRuntime as _, Tokio};
 
-/// How long a client may take to make its handshake. It holds one place among the connections meanwhile.
+/// The timeout of the handshake, during which the client counts toward the connection limit.
 const HANDSHAKE_WITHIN: Duration = Duration::from_secs(5);
-/// How every handshake begins. No request does: one is `*` or a word.
+/// The first byte of every TLS handshake. A RESP request begins with `*` or a word instead.
 const HANDSHAKE_BYTE: u8 = 0x16;
 
-/// How long whoever speaks plain text is listened to, so that it reads why it is refused.
+/// How long a plaintext client's input is drained, so that the client can read the error.
 const LISTEN_TO_PLAIN: Duration = Duration::from_secs(1);
-/// Bytes that are heard of it at the most.
+/// The maximum amount of input that is drained from a plaintext client.
 const PLAIN_BYTES_MAX: u64 = 64 * 1_024;
 
 impl Connection {
-    /// Encrypts the connection, if this server does; `None` if the client does not come to it.
+    /// Performs the TLS handshake, if the server uses TLS. Returns `None` if it fails or times out.
     pub(super) async fn encrypted(mut self, tls: Option<Server>, peer: SocketAddr) -> Option<Self> {
         let Some(tls) = tls else {
             return Some(self);
@@ -35,7 +35,7 @@ impl Connection {
                 self.socket = socket;
                 Some(self)
             }
-            // Whoever looks whether the port is open says nothing.
+            // Port checks connect and send nothing, so this is not logged.
             Ok(Err(error)) if error.kind() == io::ErrorKind::UnexpectedEof => None,
             Ok(Err(error)) => {
                 tracing::warn!(client, %peer, %error, "client connection rejected: TLS handshake failed");
@@ -58,7 +58,7 @@ async fn begin(tls: &Server, socket: Stream<TcpStream>) -> io::Result<Stream<Tcp
         return Err(io::ErrorKind::UnexpectedEof.into());
     }
     if first != [HANDSHAKE_BYTE] {
-        // Beyond it there is nothing that could be answered.
+        // The connection is closed whether or not the error can be sent.
         let _ = Tokio::timeout(LISTEN_TO_PLAIN, refuse_plain(&mut socket)).await;
         return Err(io::Error::new(
             io::ErrorKind::InvalidData,
@@ -68,8 +68,8 @@ async fn begin(tls: &Server, socket: Stream<TcpStream>) -> io::Result<Stream<Tcp
     tls.accept(socket).await
 }
 
-/// Says why in the client's own protocol. What it has sent is read: a socket that is closed on unread bytes takes the answer
-/// back.
+/// Sends an error in plaintext RESP, and drains the input. Closing a socket with unread input resets the connection,
+/// which can discard the error.
 async fn refuse_plain(socket: &mut TcpStream) -> io::Result<()> {
     let mut out = BytesMut::new();
     let text = "this port requires TLS; enable it in the client (redis-cli: --tls)";

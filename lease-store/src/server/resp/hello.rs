@@ -1,4 +1,4 @@
-//! `HELLO`: which protocol, who, and under which name, in one request.
+//! `HELLO` and `AUTH`. `HELLO` sets the protocol version, the user and the client name in one request.
 
 use lease_core::wire::{Access, ErrorWord, Protocol, Reply, Request};
 
@@ -48,7 +48,7 @@ fn read_protocol(number: &[u8]) -> Result<Protocol, Reply> {
         .ok_or_else(|| Reply::error(ErrorWord::NoProto, "unsupported protocol version"))
 }
 
-/// Some clients read `proto`, `version`, `mode` and `role`, and take `id` for a number.
+/// Some clients read `proto`, `version`, `mode` and `role`, and require `id` to be a number.
 fn greeting(session: &Session, mode: Mode) -> Reply {
     let pair = |name, value| (Reply::word(name), value);
     let role = match mode {

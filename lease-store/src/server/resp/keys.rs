@@ -1,8 +1,10 @@
-//! Redis commands on keys, and how a pipeline of them is batched.
+//! Serves Redis commands on keys, and batches a pipeline of them.
 //!
-//! With no write in flight, reads and writes that would change nothing are answered from this replica, and share one
-//! ReadIndex. Behind a write they join it in the log, which orders them without another round trip. A distant follower
-//! logs these writes without testing them on its replica.
+//! While the connection has no write in flight, reads are answered from this replica and share one ReadIndex. So are
+//! writes that would change nothing, such as a losing `SET NX`. A distant follower does not test writes on its replica,
+//! and sends them all to the log.
+//!
+//! A read that follows a write in flight joins it in the log, which orders the two without another round trip.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -25,8 +27,8 @@ use crate::runtime::{Tokio, unix_millis};
 /// Limits for reads that go through the log. Their results travel between nodes and are cached for retries.
 const LOGGED_READ_KEYS_MAX: usize = 8;
 const LOGGED_READ_VALUE_BYTES_MAX: usize = 1_024;
-/// Reads of a key since the pipeline last wrote it. A script or another client may make the value large in the meantime,
-/// and each read would copy it.
+/// The limit on logged reads of one key since the pipeline last wrote it. A script or another client may make the value
+/// large in the meantime, and each read would copy it.
 const LOGGED_READS_PER_KEY_MAX: u8 = 4;
 
 impl Connection {

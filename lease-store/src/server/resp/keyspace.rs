@@ -12,9 +12,9 @@ use super::verb::{Verb, err, is, parse};
 use crate::api::store::LeaseStore;
 use crate::runtime::{TimeSlice, Tokio};
 
-/// Keys that `KEYS` answers at the most: it is a tool for small stores and for tests, `SCAN` is for others.
+/// The maximum number of keys that `KEYS` returns. It is meant for small stores and tests; others use `SCAN`.
 const KEYS_ANSWERED_MAX: usize = 10_000;
-/// Keys that `SCAN` looks at if it is not told, as Redis.
+/// The number of keys that `SCAN` examines without `COUNT`, as in Redis.
 const SCAN_COUNT_DEFAULT: u64 = 10;
 
 /// `DBSIZE`
@@ -64,7 +64,7 @@ struct Scan {
     cursor: u32,
     count: u64,
     pattern: Option<Vec<u8>>,
-    /// As `TYPE` names it.
+    /// A type name, as `TYPE` returns it.
     kind: Option<Vec<u8>>,
 }
 

@@ -1,7 +1,6 @@
-//! Accepts clients, up to a bound.
+//! Accepts client connections up to the limit, and spawns a task for each.
 //!
-//! Owns: the listening socket. Asks: nobody. Asked by: nobody. Stops: when the server stops; its connections finish
-//! what they have begun.
+//! The listener ends when the server stops. Its connections finish the requests that they have begun.
 
 use std::future::pending;
 use std::io::{self, Read as _, Write as _};
@@ -33,25 +32,25 @@ use crate::config::sentinel::{HostPort, SentinelConfig};
 use crate::runtime::{AsyncRuntime, Rt, Tokio};
 use crate::server::access::Accounts;
 
-/// Pause after the system refused to accept: it is out of file descriptors or memory, and says so at once.
+/// The delay after a failed accept. Without file descriptors or memory, an immediate retry would fail too.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(100);
 
-/// How clients are served.
+/// The configuration of the RESP listeners.
 #[derive(Debug, Clone)]
 pub(crate) struct RespConfig {
-    /// What this end shows; `None` is plain text.
+    /// `None` serves plaintext.
     pub(crate) tls: Option<lease_tls::Server>,
-    /// How often names may be asked for.
+    /// The quotas on request rates.
     pub(crate) rates: Arc<Rates>,
-    /// Who clients are.
+    /// The users that clients can authenticate as.
     pub(crate) accounts: Accounts,
-    /// Connections at once. Too low: clients are refused. Too high: file descriptors and memory.
+    /// The maximum number of open connections, which bounds the use of file descriptors and memory.
     pub(crate) connections_max: usize,
     /// How long a connection may stay unauthenticated; zero disables the timeout.
     pub(crate) auth_timeout: Duration,
-    /// Longest key or value of `SET`, in bytes.
+    /// The maximum size of a key or value of `SET`, in bytes.
     pub(crate) max_value: usize,
-    /// Databases that `SELECT` reaches.
+    /// The number of databases that `SELECT` accepts.
     pub(crate) databases: u8,
     /// Whether `FLUSHDB` and `FLUSHALL` are served.
     pub(crate) flushing: Flushing,
@@ -70,7 +69,7 @@ pub enum Flushing {
     Refused,
 }
 
-/// One listening socket, and what its connections know.
+/// One listening socket, and the state that its connections share.
 struct Port {
     socket: TcpListener,
     address: SocketAddr,
@@ -165,12 +164,12 @@ impl Listener {
         }
     }
 
-    /// How many clients are connected; goes on counting after the listener has stopped.
+    /// The number of open connections. The counter stays current after the listener has stopped.
     pub(crate) fn connections(&self) -> Arc<AtomicUsize> {
         Arc::clone(&self.client.facts.connections)
     }
 
-    /// Accepts until `stop` is closed or set. Connections end by themselves then.
+    /// Accepts connections until `stop` is set or closed. Each open connection then ends by itself.
     pub(crate) async fn run(self, mut stop: watch::Receiver<()>) {
         // Requests can wait in the accept queue too.
         let mut store = self.store.for_request();
@@ -184,7 +183,6 @@ impl Listener {
             };
             let accepted = tokio::select! {
                 biased;
-                // A change or a closed channel: the server stops.
                 _ = stop.changed() => break,
                 accepted = arrival::timed(&mut store, None, next) => accepted,
             };
@@ -280,7 +278,7 @@ async fn accept(port: Option<&Port>) -> io::Result<(TcpStream, SocketAddr, &Fact
     Ok((socket, peer, &port.facts))
 }
 
-/// Counts a connection as long as it is open.
+/// Decrements the count of open connections on drop.
 struct Open(Arc<AtomicUsize>);
 
 impl Drop for Open {

@@ -1,8 +1,8 @@
-//! The Redis protocol on a socket: RESP2 and RESP3, the `LEASE.*` commands and Redis's keys.
+//! The Redis protocol server: RESP2 and RESP3, with the `LEASE.*` commands and Redis's commands on keys.
 //!
-//! `listener` accepts, one `connection` serves each socket, `session` is what a connection remembers, `plan` says what
-//! a request asks for, and the rest is one file for each group of commands. Everything goes through
-//! [`crate::api::service`]; nothing here knows Raft.
+//! `listener` accepts sockets, and one `connection` serves each, with its state in a `session`. `plan` decides how to
+//! serve a request, and `requests` runs a pipeline of them. Most other files implement one group of commands. All
+//! access to the store goes through [`crate::api`], so nothing here calls Raft.
 
 mod answer;
 mod arrival;
@@ -35,5 +35,5 @@ pub use listener::Flushing;
 pub(crate) use listener::{Listener, RespConfig};
 pub(crate) use rates::Rates;
 
-/// The version of Redis whose behaviour the string commands have; some clients choose their commands by it.
+/// The Redis version whose behavior the string commands follow. Some clients choose their commands by it.
 pub(crate) const REDIS_VERSION: &str = "8.4.0";

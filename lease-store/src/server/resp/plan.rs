@@ -72,10 +72,10 @@ impl Plan {
     }
 }
 
-/// A web page can make a browser send a request to this port, and the lines of its body would be taken for commands. One of
-/// these words comes before them.
+/// Detects an HTTP request. A web page can make a browser send one to this port, and the lines of its body would run as
+/// commands. `POST` or `Host:` always precedes the body.
 ///
-/// Source: Redis ends the connection at the same two.
+/// Source: Redis closes the connection on the same two words.
 fn is_http(request: &Request) -> bool {
     let word = request.command();
     word.eq_ignore_ascii_case(b"POST") || word.eq_ignore_ascii_case(b"Host:")

@@ -1,4 +1,4 @@
-//! `CONFIG`, `FUNCTION`, `LATENCY`, `SLOWLOG`, `TIME` and `WAIT`: what clients ask on their way, or by habit.
+//! `CONFIG`, `FUNCTION`, `LATENCY`, `SLOWLOG`, `TIME` and `WAIT`, which Redis clients and tools send routinely.
 
 use lease_core::redis::{matches, read_integer};
 use lease_core::wire::{Reply, Request};
@@ -6,7 +6,7 @@ use lease_core::wire::{Reply, Request};
 use super::verb::{err, is, subcommand, unknown_subcommand, wrong_arity};
 use crate::runtime::{Tokio, unix_time};
 
-/// Answers `CONFIG GET pattern ..`: the few names that clients look at, with what is true here.
+/// Answers `CONFIG GET pattern ..` for the few settings that clients read, with values that describe this server.
 pub(super) fn config(databases: u8, request: &Request) -> Reply {
     if !is(request.arg(1).unwrap_or_default(), "GET") {
         return unknown_subcommand(request);
@@ -65,15 +65,15 @@ pub(super) fn slowlog(request: &Request) -> Reply {
     }
 }
 
-/// Answers `TIME`: the wall clock of this node, which decides nothing here.
+/// Answers `TIME` with this node's wall clock, on which no lease's expiry depends.
 pub(super) fn time() -> Reply {
     let now = unix_time::<Tokio>();
     let (seconds, micros) = (now.as_secs().to_string(), now.subsec_micros().to_string());
     Reply::Array(vec![Reply::bulk(seconds), Reply::bulk(micros)])
 }
 
-/// Answers `WAIT replicas milliseconds`: there are no replicas in Redis's sense. What was answered is on the disks of a
-/// majority before that.
+/// Answers `WAIT replicas milliseconds` with 0, because there are no replicas in Redis's sense. Every acknowledged
+/// write is already on the disks of a majority.
 pub(super) fn wait(request: &Request) -> Reply {
     let number = |at| read_integer(request.arg(at).unwrap_or_default());
     match (number(1), number(2)) {

@@ -1,6 +1,6 @@
-//! Requests a second for names that begin alike, at this node.
+//! Limits the requests per second for a name prefix, on this node.
 //!
-//! Each bound is a bucket that holds what one second allows: after a pause so many may come at once. A request that renews or
+//! Each limit is a token bucket that holds one second's allowance, which is the largest burst. A request that renews or
 //! releases a lease is never refused.
 
 use std::sync::{Mutex, PoisonError};
@@ -16,15 +16,16 @@ use super::verb::Verb;
 use crate::runtime::{AsyncRuntime, Rt as _, Tokio};
 use crate::server::quotas::Rate;
 
-/// One request, in what a bucket counts.
+/// The cost of one request, in a bucket's units.
 const REQUEST: u64 = 1_000_000;
 
-/// Existing keys of a script that are searched for its caller. The search costs their number times its arguments.
+/// The maximum number of a script's existing keys that are checked for a holder among its arguments. The cost of the
+/// check is the number of keys times the number of arguments.
 const SEARCHED_KEYS_MAX: usize = 8;
 
 type Moment = <Tokio as AsyncRuntime>::Instant;
 
-/// All bounds of a server.
+/// The rate limits of a server.
 #[derive(Debug, Default)]
 pub(crate) struct Rates(Vec<Bucket>);
 
@@ -36,7 +37,7 @@ struct Bucket {
 
 #[derive(Debug)]
 struct Level {
-    /// Millionths of a request that may come now.
+    /// The remaining allowance, in millionths of a request.
     left: u64,
     at: Moment,
 }
@@ -53,7 +54,7 @@ impl Rates {
         Self(rates.into_iter().map(bucket).collect())
     }
 
-    /// The reply that refuses a request for now; `None` if it may come.
+    /// Counts a request, and returns an error reply if it exceeds a limit.
     fn refuse(&self, verb: Verb, request: &Request) -> Option<Reply> {
         if self.0.is_empty() {
             return None;
@@ -75,7 +76,8 @@ impl Rates {
 }
 
 impl Connection {
-    /// The reply that refuses a request for its rate. A holder's request counts towards the rate, but passes.
+    /// Returns an error reply if the request exceeds a rate limit. A holder's request counts toward the rate, but is
+    /// never refused.
     pub(super) fn refused_by_rate(&self, verb: Verb, request: &Request) -> Option<Reply> {
         let refused = self.facts.rates.refuse(verb, request)?;
         let passes = self
@@ -107,7 +109,7 @@ impl Connection {
             {
                 return held.next().is_some();
             }
-            // Contenders may all use one value.
+            // A conditional set proves nothing about the holder, because contenders may all use the same value.
             if spec.verb() == Some(V::Setnx) || arguments().any(|word| word.eq_ignore_ascii_case(b"NX")) {
                 return false;
             }
@@ -125,7 +127,7 @@ impl Rate {
 
 impl Bucket {
     fn admits(&self, now: Moment) -> bool {
-        // No code under this lock can panic half-way through a change.
+        // Poisoning is ignored, because no update under this lock can panic halfway.
         let mut level = self.level.lock().unwrap_or_else(PoisonError::into_inner);
         let passed_us = u64::try_from((now - level.at).as_micros()).unwrap_or(u64::MAX);
         let more = passed_us.saturating_mul(self.rate.per_second);
@@ -137,7 +139,7 @@ impl Bucket {
     }
 }
 
-/// The name that a request counts for: its first one.
+/// The name that a request is counted under, which is its first. Returns `None` for a request that is exempt.
 fn first_name(verb: Verb, request: &Request) -> Option<&[u8]> {
     let keeps = [
         LeaseVerb::Renew,

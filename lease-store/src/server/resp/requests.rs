@@ -1,7 +1,8 @@
 //! Serves the requests of one socket read, and keeps their replies in order.
 //!
-//! Requests are planned and their writes submitted in a loop that never waits. Whatever must wait is a [`Pause`], whose
-//! future is boxed so that the usual path stays small.
+//! One loop plans the requests and submits their writes synchronously, in pipeline order. Each write gets a receipt for
+//! its outcome. A request that must wait ends the loop with a [`Pause`], whose future is boxed so that the usual path
+//! stays small.
 
 use std::collections::VecDeque;
 use std::ops::ControlFlow::{self, Break, Continue};
@@ -21,9 +22,9 @@ use crate::runtime::{AsyncRuntime, Tokio, unix_millis};
 
 type Receipt = proposer::Receipt<<Tokio as AsyncRuntime>::Instant>;
 
-/// Replies that one connection may be waiting for.
+/// The maximum number of pending replies on one connection.
 const PIPELINE_MAX: usize = 256;
-/// Bytes of requests after which a connection waits for their replies.
+/// Once its pending requests exceed this size, a connection waits for their replies.
 const PIPELINE_BYTES_MAX: usize = 32 * 1_024 * 1_024;
 /// Capacity that an empty queue keeps.
 const QUEUE_KEPT: usize = 4;
@@ -45,9 +46,9 @@ enum Queued {
 /// What follows a script in its pipeline.
 #[derive(Clone, Copy)]
 enum Position {
-    /// No write, so the script can be sent by its digest, and proposed again if it is not cached.
+    /// No write follows, so the script can be sent by its digest, and proposed again if it is not cached.
     Last,
-    /// A write, which would overtake a second proposal.
+    /// A write follows, which would overtake a second proposal of the script.
     BeforeWrite,
 }
 
@@ -251,7 +252,7 @@ impl Connection {
                     Answer { unclaimed, ..answer }
                 }
                 Queued::Script(attempt, receipt) => {
-                    // It may be submitted only now, after the writes before it.
+                    // The script may be submitted only now, after the writes before it.
                     self.store.begin_turn();
                     let reply = Box::pin(complete_script(&self.store, *attempt, receipt)).await;
                     reply.map(Reply::from).into()

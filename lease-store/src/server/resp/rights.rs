@@ -1,5 +1,5 @@
-//! What a connection's user may do: looked at before a command is queued, proposed or answered, and once more by the machine
-//! for what a script does.
+//! Checks a command against the permissions of the connection's user, before it is queued, proposed or answered. The
+//! state machine checks the commands that a script runs.
 
 use lease_core::machine::{Beyond, Reach};
 use lease_core::wire::{ErrorWord, LeaseCommand, LeaseVerb, LockCommand, Reply, Request};
@@ -11,17 +11,18 @@ use super::table::Spec;
 use super::verb::{LocalCommand, Verb, is};
 use crate::server::access::Group;
 
-/// Bytes of a name that an error text repeats.
+/// The maximum number of bytes of a name that an error message quotes.
 const SHOWN_BYTES_MAX: usize = 128;
 
-/// The last words to a connection whose user may do something else now, while it waits or listens.
+/// The last reply to a waiting or subscribed connection whose user's permissions have changed.
 pub(super) fn dismissed() -> Reply {
     let text = "this user's permissions have changed: connect again";
     Reply::error(ErrorWord::NoAuth, text)
 }
 
 impl Connection {
-    /// The reply that refuses a command for whom or how often it is sent. A transaction that it stands in is not done.
+    /// Returns an error reply if the command is not allowed here or exceeds a rate limit. A refusal aborts the open
+    /// transaction.
     pub(super) fn refused(&mut self, spec: Spec, request: &Request) -> Option<Reply> {
         let denied = self
             .refuse_in_sentinel_mode(spec.verb)
@@ -34,7 +35,8 @@ impl Connection {
         Some(refused)
     }
 
-    /// The reply that refuses a command to this connection's user; `None` if it is allowed, or wrong in itself.
+    /// Returns an error reply if the user may not run the command. A malformed command passes, and fails when it is
+    /// parsed.
     fn denied(&self, spec: Spec, request: &Request) -> Option<Reply> {
         let user = self.session.user()?;
         if user.is_unlimited() || self.hears_only_sentinel_events(spec.verb, request) {
@@ -66,7 +68,7 @@ impl Connection {
             || (verb == Verb::Psubscribe && is_open(matches_only_reserved))
     }
 
-    /// The first of what a command names that is out of reach, and what it is.
+    /// Returns the first key, pattern or channel of a command that is outside `reach`, as its kind and its name.
     fn beyond(&self, reach: &Reach, verb: Verb, request: &Request) -> Option<(&'static str, Vec<u8>)> {
         let arguments = || request.args().skip(1);
         let owned = |kind: &'static str| move |name: &[u8]| (kind, name.to_vec());
@@ -80,7 +82,7 @@ impl Connection {
                 let LeaseCommand::List(list) = LeaseCommand::parse(LeaseVerb::List, request).ok()? else {
                     return None;
                 };
-                // A prefix is no pattern: a `*` in it is a letter.
+                // A prefix is not a pattern: a `*` in it is a literal character.
                 let all = [list.prefix.as_slice(), b"*"].concat();
                 (!reach.has_names_like(&all)).then(|| keys_like(&all))
             }

@@ -13,12 +13,10 @@ use crate::api::service::{Attempt, CallError, NamedScript, ScriptCall, outcomes}
 use crate::node::proposer;
 use crate::server::access::User;
 
-/// How a script is named.
+/// How a call identifies its script.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Naming {
-    /// By its text.
     Text,
-    /// By its digest.
     Digest,
 }
 
@@ -29,7 +27,7 @@ pub(super) enum Naming {
 pub(super) struct Streaks([u8; 16]);
 
 impl Streaks {
-    /// After this many, only every `SAMPLED`th call gets a dry run.
+    /// After a streak of this length, only every `SAMPLED`th call gets a dry run.
     const LONG: u8 = 16;
     const SAMPLED: u8 = 16;
 
@@ -49,7 +47,7 @@ impl Streaks {
     }
 }
 
-/// `EVAL script numkeys [key ..] [argument ..]`, and the like.
+/// `EVAL script numkeys [key ..] [argument ..]`, and its variants.
 pub(super) fn eval(
     connection: &mut Connection,
     request: &Request,

@@ -1,4 +1,4 @@
-//! What one connection remembers between its requests.
+//! The state that a connection keeps between requests.
 
 use lease_core::Database;
 use lease_core::machine::Watched;
@@ -10,10 +10,9 @@ use super::verb::err;
 use crate::server::access::{Accounts, Login, User};
 use lease_core::redis::read_integer;
 
-/// Longest name that `CLIENT SETNAME` takes, in bytes.
+/// The maximum size of a name for `CLIENT SETNAME`.
 const CLIENT_NAME_BYTES_MAX: usize = 256;
 
-/// One connection's state.
 #[derive(Debug)]
 pub(super) struct Session {
     pub(super) id: u64,
@@ -24,26 +23,25 @@ pub(super) struct Session {
     pub(super) name: Vec<u8>,
     /// The name of the last known command, for `CLIENT LIST`.
     pub(super) last_command: Vec<u8>,
-    /// Begun by `MULTI`.
+    /// The transaction that `MULTI` opened.
     pub(super) transaction: Option<Transaction>,
-    /// By `WATCH`.
+    /// The keys that `WATCH` recorded.
     pub(super) watched: Vec<Watched>,
-    /// While it listens to anything.
+    /// Set while the connection has any subscription.
     pub(super) subscriber: Option<Subscriber>,
     pub(super) accounts: Accounts,
     login: Option<Login>,
 }
 
-/// Whether a connection's user may do what it could before.
+/// Whether a reload of the accounts has changed a connection's user.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Standing {
-    /// It may.
     Same,
-    /// It may do something else, or nothing any more.
+    /// The user has different permissions, or is no longer logged in.
     Changed,
 }
 
-/// A session before a transaction.
+/// The parts of a session that a transaction can change, saved before it runs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Mark {
     database: Database,
@@ -69,7 +67,7 @@ impl Session {
         }
     }
 
-    /// Back to how a connection starts, as `RESET` does.
+    /// Restores the state of a new connection, as `RESET` does.
     pub(super) fn reset(&mut self) {
         self.protocol = Protocol::default();
         self.database = Database::ZERO;
@@ -80,7 +78,6 @@ impl Session {
         self.subscriber = None;
     }
 
-    /// What commands within a transaction may change.
     pub(super) fn mark(&self) -> Mark {
         Mark {
             database: self.database,
@@ -88,24 +85,21 @@ impl Session {
         }
     }
 
-    /// Back to how it was: the transaction was not done.
+    /// Undoes the changes of a transaction that did not commit.
     pub(super) fn restore(&mut self, mark: Mark) {
         self.database = mark.database;
         self.name = mark.name;
     }
 
-    /// How many channels and patterns it listens to.
+    /// The number of subscribed channels and patterns.
     pub(super) fn subscriptions(&self) -> usize {
         self.subscriber.as_ref().map_or(0, Subscriber::count)
     }
 
-    /// Shows a password.
-    ///
-    /// # Errors
-    /// The reply that refuses it.
+    /// Logs in with a password. On failure, returns the error reply.
     pub(super) fn authenticate(&mut self, user: Option<&[u8]>, shown: &[u8]) -> Result<(), Reply> {
         if user.is_none() && self.accounts.anonymous().is_some() {
-            // Redis has a default user that any password fits; naming it is fine, a bare password is a mistake.
+            // As in Redis, an open default user accepts any password if it is named, but a bare password is an error.
             return Err(err(
                 "AUTH <password> called without any password configured for the default user. Are you sure your \
                  configuration is correct?",
@@ -119,12 +113,12 @@ impl Session {
         Ok(())
     }
 
-    /// Who it is; `None` before it has said so.
+    /// The authenticated user, if any.
     pub(super) fn user(&self) -> Option<&User> {
         self.login.as_ref().map(Login::user)
     }
 
-    /// Takes over what has changed about its user. A transaction that was begun before is not done.
+    /// Reloads the user from the current accounts. A change aborts the open transaction.
     pub(super) fn renew(&mut self) -> Standing {
         let renewed = self.accounts.renewed(self.login.as_ref());
         if self.user() == renewed.as_ref().map(Login::user) {
@@ -137,7 +131,8 @@ impl Session {
         Standing::Changed
     }
 
-    /// Takes over what may have changed about its user; whether it listens to what it may not be allowed to any more.
+    /// Reloads the user if the accounts have changed. Returns whether the connection must close, because it has
+    /// subscriptions that the user may no longer be allowed.
     pub(super) fn must_leave(&mut self) -> bool {
         self.accounts.have_changed() && self.renew() == Standing::Changed && self.subscriber.is_some()
     }
@@ -147,10 +142,7 @@ impl Session {
         self.login = login;
     }
 
-    /// Goes over to another database.
-    ///
-    /// # Errors
-    /// The reply that refuses it.
+    /// Selects a database. On failure, returns the error reply.
     pub(super) fn select(&mut self, number: &[u8]) -> Result<(), Reply> {
         let number = read_integer(number)?;
         if i32::try_from(number).is_err() {
@@ -167,10 +159,7 @@ impl Session {
         Ok(())
     }
 
-    /// Takes a name for this connection.
-    ///
-    /// # Errors
-    /// The reply that refuses it.
+    /// Sets the client name. On failure, returns the error reply.
     pub(super) fn set_name(&mut self, name: &[u8]) -> Result<(), Reply> {
         if name.len() > CLIENT_NAME_BYTES_MAX || !name.iter().all(u8::is_ascii_graphic) {
             return Err(err(

@@ -18,7 +18,7 @@ pub(super) const QUEUED: u8 = 4;
 /// In a transaction, runs at once.
 pub(super) const UNQUEUED: u8 = 8;
 
-/// One command.
+/// One row of the command table.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Spec {
     pub(super) name: &'static str,

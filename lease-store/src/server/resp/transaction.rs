@@ -1,6 +1,7 @@
-//! `MULTI`, `EXEC`, `WATCH`: commands that wait for each other, and are done with nothing in between.
+//! `MULTI`, `EXEC` and `WATCH`: queues commands, and runs them atomically.
 //!
-//! What is queued is read again at `EXEC`, as Redis does: a wrong argument is then an error among the answers.
+//! As in Redis, the arguments of a queued command are parsed at `EXEC`, so an invalid argument is an error among the
+//! replies.
 
 use std::sync::Arc;
 
@@ -17,26 +18,26 @@ use super::verb::{QueuedCommand, err};
 use crate::api::store::LeaseStore;
 use crate::runtime::{Tokio, unix_millis};
 
-/// Bytes that one transaction holds until `EXEC`, at the most.
+/// The maximum total size of the requests that one transaction queues.
 const QUEUED_BYTES_MAX: usize = 16 * 1_024 * 1_024;
-/// Keys that one connection watches at the most.
+/// The maximum number of keys that one connection watches.
 const WATCHED_MAX: usize = 1_024;
-/// Bytes of their names at the most: a connection may watch for as long as it stands.
+/// The maximum total size of the watched keys, which a connection may keep for as long as it is open.
 const WATCHED_BYTES_MAX: usize = 1_024 * 1_024;
 
 const QUEUED: Reply = Reply::Simple(Line::from_static("QUEUED"));
 
-/// The transaction that a connection has begun.
+/// A connection's open transaction.
 #[derive(Debug, Default)]
 pub(super) struct Transaction {
     requests: Vec<(QueuedCommand, Request)>,
     bytes: usize,
-    /// Something was refused on the way: `EXEC` does nothing.
+    /// Whether `EXEC` must abort, because a command was refused or the user has changed.
     spoilt: bool,
 }
 
 impl Transaction {
-    /// Something of it was refused: `EXEC` will do nothing.
+    /// Makes `EXEC` abort this transaction.
     pub(super) const fn spoil(&mut self) {
         self.spoilt = true;
     }
@@ -46,7 +47,8 @@ impl Transaction {
 type Prepared = Result<RedisCommand, Reply>;
 
 impl Connection {
-    /// What becomes of a request within a transaction; `None` outside one, or if it is to be served at once.
+    /// Queues or refuses a request in a transaction. Returns `None` outside a transaction, or if the request must be
+    /// served at once.
     pub(super) fn queue(&mut self, spec: Result<Spec, &Reply>, request: &Request) -> Option<Plan> {
         let transaction = self.session.transaction.as_mut()?;
         let bytes = transaction.bytes.saturating_add(request.arg_bytes());
@@ -72,7 +74,7 @@ impl Connection {
         Some(Plan::Now(refused))
     }
 
-    /// Bytes that are kept until `EXEC`: what is queued, and the names that are watched.
+    /// The total size of the queued requests and the watched keys.
     pub(super) fn transaction_bytes(&self) -> usize {
         let queued = self.session.transaction.as_ref().map_or(0, |begun| begun.bytes);
         let names = self

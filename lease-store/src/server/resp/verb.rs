@@ -10,10 +10,9 @@ use lease_core::wire::{ErrorReply, ErrorWord, LeaseVerb, Reply, Request};
 use super::scripts::Naming;
 use super::table::{QUEUED, Spec};
 
-/// Bytes of a name or an argument that an error text repeats, as Redis does.
+/// The maximum number of bytes of a name or an argument that an error message quotes, as in Redis.
 const SHOWN_BYTES_MAX: usize = 128;
 
-/// One command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Verb {
     Lease(LeaseVerb),
@@ -93,7 +92,7 @@ impl Spec {
     }
 }
 
-/// The error for a command that takes another number of arguments.
+/// The error for a wrong number of arguments.
 pub(super) fn wrong_arity(name: &str) -> Reply {
     Reply::Error(redis::wrong_arity(name))
 }
@@ -138,8 +137,8 @@ pub(super) fn unknown_subcommand(request: &Request) -> Reply {
     err_quoting(&[b"unknown subcommand '", name, b"'. Try ", &command, b" HELP."])
 }
 
-/// Several clients match the text. As in Redis the arguments are cut together: each shows as many bytes as those before it,
-/// with what stands between them, have left of [`SHOWN_BYTES_MAX`].
+/// The error for an unknown command, whose text several clients match. As in Redis, the quoted arguments and their
+/// separators share one limit of [`SHOWN_BYTES_MAX`] bytes.
 fn unknown_command(request: &Request) -> Reply {
     let mut arguments = Vec::new();
     for argument in request.args().skip(1) {

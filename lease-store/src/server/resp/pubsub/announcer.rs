@@ -1,8 +1,7 @@
-//! Tells subscribers what the log says: messages, and what becomes of leases.
+//! Delivers published messages and lease events from applied entries to this node's subscribers.
 //!
-//! Owns: the feed of what was applied here. Asks: nobody. Asked by: nobody. Stops: when the server stops.
-//!
-//! Whoever applies entries never waits for it. If it falls behind, the feed says so, and everybody who listens is cut off.
+//! The applier never waits for this task. If the task falls behind, its feed reports a gap, and it disconnects every
+//! subscriber. It ends when the server stops.
 
 use std::sync::Arc;
 
@@ -15,13 +14,13 @@ use crate::node::events::{Feed, LeaseEvent, LeaseEventKind, News};
 use crate::runtime::{TimeSlice, Tokio};
 use crate::server::resp::sentinel::is_reserved;
 
-/// What stands before a lease's name in the name of its channel.
+/// The prefix of the channel that carries a lease's events.
 const LEASE_CHANNEL: &[u8] = b"lease:";
 
-/// Messages after which subscribers get a turn to pass them on: a quarter of what may wait for one.
+/// The task yields after this many messages, so that connections can write them. It is a quarter of a subscriber's
+/// queue.
 const TOLD_AT_ONCE: usize = 1_024;
 
-/// The task that tells.
 #[derive(Debug)]
 pub(crate) struct Announcer {
     pub(in crate::server::resp) feed: Feed,
@@ -29,12 +28,11 @@ pub(crate) struct Announcer {
 }
 
 impl Announcer {
-    /// Tells until `stop` is closed or set.
+    /// Delivers events until `stop` is set or closed.
     pub(crate) async fn run(mut self, mut stop: watch::Receiver<()>) {
         loop {
             let news = tokio::select! {
                 biased;
-                // A change or a closed channel: the server stops.
                 _ = stop.changed() => break,
                 news = self.feed.next() => news,
             };
@@ -74,7 +72,8 @@ fn channel_of(event: &LeaseEvent) -> SharedBytes {
     SharedBytes::from([LEASE_CHANNEL, event.key.name.as_bytes()].concat())
 }
 
-/// `granted TOKEN DATABASE` or `ended TOKEN DATABASE REASON`. The owner is left out: whoever knows it can release the key.
+/// `granted TOKEN DATABASE` or `ended TOKEN DATABASE REASON`. The owner is omitted, because a client that knows it can
+/// release the key.
 fn payload_of(event: &LeaseEvent) -> SharedBytes {
     let (token, database) = (event.token, event.key.database);
     match &event.kind {

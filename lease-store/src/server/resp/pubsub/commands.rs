@@ -1,4 +1,4 @@
-//! `SUBSCRIBE`, `PSUBSCRIBE`, their opposites, and `PUBSUB`.
+//! `SUBSCRIBE`, `PSUBSCRIBE`, `UNSUBSCRIBE`, `PUNSUBSCRIBE` and `PUBSUB`.
 
 use std::sync::Arc;
 
@@ -77,7 +77,8 @@ impl Connection {
         }
     }
 
-    /// `PUBSUB CHANNELS [pattern]`, `PUBSUB NUMSUB [channel ..]`, `PUBSUB NUMPAT`: of this node.
+    /// `PUBSUB CHANNELS [pattern]`, `PUBSUB NUMSUB [channel ..]`, `PUBSUB NUMPAT`. They report only this node's
+    /// subscriptions.
     pub(in crate::server::resp) fn pubsub(&self, request: &Request) -> Reply {
         let (pubsub, (subcommand, arguments)) = (&self.facts.pubsub, subcommand(request));
         match (subcommand.as_str(), arguments.len()) {

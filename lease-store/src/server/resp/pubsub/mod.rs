@@ -1,9 +1,8 @@
-//! Channels and who listens to them on this node.
+//! Publish and subscribe, for the clients of this node.
 //!
-//! What is published goes through the log, so every node tells its own subscribers, each message once and in the order of
-//! the log. Nobody is waited for: a subscriber that does not keep up is cut off, and one that was not there is not told
-//! later. A node that catches up by a snapshot has not seen what lies in between, and says so by cutting its subscribers
-//! off.
+//! Published messages go through the log, so every node delivers each message to its own subscribers once, in log
+//! order. Delivery never waits: a subscriber that falls behind is disconnected, and missed messages are not replayed. A
+//! node that catches up from a snapshot has skipped messages, so it disconnects all its subscribers.
 
 mod announcer;
 mod commands;

@@ -1,4 +1,4 @@
-//! The way from a channel to one connection: bounded, and closed to whoever does not keep up.
+//! The bounded queue of messages for one subscriber. If it overflows, the subscriber is disconnected.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,15 +10,15 @@ use tokio::sync::{Notify, mpsc};
 
 use super::topics::{Pubsub, TooMany, Topic};
 
-/// Messages that wait for one connection at the most: a busy second of a slow reader.
+/// The maximum number of queued messages for one connection: about a second's worth under load.
 const WAITING_MAX: usize = 4_096;
-/// Bytes of messages that wait for one connection at the most: as Redis's soft limit.
+/// The maximum total size of the queued messages for one connection, equal to Redis's soft limit.
 const WAITING_BYTES_MAX: usize = 8 * 1_024 * 1_024;
 
 /// One message to one subscriber.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::server::resp) struct Message {
-    /// The pattern that it fits, if it comes by one.
+    /// The matching pattern, if the subscription is to a pattern.
     pub(super) pattern: Option<SharedBytes>,
     pub(super) channel: SharedBytes,
     pub(super) payload: SharedBytes,
@@ -29,7 +29,6 @@ impl Message {
         self.channel.len().saturating_add(self.payload.len())
     }
 
-    /// The message as it is sent.
     pub(in crate::server::resp) fn to_reply(&self) -> Reply {
         let bulk = |bytes: &SharedBytes| Reply::bulk(bytes.as_slice());
         let (channel, payload) = (bulk(&self.channel), bulk(&self.payload));
@@ -40,7 +39,7 @@ impl Message {
     }
 }
 
-/// Where messages for one connection go.
+/// The sending end of a subscriber's queue.
 #[derive(Debug)]
 pub(super) struct Outlet {
     mailbox: mpsc::Sender<Message>,
@@ -49,7 +48,7 @@ pub(super) struct Outlet {
 }
 
 impl Outlet {
-    /// Hands a message over, or cuts the connection off.
+    /// Queues a message, or disconnects the subscriber if its queue is full.
     pub(super) fn offer(&self, message: Message) {
         let size = message.bytes();
         let waiting = self.bytes.fetch_add(size, Ordering::Relaxed).saturating_add(size);
@@ -59,13 +58,13 @@ impl Outlet {
         }
     }
 
-    /// Ends the connection: it may have missed something.
+    /// Signals the connection to close, because it may have missed a message.
     pub(super) fn cut_off(&self) {
         self.cut.notify_one();
     }
 }
 
-/// A connection that listens. Dropping it gives all its subscriptions up.
+/// A connection's subscriptions, and the receiving end of its queue. Dropping it unsubscribes from everything.
 #[derive(Debug)]
 pub(in crate::server::resp) struct Subscriber {
     id: u64,
@@ -94,7 +93,7 @@ impl Subscriber {
         }
     }
 
-    /// The next message; `None` if this connection was cut off.
+    /// Waits for the next message. Returns `None` if the subscriber must be disconnected.
     ///
     /// # Cancel safety
     /// Cancel safe: no message is lost.
@@ -110,24 +109,24 @@ impl Subscriber {
         }
     }
 
-    /// A message that waits already.
+    /// Returns the next message, if one is already queued.
     pub(in crate::server::resp) fn waiting(&mut self) -> Option<Message> {
         let message = self.inbox.try_recv().ok()?;
         self.taken(&message);
         Some(message)
     }
 
-    /// Waits until this connection is cut off.
+    /// Waits until the subscriber must be disconnected.
     ///
     /// # Cancel safety
     /// Cancel safe.
     pub(in crate::server::resp) async fn cut_off(&self) {
         self.outlet.cut.notified().await;
-        // Whoever looks next shall see it, too.
+        // Restore the notification, so that the next check sees it too.
         self.outlet.cut.notify_one();
     }
 
-    /// How many channels and patterns it listens to.
+    /// The number of subscribed channels and patterns.
     pub(in crate::server::resp) fn count(&self) -> usize {
         self.channels.len().saturating_add(self.patterns.len())
     }

@@ -1,4 +1,4 @@
-//! Who listens to what.
+//! The table of this node's subscriptions.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -10,22 +10,22 @@ use super::outlet::{Message, Outlet};
 use crate::node::events::Listened;
 use crate::server::resp::sentinel::{is_reserved, matches_only_reserved};
 
-/// Subscriptions of all connections at the most: at some 200 bytes each.
+/// The maximum number of subscriptions of all connections. Each takes about 200 bytes.
 const SUBSCRIPTIONS_MAX: usize = 200_000;
-/// Bytes of the names in them, at the most: a name may be a megabyte.
+/// The maximum total size of the subscribed names. One name can be a megabyte.
 const NAMES_BYTES_MAX: usize = 64 * 1_024 * 1_024;
-/// Different patterns at the most: every message is compared with all of them.
+/// The maximum number of distinct patterns. Every message is matched against all of them.
 const PATTERNS_MAX: usize = 1_024;
-/// Bytes behind the first `*` of all patterns together: each may be tried at each byte of a channel, which makes some
-/// milliseconds for a message at the worst.
+/// The maximum total size of the parts of all patterns after their first `*`. Each of those bytes may be compared with
+/// each byte of a channel name, which costs a few milliseconds per message at worst.
 const SEARCHED_BYTES_MAX: usize = 2_048;
 
-/// What is subscribed to.
+/// The kind of a subscription.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::server::resp) enum Topic {
     /// One channel.
     Channel,
-    /// All channels that fit.
+    /// Every channel that matches a pattern.
     Pattern,
 }
 
@@ -39,13 +39,13 @@ impl Topic {
     }
 }
 
-/// A bound that a subscription would break.
+/// A subscription would exceed a limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct TooMany;
 
 type Listeners = BTreeMap<SharedBytes, BTreeMap<u64, Arc<Outlet>>>;
 
-/// Who listens on this node.
+/// The subscriptions of one listener's connections.
 #[derive(Debug)]
 pub(in crate::server::resp) struct Pubsub {
     topics: Mutex<Topics>,
@@ -58,7 +58,7 @@ struct Topics {
     channels: Listeners,
     patterns: Listeners,
     subscriptions: usize,
-    /// The subscriptions that need the feed.
+    /// The number of subscriptions that need the feed.
     fed: usize,
     bytes: usize,
     searched: usize,
@@ -139,7 +139,7 @@ impl Pubsub {
         }
     }
 
-    /// Tells everybody who listens, and waits for nobody.
+    /// Queues a message for every matching subscription, without waiting.
     pub(in crate::server::resp) fn tell(&self, channel: &SharedBytes, payload: &SharedBytes) {
         let topics = self.lock();
         let message = |pattern: Option<&SharedBytes>| Message {
@@ -164,7 +164,7 @@ impl Pubsub {
         }
     }
 
-    /// Something was lost on the way here: everybody who listens has to begin anew.
+    /// Disconnects every subscriber, because messages were lost.
     pub(super) fn cut_all(&self) {
         let topics = self.lock();
         let all = topics.channels.values().chain(topics.patterns.values());
@@ -173,7 +173,7 @@ impl Pubsub {
         }
     }
 
-    /// How many a message on this channel reaches here, a connection once for each subscription that fits.
+    /// The number of subscriptions on this node that match `channel`. A connection counts once for each.
     pub(in crate::server::resp) fn receivers(&self, channel: &[u8]) -> u64 {
         let topics = self.lock();
         let exact = topics
@@ -187,7 +187,7 @@ impl Pubsub {
         })
     }
 
-    /// The channels that somebody listens to by their names, as far as they fit.
+    /// The channels that match `pattern` and have a subscriber by name.
     pub(super) fn channels(&self, pattern: &[u8]) -> Vec<SharedBytes> {
         let topics = self.lock();
         let fitting = topics
@@ -197,18 +197,18 @@ impl Pubsub {
         fitting.cloned().collect()
     }
 
-    /// How many listen to a channel by its name.
+    /// The number of connections that subscribe to `channel` by name.
     pub(super) fn listeners(&self, channel: &[u8]) -> usize {
         let channel = SharedBytes::from(channel);
         self.lock().channels.get(&channel).map_or(0, BTreeMap::len)
     }
 
-    /// How many different patterns are listened to.
+    /// The number of distinct subscribed patterns.
     pub(super) fn patterns(&self) -> usize {
         self.lock().patterns.len()
     }
 
-    /// Nothing under this lock can panic half-way, so a poisoned one is as good as a sound one.
+    /// Ignores poisoning, because no update under this lock can panic halfway.
     fn lock(&self) -> MutexGuard<'_, Topics> {
         self.topics.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -1,5 +1,5 @@
-//! The channels that Sentinel clients trust. Several clients connect to whatever address a message names, so no message
-//! from a client is delivered on them. In return, every user may subscribe.
+//! The channels that Sentinel clients trust. Several clients connect to any address that a message on them names, so
+//! messages from clients are never delivered there. Every user may therefore subscribe to them.
 
 use lease_core::redis::KeyVerb;
 use lease_core::wire::{ErrorWord, Reply, Request};

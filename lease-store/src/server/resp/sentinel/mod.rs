@@ -1,8 +1,12 @@
 //! The Redis Sentinel protocol. Every node acts as a sentinel and names the Raft leader as the master.
 //!
-//! `tracker` decides whom to name and what to announce, `monitor` runs it, `commands` answers from its view, and
-//! `channels` lists the channels that only the server publishes on. None of this affects safety: any node serves any
-//! command.
+//! Nodes exchange their client addresses outside the log ([`crate::cluster::directory`]). Each node derives the master
+//! and its events from its own role and readiness. Messages that clients publish on Sentinel's channels are dropped at
+//! delivery.
+//!
+//! `tracker` decides which node to name and what to announce, `monitor` runs it, `commands` answers from its view, and
+//! `channels` lists the channels that only the server publishes on. None of this affects safety, because any node
+//! serves any command.
 
 mod channels;
 mod commands;

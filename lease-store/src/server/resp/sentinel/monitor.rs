@@ -1,7 +1,7 @@
 //! Watches the leader, the quorum and the address directory, and acts on what the tracker decides.
 //!
-//! Owns: the view that `SENTINEL` reports, and the signal that closes client connections. Stops: when the server stops,
-//! which also closes the connections.
+//! The task owns the view that `SENTINEL` reports, and the signal that closes client connections. It ends when the
+//! server stops, which also closes the connections.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -147,7 +147,7 @@ impl Monitor {
             quorum,
             reaches_quorum: known_voters.filter(|node| node.is_reachable).count() >= quorum,
         };
-        // Before the events, because clients query in response to them.
+        // Update the view before sending the events, because clients query it in response to them.
         self.view.send_replace((now, view));
         for (channel, message) in actions.events {
             tracing::info!("Sentinel event: {channel} {message}");

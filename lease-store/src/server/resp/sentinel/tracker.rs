@@ -52,7 +52,7 @@ pub(super) struct Tracker {
     /// The last known leader. It remains during an election.
     leader: Option<u64>,
     leader_age: Duration,
-    /// The time without contact, excluding pauses of this process: after one it gets a full grace period to catch up.
+    /// The time without contact. Pauses of this process are excluded, so that it gets a full grace period after one.
     isolated_for: Duration,
     refusals_if_sick: Option<u64>,
     /// The last master named, and whether it is named now.
