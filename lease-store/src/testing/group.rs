@@ -44,13 +44,13 @@ pub(super) struct Group {
 }
 
 struct State {
-    standing: Standing,
+    run_state: RunState,
     tasks: BTreeMap<u64, Task>,
     next: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Standing {
+enum RunState {
     Running,
     Paused,
     Dead,
@@ -99,7 +99,7 @@ impl Group {
             clock: NodeClock::start(rate),
             steps,
             state: Mutex::new(State {
-                standing: Standing::Running,
+                run_state: RunState::Running,
                 tasks: BTreeMap::new(),
                 next: 0,
             }),
@@ -116,7 +116,7 @@ impl Group {
     }
 
     fn is_dead(&self) -> bool {
-        self.lock().standing == Standing::Dead
+        self.lock().run_state == RunState::Dead
     }
 
     /// Takes a future in; `None` if the process is gone.
@@ -126,7 +126,7 @@ impl Group {
     {
         let slot = Arc::new(Slot(Mutex::new(Some(Box::pin(future)))));
         let mut state = self.lock();
-        if state.standing == Standing::Dead {
+        if state.run_state == RunState::Dead {
             drop(state);
             return None;
         }
@@ -147,22 +147,22 @@ impl Group {
     }
 
     /// Whether a task may take a step now, and remembers how to wake it.
-    fn admit(&self, number: u64, waker: &Waker) -> Standing {
+    fn admit(&self, number: u64, waker: &Waker) -> RunState {
         let mut state = self.lock();
-        let standing = state.standing;
+        let run_state = state.run_state;
         if let Some(task) = state.tasks.get_mut(&number)
             && task.waker.is_none()
         {
             // One task has one waker in this executor.
             task.waker = Some(waker.clone());
         }
-        standing
+        run_state
     }
 
     fn kill(self: &Arc<Self>) {
         let tasks = {
             let mut state = self.lock();
-            state.standing = Standing::Dead;
+            state.run_state = RunState::Dead;
             std::mem::take(&mut state.tasks)
         };
         let entered = Entered::new(self);
@@ -175,19 +175,19 @@ impl Group {
         }
     }
 
-    fn set_standing(&self, standing: Standing) {
+    fn set_run_state(&self, run_state: RunState) {
         let mut state = self.lock();
-        if state.standing == Standing::Dead {
+        if state.run_state == RunState::Dead {
             return;
         }
-        state.standing = standing;
+        state.run_state = run_state;
         let wakers: Vec<Waker> = state
             .tasks
             .values()
             .filter_map(|task| task.waker.clone())
             .collect();
         drop(state);
-        if standing == Standing::Running {
+        if run_state == RunState::Running {
             wakers.into_iter().for_each(Waker::wake);
         }
     }
@@ -199,9 +199,9 @@ impl<F: Future> Future for Shell<F> {
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.get_mut();
         match this.group.admit(this.number, cx.waker()) {
-            Standing::Dead => return Poll::Ready(None),
-            Standing::Paused => return Poll::Pending,
-            Standing::Running => {}
+            RunState::Dead => return Poll::Ready(None),
+            RunState::Paused => return Poll::Pending,
+            RunState::Running => {}
         }
         if this.late.is_none() && this.group.steps == Steps::Disturbed {
             match chaos::next_step() {
@@ -336,14 +336,14 @@ pub fn crash(process: u64) {
 /// Has a process stand still as SIGSTOP does: its clock goes on, its tasks do not.
 pub fn pause(process: u64) {
     if let Some(group) = living(process) {
-        group.set_standing(Standing::Paused);
+        group.set_run_state(RunState::Paused);
     }
 }
 
 /// Lets a paused process go on.
 pub fn resume(process: u64) {
     if let Some(group) = living(process) {
-        group.set_standing(Standing::Running);
+        group.set_run_state(RunState::Running);
     }
 }
 

@@ -18,7 +18,7 @@ use crate::node::events::Events;
 use crate::node::forward::{Attempt, Barrier, Change, Forward, Forwarded, Outcomes};
 use crate::node::health::{Health, SharedHealth};
 use crate::node::orphans::Orphans;
-use crate::node::proposer::{Life, Proposer};
+use crate::node::proposer::{NodeIncarnation, Proposer};
 use crate::node::reader::Reader;
 use crate::node::replica::{LeaseApplier, Replica};
 use crate::node::role::Role;
@@ -114,7 +114,7 @@ fn leader(machine: LeaseApplier) -> Arc<Leader> {
     Arc::new(leader)
 }
 
-const LIFE: Life = Life {
+const INCARNATION: NodeIncarnation = NodeIncarnation {
     node: FOLLOWER,
     incarnation: 1,
 };
@@ -137,7 +137,7 @@ async fn follower() -> LeaseStore {
         forward: Arc::clone(&leader) as Arc<dyn Forward>,
         orphans: Arc::clone(&orphans),
         waiters: Arc::clone(&waiters),
-        life: LIFE,
+        incarnation: INCARNATION,
         metrics: Arc::default(),
         stalls: SharedStalls::default(),
     }

@@ -16,7 +16,7 @@ use crate::node::health::{Health, Prober, SharedHealth};
 use crate::node::leadership::Leadership;
 use crate::node::metrics::Metrics;
 use crate::node::orphans::Orphans;
-use crate::node::proposer::{Life, Proposer};
+use crate::node::proposer::{NodeIncarnation, Proposer};
 use crate::node::reader::Reader;
 use crate::node::replica::{LeaseApplier, Node, Replica, Schedule};
 use crate::node::role::Role;
@@ -184,7 +184,7 @@ impl<R: Rt> Assembly<R> {
             forward: Arc::clone(&self.forward),
             orphans: Arc::clone(&self.orphans),
             waiters: Arc::clone(&self.waiters),
-            life: Life {
+            incarnation: NodeIncarnation {
                 node: self.config.node,
                 incarnation: self.incarnation,
             },

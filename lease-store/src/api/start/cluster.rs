@@ -13,7 +13,7 @@ use super::second_cluster::listen_before_forming;
 use super::{StartError, on_directory};
 use crate::api::store::{LeaseStore, Store};
 use crate::cluster::formation::{
-    Decision, FormationError, MissingPeers, OwnStanding, Stage, Standing, await_agreement, settle,
+    Decision, FormationError, FormationState, MissingPeers, OwnFormationState, Stage, await_agreement, settle,
 };
 use crate::cluster::forward::{OverPeers, RequestHandler};
 use crate::config::{Beginning, ClusterConfig, StorageConfig, StoreConfig};
@@ -63,7 +63,7 @@ pub(super) async fn start(
     let serving = serve(&cluster, identity, peers.clone(), handler).await?;
     let is_alone = cluster.beginning == Beginning::Alone;
     let joined = async {
-        if is_alone && matches!(bootstrap.standing.get().stage, Stage::Empty { .. }) {
+        if is_alone && matches!(bootstrap.formation_state.get().stage, Stage::Empty { .. }) {
             listen_before_forming::<Tokio>(&bootstrap.identity).await?;
         }
         let assembly = bootstrap.join_cluster(config, peers.clone()).await?;
@@ -107,7 +107,7 @@ async fn await_original(peers: &TcpPeers) -> String {
 pub(super) struct Bootstrap<R: Rt> {
     cluster: ClusterConfig,
     data_dir: DataDir,
-    standing: OwnStanding,
+    formation_state: OwnFormationState,
     missing: MissingPeers,
     pub(super) identity: PeerIdentity,
     pub(super) handler: Arc<NodeHandler<R>>,
@@ -131,20 +131,20 @@ impl<R: Rt> Bootstrap<R> {
             (Beginning::Together, Stage::Adopted { .. } | Stage::Empty { .. }) => PeerIdentity::new(node),
         };
         let identity = identity.with_incarnation(data_dir.incarnation());
-        let standing = OwnStanding::new(Standing {
+        let formation_state = OwnFormationState::new(FormationState {
             list: cluster.members.clone(),
             stage,
             alike: 1,
         });
         let handler = Arc::new(NodeHandler::new(
-            standing.clone(),
+            formation_state.clone(),
             data_dir.clone(),
             cluster.beginning,
         ));
         Ok(Self {
             cluster,
             data_dir,
-            standing,
+            formation_state,
             missing,
             identity,
             handler,
@@ -165,7 +165,7 @@ impl<R: Rt> Bootstrap<R> {
         raft.timings = config.timeouts.into();
         let transport = peers.clone();
         let start_raft = move |applier| RaftNode::start_with_peers(raft, applier, transport);
-        let cluster = self.standing.get().stage.cluster();
+        let cluster = self.formation_state.get().stage.cluster();
         let mut assembly = Assembly::start(config, Identity { cluster, incarnation }, start_raft).await?;
         assembly.forward = Arc::new(OverPeers(peers));
         // Before Raft is served. A log that cannot be read has failed the node, which `complete` reports.
@@ -181,7 +181,7 @@ impl<R: Rt> Bootstrap<R> {
 
     /// How this node comes to its cluster; at once if it is in one.
     async fn agree(&self, own: u64, peers: &impl PeerTransport) -> Result<Formation, StartError> {
-        match (self.cluster.beginning, self.standing.get().stage) {
+        match (self.cluster.beginning, self.formation_state.get().stage) {
             (Beginning::Together, _) => self.agree_with_others(own, peers).await,
             (Beginning::Alone, Stage::Empty { .. }) => {
                 // Where others reach it is said when there are some.
@@ -221,12 +221,12 @@ impl<R: Rt> Bootstrap<R> {
     async fn adopt(&self, cluster: u64) -> Result<(), StartError> {
         let data_dir = self.data_dir.clone();
         on_directory::<R, _>(self.data_dir.path(), move |_| data_dir.agree(cluster)).await?;
-        self.standing.advance(Stage::Adopted { cluster });
+        self.formation_state.advance(Stage::Adopted { cluster });
         Ok(())
     }
 
     async fn agree_with_others(&self, own: u64, peers: &impl PeerTransport) -> Result<Formation, StartError> {
-        let decision = settle::<R, _>(own, &self.standing, peers, &self.missing).await?;
+        let decision = settle::<R, _>(own, &self.formation_state, peers, &self.missing).await?;
         let (id, forms) = match decision {
             Decision::Form { cluster } => (cluster, true),
             Decision::GoOn { cluster } => (cluster, false),
@@ -241,7 +241,7 @@ impl<R: Rt> Bootstrap<R> {
             return Ok(Formation::Wait);
         }
         // Nobody must still look for an empty cluster when this one has begun.
-        await_agreement::<R, _>(own, &self.standing, peers).await?;
+        await_agreement::<R, _>(own, &self.formation_state, peers).await?;
         tracing::info!(cluster = format!("{id:016x}"), "forming the cluster");
         let members = self.cluster.members.clone().into_iter();
         let members = members.map(|(node, address)| (node, Member { address }));

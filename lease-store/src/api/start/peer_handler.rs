@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 
 use crate::cluster::directory::Directory;
-use crate::cluster::formation::{OwnStanding, Stage};
+use crate::cluster::formation::{OwnFormationState, Stage};
 use crate::cluster::forward::{PING, RequestHandler};
 use crate::config::Beginning;
 use crate::node::replica::{LeaseApplier, Replica};
@@ -17,7 +17,7 @@ use crate::runtime::Rt;
 /// Serves probes from the start, and the rest once the node is in its cluster.
 #[derive(Debug)]
 pub(super) struct NodeHandler<R: Rt> {
-    standing: OwnStanding,
+    formation_state: OwnFormationState,
     data_dir: DataDir,
     beginning: Beginning,
     /// Set before Raft is served.
@@ -29,9 +29,9 @@ pub(super) struct NodeHandler<R: Rt> {
 }
 
 impl<R: Rt> NodeHandler<R> {
-    pub(super) fn new(standing: OwnStanding, data_dir: DataDir, beginning: Beginning) -> Self {
+    pub(super) fn new(formation_state: OwnFormationState, data_dir: DataDir, beginning: Beginning) -> Self {
         Self {
-            standing,
+            formation_state,
             data_dir,
             beginning,
             replica: OnceLock::new(),
@@ -69,10 +69,10 @@ impl<R: Rt> NodeHandler<R> {
     /// What this node says of itself. Its first vote makes it a member.
     fn probe(&self) -> Bytes {
         if self.data_dir.is_member() {
-            let cluster = self.standing.get().stage.cluster();
-            self.standing.advance(Stage::Member { cluster });
+            let cluster = self.formation_state.get().stage.cluster();
+            self.formation_state.advance(Stage::Member { cluster });
         }
-        self.standing.answer()
+        self.formation_state.answer()
     }
 }
 

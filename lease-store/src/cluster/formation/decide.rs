@@ -18,7 +18,7 @@ pub(crate) type MemberList = BTreeMap<u64, String>;
 
 /// The state that a node reports in reply to a formation probe.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Standing {
+pub(crate) struct FormationState {
     pub(crate) list: MemberList,
     pub(crate) stage: Stage,
     /// The number of nodes known to have the same list, including this one.
@@ -29,13 +29,9 @@ pub(crate) struct Standing {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Stage {
     /// The node has voted or holds entries, so it belongs to this cluster.
-    Member {
-        cluster: u64,
-    },
+    Member { cluster: u64 },
     /// The node has found all others empty, and is waiting for the first entry of this cluster.
-    Adopted {
-        cluster: u64,
-    },
+    Adopted { cluster: u64 },
     /// The node has no state. If its id is the lowest, the cluster's id will be `proposed`.
     Empty {
         /// A random number, chosen when the data directory was created.
@@ -49,13 +45,9 @@ pub(crate) enum Decision {
     /// Probe again, because a peer is unreachable or has a different list.
     Wait,
     /// All nodes are empty and have the same list. Form the cluster with this id.
-    Form {
-        cluster: u64,
-    },
+    Form { cluster: u64 },
     /// This node already belongs to the cluster, or agreed to form it. Continue to start.
-    GoOn {
-        cluster: u64,
-    },
+    GoOn { cluster: u64 },
 }
 
 /// A cluster bootstrap error that prevents the node from starting.
@@ -132,14 +124,14 @@ pub enum FormationError {
 /// Decides the next step of node `own` from its peers' replies. `None` stands for an unreachable peer.
 pub(crate) fn decide(
     own: u64,
-    standing: &Standing,
-    peers: &BTreeMap<u64, Option<Standing>>,
+    state: &FormationState,
+    peers: &BTreeMap<u64, Option<FormationState>>,
 ) -> Result<Decision, FormationError> {
-    if !standing.list.contains_key(&own) {
+    if !state.list.contains_key(&own) {
         return Err(FormationError::NotListed { node: own });
     }
-    let known = match standing.stage {
-        Stage::Member { cluster } => return rejoin(cluster, &standing.list, peers),
+    let known = match state.stage {
+        Stage::Member { cluster } => return rejoin(cluster, &state.list, peers),
         Stage::Adopted { cluster } => Some(cluster),
         Stage::Empty { .. } => None,
     };
@@ -157,16 +149,16 @@ pub(crate) fn decide(
     {
         return Ok(Decision::GoOn { cluster });
     }
-    let mut others = standing.list.keys().filter(|node| **node != own);
+    let mut others = state.list.keys().filter(|node| **node != own);
     let like_us =
-        |theirs: &Option<Standing>| theirs.as_ref().is_some_and(|theirs| theirs.list == standing.list);
+        |theirs: &Option<FormationState>| theirs.as_ref().is_some_and(|theirs| theirs.list == state.list);
     if !others.all(|node| peers.get(node).is_some_and(like_us)) {
-        check_lists(standing, peers)?;
+        check_lists(state, peers)?;
         return Ok(Decision::Wait);
     }
-    let lowest = standing.list.keys().next().copied().unwrap_or(own);
+    let lowest = state.list.keys().next().copied().unwrap_or(own);
     let proposal = if lowest == own {
-        Some(standing)
+        Some(state)
     } else {
         peers.get(&lowest).and_then(Option::as_ref)
     };
@@ -179,7 +171,7 @@ pub(crate) fn decide(
 fn rejoin(
     own: u64,
     list: &MemberList,
-    peers: &BTreeMap<u64, Option<Standing>>,
+    peers: &BTreeMap<u64, Option<FormationState>>,
 ) -> Result<Decision, FormationError> {
     let clusters = || peers.values().flatten().map(|peer| peer.stage.cluster());
     let has_majority = |cluster: &u64| is_most_of(list, clusters().filter(|other| other == cluster).count());
@@ -191,8 +183,8 @@ fn rejoin(
 
 /// Whether every peer has adopted the cluster id of `ours`.
 pub(crate) fn all_agree(
-    ours: &Standing,
-    peers: &BTreeMap<u64, Option<Standing>>,
+    ours: &FormationState,
+    peers: &BTreeMap<u64, Option<FormationState>>,
 ) -> Result<bool, FormationError> {
     let known = Some(ours.stage.cluster());
     let mut all = true;
@@ -209,20 +201,21 @@ pub(crate) fn all_agree(
 }
 
 /// The number of nodes that have the same list as `ours`, including this one.
-pub(crate) fn alike(ours: &Standing, peers: &BTreeMap<u64, Option<Standing>>) -> usize {
+pub(crate) fn alike(ours: &FormationState, peers: &BTreeMap<u64, Option<FormationState>>) -> usize {
     let others = peers.values().flatten();
     let alike = others.filter(|theirs| theirs.list == ours.list).count();
     alike.saturating_add(1)
 }
 
 /// The peers that have a different list.
-pub(crate) fn unlike(ours: &Standing, peers: &BTreeMap<u64, Option<Standing>>) -> Vec<u64> {
-    let unlike = |theirs: &Option<Standing>| theirs.as_ref().is_some_and(|theirs| theirs.list != ours.list);
+pub(crate) fn unlike(ours: &FormationState, peers: &BTreeMap<u64, Option<FormationState>>) -> Vec<u64> {
+    let unlike =
+        |theirs: &Option<FormationState>| theirs.as_ref().is_some_and(|theirs| theirs.list != ours.list);
     let others = peers.iter().filter(|(_, theirs)| unlike(theirs));
     others.map(|(peer, _)| *peer).collect()
 }
 
-fn check_peer(peer: u64, theirs: &Standing, known: Option<u64>) -> Result<(), FormationError> {
+fn check_peer(peer: u64, theirs: &FormationState, known: Option<u64>) -> Result<(), FormationError> {
     match (theirs.stage, known) {
         (Stage::Member { .. }, None) => Err(FormationError::ClusterExists { peer }),
         (Stage::Member { cluster } | Stage::Adopted { cluster }, Some(known)) if cluster != known => {
@@ -233,7 +226,10 @@ fn check_peer(peer: u64, theirs: &Standing, known: Option<u64>) -> Result<(), Fo
 }
 
 /// Fails if this node's list lacks a majority, while another list is shared by a majority of its own nodes.
-fn check_lists(ours: &Standing, peers: &BTreeMap<u64, Option<Standing>>) -> Result<(), FormationError> {
+fn check_lists(
+    ours: &FormationState,
+    peers: &BTreeMap<u64, Option<FormationState>>,
+) -> Result<(), FormationError> {
     if is_most_of(&ours.list, alike(ours, peers)) {
         return Ok(());
     }
@@ -274,8 +270,8 @@ mod tests {
             .collect()
     }
 
-    fn at(stage: Stage) -> Standing {
-        Standing {
+    fn at(stage: Stage) -> FormationState {
+        FormationState {
             list: list(&[1, 2, 3]),
             stage,
             alike: 1,
@@ -283,8 +279,8 @@ mod tests {
     }
 
     /// An empty node whose list holds `nodes`, and that knows of `alike` nodes with that list.
-    fn with_list(nodes: &[u64], alike: usize) -> Standing {
-        Standing {
+    fn with_list(nodes: &[u64], alike: usize) -> FormationState {
+        FormationState {
             list: list(nodes),
             stage: empty(20),
             alike,
@@ -295,7 +291,7 @@ mod tests {
         Stage::Empty { proposed }
     }
 
-    fn peers(two: Option<Stage>, three: Option<Stage>) -> BTreeMap<u64, Option<Standing>> {
+    fn peers(two: Option<Stage>, three: Option<Stage>) -> BTreeMap<u64, Option<FormationState>> {
         BTreeMap::from([(2, two.map(at)), (3, three.map(at))])
     }
 

@@ -17,7 +17,7 @@ use crate::peers::{Kind, Lane, PeerTransport};
 use crate::runtime::Rt;
 
 pub use decide::FormationError;
-pub(crate) use decide::{Decision, Stage, Standing};
+pub(crate) use decide::{Decision, FormationState, Stage};
 
 const PROBE_EVERY: Duration = Duration::from_millis(300);
 /// The timeout of one probe.
@@ -30,14 +30,14 @@ pub(crate) type MissingPeers = watch::Sender<Vec<u64>>;
 
 /// The state that this node reports to probes, shared between clones.
 #[derive(Debug, Clone)]
-pub(crate) struct OwnStanding(Arc<Mutex<Standing>>);
+pub(crate) struct OwnFormationState(Arc<Mutex<FormationState>>);
 
-impl OwnStanding {
-    pub(crate) fn new(standing: Standing) -> Self {
-        Self(Arc::new(Mutex::new(standing)))
+impl OwnFormationState {
+    pub(crate) fn new(state: FormationState) -> Self {
+        Self(Arc::new(Mutex::new(state)))
     }
 
-    pub(crate) fn get(&self) -> Standing {
+    pub(crate) fn get(&self) -> FormationState {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
@@ -65,14 +65,14 @@ impl OwnStanding {
 /// Cancel safe: nothing is changed.
 pub(crate) async fn settle<R: Rt, T: PeerTransport>(
     own: u64,
-    standing: &OwnStanding,
+    state: &OwnFormationState,
     peers: &T,
     missing: &MissingPeers,
 ) -> Result<Decision, FormationError> {
     let mut named = Vec::new();
     for round in 0_u32.. {
-        let ours = standing.get();
-        let answers = probe_all(own, standing, peers).await;
+        let ours = state.get();
+        let answers = probe_all(own, state, peers).await;
         missing.send_replace(unanswered(&answers));
         let decided = decide::decide(own, &ours, &answers)?;
         if decided != Decision::Wait {
@@ -98,12 +98,12 @@ pub(crate) async fn settle<R: Rt, T: PeerTransport>(
 /// Cancel safe: nothing is changed.
 pub(crate) async fn await_agreement<R: Rt, T: PeerTransport>(
     own: u64,
-    standing: &OwnStanding,
+    state: &OwnFormationState,
     peers: &T,
 ) -> Result<(), FormationError> {
     for round in 0_u32.. {
-        let ours = standing.get();
-        let answers = probe_all(own, standing, peers).await;
+        let ours = state.get();
+        let answers = probe_all(own, state, peers).await;
         if decide::all_agree(&ours, &answers)? {
             return Ok(());
         }
@@ -119,18 +119,18 @@ pub(crate) async fn await_agreement<R: Rt, T: PeerTransport>(
 /// Probes every peer, and updates the count of nodes with the same list, which this node reports in turn.
 async fn probe_all<T: PeerTransport>(
     own: u64,
-    standing: &OwnStanding,
+    state: &OwnFormationState,
     peers: &T,
-) -> BTreeMap<u64, Option<Standing>> {
-    let ours = standing.get();
+) -> BTreeMap<u64, Option<FormationState>> {
+    let ours = state.get();
     let others: Vec<u64> = ours.list.keys().copied().filter(|node| *node != own).collect();
     let probes = others.iter().map(|node| probe(*node, peers));
     let answers = others.iter().copied().zip(join_all(probes).await).collect();
-    standing.saw_alike(decide::alike(&ours, &answers));
+    state.saw_alike(decide::alike(&ours, &answers));
     answers
 }
 
-fn say_who_is_waited_for(unlike: &[u64], answers: &BTreeMap<u64, Option<Standing>>) {
+fn say_who_is_waited_for(unlike: &[u64], answers: &BTreeMap<u64, Option<FormationState>>) {
     if !unlike.is_empty() {
         tracing::error!(
             nodes = ?unlike,
@@ -141,12 +141,12 @@ fn say_who_is_waited_for(unlike: &[u64], answers: &BTreeMap<u64, Option<Standing
     tracing::info!(?missing, "waiting for the other nodes to form a cluster");
 }
 
-fn unanswered(answers: &BTreeMap<u64, Option<Standing>>) -> Vec<u64> {
+fn unanswered(answers: &BTreeMap<u64, Option<FormationState>>) -> Vec<u64> {
     let missing = answers.iter().filter(|(_, answer)| answer.is_none());
     missing.map(|(node, _)| *node).collect()
 }
 
-async fn probe<T: PeerTransport>(node: u64, peers: &T) -> Option<Standing> {
+async fn probe<T: PeerTransport>(node: u64, peers: &T) -> Option<FormationState> {
     let called = peers.call(
         node,
         Lane::Formation,

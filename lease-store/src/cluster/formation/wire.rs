@@ -6,7 +6,7 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use thiserror::Error;
 
-use super::decide::{MemberList, Stage, Standing};
+use super::decide::{FormationState, MemberList, Stage};
 
 const FORMAT: u8 = 2;
 
@@ -22,9 +22,9 @@ const MEMBERS_MAX: usize = 64;
 #[error("malformed or unsupported bootstrap probe")]
 pub(super) struct Malformed;
 
-pub(super) fn encode(standing: &Standing) -> Bytes {
+pub(super) fn encode(state: &FormationState) -> Bytes {
     let mut out = BytesMut::new();
-    let (stage, cluster) = match standing.stage {
+    let (stage, cluster) = match state.stage {
         Stage::Member { cluster } => (MEMBER, cluster),
         Stage::Adopted { cluster } => (ADOPTED, cluster),
         Stage::Empty { proposed } => (EMPTY, proposed),
@@ -32,8 +32,8 @@ pub(super) fn encode(standing: &Standing) -> Bytes {
     out.put_u8(FORMAT);
     out.put_u8(stage);
     out.put_u64_le(cluster);
-    out.put_u8(u8::try_from(standing.alike).unwrap_or(u8::MAX));
-    for (node, address) in &standing.list {
+    out.put_u8(u8::try_from(state.alike).unwrap_or(u8::MAX));
+    for (node, address) in &state.list {
         out.put_u64_le(*node);
         // The length fits, because an address is a host and a port that the configuration has validated.
         out.put_u16_le(u16::try_from(address.len()).unwrap_or(u16::MAX));
@@ -42,7 +42,7 @@ pub(super) fn encode(standing: &Standing) -> Bytes {
     out.freeze()
 }
 
-pub(super) fn decode(mut bytes: Bytes) -> Result<Standing, Malformed> {
+pub(super) fn decode(mut bytes: Bytes) -> Result<FormationState, Malformed> {
     if bytes.try_get_u8().map_err(|_| Malformed)? != FORMAT {
         return Err(Malformed);
     }
@@ -67,7 +67,7 @@ pub(super) fn decode(mut bytes: Bytes) -> Result<Standing, Malformed> {
             return Err(Malformed);
         }
     }
-    Ok(Standing { list, stage, alike })
+    Ok(FormationState { list, stage, alike })
 }
 
 #[cfg(test)]
@@ -82,17 +82,17 @@ mod tests {
             Stage::Adopted { cluster: 6 },
             Stage::Empty { proposed: 7 },
         ] {
-            let standing = Standing {
+            let state = FormationState {
                 list: list.clone(),
                 stage,
                 alike: 2,
             };
-            let whole = encode(&standing);
+            let whole = encode(&state);
             let name = format!("sent/probe-answer-{}", stage.cluster());
             assert_eq!(crate::tests::recorded::recorded(&name, &whole), whole);
-            assert_eq!(decode(whole.clone()), Ok(standing.clone()));
+            assert_eq!(decode(whole.clone()), Ok(state.clone()));
             for end in 0..whole.len() {
-                assert_ne!(decode(whole.slice(..end)), Ok(standing.clone()));
+                assert_ne!(decode(whole.slice(..end)), Ok(state.clone()));
             }
         }
         assert_eq!(decode(Bytes::from_static(&[9, 1])), Err(Malformed));

@@ -23,7 +23,7 @@ pub(super) type ReplyTo = oneshot::Sender<Result<Outcome, StoreError>>;
 
 /// A submitted command whose caller has not received a reply yet.
 #[derive(Debug)]
-pub(super) struct Ask<I> {
+pub(super) struct PendingCommand<I> {
     pub(super) request: Request,
     pub(super) origin: Origin,
     /// The number by which the state machine recognizes a duplicate. It is assigned when a command that is not
@@ -38,7 +38,7 @@ pub(super) struct Ask<I> {
     pub(super) _room: Option<OwnedSemaphorePermit>,
 }
 
-impl<I: Instant> Ask<I> {
+impl<I: Instant> PendingCommand<I> {
     /// The time at which the command stops waiting for a leader.
     pub(super) fn waits_until(&self) -> I {
         match self.doubt {
@@ -66,19 +66,19 @@ pub(crate) enum Origin {
 
 /// The source of one command in an entry: a caller, or the cleanup of an orphan.
 #[derive(Debug)]
-pub(super) enum Whose<I> {
-    Caller(Ask<I>),
+pub(super) enum Requester<I> {
+    Caller(PendingCommand<I>),
     Orphans(Undoing),
 }
 
-impl<I: Instant> Whose<I> {
+impl<I: Instant> Requester<I> {
     /// Prepares `command` for forwarding. A cleanup command has no age or deadline, so the leader never drops it as
     /// late.
     pub(super) fn forwarded(&self, command: EncodedCommand, stalls: Option<&Stalls<I>>, now: I) -> Forwarded {
         let (age, deadline) = match self {
-            Self::Caller(ask) => (
-                now - ask.deadline.started_at(),
-                stalls.and_then(|stalls| stalls.leader_time(ask.deadline.at())),
+            Self::Caller(pending) => (
+                now - pending.deadline.started_at(),
+                stalls.and_then(|stalls| stalls.leader_time(pending.deadline.at())),
             ),
             Self::Orphans(_) => (Duration::ZERO, None),
         };
@@ -92,9 +92,9 @@ impl<I: Instant> Whose<I> {
 
 /// The commands of one entry, before it is proposed or forwarded.
 pub(super) struct Batch<I> {
-    pub(super) whose: Vec<Whose<I>>,
+    pub(super) requesters: Vec<Requester<I>>,
     /// Commands that were left out because their callers have gone.
-    pub(super) gone: Vec<Ask<I>>,
+    pub(super) gone: Vec<PendingCommand<I>>,
     bytes: usize,
 }
 
@@ -104,13 +104,13 @@ impl<I: Instant> Batch<I> {
     /// The entry never exceeds [`BATCH_COMMANDS_MAX`] commands. A larger one would stop every replica permanently.
     pub(super) fn fill(
         orphans: &Orphans,
-        first: Option<Ask<I>>,
-        waiting: &mut VecDeque<Ask<I>>,
-        inbox: &mut mpsc::Receiver<Ask<I>>,
+        first: Option<PendingCommand<I>>,
+        waiting: &mut VecDeque<PendingCommand<I>>,
+        inbox: &mut mpsc::Receiver<PendingCommand<I>>,
     ) -> Self {
         let asked = waiting.len().saturating_add(inbox.len()).saturating_add(1);
         let mut batch = Self {
-            whose: Vec::with_capacity(asked.min(BATCH_COMMANDS_MAX)),
+            requesters: Vec::with_capacity(asked.min(BATCH_COMMANDS_MAX)),
             gone: Vec::new(),
             bytes: 0,
         };
@@ -118,25 +118,25 @@ impl<I: Instant> Batch<I> {
         while batch.has_room_beside(kept_for_first)
             && let Some(undoing) = orphans.pop()
         {
-            batch.push(undoing.command.body_len(), Whose::Orphans(undoing));
+            batch.push(undoing.command.body_len(), Requester::Orphans(undoing));
         }
-        first.into_iter().for_each(|ask| batch.push_ask(ask));
+        first.into_iter().for_each(|pending| batch.push_pending(pending));
         while batch.has_room_beside(0)
-            && let Some(ask) = waiting.pop_front()
+            && let Some(pending) = waiting.pop_front()
         {
-            batch.push_ask(ask);
+            batch.push_pending(pending);
         }
         while batch.has_room_beside(0)
-            && let Ok(ask) = inbox.try_recv()
+            && let Ok(pending) = inbox.try_recv()
         {
-            batch.push_ask(ask);
+            batch.push_pending(pending);
         }
         batch
     }
 
     /// Whether one more command fits while `kept` slots stay reserved.
     const fn has_room_beside(&self, kept: usize) -> bool {
-        self.whose.len().saturating_add(kept) < BATCH_COMMANDS_MAX && self.bytes < ENTRY_BYTES_TARGET
+        self.requesters.len().saturating_add(kept) < BATCH_COMMANDS_MAX && self.bytes < ENTRY_BYTES_TARGET
     }
 
     pub(super) const fn is_full(&self) -> bool {
@@ -144,44 +144,49 @@ impl<I: Instant> Batch<I> {
     }
 
     /// Adds a command, unless its caller has gone.
-    fn push_ask(&mut self, ask: Ask<I>) {
-        if ask.reply.is_closed() {
-            self.gone.push(ask);
+    fn push_pending(&mut self, pending: PendingCommand<I>) {
+        if pending.reply.is_closed() {
+            self.gone.push(pending);
         } else {
-            self.push(ask.request.command.body_len(), Whose::Caller(ask));
+            self.push(pending.request.command.body_len(), Requester::Caller(pending));
         }
     }
 
     /// Removes and returns the commands that have missed their deadlines.
-    pub(super) fn take_late(&mut self, stalls: Option<&Stalls<I>>, queue: Queue<I>, now: I) -> Vec<Ask<I>> {
-        self.take(|ask| {
+    pub(super) fn take_late(
+        &mut self,
+        stalls: Option<&Stalls<I>>,
+        queue: Queue<I>,
+        now: I,
+    ) -> Vec<PendingCommand<I>> {
+        self.take(|pending| {
             if let Some(stalls) = stalls {
-                ask.deadline.dequeue(stalls, queue, now);
+                pending.deadline.dequeue(stalls, queue, now);
             }
-            now >= ask.deadline.at()
+            now >= pending.deadline.at()
         })
     }
 
     /// Removes and returns the commands that peers forwarded.
-    pub(super) fn take_of_peers(&mut self) -> Vec<Ask<I>> {
-        self.take(|ask| ask.origin == Origin::Peer)
+    pub(super) fn take_of_peers(&mut self) -> Vec<PendingCommand<I>> {
+        self.take(|pending| pending.origin == Origin::Peer)
     }
 
-    fn take(&mut self, mut is_taken: impl FnMut(&mut Ask<I>) -> bool) -> Vec<Ask<I>> {
-        let taken = self.whose.extract_if(.., |whose| match whose {
-            Whose::Caller(ask) => is_taken(ask),
-            Whose::Orphans(_) => false,
+    fn take(&mut self, mut is_taken: impl FnMut(&mut PendingCommand<I>) -> bool) -> Vec<PendingCommand<I>> {
+        let taken = self.requesters.extract_if(.., |requester| match requester {
+            Requester::Caller(pending) => is_taken(pending),
+            Requester::Orphans(_) => false,
         });
-        let asks = taken.filter_map(|whose| match whose {
-            Whose::Caller(ask) => Some(ask),
-            Whose::Orphans(_) => None,
+        let commands = taken.filter_map(|requester| match requester {
+            Requester::Caller(pending) => Some(pending),
+            Requester::Orphans(_) => None,
         });
-        asks.collect()
+        commands.collect()
     }
 
-    fn push(&mut self, bytes: usize, whose: Whose<I>) {
+    fn push(&mut self, bytes: usize, requester: Requester<I>) {
         self.bytes = self.bytes.saturating_add(bytes);
-        self.whose.push(whose);
+        self.requesters.push(requester);
     }
 }
 
@@ -197,10 +202,13 @@ mod tests {
     type Instant = <Tokio as AsyncRuntime>::Instant;
     type Answers = Vec<oneshot::Receiver<Result<Outcome, StoreError>>>;
 
-    fn asks(count: usize, command: &EncodedCommand) -> (VecDeque<Ask<Instant>>, Answers) {
-        let ask = |sequence| {
+    fn pending_commands(
+        count: usize,
+        command: &EncodedCommand,
+    ) -> (VecDeque<PendingCommand<Instant>>, Answers) {
+        let pending = |sequence| {
             let (reply, answer) = oneshot::channel();
-            let ask = Ask {
+            let pending = PendingCommand {
                 request: Request::idempotent(command.clone()),
                 origin: Origin::Here,
                 number: None,
@@ -210,9 +218,9 @@ mod tests {
                 reply,
                 _room: None,
             };
-            (ask, answer)
+            (pending, answer)
         };
-        (0..count as u64).map(ask).unzip()
+        (0..count as u64).map(pending).unzip()
     }
 
     fn orphans(count: u64) -> Orphans {
@@ -230,39 +238,39 @@ mod tests {
     /// Fills entries until no command is left, and returns the number of commands in each.
     fn fill_all(
         orphans: &Orphans,
-        mut first: Option<Ask<Instant>>,
-        mut waiting: VecDeque<Ask<Instant>>,
+        mut first: Option<PendingCommand<Instant>>,
+        mut waiting: VecDeque<PendingCommand<Instant>>,
     ) -> Vec<usize> {
         let (_mailbox, mut inbox) = mpsc::channel(1);
         let mut entries = Vec::new();
         loop {
             let batch = Batch::fill(orphans, first.take(), &mut waiting, &mut inbox);
-            if batch.whose.is_empty() {
+            if batch.requesters.is_empty() {
                 return entries;
             }
-            let commands = batch.whose.iter().map(|whose| match whose {
-                Whose::Caller(ask) => ask.request.command.clone(),
-                Whose::Orphans(undoing) => undoing.command.clone(),
+            let commands = batch.requesters.iter().map(|requester| match requester {
+                Requester::Caller(pending) => pending.request.command.clone(),
+                Requester::Orphans(undoing) => undoing.command.clone(),
             });
             let body = codec::join(&commands.collect::<Vec<_>>()).unwrap();
-            assert_eq!(codec::split(&body).unwrap().len(), batch.whose.len());
-            entries.push(batch.whose.len());
+            assert_eq!(codec::split(&body).unwrap().len(), batch.requesters.len());
+            entries.push(batch.requesters.len());
         }
     }
 
     #[test]
     fn an_entry_never_holds_more_commands_than_replicas_take_whoever_waits_for_it() {
-        let (mut one, _answer) = asks(1, &EncodedCommand::tick());
+        let (mut one, _answer) = pending_commands(1, &EncodedCommand::tick());
         let entries = fill_all(&orphans(1_300), one.pop_front(), VecDeque::new());
         assert_eq!(entries.iter().sum::<usize>(), 1_301);
-        let (waiting, _answers) = asks(600, &EncodedCommand::tick());
+        let (waiting, _answers) = pending_commands(600, &EncodedCommand::tick());
         let entries = fill_all(&orphans(5), None, waiting);
         assert_eq!(entries, [BATCH_COMMANDS_MAX, 605 - BATCH_COMMANDS_MAX]);
     }
 
     #[test]
     fn whoever_waited_too_long_is_left_out_although_its_connection_stands() {
-        let (mut waiting, _answers) = asks(2, &EncodedCommand::tick());
+        let (mut waiting, _answers) = pending_commands(2, &EncodedCommand::tick());
         let (_mailbox, mut inbox) = mpsc::channel(1);
         let late = Tokio::now() + ANSWER_WITHIN;
         waiting.back_mut().unwrap().deadline = Deadline::starting(late);
@@ -272,7 +280,7 @@ mod tests {
         };
         let mut batch = Batch::fill(&orphans(0), None, &mut waiting, &mut inbox);
         assert_eq!(
-            (batch.take_late(None, queue, late).len(), batch.whose.len()),
+            (batch.take_late(None, queue, late).len(), batch.requesters.len()),
             (1, 1)
         );
     }
@@ -289,7 +297,7 @@ mod tests {
             condition: lease_core::machine::SetCondition::Always,
         };
         let large = EncodedCommand::new(&lease_core::machine::Command::Set(large)).unwrap();
-        let (waiting, _answers) = asks(100, &large);
+        let (waiting, _answers) = pending_commands(100, &large);
         assert_eq!(fill_all(&orphans(1), None, waiting).iter().sum::<usize>(), 101);
     }
 }

@@ -68,9 +68,9 @@ impl<I: Instant> CommitDelay<I> {
         };
         let arrivals = async {
             while waiting.len() + inbox.len() < callers
-                && let Some(ask) = inbox.recv().await
+                && let Some(pending) = inbox.recv().await
             {
-                waiting.push_back(ask);
+                waiting.push_back(pending);
             }
         };
         if R::timeout_at(until, arrivals).await.is_err() && waiting.len() < callers - callers / 4 {
@@ -121,7 +121,7 @@ mod tests {
             };
             let (elapsed, ()) = tokio::join!(wait, async {
                 Tokio::sleep(ms(1)).await;
-                (0..arriving).for_each(|ask| mailbox.try_send(ask).unwrap());
+                (0..arriving).for_each(|pending| mailbox.try_send(pending).unwrap());
             });
             assert_eq!((waiting.len() + inbox.len(), elapsed), (arriving, ms(waited)));
         }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use lease_core::machine::{Outcome, Refusal as MachineRefusal, Repeat};
 
-use super::batch::{Ask, Doubt, Origin, Whose};
+use super::batch::{Doubt, Origin, PendingCommand, Requester};
 use super::route::State;
 use super::{FORWARD_AGAIN_AFTER, PROPOSE_AGAIN_AFTER, Proposer};
 use crate::node::error::StoreError;
@@ -15,7 +15,7 @@ use crate::runtime::Rt;
 
 /// A batch that is no longer in flight.
 pub(super) struct Done<I> {
-    pub(super) whose: Vec<Whose<I>>,
+    pub(super) requesters: Vec<Requester<I>>,
     pub(super) sent_at: I,
     pub(super) completion: Completion,
 }
@@ -24,9 +24,9 @@ impl<I: Copy> Done<I> {
     /// When the batch was proposed, if this node proposed it and it holds no forwarded command. A follower holds
     /// commands back during a commit, so a commit delay cannot wait for its callers.
     pub(super) fn proposed_at(&self) -> Option<I> {
-        let is_of_peer = |whose: &Whose<I>| matches!(whose, Whose::Caller(ask) if ask.origin == Origin::Peer);
+        let is_of_peer = |requester: &Requester<I>| matches!(requester, Requester::Caller(pending) if pending.origin == Origin::Peer);
         match self.completion {
-            Completion::Proposed { .. } => (!self.whose.iter().any(is_of_peer)).then_some(self.sent_at),
+            Completion::Proposed { .. } => (!self.requesters.iter().any(is_of_peer)).then_some(self.sent_at),
             Completion::Forwarded(_) => None,
         }
     }
@@ -46,7 +46,7 @@ impl<R: Rt> Proposer<R> {
     pub(super) fn on_done(
         &self,
         Done {
-            whose,
+            requesters,
             sent_at,
             completion,
         }: Done<R::Instant>,
@@ -62,29 +62,29 @@ impl<R: Rt> Proposer<R> {
             Completion::Proposed {
                 result: Ok(outcomes), ..
             } => {
-                for (whose, outcome) in whose.into_iter().zip(outcomes) {
-                    self.deliver(whose, Ok(outcome), state);
+                for (requester, outcome) in requesters.into_iter().zip(outcomes) {
+                    self.deliver(requester, Ok(outcome), state);
                 }
             }
             Completion::Proposed {
                 id,
                 result: Err(error),
             } => {
-                tracing::debug!(%error, commands = whose.len(), "proposal failed or has an unknown outcome");
+                tracing::debug!(%error, commands = requesters.len(), "proposal failed or has an unknown outcome");
                 if error.is_retryable() {
                     state.refused = Some((id, R::now() + PROPOSE_AGAIN_AFTER));
                 }
                 let told = self.store_error(&error);
-                for whose in whose {
-                    self.deliver_or_put_aside(whose, Err(told.clone()), state);
+                for requester in requesters {
+                    self.deliver_or_put_aside(requester, Err(told.clone()), state);
                 }
             }
             Completion::Forwarded(outcomes) => {
                 let last_applied = outcomes.iter().rposition(Result::is_ok);
-                for (position, (whose, outcome)) in whose.into_iter().zip(outcomes).enumerate() {
+                for (position, (requester, outcome)) in requesters.into_iter().zip(outcomes).enumerate() {
                     // Do not retry: the command would take effect after one that was submitted later.
                     if Some(position) < last_applied || sent_at < state.forwarded_at {
-                        self.deliver(whose, outcome, state);
+                        self.deliver(requester, outcome, state);
                         continue;
                     }
                     if outcome.as_ref().is_err_and(StoreError::is_retryable) {
@@ -92,7 +92,7 @@ impl<R: Rt> Proposer<R> {
                             .not_before
                             .get_or_insert_with(|| R::now() + FORWARD_AGAIN_AFTER);
                     }
-                    self.deliver_or_put_aside(whose, outcome, state);
+                    self.deliver_or_put_aside(requester, outcome, state);
                 }
             }
         }
@@ -102,34 +102,36 @@ impl<R: Rt> Proposer<R> {
     /// These retries hide a short failover from callers.
     fn deliver_or_put_aside(
         &self,
-        whose: Whose<R::Instant>,
+        requester: Requester<R::Instant>,
         outcome: Result<Outcome, StoreError>,
         state: &mut State<R::Instant>,
     ) {
-        match (whose, outcome) {
-            (Whose::Caller(ask), Err(StoreError::Unavailable { .. })) => self.put_aside(ask, state),
-            (Whose::Caller(mut ask), Err(StoreError::Unknown)) if ask.may_be_sent_again() => {
-                ask.doubt = Doubt::MayBeApplied;
-                self.put_aside(ask, state);
+        match (requester, outcome) {
+            (Requester::Caller(pending), Err(StoreError::Unavailable { .. })) => {
+                self.put_aside(pending, state)
             }
-            (whose, outcome) => self.deliver(whose, outcome, state),
+            (Requester::Caller(mut pending), Err(StoreError::Unknown)) if pending.may_be_sent_again() => {
+                pending.doubt = Doubt::MayBeApplied;
+                self.put_aside(pending, state);
+            }
+            (requester, outcome) => self.deliver(requester, outcome, state),
         }
     }
 
     /// Queues a command until a leader is available, in its original order. Refuses it instead if it is late, if a peer
     /// forwarded it, or if this node has failed.
-    pub(super) fn put_aside(&self, mut ask: Ask<R::Instant>, state: &mut State<R::Instant>) {
+    pub(super) fn put_aside(&self, mut pending: PendingCommand<R::Instant>, state: &mut State<R::Instant>) {
         if let Some(stalls) = &*self.stalls.borrow() {
-            ask.deadline.hold(stalls);
+            pending.deadline.hold(stalls);
         }
-        let late = R::now() >= ask.waits_until();
-        if late || ask.origin == Origin::Peer || self.node.failure().is_some() {
-            self.refuse(ask, state);
+        let late = R::now() >= pending.waits_until();
+        if late || pending.origin == Origin::Peer || self.node.failure().is_some() {
+            self.refuse(pending, state);
         } else {
             let place = state
                 .waiting
-                .partition_point(|other| other.sequence < ask.sequence);
-            state.waiting.insert(place, ask);
+                .partition_point(|other| other.sequence < pending.sequence);
+            state.waiting.insert(place, pending);
         }
     }
 
@@ -137,31 +139,31 @@ impl<R: Rt> Proposer<R> {
         let now = R::now();
         let (overdue, waiting) = std::mem::take(&mut state.waiting)
             .into_iter()
-            .partition::<Vec<_>, _>(|ask| now >= ask.waits_until());
+            .partition::<Vec<_>, _>(|pending| now >= pending.waits_until());
         state.waiting = waiting.into();
-        for ask in overdue {
-            self.refuse(ask, state);
+        for pending in overdue {
+            self.refuse(pending, state);
         }
     }
 
-    pub(super) fn refuse(&self, ask: Ask<R::Instant>, state: &mut State<R::Instant>) {
+    pub(super) fn refuse(&self, pending: PendingCommand<R::Instant>, state: &mut State<R::Instant>) {
         let failed = |failure| StoreError::Failed(Arc::new(failure));
         let unavailable = StoreError::Unavailable {
             leader: self.role.borrow().leader(),
         };
         let error = self.node.failure().map_or(unavailable, failed);
-        self.deliver(Whose::Caller(ask), Err(error), state);
+        self.deliver(Requester::Caller(pending), Err(error), state);
     }
 
     pub(super) fn deliver(
         &self,
-        whose: Whose<R::Instant>,
+        requester: Requester<R::Instant>,
         outcome: Result<Outcome, StoreError>,
         state: &mut State<R::Instant>,
     ) {
-        match whose {
-            Whose::Caller(ask) => self.answer(ask, outcome, state),
-            Whose::Orphans(undoing) => match outcome {
+        match requester {
+            Requester::Caller(pending) => self.answer(pending, outcome, state),
+            Requester::Orphans(undoing) => match outcome {
                 Ok(_) => self.undone(&undoing, state),
                 Err(_) => self.orphans.again(undoing),
             },
@@ -170,32 +172,33 @@ impl<R: Rt> Proposer<R> {
 
     fn answer(
         &self,
-        ask: Ask<R::Instant>,
+        pending: PendingCommand<R::Instant>,
         outcome: Result<Outcome, StoreError>,
         state: &mut State<R::Instant>,
     ) {
-        let outcome =
-            match outcome {
-                // The state machine has no cached outcome for the first copy, which may or may not have been applied.
-                Ok(Outcome::Refused(
-                    MachineRefusal::NotRemembered | MachineRefusal::StaleIncarnation { .. },
-                )) if ask.number.is_some() && ask.doubt == Doubt::MayBeApplied => Err(StoreError::Unknown),
-                // This attempt failed, but an earlier copy may have been applied.
-                Err(error) if ask.doubt == Doubt::MayBeApplied && !error.may_have_applied() => {
-                    Err(StoreError::Unknown)
-                }
-                outcome => outcome,
-            };
-        let is_own_write = ask.origin == Origin::Here && !ask.request.is_read();
-        if outcome.is_err() && is_own_write && R::now() >= ask.deadline.at() {
+        let outcome = match outcome {
+            // The state machine has no cached outcome for the first copy, which may or may not have been applied.
+            Ok(Outcome::Refused(MachineRefusal::NotRemembered | MachineRefusal::StaleIncarnation { .. }))
+                if pending.number.is_some() && pending.doubt == Doubt::MayBeApplied =>
+            {
+                Err(StoreError::Unknown)
+            }
+            // This attempt failed, but an earlier copy may have been applied.
+            Err(error) if pending.doubt == Doubt::MayBeApplied && !error.may_have_applied() => {
+                Err(StoreError::Unknown)
+            }
+            outcome => outcome,
+        };
+        let is_own_write = pending.origin == Origin::Here && !pending.request.is_read();
+        if outcome.is_err() && is_own_write && R::now() >= pending.deadline.at() {
             self.metrics.write_late();
         }
-        let Ask {
+        let PendingCommand {
             request,
             number,
             reply,
             ..
-        } = ask;
+        } = pending;
         if let Some(number) = number {
             let may_hold = outcome.as_ref().is_err_and(StoreError::may_have_applied);
             match &request.if_undelivered {
@@ -223,8 +226,8 @@ impl<R: Rt> Proposer<R> {
     }
 
     /// Fails a command that will not be sent, because its caller has gone or its deadline has passed.
-    pub(super) fn give_up(&self, ask: Ask<R::Instant>, state: &mut State<R::Instant>) {
-        self.answer(ask, Err(StoreError::Unavailable { leader: None }), state);
+    pub(super) fn give_up(&self, pending: PendingCommand<R::Instant>, state: &mut State<R::Instant>) {
+        self.answer(pending, Err(StoreError::Unavailable { leader: None }), state);
     }
 
     fn store_error(&self, error: &ProposeError) -> StoreError {
@@ -245,7 +248,7 @@ impl<R: Rt> Proposer<R> {
     }
 }
 
-impl<I> Ask<I> {
+impl<I> PendingCommand<I> {
     /// Whether this node may resend the command: it comes from a local caller, and it is either idempotent or numbered.
     const fn may_be_sent_again(&self) -> bool {
         let harmless = matches!(self.request.repeat, Repeat::Harmless);

@@ -8,7 +8,7 @@ use lease_core::machine::{Operation, Outcome, Repeat};
 use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 use super::BYTES_ASKED_MAX;
-use super::batch::{Ask, Doubt, Origin};
+use super::batch::{Doubt, Origin, PendingCommand};
 use crate::node::error::StoreError;
 use crate::node::forward::{Forwarded, Outcomes};
 use crate::node::orphans::{IfUndelivered, Orphans};
@@ -71,7 +71,7 @@ impl Request {
 /// The sending side of the proposer's mailbox.
 #[derive(Debug, Clone)]
 pub(crate) struct ProposerHandle<I> {
-    pub(super) mailbox: mpsc::Sender<Ask<I>>,
+    pub(super) mailbox: mpsc::Sender<PendingCommand<I>>,
     /// The byte budget: one permit for each byte that may still be submitted.
     pub(super) room: Arc<Semaphore>,
     pub(super) orphans: Arc<Orphans>,
@@ -84,7 +84,7 @@ pub(crate) struct ProposerHandle<I> {
 }
 
 /// Reserved capacity for one command: its bytes and a mailbox slot.
-pub(crate) struct Permit<'a, I>(OwnedSemaphorePermit, mpsc::Permit<'a, Ask<I>>);
+pub(crate) struct Permit<'a, I>(OwnedSemaphorePermit, mpsc::Permit<'a, PendingCommand<I>>);
 
 impl<I: Instant> ProposerHandle<I> {
     /// Submits a command of this node, and waits for its outcome.
@@ -177,7 +177,7 @@ impl<I: Instant> ProposerHandle<I> {
             is_read: request.is_read(),
             orphans: Arc::clone(&self.orphans),
         };
-        slot.send(Ask {
+        slot.send(PendingCommand {
             request,
             origin,
             number: None,

@@ -48,7 +48,7 @@ use lease_core::machine::{MachineVersion, Repeat};
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
 pub(crate) use self::batch::Origin;
-use self::batch::{Ask, Batch, Whose};
+use self::batch::{Batch, PendingCommand, Requester};
 use self::completion::{Completion, Done};
 use self::route::State;
 use crate::node::error::StoreError;
@@ -63,7 +63,7 @@ use crate::raft::error::{ProposeError, Refusal};
 use crate::runtime::{Rt, unix_millis};
 
 pub(crate) use self::handle::{ProposerHandle, Receipt, Request};
-pub(crate) use self::sequence::Life;
+pub(crate) use self::sequence::NodeIncarnation;
 
 /// Two full batches. Further callers wait for a slot.
 const MAILBOX_DEPTH: usize = 2 * BATCH_COMMANDS_MAX;
@@ -83,8 +83,8 @@ const PROPOSE_AGAIN_AFTER: Duration = Duration::from_millis(50);
 /// The delay before a failed cleanup command is retried.
 const UNDO_AGAIN_AFTER: Duration = Duration::from_millis(500);
 
-type OnItsWay<I> = Pin<Box<dyn Future<Output = Done<I>> + Send>>;
-type UnderWay<I> = FuturesUnordered<OnItsWay<I>>;
+type BatchFuture<I> = Pin<Box<dyn Future<Output = Done<I>> + Send>>;
+type InFlight<I> = FuturesUnordered<BatchFuture<I>>;
 
 /// Where the next batch goes.
 #[derive(Debug, Clone, Copy)]
@@ -103,7 +103,7 @@ pub(crate) struct Proposer<R: Rt> {
     pub(crate) orphans: Arc<Orphans>,
     pub(crate) waiters: Arc<Waiters>,
     /// Identifies this process in the sequence numbers of forwarded commands.
-    pub(crate) life: Life,
+    pub(crate) incarnation: NodeIncarnation,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) stalls: SharedStalls<R::Instant>,
 }
@@ -123,18 +123,18 @@ impl<R: Rt> Proposer<R> {
         (handle, self.run(inbox))
     }
 
-    async fn run(mut self, mut inbox: mpsc::Receiver<Ask<R::Instant>>) {
+    async fn run(mut self, mut inbox: mpsc::Receiver<PendingCommand<R::Instant>>) {
         let mut leader_reached = self.stalls.subscribe();
-        let mut under_way = UnderWay::new();
-        let mut state = State::new(self.life, R::now());
+        let mut in_flight = InFlight::new();
+        let mut state = State::new(self.incarnation, R::now());
         let orphans = Arc::clone(&self.orphans);
         loop {
             let route = self.route(&mut state);
-            let same_way = under_way.is_empty() || state.target == route.target();
+            let same_way = in_flight.is_empty() || state.target == route.target();
             let sends = same_way
                 && match route {
-                    Route::Here(_) => self.has_room(under_way.len(), inbox.len(), &state),
-                    Route::To(_) => under_way.is_empty() || self.is_committing_slowly(&state),
+                    Route::Here(_) => self.has_room(in_flight.len(), inbox.len(), &state),
+                    Route::To(_) => in_flight.is_empty() || self.is_committing_slowly(&state),
                     Route::Nowhere => false,
                 };
             if sends && state.target != route.target() {
@@ -142,15 +142,15 @@ impl<R: Rt> Proposer<R> {
             }
             if sends && !state.waiting.is_empty() {
                 let batch = Batch::fill(&orphans, None, &mut state.waiting, &mut inbox);
-                under_way.extend(self.send(batch, route, &mut state).await);
+                in_flight.extend(self.send(batch, route, &mut state).await);
                 continue;
             }
             let takes = sends || (matches!(route, Route::Nowhere) && state.waiting.len() < MAILBOX_DEPTH);
             let wakes_at = state.wakes_at();
             tokio::select! {
                 biased;
-                Some(done) = under_way.next() => {
-                    let callers = done.whose.len() + inbox.len() + state.waiting.len();
+                Some(done) = in_flight.next() => {
+                    let callers = done.requesters.len() + inbox.len() + state.waiting.len();
                     state.delay.committed(done.proposed_at(), R::now(), callers, self.slow_commit());
                     self.on_done(done, &mut state);
                 }
@@ -158,33 +158,33 @@ impl<R: Rt> Proposer<R> {
                 Ok(()) = leader_reached.changed(), if !sends => {}
                 () = orphans_ready::<R>(&orphans), if sends => {
                     let batch = Batch::fill(&orphans, None, &mut state.waiting, &mut inbox);
-                    under_way.extend(self.send(batch, route, &mut state).await);
+                    in_flight.extend(self.send(batch, route, &mut state).await);
                 }
-                ask = inbox.recv(), if takes => match ask {
+                pending = inbox.recv(), if takes => match pending {
                     None => break,
-                    Some(ask) if sends => {
-                        let may_wait = under_way.is_empty() && ask.origin == Origin::Here;
-                        state.waiting.push_back(ask);
+                    Some(pending) if sends => {
+                        let may_wait = in_flight.is_empty() && pending.origin == Origin::Here;
+                        state.waiting.push_back(pending);
                         if may_wait {
                             state.delay.wait::<R, _>(&mut inbox, &mut state.waiting).await;
                         }
                         let first = state.waiting.pop_front();
                         let batch = Batch::fill(&orphans, first, &mut state.waiting, &mut inbox);
-                        under_way.extend(self.send(batch, route, &mut state).await);
+                        in_flight.extend(self.send(batch, route, &mut state).await);
                     }
-                    Some(ask) => self.put_aside(ask, &mut state),
+                    Some(pending) => self.put_aside(pending, &mut state),
                 },
                 () = sleep_until::<R>(wakes_at) => self.refuse_overdue(&mut state),
             }
         }
         state.recalls.clear();
-        while let Some(done) = under_way.next().await {
+        while let Some(done) = in_flight.next().await {
             self.on_done(done, &mut state);
         }
         inbox.close();
         let never_sent = std::iter::from_fn(|| inbox.try_recv().ok());
-        for ask in std::mem::take(&mut state.waiting).into_iter().chain(never_sent) {
-            self.deliver(Whose::Caller(ask), Err(StoreError::ShutDown), &mut state);
+        for pending in std::mem::take(&mut state.waiting).into_iter().chain(never_sent) {
+            self.deliver(Requester::Caller(pending), Err(StoreError::ShutDown), &mut state);
         }
     }
 
@@ -213,29 +213,29 @@ impl<R: Rt> Proposer<R> {
         mut batch: Batch<R::Instant>,
         route: Route<R::Instant>,
         state: &mut State<R::Instant>,
-    ) -> Option<OnItsWay<R::Instant>> {
+    ) -> Option<BatchFuture<R::Instant>> {
         let (stalls, now, is_full) = (*self.stalls.borrow(), R::now(), batch.is_full());
         let late = batch.take_late(stalls.as_ref(), state.queue(), now);
         if is_full && late.is_empty() {
             state.full_batch_at = now;
         }
-        for ask in std::mem::take(&mut batch.gone).into_iter().chain(late) {
-            self.give_up(ask, state);
+        for pending in std::mem::take(&mut batch.gone).into_iter().chain(late) {
+            self.give_up(pending, state);
         }
         if matches!(route, Route::To(_)) {
             // Forwarded commands travel one hop. Their sender retries them with the new leader.
-            for ask in batch.take_of_peers() {
-                self.refuse(ask, state);
+            for pending in batch.take_of_peers() {
+                self.refuse(pending, state);
             }
         }
-        if batch.whose.is_empty() {
+        if batch.requesters.is_empty() {
             return None;
         }
         let commands = encode(&mut batch, &route, state);
-        let whose = batch.whose;
+        let requesters = batch.requesters;
         match route {
-            Route::Here(leading) => Some(self.propose_here(leading, &commands, whose).await),
-            Route::To(leader) => Some(self.forward_to(leader, commands, whose, state)),
+            Route::Here(leading) => Some(self.propose_here(leading, &commands, requesters).await),
+            Route::To(leader) => Some(self.forward_to(leader, commands, requesters, state)),
             Route::Nowhere => None,
         }
     }
@@ -244,8 +244,8 @@ impl<R: Rt> Proposer<R> {
         &self,
         leading: Leading<R::Instant>,
         commands: &[EncodedCommand],
-        whose: Vec<Whose<R::Instant>>,
-    ) -> OnItsWay<R::Instant> {
+        requesters: Vec<Requester<R::Instant>>,
+    ) -> BatchFuture<R::Instant> {
         self.metrics.entry_proposed(commands.len());
         let (id, at) = (leading.id, R::now());
         let body = if self.replica.version() >= MachineVersion::COLLECTIONS {
@@ -265,7 +265,7 @@ impl<R: Rt> Proposer<R> {
                 Err(error) => Err(error),
             };
             Done {
-                whose,
+                requesters,
                 sent_at: at,
                 completion: Completion::Proposed { id, result },
             }
@@ -276,17 +276,18 @@ impl<R: Rt> Proposer<R> {
         &self,
         leader: u64,
         commands: Vec<EncodedCommand>,
-        whose: Vec<Whose<R::Instant>>,
+        requesters: Vec<Requester<R::Instant>>,
         state: &mut State<R::Instant>,
-    ) -> OnItsWay<R::Instant> {
+    ) -> BatchFuture<R::Instant> {
         let forward = Arc::clone(&self.forward);
         let (recall, recalled) = oneshot::channel();
         state.recalls.retain(|recall| !recall.is_closed());
         state.recalls.push(recall);
         let (asked, now, stalls) = (commands.len(), R::now(), *self.stalls.borrow());
         state.forwarded_at = now;
-        let commands = whose.iter().zip(commands);
-        let commands = commands.map(|(whose, command)| whose.forwarded(command, stalls.as_ref(), now));
+        let commands = requesters.iter().zip(commands);
+        let commands =
+            commands.map(|(requester, command)| requester.forwarded(command, stalls.as_ref(), now));
         let commands = commands.collect();
         Box::pin(async move {
             let outcomes = tokio::select! {
@@ -295,7 +296,7 @@ impl<R: Rt> Proposer<R> {
                 _ = recalled => std::iter::repeat_n(Err(StoreError::Unknown), asked).collect(),
             };
             Done {
-                whose,
+                requesters,
                 sent_at: now,
                 completion: Completion::Forwarded(outcomes),
             }
@@ -307,17 +308,17 @@ impl<R: Rt> Proposer<R> {
 /// forwarded, and keeps that number on every retry, even if this node becomes the leader.
 fn encode<I>(batch: &mut Batch<I>, route: &Route<I>, state: &mut State<I>) -> Vec<EncodedCommand> {
     if matches!(route, Route::To(_)) {
-        for whose in &mut batch.whose {
-            if let Whose::Caller(ask) = whose
-                && (ask.origin, ask.request.repeat) == (Origin::Here, Repeat::NeedsNumber)
+        for requester in &mut batch.requesters {
+            if let Requester::Caller(pending) = requester
+                && (pending.origin, pending.request.repeat) == (Origin::Here, Repeat::NeedsNumber)
             {
-                ask.number.get_or_insert_with(|| state.numbers.issue());
+                pending.number.get_or_insert_with(|| state.numbers.issue());
             }
         }
     }
-    let encoded = batch.whose.iter_mut().map(|whose| match whose {
-        Whose::Orphans(undoing) => undoing.command.clone(),
-        Whose::Caller(Ask {
+    let encoded = batch.requesters.iter_mut().map(|requester| match requester {
+        Requester::Orphans(undoing) => undoing.command.clone(),
+        Requester::Caller(PendingCommand {
             request,
             number: Some(number),
             ..
@@ -327,7 +328,7 @@ fn encode<I>(batch: &mut Batch<I>, route: &Route<I>, state: &mut State<I>) -> Ve
             // entry.
             numbered.unwrap_or_else(|_| request.command.clone())
         }
-        Whose::Caller(ask) => ask.request.command.clone(),
+        Requester::Caller(pending) => pending.request.command.clone(),
     });
     encoded.collect()
 }

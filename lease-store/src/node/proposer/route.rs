@@ -4,9 +4,9 @@ use std::collections::VecDeque;
 
 use tokio::sync::oneshot;
 
-use super::batch::Ask;
+use super::batch::PendingCommand;
 use super::commit_delay::CommitDelay;
-use super::sequence::{Life, Numbers};
+use super::sequence::{NodeIncarnation, Numbers};
 use super::{Proposer, Route};
 use crate::node::role::{Leading, Role};
 use crate::node::stalls::{Queue, SLOW_COMMIT};
@@ -15,7 +15,7 @@ use crate::runtime::{Instant, Rt};
 
 pub(super) struct State<I> {
     /// Commands that were taken from the mailbox but are not in flight, oldest first.
-    pub(super) waiting: VecDeque<Ask<I>>,
+    pub(super) waiting: VecDeque<PendingCommand<I>>,
     /// The leadership whose proposal Raft last refused, and when to try it again. The role alone is not enough, because
     /// it shows the end of a leadership late.
     pub(super) refused: Option<(LeadershipId, I)>,
@@ -43,7 +43,7 @@ pub(super) enum Target {
 }
 
 impl<I: Instant> State<I> {
-    pub(super) const fn new(life: Life, now: I) -> Self {
+    pub(super) const fn new(incarnation: NodeIncarnation, now: I) -> Self {
         Self {
             waiting: VecDeque::new(),
             refused: None,
@@ -53,7 +53,7 @@ impl<I: Instant> State<I> {
             full_batch_at: now,
             not_before: None,
             recalls: Vec::new(),
-            numbers: Numbers::new(life),
+            numbers: Numbers::new(incarnation),
             delay: CommitDelay::NONE,
         }
     }
@@ -67,7 +67,7 @@ impl<I: Instant> State<I> {
 
     /// The next time at which a waiting command expires or a retry is due.
     pub(super) fn wakes_at(&self) -> Option<I> {
-        let overdue = self.waiting.iter().map(Ask::waits_until).min();
+        let overdue = self.waiting.iter().map(PendingCommand::waits_until).min();
         let again = self.refused.map(|(_, until)| until);
         overdue.into_iter().chain(self.not_before).chain(again).min()
     }

@@ -9,7 +9,7 @@ use lease_core::machine::Once;
 
 /// One start of one node, as the state machine identifies it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Life {
+pub(crate) struct NodeIncarnation {
     pub(crate) node: u64,
     pub(crate) incarnation: u64,
 }
@@ -17,16 +17,16 @@ pub(crate) struct Life {
 /// Issues the numbers of one incarnation, in the order in which commands are first forwarded.
 #[derive(Debug)]
 pub(super) struct Numbers {
-    life: Life,
+    sender: NodeIncarnation,
     next: u64,
     /// The numbers whose outcome or withdrawal is still pending. Every other number below `next` is settled.
     open: BTreeSet<u64>,
 }
 
 impl Numbers {
-    pub(super) const fn new(life: Life) -> Self {
+    pub(super) const fn new(sender: NodeIncarnation) -> Self {
         Self {
-            life,
+            sender,
             next: 1,
             open: BTreeSet::new(),
         }
@@ -43,8 +43,8 @@ impl Numbers {
     /// The header that is sent with the command that has this open number.
     pub(super) fn once(&self, number: u64) -> Once {
         Once {
-            node: self.life.node,
-            incarnation: self.life.incarnation,
+            node: self.sender.node,
+            incarnation: self.sender.incarnation,
             number,
             settled_below: self.open.first().copied().unwrap_or(self.next),
         }
@@ -62,7 +62,7 @@ mod tests {
 
     #[test]
     fn whatever_is_below_the_lowest_open_number_is_done_with() {
-        let mut numbers = Numbers::new(Life {
+        let mut numbers = Numbers::new(NodeIncarnation {
             node: 3,
             incarnation: 7,
         });

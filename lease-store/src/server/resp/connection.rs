@@ -34,7 +34,7 @@ use super::requests::Queue;
 use super::rights::dismissed;
 use super::scripts::Streaks;
 use super::sentinel::{Mode, Sentinel};
-use super::session::{Session, Standing};
+use super::session::{Permissions, Session};
 use crate::api::store::LeaseStore;
 use crate::disk::crash_point::CrashPoint;
 use crate::runtime::{AsyncRuntime, Rt as _, Tokio};
@@ -216,7 +216,7 @@ impl Connection {
                     }
                 }
                 () = self.session.accounts.changed() => {
-                    if self.session.renew() == Standing::Changed {
+                    if self.session.renew() == Permissions::Changed {
                         self.answer(dismissed().into());
                         return Err(End::Closing);
                     }

@@ -35,7 +35,7 @@ pub(super) struct Session {
 
 /// Whether a reload of the accounts has changed a connection's user.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Standing {
+pub(super) enum Permissions {
     Same,
     /// The user has different permissions, or is no longer logged in.
     Changed,
@@ -119,22 +119,22 @@ impl Session {
     }
 
     /// Reloads the user from the current accounts. A change aborts the open transaction.
-    pub(super) fn renew(&mut self) -> Standing {
+    pub(super) fn renew(&mut self) -> Permissions {
         let renewed = self.accounts.renewed(self.login.as_ref());
         if self.user() == renewed.as_ref().map(Login::user) {
-            return Standing::Same;
+            return Permissions::Same;
         }
         if let Some(transaction) = &mut self.transaction {
             transaction.spoil();
         }
         self.become_user(renewed);
-        Standing::Changed
+        Permissions::Changed
     }
 
     /// Reloads the user if the accounts have changed. Returns whether the connection must close, because it has
     /// subscriptions that the user may no longer be allowed.
     pub(super) fn must_leave(&mut self) -> bool {
-        self.accounts.have_changed() && self.renew() == Standing::Changed && self.subscriber.is_some()
+        self.accounts.have_changed() && self.renew() == Permissions::Changed && self.subscriber.is_some()
     }
 
     fn become_user(&mut self, login: Option<Login>) {

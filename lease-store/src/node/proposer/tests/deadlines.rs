@@ -135,8 +135,8 @@ async fn the_batches_of_a_peer_keep_their_order_when_the_mailbox_is_full() {
     };
     let received = async {
         for floor in 0..8 {
-            let ask = inbox.recv().await.unwrap();
-            assert_eq!(ask.request.command, forwarded(floor).command, "{floor}");
+            let pending = inbox.recv().await.unwrap();
+            assert_eq!(pending.request.command, forwarded(floor).command, "{floor}");
         }
     };
     futures_util::join!(batch(0..4), batch(4..8), received);

@@ -192,7 +192,7 @@ impl Follower {
             forward: Arc::clone(&others) as Arc<dyn Forward>,
             orphans: Arc::clone(&orphans),
             waiters,
-            life: Life {
+            incarnation: NodeIncarnation {
                 node: OWN,
                 incarnation: 1,
             },
