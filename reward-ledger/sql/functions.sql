@@ -3077,19 +3077,6 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION reward_refuse_balance_write() RETURNS trigger
-LANGUAGE plpgsql AS $$
-BEGIN
-    -- A data-only dump is loaded while the triggers exist. Every dump begins with these settings.
-    IF TG_OP = 'INSERT' AND current_setting('search_path') = '' AND current_setting('check_function_bodies') = 'off' THEN
-        RETURN NULL;
-    END IF;
-    RAISE 'only the ledger may write the balance %; use grant, spend or a void, create a row with the balance 0, and leave '
-        'the column out of your updates (in JPA, with @Column(updatable = false))', format('%I.%I', TG_TABLE_NAME, TG_ARGV[0])
-        USING ERRCODE = 'FN011', SCHEMA = TG_TABLE_SCHEMA, TABLE = TG_TABLE_NAME, COLUMN = TG_ARGV[0];
-END
-$$;
-
 CREATE OR REPLACE FUNCTION reward_guard_keys(relation regclass) RETURNS TABLE (key oid, column_name text, is_primary boolean)
 LANGUAGE sql STABLE AS $$
     SELECT indexrelid, attname::text, indisprimary FROM pg_index JOIN pg_attribute ON attrelid = indrelid AND attnum > 0
@@ -3098,6 +3085,19 @@ LANGUAGE sql STABLE AS $$
         AND (attnum = ANY (indkey[:indnkeyatts - 1]) OR (indexprs IS NOT NULL AND EXISTS (
             SELECT FROM pg_depend WHERE (classid, objid, refclassid, refobjid, refobjsubid)
                 = ('pg_class'::regclass, indexrelid, 'pg_class'::regclass, indrelid, attnum))))
+$$;
+
+CREATE OR REPLACE FUNCTION reward_guard_blanks(relation regclass) RETURNS jsonb
+LANGUAGE sql STABLE AS $$
+    SELECT coalesce(jsonb_object_agg(attname, NULL::text), '{}') FROM pg_attribute JOIN pg_type t ON t.oid = atttypid
+    WHERE attrelid = relation AND attnum > 0
+        -- A domain may refuse null.
+        AND typtype <> 'd'
+        AND attname NOT IN (
+            SELECT k.column_name FROM pg_class c, reward_guard_keys(c.oid) k
+            WHERE c.oid = relation OR (relispartition AND pg_partition_root(c.oid) = pg_partition_root(relation)))
+        -- In PostgreSQL 12, the condition of a partitioned table's trigger cannot refer to the whole row.
+        AND (pg_partition_root(relation) IS NULL OR current_setting('server_version_num')::integer >= 130000)
 $$;
 
 CREATE OR REPLACE FUNCTION ledger_internal_balances(player text)
@@ -3214,14 +3214,38 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_refuse_balance_write() RETURNS trigger
+LANGUAGE plpgsql AS $$
+BEGIN
+    -- A data-only dump is loaded while the triggers exist. Every dump begins with these settings.
+    IF TG_OP = 'INSERT' AND current_setting('search_path') = '' AND current_setting('check_function_bodies') = 'off' THEN
+        RETURN NULL;
+    ELSIF TG_NAME ~ '^ledger_guard_(move|owner)_' THEN
+        RAISE 'only the ledger may write the balance %, and this update would move it to another player or item; '
+            'use spend and grant', format('%I.%I', TG_TABLE_NAME, TG_ARGV[0])
+            USING ERRCODE = 'FN011', SCHEMA = TG_TABLE_SCHEMA, TABLE = TG_TABLE_NAME, COLUMN = TG_ARGV[0];
+    END IF;
+    RAISE 'only the ledger may write the balance %; use grant, spend or a void, create a row with the balance 0, and leave '
+        'the column out of your updates (in JPA, with @Column(updatable = false))', format('%I.%I', TG_TABLE_NAME, TG_ARGV[0])
+        USING ERRCODE = 'FN011', SCHEMA = TG_TABLE_SCHEMA, TABLE = TG_TABLE_NAME, COLUMN = TG_ARGV[0];
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_is_outside_wallet() RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN coalesce(current_setting('reward.entry_kind', true), '') = '';
+END
+$$;
+
 CREATE OR REPLACE FUNCTION reward_guard_triggers()
 RETURNS TABLE (relation regclass, column_name text, column_number smallint, trigger_name text, is_enabled boolean)
 LANGUAGE sql STABLE AS $$
     SELECT tgrelid::regclass, attname::text, attnum, member.tgname::text, member.tgenabled IN ('O', 'A')
-    FROM pg_trigger listing JOIN pg_trigger member USING (tgrelid, tgargs)
+    FROM pg_trigger listing JOIN pg_trigger member USING (tgrelid)
         JOIN pg_attribute ON attrelid = tgrelid AND attnum = listing.tgattr[0]
     WHERE listing.tgfoid = 'reward_refuse_balance_write'::regproc AND starts_with(listing.tgname, 'ledger_guard_set_')
-        AND member.tgfoid IN (listing.tgfoid, 'reward_refuse_balance_move'::regproc)
+        AND member.tgfoid IN (listing.tgfoid, 'reward_refuse_balance_move'::regproc) AND position(listing.tgargs IN member.tgargs) = 1
 $$;
 
 CREATE OR REPLACE FUNCTION ledger_guarded_balances() RETURNS TABLE (relation regclass, column_name text, column_number ledger_number)
@@ -3234,12 +3258,54 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_guard_trigger(relation regclass, column_name text, rule text) RETURNS oid
+LANGUAGE sql STABLE AS $$
+    SELECT oid FROM reward_guard_triggers() t JOIN pg_trigger ON tgrelid = t.relation AND tgname = t.trigger_name
+    WHERE (t.relation, t.column_name) = ($1, $2) AND starts_with(t.trigger_name, format('ledger_guard_%s_', rule))
+$$;
+
+CREATE OR REPLACE FUNCTION reward_guard_owner(relation regclass, column_name text) RETURNS text[]
+LANGUAGE sql STABLE AS $$
+    SELECT array_agg(DISTINCT attname::text) FROM pg_depend JOIN pg_attribute ON (attrelid, attnum) = (refobjid, refobjsubid)
+    WHERE classid = 'pg_trigger'::regclass AND objid = (SELECT reward_guard_trigger(relation, column_name, 'owner'))
+        AND refclassid = 'pg_class'::regclass AND attname <> column_name
+$$;
+
+CREATE OR REPLACE FUNCTION reward_guard_ignored(relation regclass, column_name text) RETURNS jsonb
+LANGUAGE sql STABLE AS $$
+    SELECT CASE tgnargs WHEN 1 THEN '{}'
+        ELSE convert_from(btrim(substr(tgargs, position(terminator IN tgargs)), terminator), getdatabaseencoding())::jsonb END
+    FROM pg_trigger, decode('00', 'hex') terminator WHERE oid = (SELECT reward_guard_trigger(relation, column_name, 'key'))
+$$;
+
+CREATE OR REPLACE FUNCTION reward_guard_has_keys(relation regclass, column_name text) RETURNS boolean
+LANGUAGE sql STABLE AS $$
+    SELECT NOT EXISTS (
+        SELECT FROM reward_guard_keys($1) k WHERE CASE WHEN k.is_primary THEN reward_guard_trigger($1, $2, 'move') IS NULL
+            ELSE reward_guard_owner($1, $2) IS NULL AND coalesce(reward_guard_ignored($1, $2) ? k.column_name, true) END)
+$$;
+
+CREATE OR REPLACE FUNCTION reward_guard_is_current(relation regclass, column_name text) RETURNS boolean
+LANGUAGE sql STABLE AS $$
+    SELECT reward_guard_has_keys($1, $2) AND (reward_guard_ignored($1, $2) <> reward_guard_blanks($1)) IS NOT true
+$$;
+
+CREATE OR REPLACE FUNCTION reward_add_guard_trigger(relation regclass, column_name text, rule text, event text, condition text,
+    ignored jsonb DEFAULT NULL) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    EXECUTE format('CREATE TRIGGER %I AFTER %s ON %s FOR EACH ROW WHEN ((%s) AND reward_is_outside_wallet()) EXECUTE FUNCTION %s(%s)',
+        format('ledger_guard_%s_%s', rule, column_name), event, relation, condition,
+        CASE rule WHEN 'key' THEN 'reward_refuse_balance_move' ELSE 'reward_refuse_balance_write' END,
+        concat_ws(', ', quote_literal(column_name), quote_literal(ignored)));
+END
+$$;
+
 CREATE OR REPLACE FUNCTION reward_create_guard(relation regclass, column_name text) RETURNS void
 LANGUAGE plpgsql AS $$
 DECLARE
     keys     pg_catalog.text;
     is_moved pg_catalog.text;
-    rule     pg_catalog.record;
     initial  numeric;
 BEGIN
     EXECUTE 'SELECT ' || coalesce((
@@ -3251,47 +3317,46 @@ BEGIN
     END IF;
     SELECT string_agg(quote_ident(k.column_name), ', '), string_agg(format('OLD.%1$I::text <> NEW.%1$I::text', k.column_name), ' OR ')
     INTO keys, is_moved FROM reward_guard_keys(relation) k WHERE is_primary;
-    FOR rule IN
-        SELECT * FROM (VALUES
-            ('insert', 'INSERT', format('NEW.%I <> 0', column_name)),
-            -- Even with the same value, so that a program that writes back what it has read fails without a race.
-            ('set', format('UPDATE OF %I', column_name), 'true'),
-            -- Another trigger can change a column that the statement does not list.
-            ('change', 'UPDATE', format('OLD.%1$I IS DISTINCT FROM NEW.%1$I', column_name)),
-            -- A new primary key would move the balance to another player or item.
-            ('move', 'UPDATE OF ' || keys, format('OLD.%I <> 0 AND (%s)', column_name, is_moved)),
-            -- So may another key, which the trigger's function decides for each row.
-            ('key', (SELECT 'UPDATE' FROM reward_guard_keys(relation) WHERE NOT is_primary LIMIT 1), format('OLD.%I <> 0', column_name))
-        ) rules (name, event, condition) WHERE event IS NOT NULL
-    LOOP
-        EXECUTE format('CREATE TRIGGER %I AFTER %s ON %s FOR EACH ROW WHEN (reward_is_outside_wallet() AND (%s)) EXECUTE FUNCTION %s(%L)',
-            format('ledger_guard_%s_%s', rule.name, column_name), rule.event, relation, rule.condition,
-            CASE rule.name WHEN 'key' THEN 'reward_refuse_balance_move' ELSE 'reward_refuse_balance_write' END, column_name);
-    END LOOP;
+    PERFORM reward_add_guard_trigger(relation, column_name, rule, event, condition) FROM (VALUES
+        ('insert', 'INSERT', format('NEW.%I <> 0', column_name)),
+        -- Even with the same value, so that a program that writes back what it has read fails without a race.
+        ('set', format('UPDATE OF %I', column_name), 'true'),
+        -- Another trigger can change a column that the statement does not list.
+        ('change', 'UPDATE', format('OLD.%1$I IS DISTINCT FROM NEW.%1$I', column_name)),
+        -- A new primary key would move the balance to another player or item.
+        ('move', 'UPDATE OF ' || keys, format('OLD.%I <> 0 AND (%s)', column_name, is_moved))
+    ) rules (rule, event, condition) WHERE event IS NOT NULL;
 END
 $$;
 
-CREATE OR REPLACE FUNCTION reward_is_outside_wallet() RETURNS boolean
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN coalesce(current_setting('reward.entry_kind', true), '') = '';
-END
-$$;
-
-CREATE OR REPLACE FUNCTION reward_guard_has_keys(relation regclass, column_name text) RETURNS boolean
-LANGUAGE sql STABLE AS $$
-    SELECT NOT EXISTS (
-        SELECT FROM reward_guard_keys($1) k WHERE NOT EXISTS (
-            SELECT FROM reward_guard_triggers() t WHERE (t.relation, t.column_name) = ($1, $2)
-                AND starts_with(t.trigger_name, CASE WHEN k.is_primary THEN 'ledger_guard_move_' ELSE 'ledger_guard_key_' END)))
-$$;
-
-CREATE OR REPLACE FUNCTION ledger_guard_balance(relation regclass, column_name text, enabled boolean DEFAULT true,
-    OUT changed ledger_number)
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+CREATE OR REPLACE FUNCTION reward_create_owner_guard(relation regclass, column_name text, owner text[]) RETURNS void
+LANGUAGE plpgsql AS $$
 DECLARE
-    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(changed), 0)).schema || ', pg_temp', true);
-    earlier text;
+    condition pg_catalog.text := format('OLD.%I <> 0', column_name);
+    blanks    pg_catalog.jsonb;
+BEGIN
+    IF owner IS NOT NULL THEN
+        PERFORM reward_add_guard_trigger(relation, column_name, 'owner', 'UPDATE', format('%s AND (%s)', condition, (
+            SELECT string_agg(format('OLD.%1$I::text IS DISTINCT FROM NEW.%1$I::text', name), ' OR ') FROM unnest(owner) name)));
+    ELSIF EXISTS (SELECT FROM reward_guard_keys(relation) WHERE NOT is_primary) THEN
+        blanks := reward_guard_blanks(relation);
+        IF blanks <> '{}' THEN
+            -- A changed balance is the wallet function's write, or is refused by another trigger.
+            condition := format('%s AND OLD.%2$I = NEW.%2$I AND jsonb_populate_record(OLD, %3$L) *<> jsonb_populate_record(NEW, %3$L)',
+                condition, column_name, blanks);
+        END IF;
+        PERFORM reward_add_guard_trigger(relation, column_name, 'key', 'UPDATE', condition, blanks);
+        RAISE WARNING '% has a unique key that may identify the owner of a balance; name the columns for the player and the item '
+            'in ledger_guard_balance, as in owner => ''{player, item}'', which makes the guard exact and faster', relation
+            USING ERRCODE = '01FN0';
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_check_guard(relation regclass, column_name text, enabled boolean, owner text[]) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    name pg_catalog.text;
 BEGIN
     PERFORM FROM pg_attribute JOIN pg_type t ON t.oid = atttypid
     WHERE attrelid = relation AND attname = column_name AND attnum > 0 AND typcategory = 'N';
@@ -3299,22 +3364,84 @@ BEGIN
         RAISE 'table % has no numeric column %', relation, quote_nullable(column_name) USING ERRCODE = 'undefined_column';
     ELSIF enabled IS NULL THEN
         RAISE 'enabled must not be null' USING ERRCODE = '23514';
+    ELSIF owner = '{}' OR column_name = ANY (owner) THEN
+        RAISE 'owner must list the columns that identify the player and the item, without the balance' USING ERRCODE = '23514';
     END IF;
+    FOR name IN SELECT unnest(owner) LOOP
+        IF NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = relation AND attname = name AND attnum > 0) THEN
+            RAISE 'table % has no column %', relation, quote_nullable(name) USING ERRCODE = 'undefined_column';
+        END IF;
+    END LOOP;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_change_guard(relation regclass, column_name text, enabled boolean, owner text[]) RETURNS boolean
+LANGUAGE plpgsql AS $$
+DECLARE
+    named     pg_catalog.text[];
+    is_repeat boolean;
+    earlier   pg_catalog.text;
+BEGIN
     -- Several processes may run this as they start.
     PERFORM pg_advisory_xact_lock(x'7265776700000000'::bigint + relation::oid::bigint);
-    changed := 0;
-    IF enabled AND (relation, column_name) IN (SELECT g.relation, g.column_name FROM ledger_guarded_balances() g)
-        AND reward_guard_has_keys(relation, column_name) THEN
-        RETURN;
+    named := reward_guard_owner(relation, column_name);
+    is_repeat := enabled AND (relation, column_name) IN (SELECT g.relation, g.column_name FROM ledger_guarded_balances() g)
+        AND (owner IS NULL OR (owner <@ named AND owner @> named) IS true);
+    IF is_repeat AND reward_guard_is_current(relation, column_name) THEN
+        RETURN false;
     END IF;
     FOR earlier IN SELECT t.trigger_name FROM reward_guard_triggers() t WHERE t.relation = $1 AND t.column_name = $2 LOOP
         EXECUTE format('DROP TRIGGER %I ON %s', earlier, relation);
-        changed := 1;
     END LOOP;
     IF enabled THEN
         PERFORM reward_create_guard(relation, column_name);
-        changed := 1;
+        PERFORM reward_create_owner_guard(relation, column_name, coalesce(owner, named));
     END IF;
+    RETURN enabled OR earlier IS NOT NULL;
+EXCEPTION WHEN insufficient_privilege OR lock_not_available OR dependent_objects_still_exist OR SQLSTATE 'FN011' THEN
+    -- A program that repeats the call as it starts must not fail for a guard that is only slow, or that its role cannot change.
+    IF is_repeat AND (SQLSTATE = '42501' OR reward_guard_has_keys(relation, column_name)) THEN
+        RAISE WARNING 'the guard of % is out of date: %; run ledger_guard_balance again as the table''s owner', relation, SQLERRM
+            USING ERRCODE = '01FN0';
+        RETURN false;
+    END IF;
+    RAISE;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_guard_balance(relation regclass, column_name varchar, enabled boolean DEFAULT true,
+    owner text[] DEFAULT NULL, OUT changed ledger_number)
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused   text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(changed), 0)).schema || ', pg_temp', true);
+    limited  boolean := reward_limit_lock_waits();
+    deadline timestamptz := clock_timestamp() + reward_default_lock_wait();
+BEGIN
+    PERFORM reward_check_guard(relation, column_name, enabled, owner);
+    LOOP
+        BEGIN
+            PERFORM reward_set_lock_timeout(least(reward_deadlock_wait(), deadline - clock_timestamp())) WHERE limited;
+            changed := reward_change_guard(relation, column_name, enabled, owner)::integer;
+            EXIT;
+        EXCEPTION WHEN lock_not_available THEN
+            IF NOT limited OR clock_timestamp() >= deadline THEN
+                RAISE 'the guard was not changed, because open transactions are using %; repeat the call when they have ended, '
+                    'or with a longer lock_timeout', relation USING ERRCODE = 'lock_not_available';
+            END IF;
+        END;
+        PERFORM pg_sleep_until(least(clock_timestamp() + '2 seconds', deadline));
+    END LOOP;
+    unused := reward_lift_lock_limit(limited);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_guard_balance(relation regclass, column_name text, enabled boolean DEFAULT true,
+    OUT changed ledger_number)
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(changed), 0)).schema || ', pg_temp', true);
+BEGIN
+    changed := ledger_guard_balance(relation, column_name, enabled, owner => NULL);
 END
 $$;
 
@@ -3322,11 +3449,37 @@ DO $$
 DECLARE
     guard record;
 BEGIN
-    FOR guard IN SELECT g.* FROM ledger_guarded_balances() g WHERE NOT reward_guard_has_keys(g.relation, g.column_name) LOOP
-        CONTINUE WHEN pg_partition_root(guard.relation) <> guard.relation;
-        RAISE WARNING 'the guard of % does not cover all of its keys; run ledger_guard_balance again as the table''s owner',
-            guard.relation USING ERRCODE = '01FN0';
+    FOR guard IN SELECT * FROM ledger_guarded_balances() LOOP
+        CONTINUE WHEN pg_partition_root(guard.relation) <> guard.relation OR reward_guard_is_current(guard.relation, guard.column_name);
+        RAISE WARNING 'the guard of % %; as the table''s owner, run SELECT %.ledger_guard_balance(%, %)', guard.relation,
+            CASE WHEN reward_guard_has_keys(guard.relation, guard.column_name)
+                THEN 'slows its updates' ELSE 'does not cover all of its keys' END,
+            quote_ident(current_schema()), quote_literal((pg_identify_object('pg_class'::regclass, guard.relation, 0)).identity),
+            quote_literal(guard.column_name) USING ERRCODE = '01FN0';
     END LOOP;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_wallet_name() RETURNS text
+LANGUAGE sql AS $$ SELECT coalesce(reward_wallet(), 'application') $$;
+
+CREATE OR REPLACE FUNCTION reward_forgives_debts() RETURNS boolean
+LANGUAGE sql AS $$ SELECT (reward_wallet_setting('wallet_stops_at_zero') = reward_wallet_name()) IS true $$;
+
+CREATE OR REPLACE FUNCTION ledger_set_stops_at_zero(stops boolean, OUT changed ledger_number)
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(changed), 0)).schema || ', pg_temp', true);
+BEGIN
+    IF stops IS NULL THEN
+        RAISE 'stops must not be null' USING ERRCODE = '23514';
+    END IF;
+    changed := (stops <> reward_forgives_debts())::integer;
+    IF changed = 1 THEN
+        PERFORM reward_lock_settings();
+        DELETE FROM reward_setting WHERE name = 'wallet_stops_at_zero';
+        INSERT INTO reward_setting SELECT 'wallet_stops_at_zero', reward_wallet_name() WHERE stops;
+    END IF;
 END
 $$;
 
@@ -3367,9 +3520,14 @@ $$;
 
 CREATE OR REPLACE FUNCTION reward_forgiven_debt(player_key bigint, item text) RETURNS numeric
 LANGUAGE sql STABLE AS $$
-    SELECT greatest(0, -min(balance) FILTER (WHERE is_refund)) FROM (
-        SELECT e.is_refund, sum(e.amount) OVER (ORDER BY e.id) AS balance FROM reward_applied_entries() e
-        WHERE e.player_key = $1 AND e.item = $2) history
+    WITH history AS (
+        SELECT e.id, e.is_refund, sum(e.amount) OVER (ORDER BY e.id) AS balance FROM reward_applied_entries() e
+        WHERE e.player_key = $1 AND e.item = $2
+    ), openings AS (
+        SELECT claim_id FROM reward_claim c
+        WHERE c.player_id = $1 AND reward_item_name(c.item) = $2 AND starts_with(reward_event_id, 'opening-balance')
+    )
+    SELECT greatest(0, -min(balance)) FROM history WHERE is_refund AND id > ALL (TABLE openings)
 $$;
 
 CREATE OR REPLACE FUNCTION reward_compare_wallet(balances text, path text)
@@ -3399,8 +3557,8 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION reward_wallet_findings(balances text, path text)
-RETURNS TABLE (player text, item text, wallet numeric, ledger numeric, wallet_rows ledger_number, is_forgiven boolean)
+CREATE OR REPLACE FUNCTION reward_wallet_gaps(balances text, path text)
+RETURNS TABLE (player text, item text, wallet numeric, ledger numeric, wallet_rows ledger_number, equals_debt boolean)
 LANGUAGE plpgsql STABLE SET row_security = off AS $$
 DECLARE
     is_missing boolean;
@@ -3409,7 +3567,7 @@ BEGIN
 EXCEPTION WHEN insufficient_privilege THEN
     -- If a privilege is missing, this fails again.
     PERFORM set_config('row_security', 'on', true);
-    FOR player, item, wallet, ledger, wallet_rows, is_forgiven, is_missing IN SELECT * FROM reward_compare_wallet(balances, path) LOOP
+    FOR player, item, wallet, ledger, wallet_rows, equals_debt, is_missing IN SELECT * FROM reward_compare_wallet(balances, path) LOOP
         IF is_missing OR row_security_active('reward_claim') OR row_security_active('reward_reversal')
             OR row_security_active('reward_outbox') THEN
             RAISE 'row-level security may hide rows of player % from role %; run the audit as a role that bypasses it (%)',
@@ -3418,6 +3576,13 @@ EXCEPTION WHEN insufficient_privilege THEN
         RETURN NEXT;
     END LOOP;
 END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_wallet_findings(balances text, path text)
+RETURNS TABLE (player text, item text, wallet numeric, ledger numeric, wallet_rows ledger_number, is_forgiven boolean)
+LANGUAGE sql STABLE AS $$
+    SELECT player, item, wallet, ledger, wallet_rows, equals_debt AND (SELECT reward_forgives_debts())
+    FROM reward_wallet_gaps(balances, path)
 $$;
 
 CREATE OR REPLACE FUNCTION reward_wallet_differences(balances text, path text)

@@ -39,14 +39,21 @@ LANGUAGE sql STABLE AS $$
 $$;
 
 -- What a wallet that stops refunds at zero has forgiven a player: the deepest debt that a refund leaves in the ledger.
+-- An opening balance makes the ledger equal to the wallet, so earlier refunds do not count.
 CREATE OR REPLACE FUNCTION reward_forgiven_debt(player_key bigint, item text) RETURNS numeric
 LANGUAGE sql STABLE AS $$
-    SELECT greatest(0, -min(balance) FILTER (WHERE is_refund)) FROM (
-        SELECT e.is_refund, sum(e.amount) OVER (ORDER BY e.id) AS balance FROM reward_applied_entries() e
-        WHERE e.player_key = $1 AND e.item = $2) history
+    WITH history AS (
+        SELECT e.id, e.is_refund, sum(e.amount) OVER (ORDER BY e.id) AS balance FROM reward_applied_entries() e
+        WHERE e.player_key = $1 AND e.item = $2
+    ), openings AS (
+        SELECT claim_id FROM reward_claim c
+        WHERE c.player_id = $1 AND reward_item_name(c.item) = $2 AND starts_with(reward_event_id, 'opening-balance')
+    )
+    SELECT greatest(0, -min(balance)) FROM history WHERE is_refund AND id > ALL (TABLE openings)
 $$;
 
 -- The balances that differ from the sum of their entries, or are spread over several rows. A missing row counts as 0.
+-- `is_forgiven` assumes a wallet that stops refunds at zero.
 --
 -- The settings undo those of the service. It sorts, because a hash aggregate cannot spill to disk in PostgreSQL 12.
 CREATE OR REPLACE FUNCTION reward_compare_wallet(balances text, path text)
@@ -77,8 +84,8 @@ END
 $$;
 
 -- The same, but fails if row security may have caused a difference. A policy that shows every row is no reason to fail.
-CREATE OR REPLACE FUNCTION reward_wallet_findings(balances text, path text)
-RETURNS TABLE (player text, item text, wallet numeric, ledger numeric, wallet_rows ledger_number, is_forgiven boolean)
+CREATE OR REPLACE FUNCTION reward_wallet_gaps(balances text, path text)
+RETURNS TABLE (player text, item text, wallet numeric, ledger numeric, wallet_rows ledger_number, equals_debt boolean)
 LANGUAGE plpgsql STABLE SET row_security = off AS $$
 DECLARE
     is_missing boolean;
@@ -87,7 +94,7 @@ BEGIN
 EXCEPTION WHEN insufficient_privilege THEN
     -- If a privilege is missing, this fails again.
     PERFORM set_config('row_security', 'on', true);
-    FOR player, item, wallet, ledger, wallet_rows, is_forgiven, is_missing IN SELECT * FROM reward_compare_wallet(balances, path) LOOP
+    FOR player, item, wallet, ledger, wallet_rows, equals_debt, is_missing IN SELECT * FROM reward_compare_wallet(balances, path) LOOP
         IF is_missing OR row_security_active('reward_claim') OR row_security_active('reward_reversal')
             OR row_security_active('reward_outbox') THEN
             RAISE 'row-level security may hide rows of player % from role %; run the audit as a role that bypasses it (%)',
@@ -96,6 +103,13 @@ EXCEPTION WHEN insufficient_privilege THEN
         RETURN NEXT;
     END LOOP;
 END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_wallet_findings(balances text, path text)
+RETURNS TABLE (player text, item text, wallet numeric, ledger numeric, wallet_rows ledger_number, is_forgiven boolean)
+LANGUAGE sql STABLE AS $$
+    SELECT player, item, wallet, ledger, wallet_rows, equals_debt AND (SELECT reward_forgives_debts())
+    FROM reward_wallet_gaps(balances, path)
 $$;
 
 CREATE OR REPLACE FUNCTION reward_wallet_differences(balances text, path text)

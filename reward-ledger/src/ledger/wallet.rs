@@ -4,13 +4,14 @@ use super::Ledger;
 use crate::audit::examples::Examples;
 use crate::audit::{AuditReport, Violation};
 use crate::error::StoreError;
+use crate::types::Debt;
 
 const FORGIVEN: &str = "forgiven debts, where refunds stopped at zero";
 
 impl Ledger {
     /// Compares a wallet with the ledger in one snapshot, and adds each difference to an audit report. Every difference is
-    /// also passed to `found`. Writers continue meanwhile. A debt that the wallet has forgiven, by stopping a refund at zero,
-    /// is only a warning.
+    /// also passed to `found`. Writers continue meanwhile. A forgiven debt is only a warning, if `ledger_set_stops_at_zero`
+    /// has declared that the wallet stops refunds at zero.
     ///
     /// `balances` is a query whose columns are the player, the item and the balance, or the name of such a table or view. It
     /// runs in a read-only transaction, with the privileges of the store's role, so it must not come from an untrusted source.
@@ -41,7 +42,7 @@ impl Ledger {
         loop {
             let (page, is_last) = differences.0.next().await?;
             for difference in page {
-                if difference.is_forgiven {
+                if difference.debt == Some(Debt::Forgiven) {
                     forgiven.note(difference);
                     continue;
                 }

@@ -59,4 +59,5 @@ pub use settings::Settings;
 pub use text::{AttemptId, Item, Note, OrderId, PublisherId, Reason};
 pub use unix_millis::UnixMillis;
 pub use void::{SourceVoid, Void};
+pub(crate) use wallet_difference::Debt;
 pub use wallet_difference::WalletDifference;

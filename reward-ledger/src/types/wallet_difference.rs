@@ -14,8 +14,16 @@ pub struct WalletDifference {
     pub ledger: String,
     /// The number of nonzero wallet rows for this player and item. More than one is a difference in itself.
     pub wallet_rows: u64,
-    /// Whether the difference is exactly the debt that a wallet forgives if it stops refunds at zero.
-    pub(crate) is_forgiven: bool,
+    pub(crate) debt: Option<Debt>,
+}
+
+/// A difference of exactly the debt that a wallet forgives if it stops refunds at zero.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Debt {
+    /// The wallet is declared to stop at zero.
+    Forgiven,
+    /// It is not, so the difference is a violation.
+    Undeclared,
 }
 
 impl fmt::Display for WalletDifference {
@@ -35,6 +43,12 @@ impl fmt::Display for WalletDifference {
                 "player {player} has {wallet} {item:?} in {wallet_rows} wallet rows instead of one"
             )?,
         }
-        write!(f, "; the ledger has {ledger}")
+        write!(f, "; the ledger has {ledger}")?;
+        if self.debt == Some(Debt::Undeclared) {
+            f.write_str(
+                "; if the wallet stops refunds at zero, declare that with ledger_set_stops_at_zero(true)",
+            )?;
+        }
+        Ok(())
     }
 }

@@ -169,7 +169,7 @@ impl Account {
             wallet: stored.to_string(),
             ledger: sum.to_string(),
             wallet_rows: u64::from(*stored != 0),
-            is_forgiven: false,
+            debt: None,
         })
     }
 }

@@ -15,21 +15,22 @@ use crate::store::{
     ClaimEntry, Entry, Inspection, LedgerEntry, OutboxEntry, PaymentEntry, ReversalEntry, StoreFuture, Table,
     TablePages, WalletDifferences, corrupt,
 };
-use crate::types::{ClaimId, InvalidField, OrderId, PlayerId, WalletDifference};
+use crate::types::{ClaimId, Debt, InvalidField, OrderId, PlayerId, WalletDifference};
 
 const UNKEYED: &str = "SELECT DISTINCT order_id FROM payment_attempt WHERE order_key IS NULL";
 const SET_KEYS: &str = "SELECT set_config('reward.order_ids', $1::text[]::text, true), \
      set_config('reward.order_keys', $2::text[]::text, true)";
-/// The first migration of the release that can audit a wallet.
-const WALLET_AUDIT_MIGRATION: i32 = 13;
 /// A cursor's query has no parameters, so the user's text is passed in a setting.
 const SET_BALANCES: &str = "SELECT set_config('reward.balances', $1, true)";
-const FINDINGS: &str = "SELECT player, item, wallet::text, ledger::text, wallet_rows::bigint, is_forgiven \
-     FROM reward_wallet_findings(current_setting('reward.balances'), NULL)";
-/// The migration that adds the function of [`FINDINGS`]. An audit does not upgrade the ledger.
-const FINDINGS_MIGRATION: i32 = 15;
-const OLDER_FINDINGS: &str = "SELECT player, item, wallet::text, ledger::text, wallet_rows::bigint, false \
-     FROM reward_wallet_differences(current_setting('reward.balances'), NULL)";
+/// The query's last two columns and its function, each from the given migration on. An audit does not upgrade the ledger.
+const FINDINGS: [(i32, &str); 3] = [
+    (
+        16,
+        "equals_debt, (SELECT reward_forgives_debts()) FROM reward_wallet_gaps",
+    ),
+    (15, "is_forgiven, false FROM reward_wallet_findings"),
+    (13, "false, false FROM reward_wallet_differences"),
+];
 
 /// Opens the snapshot. Payments of 0.1.0 have no order key, SQL cannot compute it, and an audit cannot write it, so it is
 /// passed in settings of the transaction.
@@ -97,21 +98,21 @@ pub(super) async fn wallet_differences(
 ) -> Result<WalletDifferences, StoreError> {
     let mut scan = Scan::begin(reads).await?;
     let link = &scan.session.link;
-    if !link.has_migration(WALLET_AUDIT_MIGRATION) {
+    let Some((_, findings)) = FINDINGS.iter().find(|(first, _)| link.has_migration(*first)) else {
         return Err(StoreError::Field(InvalidField::Format {
             what: "wallet",
             problem: "can be audited only after the ledger is upgraded; run `reward-ledger migrate`",
         }));
-    }
+    };
     scan.session
         .watch(link.rows("read the wallet", SET_BALANCES, &[&balances]))
         .await
         .map_err(logged)?;
-    let query = match link.has_migration(FINDINGS_MIGRATION) {
-        true => FINDINGS,
-        false => OLDER_FINDINGS,
-    };
-    let pages = scan.pages(vec![(query.into(), difference)]);
+    let query = format!(
+        "SELECT player, item, wallet::text, ledger::text, wallet_rows::bigint, \
+           {findings}(current_setting('reward.balances'), NULL)"
+    );
+    let pages = scan.pages(vec![(query, difference)]);
     Ok(WalletDifferences(Box::new(pages)))
 }
 
@@ -126,7 +127,11 @@ fn difference(row: &mut Fields<'_>) -> Decoded<WalletDifference> {
         wallet: text()?,
         ledger: text()?,
         wallet_rows: row.count()?,
-        is_forgiven: row.get()?,
+        debt: match (row.get()?, row.get()?) {
+            (true, true) => Some(Debt::Forgiven),
+            (true, false) => Some(Debt::Undeclared),
+            (false, _) => None,
+        },
     })
 }
 

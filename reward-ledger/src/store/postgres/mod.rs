@@ -36,6 +36,8 @@ mod fences;
 mod grant_tests;
 mod grants;
 #[cfg(test)]
+mod guard_key_tests;
+#[cfg(test)]
 mod guard_tests;
 #[cfg(test)]
 mod hazard_tests;

@@ -19,7 +19,7 @@ async fn open_transaction(url: &str, statement: &str) -> Client {
     session
 }
 
-async fn shorten_the_default_wait(session: &Client) {
+pub(super) async fn shorten_the_default_wait(session: &Client) {
     let shorten = "CREATE OR REPLACE FUNCTION reward_default_lock_wait() RETURNS interval \
         LANGUAGE sql AS $$ SELECT interval '50 ms' $$";
     expect(session, &[(GIVE_UP, ""), (shorten, "")]).await;

@@ -12,6 +12,7 @@ use crate::done;
 const PAGE: &str = include_str!("../../../../docs/ledger/adopting.md");
 const POINTS: &str = "SELECT string_agg(points::text, ' ' ORDER BY id) FROM member";
 const AUDIT: &str = "SELECT * FROM ledger.ledger_audit_wallet($$ SELECT id, 'points', points FROM member $$)";
+const DECLARE: &str = "SELECT ledger.ledger_set_stops_at_zero(true)";
 const GRANT: &str = r#"SELECT outcome
     FROM ledger.ledger_grant(42, 'quest-1', '{"points": 500}', unfenced => true, source_key => NULL)"#;
 
@@ -96,6 +97,7 @@ async fn an_opening_balance_that_looks_like_a_forgiven_debt_is_recorded() {
     sql(&db, "INSERT INTO member VALUES (42, 100)").await;
     done(&run(&db, "migrate --schema ledger"), "");
     step(&db, "1. Connect the old key to the ledger").await;
+    sql(&db, DECLARE).await;
     let spend = r#"SELECT ledger.ledger_spend(42, 'shop-1', '{"points": 100}', unfenced => true)"#;
     let refund = "SELECT ledger.ledger_void_event(42, 'quest-1', 'refund')";
     for call in [GRANT, spend, refund] {
@@ -106,6 +108,39 @@ async fn an_opening_balance_that_looks_like_a_forgiven_debt_is_recorded() {
     let opening = "SELECT items ->> 'points' FROM ledger.ledger_get(42, 'opening-balance:points')";
     assert_eq!(sql(&db, opening).await, ["100"]);
     assert_eq!(sql(&db, POINTS).await, ["0"]);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_refund_before_the_opening_balance_is_no_forgiven_debt() {
+    let server = PostgresServer::shared().await;
+    let db = server.uri("postgres", &empty_database(server).await);
+    let [tables, _] = blocks(PAGE, "Moving a live application");
+    sql(&db, tables).await;
+    sql(&db, "INSERT INTO member VALUES (42, 1000)").await;
+    done(&run(&db, "migrate --schema ledger"), "");
+    let [connect] = blocks(PAGE, "1. Connect the old key to the ledger");
+    let stop_at_zero = "CASE ledger.ledger_entry_kind() WHEN 'reversal' THEN greatest(0, points + entry.amount) \
+        ELSE points + entry.amount END";
+    sql(&db, &connect.replace("points + entry.amount", stop_at_zero)).await;
+    sql(&db, DECLARE).await;
+    let refund_after_spending = async |event: &str, cost: u32| {
+        let calls = format!(
+            r#"{}; SELECT ledger.ledger_spend(42, 'with-{event}', '{{"points": {cost}}}', unfenced => true);
+            SELECT ledger.ledger_void_event(42, '{event}', 'refund')"#,
+            GRANT.replace("quest-1", event)
+        );
+        sql(&db, &calls).await;
+    };
+
+    refund_after_spending("covered", 800).await;
+    step(&db, "5. Record the opening balances").await;
+    assert_eq!(sql(&db, POINTS).await, ["200"]);
+    refund_after_spending("forgiven", 600).await;
+    assert_eq!(sql(&db, POINTS).await, ["0"]);
+    assert!(sql(&db, AUDIT).await.is_empty());
+    sql(&db, "UPDATE member SET points = 400").await;
+    assert_eq!(sql(&db, AUDIT).await, ["42"]);
 }
 
 async fn copies_pass_the_guard(server: &PostgresServer, db: &str) {

@@ -5,7 +5,7 @@ use std::process::{Child, Command, Stdio};
 
 use reward_ledger::testing::server::execute;
 
-use super::migrate::{DUMP_0_2_0, sql_claim};
+use super::migrate::{DUMP_0_2_0, DUMP_0_5_0, sql_claim};
 use super::{
     PostgresServer, command, configure, empty_database, own_server, run, sql, wait_for_value, wait_until,
 };
@@ -153,6 +153,38 @@ async fn an_upgrade_fails_if_the_open_claim_waits_for_its_transaction() {
         format!("{result:?}").contains("a transaction of its own"),
         "{result:?}"
     );
+}
+
+/// Each worker has read the table, and then pays, for which it waits for the upgrade.
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn an_upgrade_locks_no_guarded_table() {
+    let server = PostgresServer::shared().await;
+    let owner = server.uri("postgres", &empty_database(server).await);
+    sql(&owner, &read(DUMP_0_5_0)).await;
+    sql(&owner, "ALTER TABLE wallet ADD email text UNIQUE").await;
+    let workers = [(); 4].map(|()| Transaction::begin(&owner, "SELECT count(*) FROM wallet"));
+    let upgrade = format!("SET statement_timeout = '60s'; {} SELECT 1", installer());
+    let upgrade = Transaction::begin(&owner, &upgrade);
+    let locks = format!(
+        "SELECT count(*) FROM pg_locks WHERE relation = 'wallet'::regclass AND pid = {}",
+        upgrade.server_pid
+    );
+    assert_eq!(sql(&owner, &locks).await, ["0"]);
+
+    for (player, worker) in (101..).zip(&workers) {
+        worker.send(&format!(
+            r#"SELECT ledger_grant({player}, 'pack', '{{"tea": 5}}', unfenced => true); COMMIT"#
+        ));
+    }
+    wait_for_value(&owner, &SLEEPING.replace("PgSleep", "advisory"), "4").await;
+    upgrade.send("COMMIT");
+    wait_for_value(
+        &owner,
+        "SELECT count(*) FROM wallet WHERE item = 'tea' AND balance = 5",
+        "4",
+    )
+    .await;
 }
 
 /// The call starts in the old definitions, and continues after they were replaced.

@@ -11,6 +11,7 @@ use crate::sql_files::read;
 use crate::{done, refused};
 
 const CLEAN: &str = "the wallet was checked";
+const DECLARE: &str = "SELECT ledger_set_stops_at_zero(true)";
 
 fn audit(store: &str, balances: &str) -> Exit {
     crate::program::run(store, &["audit", "--wallet", balances])
@@ -163,7 +164,7 @@ async fn a_debt_that_the_wallet_forgave_is_a_warning() {
             UPDATE wallet SET balance = CASE ledger_entry_kind()
                 WHEN 'reversal' THEN greatest(0, balance + entry.amount) ELSE balance + entry.amount END
             WHERE player = entry.player_id::bigint RETURNING balance $$";
-    sql(&store, &format!("{stop_at_zero}; {ALLOW_SPENDS}")).await;
+    sql(&store, &format!("{stop_at_zero}; {ALLOW_SPENDS}; {DECLARE}")).await;
     for (call, gold) in [
         (
             r#"ledger_spend(1, 'a', '{"gold": 400}', unfenced => true)"#,
@@ -189,6 +190,41 @@ async fn a_debt_that_the_wallet_forgave_is_a_warning() {
         sql(&store, &format!("UPDATE wallet SET balance = {change}")).await;
         assert_eq!(sql(&store, differing).await, ["1", "2"], "{change}");
         assert_eq!(audit(&store, "wallet").code, Some(4));
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn only_the_declared_wallet_forgives_a_debt() {
+    let store = shop(1).await;
+    let deleted_debt = r#"ALTER TABLE wallet DROP CONSTRAINT wallet_balance_check;
+        SELECT ledger_spend(1, 'a', '{"gold": 400}', unfenced => true);
+        SELECT ledger_void_event(1, 'pack', 'refund');
+        DELETE FROM wallet;
+        SELECT ledger_grant(1, 'b', '{"gold": 500}', unfenced => true)"#;
+    sql(&store, &format!("{ALLOW_SPENDS}; {deleted_debt}")).await;
+    let exit = audit(&store, "wallet");
+    assert_eq!(exit.code, Some(4), "{exit:#?}");
+    assert_eq!(
+        exit.stderr.trim_end(),
+        "wallet: player 1 has 500 \"gold\" in the wallet; the ledger has 100; \
+         if the wallet stops refunds at zero, declare that with ledger_set_stops_at_zero(true)"
+    );
+
+    let differences = "SELECT count(*) FROM ledger_audit_wallet('wallet')";
+    let another = "CREATE FUNCTION other(ledger_entry) RETURNS bigint LANGUAGE sql AS 'SELECT credit($1)';
+        SELECT ledger_set_wallet('other')";
+    for (change, count, code) in [
+        (DECLARE, "0", 0),
+        (ALLOW_SPENDS, "0", 0),
+        (another, "1", 4),
+        ("SELECT ledger_set_wallet(NULL)", "1", 4),
+        (DECLARE, "0", 0),
+        ("SELECT ledger_set_stops_at_zero(false)", "1", 4),
+    ] {
+        sql(&store, change).await;
+        assert_eq!(sql(&store, differences).await, [count], "{change}");
+        assert_eq!(audit(&store, "wallet").code, Some(code), "{change}");
     }
 }
 

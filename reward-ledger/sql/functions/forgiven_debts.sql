@@ -1,0 +1,28 @@
+-- The declaration that a wallet stops refunds at zero, and so forgives the rest.
+--
+-- The setting `wallet_stops_at_zero` has the name of the wallet that was declared to do so. Another wallet does not inherit it.
+
+-- Without a wallet function, the application applies the entries.
+CREATE OR REPLACE FUNCTION reward_wallet_name() RETURNS text
+LANGUAGE sql AS $$ SELECT coalesce(reward_wallet(), 'application') $$;
+
+CREATE OR REPLACE FUNCTION reward_forgives_debts() RETURNS boolean
+LANGUAGE sql AS $$ SELECT (reward_wallet_setting('wallet_stops_at_zero') = reward_wallet_name()) IS true $$;
+
+-- `changed` is 1, or 0 if the ledger had this declaration, in which case no writer is delayed.
+CREATE OR REPLACE FUNCTION ledger_set_stops_at_zero(stops boolean, OUT changed ledger_number)
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := @ENTER_SCHEMA_OF(changed)@;
+BEGIN
+    IF stops IS NULL THEN
+        RAISE 'stops must not be null' USING ERRCODE = '23514';
+    END IF;
+    changed := (stops <> reward_forgives_debts())::integer;
+    IF changed = 1 THEN
+        PERFORM reward_lock_settings();
+        DELETE FROM reward_setting WHERE name = 'wallet_stops_at_zero';
+        INSERT INTO reward_setting SELECT 'wallet_stops_at_zero', reward_wallet_name() WHERE stops;
+    END IF;
+END
+$$;
