@@ -259,6 +259,11 @@ public final class LedgerTransaction {
         }
     }
 
+    /** Returns whether the transaction has a lease, and has yet to pass its fence. */
+    boolean lacksFence() {
+        return lease != null && !fenced;
+    }
+
     /** Returns the session's lock_timeout, if it has one. */
     Optional<Duration> sessionLockTimeout() {
         String sql = "SELECT (1000 * date_part('epoch', current_setting('lock_timeout')::interval))::bigint";

@@ -11,8 +11,7 @@ import java.util.function.Consumer;
  * briefly and return their connections between tries, so that blocked players cannot fill the pool.
  *
  * <p>The session's lock_timeout, counted from the first try, is the deadline. A brief try never reaches the front of a busy
- * player's queue, so a call that is near its deadline makes a full one. Without a lock_timeout, only a few calls at a time do
- * that, because the waiters of a minute and a half would fill the pool.
+ * player's queue, so a call that is near its deadline makes a full one. Only two calls at a time do that, or they would fill the pool.
  */
 final class LockWait {
     private static final Duration MIN_FULL_WAIT = Duration.ofSeconds(5);
@@ -49,7 +48,6 @@ final class LockWait {
     private Long startedAt;
     /** Null until the second try, so that a call that is not blocked needs no query for it. */
     private Duration timeout;
-    private boolean hasSessionTimeout;
     private long pauseMs = Lanes.RETRY_PAUSE_MS;
     private boolean triedTakeover;
 
@@ -63,14 +61,10 @@ final class LockWait {
         if (startedAt == null) {
             startedAt = System.nanoTime();
         } else if (timeout == null) {
-            var ofSession = tx.sessionLockTimeout();
-            hasSessionTimeout = ofSession.isPresent();
-            timeout = ofSession.orElse(permits.defaultTimeout);
+            timeout = tx.sessionLockTimeout().orElse(permits.defaultTimeout);
         }
         boolean isNearDeadline = timeout != null && timeLeft().compareTo(MIN_FULL_WAIT) <= 0;
-        if (isNearDeadline && hasSessionTimeout) {
-            tryOnce(tx, Limit.FULL);
-        } else if (isNearDeadline && permits.last.tryAcquire()) {
+        if (isNearDeadline && permits.last.tryAcquire()) {
             tryAndRelease(tx, Limit.FULL, permits.last);
         } else if (permits.full.tryAcquire()) {
             tryAndRelease(tx, Limit.FULL, permits.full);
@@ -92,7 +86,11 @@ final class LockWait {
     }
 
     private Duration timeLeft() {
-        return timeout.minusNanos(System.nanoTime() - startedAt);
+        return timeout.minus(waited());
+    }
+
+    private Duration waited() {
+        return Duration.ofNanos(System.nanoTime() - startedAt);
     }
 
     /** Returns null on the first try, for which the session's own setting is right. */
@@ -113,12 +111,23 @@ final class LockWait {
     }
 
     private void tryOnce(LedgerTransaction tx, Limit limit) {
-        boolean isLast = limit == Limit.FULL || timeout != null && timeLeft().isNegative();
+        boolean isLate = timeout != null && timeLeft().isNegative();
         try {
             tx.lockWithin(limit, limit == Limit.FULL ? fullWait() : BRIEF_WAIT, locks);
         } catch (LedgerException error) {
             boolean wasBlocked = error instanceof TakeoverFailedException || "55P03".equals(error.sqlState());
-            throw wasBlocked && !isLast ? new TryAgain() : error;
+            if (!wasBlocked || limit == Limit.FULL) {
+                throw error;
+            }
+            // Shorter tries end as a full wait does, which gives a fence MIN_FULL_WAIT whatever the lock_timeout.
+            if (!isLate || tx.lacksFence() && waited().compareTo(MIN_FULL_WAIT) < 0) {
+                throw new TryAgain();
+            }
+            if (limit == Limit.BRIEF && tx.lacksFence()) {
+                throw new TakeoverFailedException("the fence of " + tx.lease() + " is still locked; "
+                    + "retry, or end the transaction that has locked it or its player", error);
+            }
+            throw error;
         }
     }
 }

@@ -88,14 +88,16 @@ class LockWaitsTest extends WalletFixture {
         assertEquals(500, totalGold());
     }
 
-    @Test
-    void waitersLeaveThePoolToOthersUntilTheDefaultDeadline() throws SQLException {
-        try (var waiters = new BehindAWaiter("0"); Connection frozen = pool.getConnection()) {
+    @ParameterizedTest
+    @CsvSource({"0, 20", "5s, 50"})
+    void waitersLeaveThePoolToOthersUntilTheirDeadline(String lockTimeout, int players) throws SQLException {
+        try (var waiters = new BehindAWaiter(lockTimeout); Connection frozen = pool.getConnection()) {
             waiters.tested.database().lockWaits.defaultTimeout = Duration.ofSeconds(2);
             frozen.setAutoCommit(false);
-            LongStream.range(player, player + 20).forEach(ledger.join(frozen)::lockPlayer);
+            LongStream.range(player, player + players).forEach(ledger.join(frozen)::lockPlayer);
             String pid = Jdbc.text(frozen, "SELECT pg_backend_pid()");
-            var calls = startEach(20, waiters::grant);
+            var calls = startEach(players, waiters::grant);
+            assertTrue(waiters.tested.grant(gold(player + players, "quest-1")).applied());
             var mostWaiting = new AtomicInteger();
             await(() -> {
                 String waiting = value("SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' "
@@ -105,6 +107,21 @@ class LockWaitsTest extends WalletFixture {
             });
             assertEquals(2, mostWaiting.get(), "calls that kept their connections");
             calls.forEach(call -> assertTrue(assertFails(LedgerException.class, call).isRetryable()));
+        }
+        assertEquals(1_000, totalGold());
+    }
+
+    @Test
+    void everyWaiterForAFenceOutlastsAShortLockTimeoutAndThenFailsItsTakeover() throws SQLException {
+        try (var waiters = new BehindAWaiter("200ms"); Connection frozen = pool.getConnection()) {
+            frozen.setAutoCommit(false);
+            LongStream.range(player, player + 8).forEach(ledger.join(frozen)::lockPlayer);
+            var waits = startEach(8, id -> {
+                long startedAt = System.nanoTime();
+                assertThrows(TakeoverFailedException.class, () -> waiters.tested.playerTransaction(id, tx -> tx.grant(gold(id, "quest-1"))));
+                return Duration.ofNanos(System.nanoTime() - startedAt);
+            });
+            waits.forEach(wait -> assertTrue(wait.join().toSeconds() >= 5, "the wait was " + wait.join()));
         }
         assertEquals(500, totalGold());
     }
