@@ -7,6 +7,7 @@ final class Libraries {
     static final boolean TRANSACTIONS = has("org.springframework.transaction.support.TransactionSynchronization");
     /** Since Spring 6.1. */
     static final boolean TRANSACTION_LISTENERS = has("org.springframework.transaction.TransactionExecutionListener");
+    static final boolean JDBC = has("org.springframework.jdbc.datasource.ConnectionHolder");
     static final boolean JPA = has("jakarta.persistence.EntityManager") && has("org.springframework.orm.jpa.EntityManagerHolder");
     static final boolean HIBERNATE = has("org.hibernate.Session");
 

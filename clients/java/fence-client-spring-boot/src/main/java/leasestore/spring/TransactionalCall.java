@@ -35,9 +35,12 @@ final class TransactionalCall {
         this.acquire = acquire;
     }
 
-    /** Returns whether the transaction directly follows the lease. The application's own advice between them might use the lease. */
+    /**
+     * Returns whether the call can start again: its transaction takes a new connection, and directly follows the lease. The
+     * application's own advice between them might use the lease.
+     */
     static boolean applies(MethodInvocation call) {
-        if (TransactionSynchronizationManager.isSynchronizationActive()
+        if (TransactionSynchronizationManager.isSynchronizationActive() || Transactions.mayHoldConnection()
             || !(call instanceof ProxyMethodInvocation invocation && invocation.getProxy() instanceof Advised proxy)) {
             return false;
         }
@@ -67,13 +70,11 @@ final class TransactionalCall {
     }
 
     Object run(MethodInvocation call) throws Throwable {
-        // Under open-in-view, a rollback would keep the connection, and detach the request's entities.
-        boolean canDisconnect = !Transactions.mayHoldConnection();
         Lease outer = Leases.CURRENT.get();
         try (var pending = new PendingLease<>(method.wait, this::hold, HeldLease::leave)) {
             var invocation = (ProxyMethodInvocation) call;
             invocation.setUserAttribute(ATTRIBUTE, (Runnable) () -> {
-                if (!pending.afterConnect(canDisconnect)) {
+                if (!pending.tryToBegin(Transactions::readsLatest)) {
                     throw new Restart();
                 }
             });
@@ -83,7 +84,9 @@ final class TransactionalCall {
                     Object result = invocation.invocableClone().proceed();
                     return Results.holdDuring(result, call.getMethod().getReturnType(), method, pending.get());
                 } catch (Restart restart) {
-                    continue;
+                    if (Libraries.JPA) {
+                        PersistenceContexts.disconnect();
+                    }
                 }
             }
         } finally {

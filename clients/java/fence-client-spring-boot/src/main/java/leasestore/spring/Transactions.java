@@ -1,6 +1,11 @@
 package leasestore.spring;
 
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.util.Collection;
+import java.util.List;
 import leasestore.client.Lease;
+import org.springframework.jdbc.datasource.ConnectionHolder;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
@@ -10,7 +15,16 @@ final class Transactions {
 
     /** Open-in-view also keeps a connection, once it has used one. */
     static boolean mayHoldConnection() {
-        return !TransactionSynchronizationManager.getResourceMap().isEmpty();
+        return !resources().stream().allMatch(resource -> Libraries.JPA && PersistenceContexts.isUnused(resource));
+    }
+
+    /** Returns whether the transaction is known to have neither a snapshot nor cached entities, which would hide later commits. */
+    static boolean readsLatest() {
+        if (!Libraries.JDBC || Libraries.JPA && PersistenceContexts.mayHaveEntities()) {
+            return false;
+        }
+        List<Object> connections = resources().stream().filter(ConnectionHolder.class::isInstance).toList();
+        return !connections.isEmpty() && connections.stream().allMatch(holder -> isReadCommitted(((ConnectionHolder) holder).getConnection()));
     }
 
     static boolean runAfterCurrent(Runnable action) {
@@ -34,6 +48,19 @@ final class Transactions {
                     HeldLease.checkCommit(held -> held.lease == lease);
                 }
             });
+        }
+    }
+
+    private static Collection<Object> resources() {
+        return TransactionSynchronizationManager.getResourceMap().values();
+    }
+
+    /** Asks the connection, because the level can also be a default of the pool or the database. */
+    private static boolean isReadCommitted(Connection connection) {
+        try {
+            return connection.getTransactionIsolation() == Connection.TRANSACTION_READ_COMMITTED;
+        } catch (SQLException unknown) {
+            return false;
         }
     }
 }

@@ -16,6 +16,7 @@ import leasestore.ledger.ThreadLeases.Use;
  * transactions queued for the lease behind such a call, they could hold every connection that it waits for.
  *
  * <p>So they borrow its lease instead, when the call ends or while it lacks a connection. The fence's row lock orders them.
+ * They thereby also pass the player's queued autocommit calls, which can take longer than a transaction may wait.
  */
 final class LeaseLoans {
     private static final long POLL_MS = 2;

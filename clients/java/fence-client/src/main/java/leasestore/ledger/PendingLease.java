@@ -1,6 +1,8 @@
 package leasestore.ledger;
 
 import java.time.Duration;
+import java.util.concurrent.Semaphore;
+import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 import java.util.function.Function;
 import java.util.function.Supplier;
@@ -11,18 +13,24 @@ import leasestore.client.LeaseHeldException;
  * applications use {@link Ledger}. It is not thread-safe.
  *
  * <p>The call takes the lease first, but transactions that wait for leases may hold the whole pool. The lease is then
- * released, and acquired again once the call has a connection. Nothing has run under it, so this equals a later start.
+ * released. When its turn in the pool comes, the call returns the connection and starts again. Nothing has run under the
+ * lease, so this equals a later start.
+ *
+ * <p>Transactions that keep arriving would restart it forever. After {@code MAX_RESTARTS}, it therefore takes the lease while
+ * it has the connection, provided that nothing has been read that could be stale. Otherwise it stops giving up its lease.
  *
  * @param <L> the lease, or the caller's wrapper of it
  */
 public final class PendingLease<L> implements AutoCloseable {
-    /** How long a call keeps its connection to acquire the lease again. The new holder may need that connection. */
-    private static final Duration MAX_WAIT_WITH_CONNECTION = Duration.ofMillis(500);
+    private static final int MAX_RESTARTS = 2;
+    /** One call at a time waits with its connection, so that a lease's queue cannot move into the pool. */
+    private static final Semaphore WAIT_WITH_CONNECTION = new Semaphore(1);
 
     private final Function<Duration, L> acquire;
     private final Consumer<L> release;
     private Duration waitLeft;
-    private boolean wasReleased;
+    private int releases;
+    private boolean keepsLease;
     /** Null while the call has no lease. */
     private L lease;
     /** Null unless the call is waiting for a connection. */
@@ -40,34 +48,43 @@ public final class PendingLease<L> implements AutoCloseable {
         return PoolStalls.awaitLease(acquire);
     }
 
-    /** Acquires the lease, unless the call has it. The caller must then take a connection, and call {@link #afterConnect}. */
+    /** Acquires the lease, unless the call has it. The caller must then take a connection, and call {@link #tryToBegin}. */
     public void beforeConnect() {
         L unused = hold();
-        connecting = PoolStalls.beginConnectionWait(() -> release.accept(unused));
+        if (!keepsLease) {
+            connecting = PoolStalls.beginConnectionWait(() -> release.accept(unused));
+        }
     }
 
     /**
      * Returns true if the call has its lease. Otherwise the caller must return its connection, and start again with
-     * {@link #beforeConnect}. That never happens unless {@code canDisconnect} is true.
+     * {@link #beforeConnect}. {@code readsLatest} tells whether the work would see all that is committed from now on.
      */
-    public boolean afterConnect(boolean canDisconnect) {
+    public boolean tryToBegin(BooleanSupplier readsLatest) {
         endConnecting();
-        if (lease != null) {
-            return true;
-        }
-        boolean isLastTry = !canDisconnect || waitLeft.compareTo(MAX_WAIT_WITH_CONNECTION) <= 0;
-        try {
-            acquireWithConnection(() -> acquire(isLastTry ? waitLeft : MAX_WAIT_WITH_CONNECTION));
-            return true;
-        } catch (LeaseHeldException held) {
-            if (isLastTry) {
-                throw held;
+        if (lease == null && releases > MAX_RESTARTS) {
+            keepsLease = !readsLatest.getAsBoolean();
+            if (!keepsLease) {
+                tryWithConnection();
             }
-            return false;
         }
+        return lease != null;
     }
 
-    /** Returns the lease. It is the call's own once {@link #afterConnect} has returned true. */
+    /**
+     * Like {@link #tryToBegin}. Unless {@code canDisconnect} is true, it waits for the lease with the connection, and returns true.
+     *
+     * @deprecated Use {@link #tryToBegin}.
+     */
+    @Deprecated(since = "0.7.0")
+    public boolean afterConnect(boolean canDisconnect) {
+        if (!tryToBegin(() -> true) && !canDisconnect) {
+            acquireWithConnection(this::hold);
+        }
+        return lease != null;
+    }
+
+    /** Returns the lease. It is the call's own once {@link #tryToBegin} has returned true. */
     public L get() {
         return lease;
     }
@@ -87,14 +104,14 @@ public final class PendingLease<L> implements AutoCloseable {
         return lease == null ? acquire(waitLeft) : lease;
     }
 
-    /** Returns a connection, with the lease held. */
+    /** Returns a connection, with the lease held. Its statements must run at READ COMMITTED. */
     <C> C connect(Supplier<C> open, Consumer<C> close) {
         while (true) {
             beforeConnect();
             C connection = open.get();
             boolean hasBoth = false;
             try {
-                hasBoth = afterConnect(true);
+                hasBoth = tryToBegin(() -> true);
             } finally {
                 if (!hasBoth) {
                     close.accept(connection);
@@ -102,6 +119,22 @@ public final class PendingLease<L> implements AutoCloseable {
             }
             if (hasBoth) {
                 return connection;
+            }
+        }
+    }
+
+    private void tryWithConnection() {
+        boolean mayWait = WAIT_WITH_CONNECTION.tryAcquire();
+        Duration limit = mayWait ? Lanes.MAX_BLOCKED : Duration.ZERO;
+        try {
+            acquireWithConnection(() -> acquire(waitLeft.compareTo(limit) < 0 ? waitLeft : limit));
+        } catch (LeaseHeldException held) {
+            if (waitLeft.isNegative()) {
+                throw held;
+            }
+        } finally {
+            if (mayWait) {
+                WAIT_WITH_CONNECTION.release();
             }
         }
     }
@@ -120,10 +153,9 @@ public final class PendingLease<L> implements AutoCloseable {
         if (connecting != null && !PoolStalls.endConnectionWait(connecting)) {
             lease = null;
             // The call had won its lease, so it must not fail merely because it has let another call go first.
-            if (!wasReleased && waitLeft.compareTo(Lanes.MAX_BLOCKED) < 0) {
+            if (++releases == 1 && waitLeft.compareTo(Lanes.MAX_BLOCKED) < 0) {
                 waitLeft = Lanes.MAX_BLOCKED;
             }
-            wasReleased = true;
         }
         connecting = null;
     }

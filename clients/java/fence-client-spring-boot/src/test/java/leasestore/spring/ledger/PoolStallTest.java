@@ -6,6 +6,8 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import com.zaxxer.hikari.HikariDataSource;
+import jakarta.persistence.EntityManager;
+import jakarta.persistence.EntityManagerFactory;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.time.Duration;
@@ -13,6 +15,8 @@ import java.util.List;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.FutureTask;
+import java.util.function.Consumer;
 import leasestore.client.Lease;
 import leasestore.client.LeaseHeldException;
 import leasestore.junit.LeaseStoreExtension;
@@ -23,6 +27,7 @@ import leasestore.spring.Leases;
 import leasestore.spring.WithLease;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
 import org.junit.jupiter.api.extension.RegisterExtension;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -35,7 +40,10 @@ import org.springframework.boot.builder.SpringApplicationBuilder;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Role;
+import org.springframework.orm.jpa.EntityManagerHolder;
+import org.springframework.transaction.annotation.Isolation;
 import org.springframework.transaction.annotation.Transactional;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /** A call has its lease and waits for the pool's only connection, whose holder waits for that lease. */
 @EnabledIfEnvironmentVariable(named = "JDBC_URL", matches = ".+")
@@ -44,6 +52,12 @@ class PoolStallTest {
         @WithLease(name = "#{#name}", waitUpTo = "60s")
         @Transactional
         public void plain(String name, List<Long> tokens) {
+            tokens.add(Leases.current().token());
+        }
+
+        @WithLease(name = "#{#name}", waitUpTo = "60s")
+        @Transactional(isolation = Isolation.REPEATABLE_READ)
+        public void repeatableRead(String name, List<Long> tokens) {
             tokens.add(Leases.current().token());
         }
 
@@ -90,10 +104,12 @@ class PoolStallTest {
     static void start() {
         context = new SpringApplicationBuilder(SpringLedgerContract.Application.class, Methods.class).properties(
             "lease-store.addresses=" + STORE.address(), "lease-store.ledger.schema=" + SCHEMA,
-            "spring.datasource.url=" + System.getenv("JDBC_URL"), "spring.datasource.hikari.maximum-pool-size=1").run();
+            "spring.datasource.url=" + System.getenv("JDBC_URL") + "&currentSchema=" + SCHEMA,
+            "spring.datasource.hikari.maximum-pool-size=1").run();
         pool = context.getBean(HikariDataSource.class);
         ledger = context.getBean(Ledger.class);
         ledger.installSchema();
+        ledger.withoutLease(tx -> tx.update("CREATE TABLE wallet AS SELECT 1::bigint AS player, 0::bigint AS gold"));
     }
 
     @AfterAll
@@ -103,13 +119,13 @@ class PoolStallTest {
     }
 
     @ParameterizedTest
-    @ValueSource(strings = {"transaction", "plain"})
+    @ValueSource(strings = {"transaction", "plain", "inView"})
     void theCallGivesUpItsLeaseAndThenItsConnection(String form) throws SQLException {
         Connection taken = pool.getConnection();
         CompletableFuture<Void> call = startWaiting(form);
         Lease rival = acquireWithConnection(form, Duration.ofSeconds(20));
         taken.close();
-        Fixtures.await(() -> pool.getHikariPoolMXBean().getThreadsAwaitingConnection() == 0);
+        awaitWaiters(0);
         ledger.transaction(rival, tx -> null);
         assertFalse(call.isDone());
         rival.release();
@@ -130,6 +146,86 @@ class PoolStallTest {
         assertEquals(1, tokens.size());
     }
 
+    @Test
+    void aRequestWithEntitiesKeepsThemAndItsLease() throws SQLException {
+        var taken = new CompletableFuture<Connection>();
+        var hasRead = new CompletableFuture<Void>();
+        var call = CompletableFuture.runAsync(() -> inView(entities -> {
+            Wallet wallet = entities.find(Wallet.class, 1L);
+            // This returns the request's connection.
+            ledger.get(1, "quest-1");
+            hasRead.complete(null);
+            taken.join();
+            context.getBean(Methods.class).plain("request", tokens);
+            assertTrue(entities.contains(wallet));
+        }), task -> new Thread(task).start());
+        CompletableFuture.anyOf(hasRead, call).join();
+        try (Connection connection = pool.getConnection()) {
+            taken.complete(connection);
+            awaitWaiters(1);
+            assertThrows(LeaseHeldException.class, () -> acquireWithConnection("request", Duration.ofMillis(300)));
+        }
+        call.join();
+        assertEquals(1, tokens.size());
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"transaction", "plain", "inView"})
+    void aCallThatHasRestartedTwiceUsesItsNextTurnInThePool(String form) throws Exception {
+        Connection taken = pool.getConnection();
+        CompletableFuture<Void> call = startWaiting(form);
+        taken = restart(form, restart(form, taken));
+        acquireWithConnection(form, Duration.ofSeconds(20)).release();
+        var next = new FutureTask<Connection>(pool::getConnection);
+        new Thread(next).start();
+        awaitWaiters(2);
+        taken.close();
+        Connection ofNext = next.get();
+        try (ofNext) {
+            assertEquals(1, tokens.size());
+        }
+        call.join();
+    }
+
+    @Test
+    void aCallWithASnapshotKeepsItsLeaseInstead() throws SQLException {
+        String form = "repeatableRead";
+        Connection taken = pool.getConnection();
+        CompletableFuture<Void> call = startWaiting(form);
+        taken = restart(form, restart(form, restart(form, taken)));
+        assertThrows(LeaseHeldException.class, () -> acquireWithConnection(form, Duration.ofMillis(300)));
+        assertEquals(List.of(), tokens);
+        taken.close();
+        call.join();
+        assertEquals(1, tokens.size());
+    }
+
+    /** Makes the call give up its lease and its turn in the pool. Returns the connection, for which the call is waiting again. */
+    private static Connection restart(String name, Connection taken) throws SQLException {
+        Lease rival = acquireWithConnection(name, Duration.ofSeconds(20));
+        taken.close();
+        awaitWaiters(0);
+        Connection again = pool.getConnection();
+        rival.release();
+        awaitWaiters(1);
+        return again;
+    }
+
+    private static void awaitWaiters(int count) {
+        Fixtures.await(() -> pool.getHikariPoolMXBean().getThreadsAwaitingConnection() == count);
+    }
+
+    /** Binds an EntityManager to the thread, as open-in-view does. */
+    private static void inView(Consumer<EntityManager> request) {
+        var factory = context.getBean(EntityManagerFactory.class);
+        try (EntityManager entities = factory.createEntityManager()) {
+            TransactionSynchronizationManager.bindResource(factory, new EntityManagerHolder(entities));
+            request.accept(entities);
+        } finally {
+            TransactionSynchronizationManager.unbindResource(factory);
+        }
+    }
+
     private static Lease acquireWithConnection(String name, Duration wait) {
         return PendingLease.acquireWithConnection(STORE.client().lease(name).waitUpTo(wait)::acquire);
     }
@@ -140,13 +236,15 @@ class PoolStallTest {
         var call = CompletableFuture.runAsync(() -> {
             switch (form) {
                 case "plain" -> methods.plain(form, tokens);
+                case "repeatableRead" -> methods.repeatableRead(form, tokens);
+                case "inView" -> inView(entities -> methods.plain(form, tokens));
                 case "withMinHold" -> methods.withMinHold(form, tokens);
                 case "skippable" -> methods.skippable(form, tokens);
                 case "advised" -> methods.advised(form, tokens);
                 default -> ledger.transaction(form, tx -> tokens.add(tx.lease().token()));
             }
         }, task -> new Thread(task).start());
-        Fixtures.await(() -> pool.getHikariPoolMXBean().getThreadsAwaitingConnection() == 1);
+        awaitWaiters(1);
         return call;
     }
 }

@@ -5,6 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.micrometer.core.instrument.MeterRegistry;
+import io.micrometer.core.instrument.Timer;
 import io.micrometer.core.instrument.simple.SimpleMeterRegistry;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
@@ -16,9 +17,11 @@ import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Phaser;
 import java.util.concurrent.atomic.AtomicReference;
+import java.util.function.LongSupplier;
 import java.util.stream.IntStream;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
+import leasestore.client.Lease;
 import leasestore.client.TestStore;
 import leasestore.junit.LeaseStoreExtension;
 import leasestore.ledger.Grant;
@@ -183,6 +186,28 @@ class SpringGrantTest {
         assertEquals(400, gold());
         // The lease was released.
         ledger.playerTransaction(player, tx -> null);
+    }
+
+    /** A transaction waits only 5 s for its lease, which a long queue would outlast. */
+    @Test
+    void aTransactionGoesAheadOfItsPlayersQueuedGrants() {
+        var meters = context.getBean(MeterRegistry.class);
+        LongSupplier refusals = () -> meters.find("lease.client.acquire").tag("outcome", "held").timers().stream().mapToLong(Timer::count).sum();
+        long earlier = refusals.getAsLong();
+        Lease holder = STORE.client().lease(Ledger.playerLease(player)).acquire();
+        var grants = IntStream.range(0, 100).mapToObj(n -> inBackground(() -> grant("quest-" + n))).toList();
+        Fixtures.await(() -> refusals.getAsLong() == earlier + 100);
+        var buyer = new AtomicReference<Thread>();
+        var purchase = inBackground(() -> template.executeWithoutResult(status -> {
+            buyer.set(Thread.currentThread());
+            long gold = ledger.spend(Spend.of(player, "shop:1").cost("gold", 100)).balances().get("gold");
+            assertTrue(gold < 50_900, "the purchase came last");
+        }));
+        Fixtures.await(() -> buyer.get() != null && buyer.get().getState() == Thread.State.TIMED_WAITING);
+        holder.release();
+        purchase.join();
+        grants.forEach(CompletableFuture::join);
+        assertEquals(50_900, gold());
     }
 
     @Test
