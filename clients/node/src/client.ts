@@ -1,6 +1,5 @@
 import { Acquire, heldError } from "./acquire.js";
 import { AwaitMarker } from "./await-marker.js";
-import { now } from "./clock.js";
 import { ClientClosedError, describe, type Holder } from "./errors.js";
 import type { Hold } from "./hold.js";
 import { type AfterLoss, type Handle, type Lease, type MultiLease, OneName, SeveralNames } from "./lease.js";
@@ -76,15 +75,12 @@ export class FenceClient implements AsyncDisposable {
         return this.#run(name, options, work, "return");
     }
 
-    /** @internal Acquires one name for work that `close` waits for, and that does not await its release. */
+    /** @internal Acquires one name for work that `close` waits for. */
     async acquireScoped(request: LeaseRequest, signal?: AbortSignal): Promise<ScopedLease | Holder> {
-        const isBusy = this.#session.delayedReleases.isBusy(now());
         const result = await this.#acquire(request, signal);
         if (!Array.isArray(result)) return result;
         if (this.#closing) throw closedError(request);
-        const hold = result[0] as Hold;
-        hold.mayDelayRelease = isBusy && request.waitMs === 0;
-        const lease = new OneName(this.#session, hold);
+        const lease = new OneName(this.#session, result[0] as Hold);
         return { lease, end: lease.beginScope() };
     }
 
@@ -146,7 +142,6 @@ export class FenceClient implements AsyncDisposable {
     async #acquire(request: LeaseRequest, signal: AbortSignal | undefined): Promise<Hold[] | Holder> {
         if (this.#closing) throw closedError(request);
         signal?.throwIfAborted();
-        this.#session.delayedReleases.flush();
         const acquire = new Acquire(this.#session, request);
         const stopFollowing = signal && acquire.task.follow(signal);
         const link = this.#acquiring.add([acquire.task, request]);

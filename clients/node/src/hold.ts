@@ -23,8 +23,6 @@ export class Hold {
     onLost: ((error: LeaseLostError) => void) | undefined;
     /** Whether scoped work runs under the lease, so that only the end of that work may release it. */
     isScoped = false;
-    /** Whether the release may wait for the next acquire. */
-    mayDelayRelease = false;
     /** When a renewal is due, and from when it may join another lease's. `Infinity` while one is in flight. */
     renewAt = Infinity;
     joinAt = Infinity;

@@ -3,7 +3,6 @@ import { Attempts } from "./attempts.js";
 import { now, startTimeout } from "./clock.js";
 import { Cluster } from "./cluster.js";
 import type { Command } from "./connection.js";
-import { DelayedReleases } from "./delayed-releases.js";
 import { describe, FenceError } from "./errors.js";
 import type { Hold } from "./hold.js";
 import type { NameQueue } from "./name-queues.js";
@@ -30,7 +29,6 @@ export class Session {
     readonly nameQueues = new Map<string, NameQueue>();
     /** The requests in flight of calls whose wait ended in a name's queue, by their names and mode. */
     readonly lastAnswers = new Map<string, Promise<LastAnswer>>();
-    readonly delayedReleases = new DelayedReleases();
     readonly watchdog: Watchdog;
     readonly operations = new Pending<Task>();
     readonly scopes = new Pending<Scope>();
@@ -49,13 +47,7 @@ export class Session {
      * Releases by token, so that no retry can end a later grant. Returns the store's reason for the lease's end.
      * Within the minimum hold, it makes the lease expire at the end of that time instead.
      */
-    release(hold: Hold): Promise<string> {
-        this.delayedReleases.recordRelease(now());
-        const send = (): Promise<string> => this.#releaseNow(hold);
-        return hold.mayDelayRelease && !this.nameQueues.has(hold.name) ? this.delayedReleases.delay(send) : send();
-    }
-
-    async #releaseNow(hold: Hold): Promise<string> {
+    async release(hold: Hold): Promise<string> {
         const { name, holderToken } = hold;
         const lost = await this.#send("release", name, () => {
             const keepMs = hold.minHoldLeftMs;
@@ -85,7 +77,6 @@ export class Session {
     }
 
     async close(): Promise<void> {
-        this.delayedReleases.close();
         for (const hold of this.watchdog.holds) {
             if (hold.isScoped) continue;
             hold.lose("closed", "the client was closed");
