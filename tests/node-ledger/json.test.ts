@@ -63,6 +63,19 @@ test("amounts stay bigints, and serialize in a copy, by themselves and in a metr
     assert.deepEqual(viaJson(metrics).at(-1)?.owed, { gold: "500" });
 });
 
+test("the application's own BigInt.prototype.toJSON holds", async (t) => {
+    const player = newId();
+    await ledger.grant(quest(player));
+    const result = await ledger.spend(sword(player));
+    Reflect.set(BigInt.prototype, "toJSON", function (this: bigint) {
+        return Number(this);
+    });
+    t.after(() => Reflect.deleteProperty(BigInt.prototype, "toJSON"));
+    assert.deepEqual(viaJson(result).balances, { gold: 400, sword: 1 });
+    assert.deepEqual(viaJson(result.balances), { gold: 400, sword: 1 });
+    assert.deepEqual(viaJson(await ledger.get({ player, event: "shop:1" }))?.cost, { gold: 100 });
+});
+
 test("an item can have any name", async () => {
     const result = await ledger.grant({ ...quest(), items: { toJSON: 1, cause: 2 } });
     assert.deepEqual(result.balances, { toJSON: 1n, cause: 2n });

@@ -1,7 +1,8 @@
 // Lets results pass through JSON.stringify, as job queues and HTTP frameworks require.
 
 function jsonOf(value: unknown): unknown {
-    if (typeof value === "bigint") return String(value);
+    // If the application has defined `BigInt.prototype.toJSON`, `JSON.stringify` calls that next.
+    if (typeof value === "bigint") return "toJSON" in BigInt.prototype ? value : String(value);
     if (typeof value !== "object" || value === null || value instanceof Date) return value;
     return Object.fromEntries(Object.entries(value).map(([key, member]) => [key, jsonOf(member)]));
 }
@@ -13,7 +14,7 @@ function toJSON(this: { cause?: unknown }): unknown {
     return jsonOf({ ...this, cause: { name, message } });
 }
 
-/** Makes `JSON.stringify` write the object's bigints as strings. The object still equals a plain one. */
+/** Makes `JSON.stringify` write the object's bigints, by default as strings. The object still equals a plain one. */
 export function serializable<T extends object>(result: T): T {
     // An item can have this name. The result that contains the amounts then converts them.
     if (Object.hasOwn(result, "toJSON")) return result;
