@@ -1,4 +1,5 @@
-// Sells gold through Stripe. It needs a registered wallet, and this table:
+// Sells gold through Stripe. Create the ledger with `insideTransaction: "refuse"`. It needs a registered wallet, and
+// this table:
 // CREATE TABLE orders (id text PRIMARY KEY, player text NOT NULL, amount bigint NOT NULL, paid boolean NOT NULL DEFAULT false);
 
 import type { CheckoutCalls, Ledger, Price } from "fence-client";

@@ -52,7 +52,7 @@ async function main() {
   }
   const client = await FenceClient.connect(servers, { password });
   const pool = new Pool();
-  const ledger = new Ledger(client, pool);
+  const ledger = new Ledger(client, pool, { insideTransaction: "refuse" });
   try {
     const lease = await client.tryAcquire(ledger.playerLease(player), { ttlMs: Number(ttlMs) });
     if (!lease) return "held";

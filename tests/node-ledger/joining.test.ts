@@ -111,17 +111,18 @@ test("calls that the work does not wait for are paid after it, even if it rolls 
     assert.equal(await goldOf(game, player), 1000);
 });
 
-test("a call with only a handler is paid whatever the transaction does", async () => {
+test("a call with only a handler outlasts a rollback, unless it waited for the transaction's lease", async () => {
     for (const waits of [false, true]) {
-        const player = newId();
-        let outcome: Promise<string> | undefined;
-        const undone = ledger.playerTransaction(player, async (tx) => {
-            outcome = outcomeOf(ledger.grant(quest(player)));
+        const players = newPlayers(2);
+        let outcomes: Promise<string>[] = [];
+        const undone = ledger.playerTransaction(players[0], async (tx) => {
+            outcomes = players.map((player) => outcomeOf(ledger.grant(quest(player))));
             if (waits) await tx.query("SELECT pg_sleep(0.05)");
             throw new Error("undo");
         });
         await assert.rejects(undone, /undo/);
-        assert.deepEqual([await outcome, await goldOf(game, player)], ["applied", 500]);
+        assert.deepEqual(await Promise.all(outcomes), ["BlockedError", "applied"]);
+        assert.deepEqual([await goldOf(game, players[0]), await goldOf(game, players[1])], [0, 500]);
     }
 });
 

@@ -4,7 +4,8 @@ import assert from "node:assert/strict";
 import { describe, test, type TestContext } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { type Database, Ledger, type LedgerTransaction } from "fence-client";
+import { type Database, Ledger } from "fence-client";
+import pLimit from "p-limit";
 import pg from "pg";
 
 import { DRIVERS } from "./drivers.js";
@@ -81,7 +82,7 @@ for (const [name, connect] of Object.entries(DRIVERS)) {
         const driver = await connect(game.url);
         t.after(() => driver.close());
         await assertServed(driver.db, AT_START.playerTransaction, [grant, AT_START.playerTransaction, inWork]);
-        if (name !== "pg Client") await assertServed(driver.db, inWork, [grant, AT_START.playerTransaction]);
+        if (name !== "pg Client") await assertServed(driver.db, inWork, [grant]);
     });
 }
 
@@ -232,43 +233,85 @@ test("the work runs once, with the session's own lock_timeout", async () => {
     assert.deepEqual([runs, await goldOf(game, player)], [1, 0]);
 });
 
-test("transactions that wait for each other get the whole pool", async (t) => {
-    const ledger = new Ledger(client, poolOf(t, 3));
-    const players = newPlayers(3);
-    let begun = 0;
-    const meet = (player: string): Promise<{ outcome: string }> =>
-        ledger.withoutLease(async (tx) => {
-            begun++;
-            await until(() => begun === players.length);
-            return tx.grant(quest(player));
-        });
-    assert.deepEqual(await tally(players.map(meet)), { applied: 3 });
-    assert.equal(await goldOf(game, ...players), 3 * 500);
+for (const [size, count] of [
+    [2, 2],
+    [4, 3],
+]) {
+    test(`${count} transactions that wait for each other fit a pool of ${size}`, async (t) => {
+        const ledger = new Ledger(client, poolOf(t, size));
+        const players = newPlayers(count);
+        let begun = 0;
+        const meet = (player: string): Promise<{ outcome: string }> =>
+            ledger.withoutLease(async (tx) => {
+                begun++;
+                await until(() => begun === players.length);
+                return tx.grant(quest(player));
+            });
+        assert.deepEqual(await tally(players.map(meet)), { applied: count });
+        assert.equal(await goldOf(game, ...players), count * 500);
+    });
+}
+
+test("on a pool of two, a payment does not wait for another transaction's statement", async (t) => {
+    const ledger = new Ledger(client, poolOf(t, 2));
+    const checkout = ledger.checkout({ gateway, price, record: (tx, { order }) => tx.grant(quest(order)) });
+    const order = newId();
+    const sleepers = "FROM pg_stat_activity WHERE wait_event = 'PgSleep' AND datname = current_database()";
+    const slow = ledger.withoutLease((tx) => tx.query("SELECT pg_sleep(20)")).then(() => "finished", String);
+    await until(async () => (await game.pool.query(`SELECT ${sleepers}`)).rows.length > 0);
+    assert.equal((await checkout.pay({ order })).outcome, "approved");
+    await game.pool.query(`SELECT pg_cancel_backend(pid) ${sleepers}`);
+    assert.match(await slow, /canceling statement/);
+    assert.equal(await goldOf(game, order), 500);
 });
 
-describe("among frequent reads, a transaction gets the last connection", { concurrency: true }, () => {
-    const cases: [title: string, pause: (tx: LedgerTransaction) => Promise<unknown>, callTimeoutMs: number][] = [
-        ["outside a statement", () => sleep(20), 600_000],
-        ["in statements", (tx) => tx.query("SELECT pg_sleep(0.02)"), 3000],
-    ];
-    for (const [title, pause, callTimeoutMs] of cases) {
-        test(`from one that waits for it ${title}`, async (t) => {
-            const ledger = new Ledger(client, poolOf(t, 2), { callTimeoutMs });
-            const [first, second] = newPlayers(2);
-            let hasBegun = false;
-            let isServed = false;
-            const waiting = ledger.withoutLease(async (tx) => {
-                hasBegun = true;
-                while (!isServed) await pause(tx);
-                await tx.grant(quest(first));
-            });
-            await until(() => hasBegun);
-            const reads = until(async () => (await ledger.get({ player: second, event: "quest-1" })) !== null);
-            await inWork(ledger, second).finally(() => (isServed = true));
-            await Promise.all([waiting, reads]);
-            assert.equal(await goldOf(game, first, second), 2 * 500);
-        });
-    }
+for (const [size, count] of [
+    [10, 30],
+    [3, 6],
+]) {
+    test(`${count} slow transactions then read on their pool of ${size}, and all end`, async (t) => {
+        // Without the timeout, a full pool would hang the test instead of failing it.
+        const pool = new pg.Pool({ connectionString: game.url, max: size, connectionTimeoutMillis: 10_000 });
+        t.after(() => pool.end());
+        const ledger = new Ledger(client, pool);
+        const players = newPlayers(count);
+        const calls = players.map((player) =>
+            ledger.playerTransaction(player, async (tx) => {
+                await sleep(800);
+                await pool.query("SELECT 1");
+                return tx.grant(quest(player));
+            }),
+        );
+        assert.deepEqual(await tally(calls), { applied: count });
+        assert.equal(await goldOf(game, ...players), count * 500);
+    });
+}
+
+test("on a busy pool of two, a transaction's queued call gets the next free connection", async (t) => {
+    const ledger = new Ledger(client, poolOf(t, 2));
+    const player = newId();
+    let isServed = false;
+    const stream = async (): Promise<void> => {
+        while (!isServed) await ledger.withoutLease((tx) => tx.query("SELECT pg_sleep(0.05)"));
+    };
+    const call = ledger.withoutLease(() => pLimit(1)(() => grant(ledger, player)));
+    await Promise.all([call.finally(() => (isServed = true)), stream(), stream(), stream()]);
+    assert.equal(await goldOf(game, player), 500);
+});
+
+test("a transaction that a limiter starts inside another gets the last connection", async (t) => {
+    const ledger = new Ledger(client, poolOf(t, 3));
+    const players = newPlayers(2);
+    let begun = 0;
+    const calls = players.map((player) =>
+        ledger.withoutLease(async () => {
+            begun++;
+            await until(() => begun === players.length);
+            return pLimit(1)(() => inWork(ledger, player));
+        }),
+    );
+    assert.deepEqual(await tally(calls), { applied: 2 });
+    assert.equal(await goldOf(game, ...players), 2 * 500);
 });
 
 test("a stream of slow player transactions does not starve another transaction", async (t) => {

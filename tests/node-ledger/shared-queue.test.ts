@@ -1,4 +1,4 @@
-// A call joins a transaction only if that transaction's work is known to await it.
+// Without the option `insideTransaction`, a call joins a transaction only if that transaction's work is known to await it.
 
 import assert from "node:assert/strict";
 import { describe, test, type TestContext } from "node:test";
@@ -65,8 +65,7 @@ async function behindRollback<T>(on: Ledger, run: Run, stranger: () => Promise<T
         for (let turn = 0; turn < 10; turn++) await tx.query("SELECT 1");
         throw new Error("undo");
     });
-    await assert.rejects(undone, /undo/);
-    return result;
+    return (await Promise.all([result, assert.rejects(undone, /undo/)]))[0];
 }
 
 function ledgerOnPool(t: TestContext, max: number, options?: LedgerOptions): Ledger {
@@ -130,10 +129,17 @@ test("so do its spend, void and playerTransaction", async () => {
     }
 });
 
-test("another request for the transaction's own player does not see its writes, and is paid after it", async () => {
+test("another request for the transaction's own player does not see its writes, and can repeat its grant", async () => {
     const player = newId();
     assert.equal(await behindRollback(ledger, pQueue(), () => ledger.get({ player, event: "undone" }), player), null);
-    const { outcome } = await behindRollback(ledger, pQueue(), () => ledger.grant(quest(player)), player);
+    const grant = () => ledger.grant(quest(player));
+    await assert.rejects(behindRollback(ledger, pQueue(), grant, player), REFUSAL);
+    assert.deepEqual([(await grant()).outcome, await goldOf(game, player)], ["applied", 500]);
+});
+
+test("it is paid after the rollback if calls run alone", async () => {
+    const [on, player] = [new Ledger(client, game.pool, { insideTransaction: "alone" }), newId()];
+    const { outcome } = await behindRollback(on, pQueue(), () => on.grant(quest(player)), player);
     assert.deepEqual([outcome, await goldOf(game, player)], ["applied", 500]);
 });
 

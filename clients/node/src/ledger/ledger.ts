@@ -55,6 +55,7 @@ const checkLedgerOptions = fields(
         ttlMs: LEASE_RULES.ttlMs,
         waitMs: LEASE_RULES.waitMs,
         whenStoreUnavailable: oneOf("fail", "grant-unfenced"),
+        insideTransaction: oneOf("refuse", "join", "alone"),
         shareStatements: flag,
         callTimeoutMs: range(1, 2 ** 31 - 1),
         onMetric: callback,
@@ -71,7 +72,7 @@ const committed = (): string => "committed";
 /**
  * The reward ledger in your PostgreSQL database. It opens no connection of its own, and needs no closing.
  *
- * Inside a transaction, make reward calls on `tx`, not on the ledger.
+ * Inside a transaction, make reward calls on `tx`, not on the ledger. `insideTransaction: "refuse"` enforces that.
  */
 export class Ledger<D extends Database | QueryFunction = Database> {
     readonly #transact: Transact | undefined;
@@ -97,7 +98,7 @@ export class Ledger<D extends Database | QueryFunction = Database> {
         const driver = driverOf(db);
         if (!driver.autocommit)
             throw new TypeError("cannot create a ledger on a transaction; pass that to ledger.fence");
-        const { ttlMs, waitMs = 30_000, shareStatements } = options;
+        const { ttlMs, waitMs = 30_000, shareStatements, insideTransaction } = options;
         const isShared = (): boolean => shareStatements ?? driver.isPlain?.() ?? false;
         this.#hasClient = client !== null;
         this.#transact = driver.transact;
@@ -105,9 +106,9 @@ export class Ledger<D extends Database | QueryFunction = Database> {
         this.#schema = new Schema(driver.autocommit, isShared, this.#telemetry, options);
         this.#runner = new Runner(client, driver, this.#schema, this.#telemetry, { ttlMs, waitMs });
         const pool = new PoolTargets(client, this.#schema, options, waitMs);
-        const settings = { trustsPool: shareStatements === true, waitMs };
+        const settings = { trustsPool: shareStatements === true, waitMs, insideTransaction };
         this.#dispatcher = new Dispatcher(client, driver, this.#schema, pool, this.#telemetry, settings);
-        this.#calls = new Calls((name, call, lease) => this.#dispatcher.reward(name, call, lease), this.#telemetry);
+        this.#calls = new Calls((name, call, lease) => this.#dispatcher.run(name, call, lease), this.#telemetry);
     }
 
     /** Installs or upgrades the ledger's tables and functions. It is safe to repeat, also from several processes. */

@@ -3,13 +3,13 @@ import type { LeaseLostError } from "../errors.js";
 import type { Lease, MultiLease } from "../lease.js";
 import { checkOptions, LEASE_RULES, type LeaseOptions } from "../options.js";
 import { fencesOf } from "./arguments.js";
-import type { Driver, Statement, Transact } from "./drivers/driver.js";
+import type { Driver, Statement, Transact, TransactionPlan } from "./drivers/driver.js";
 import { LedgerError, NoTransactionError } from "./errors.js";
 import { failureAfterLoss, ISOLATION_REMEDY } from "./failures.js";
 import { OpenTransactions } from "./open-transactions.js";
-import { PoolShare, type Seat } from "./pool-share.js";
+import { PoolShare } from "./pool-share.js";
 import { Restarts } from "./restarts.js";
-import { isPlayerLease, playerLease } from "./rewards/encoding.js";
+import { playerLease } from "./rewards/encoding.js";
 import { RunningWork } from "./running-work.js";
 import type { Schema } from "./schema.js";
 import { type Entry, type Held, NO_TRANSACTION, Scope } from "./scope.js";
@@ -72,15 +72,13 @@ export class Runner<Db> {
     async transaction<T>(lease: Held | undefined, work: Work<Db, T>, entry: Entry): Promise<T> {
         const transact = await this.#transact();
         const statements = await this.schema.statements();
-        const outer = RunningWork.onPoolOf(this.driver);
-        const isNested = outer !== undefined && (await outer.awaitsCaller());
-        if (isNested && !this.#hasWarnedOfNesting) {
+        if (this.#isNested() && !this.#hasWarnedOfNesting) {
             this.#hasWarnedOfNesting = true;
             this.telemetry.warn(new LedgerError(NESTED));
         }
         const fences = lease ? fencesOf(lease) : [];
         const locks = entry.player === undefined ? fences.map(({ name }) => name) : [playerLease(entry.player)];
-        const locksPlayer = locks.some(isPlayerLease);
+        const startsWithCall = locks.length > 0;
         const endWait = this.#open.watchWait(fences, (warning) => this.telemetry.warn(warning));
         try {
             return await this.#restarts.untilEntered(locks.join(), (wait, onEntered) => {
@@ -91,7 +89,7 @@ export class Runner<Db> {
                     endWait?.();
                 };
                 const timed: Transact = (run, plan) => transact(run, { ...plan, timeoutMs: wait.transactionMs });
-                return this.#attempt(timed, { scope, locksPlayer, isNested }, enter, work);
+                return this.#attempt(timed, { startsWithCall }, scope, enter, work);
             });
         } finally {
             endWait?.();
@@ -115,14 +113,24 @@ export class Runner<Db> {
         return new Transaction(scope, this.telemetry);
     }
 
-    async #attempt<T>(transact: Transact, seat: Seat, enter: () => Promise<void>, work: Work<Db, T>): Promise<T> {
-        const { scope } = seat;
+    #isNested(): boolean {
+        return RunningWork.onPoolOf(this.driver) !== undefined;
+    }
+
+    async #attempt<T>(
+        transact: Transact,
+        plan: TransactionPlan,
+        scope: Scope,
+        enter: () => Promise<void>,
+        work: Work<Db, T>,
+    ): Promise<T> {
         const place = this.#open.arrive();
         const running = new RunningWork(this.client, this.driver.source?.(), scope, () => result);
-        const plan = { startsWithCall: scope.fences.length > 0 || seat.locksPlayer };
         // The transactions ahead of a nested one may all be waiting for their own nested ones.
-        const isQueued = RunningWork.onPoolOf(this.driver) ? (): boolean => false : this.#open.watchQueue(place);
-        const { admitted, leave } = PoolShare.of(this.driver)?.enter(seat) ?? {};
+        const isNested = this.#isNested();
+        const isQueued = isNested ? (): boolean => false : this.#open.watchQueue(place);
+        const share = PoolShare.of(this.driver);
+        const { admitted, leave } = (isNested ? share?.enterAtOnce() : share?.enter()) ?? {};
         const inTurn: Transact = admitted ? (...call) => admitted.then(() => transact(...call)) : transact;
         const result: Promise<T> = scope.run(inTurn, plan, isQueued, async () => {
             await enter();

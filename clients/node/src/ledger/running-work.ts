@@ -79,13 +79,13 @@ export class RunningWork {
     }
 
     /** Starts `call` once its promise is used, since the work may await it later, or else after the transaction. */
-    whenUsed<T>(call: () => Promise<T>): Promise<T> {
+    whenUsed<T>(call: (wasUsedInWork: boolean) => Promise<T>): Promise<T> {
         let wake!: () => void;
-        const woken = new Promise<void>((resolve) => (wake = resolve));
+        const woken = new Promise<boolean>((resolve) => (wake = () => resolve(this.#isRunning)));
         const start = async (): Promise<T> => {
-            await woken;
+            const wasUsedInWork = await woken;
             if (!this.#isRunning) await this.transaction().catch(() => undefined);
-            return call();
+            return call(wasUsedInWork);
         };
         this.#onReturn.push(wake);
         return CallPromise.of(start(), wake);

@@ -50,9 +50,15 @@ export class Schema {
         return new Deadline(this.timeoutMs);
     }
 
+    /** The caller's ledger, if it needs no search. */
+    known(): Statements | undefined {
+        return this.#known && (this.#named !== undefined || this.isShared()) ? this.#known : undefined;
+    }
+
     /** A caller that holds a connection passes its own `call`, because the pool may have no other. */
     statements(call?: Call, deadline = this.deadline()): Statements | Promise<Statements> {
-        if (this.#known && (this.#named !== undefined || this.isShared())) return this.#known;
+        const known = this.known();
+        if (known) return known;
         if (call) return this.#find(call);
         const find = (): Promise<Statements> =>
             this.#find((statement, values) => this.send(statement, values, deadline));

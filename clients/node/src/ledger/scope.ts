@@ -66,7 +66,6 @@ export class Scope {
     /** The id of a fenced transaction, as its takeover returned it. */
     #fencedId: string | undefined;
     #running = 0;
-    #hasEntered = false;
     readonly #results: WatchedPromise<unknown>[] = [];
     #firstFailure: unknown;
     readonly #expiry: Expiry = {};
@@ -76,7 +75,7 @@ export class Scope {
     /** @param timeoutMs Limits each of the ledger's own statements, including BEGIN and COMMIT. */
     constructor(
         readonly statements: Statements,
-        readonly timeoutMs: number,
+        private readonly timeoutMs: number,
         lease?: Held,
     ) {
         this.#lease = lease;
@@ -91,11 +90,6 @@ export class Scope {
 
     isLeaseLost(): boolean {
         return this.#lease !== undefined && "isValid" in this.#lease && !this.#lease.isValid;
-    }
-
-    /** The wait in `enter` does not count, because it ends with the return of the connection or the start of the work. */
-    isInStatement(): boolean {
-        return this.#hasEntered && this.#running > 0;
     }
 
     /**
@@ -156,7 +150,6 @@ export class Scope {
             this.#call(this.statements.withLockTimeout(name), [...values, wait], this.statements);
         await this.#takeOver(entry, wait, lock);
         if (entry.player !== undefined) await lock("lock_player", [entry.player]);
-        this.#hasEntered = true;
     }
 
     /** For a caller's own transaction. That cannot begin again, so it has one attempt, with the whole wait. */

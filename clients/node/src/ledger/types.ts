@@ -42,6 +42,16 @@ export interface LedgerOptions extends Pick<LeaseOptions, "ttlMs"> {
     /** What `ledger.grant` does during an outage of the store. The default is `fail`. */
     whenStoreUnavailable?: "fail" | "grant-unfenced" | undefined;
     /**
+     * What a write on the ledger does in the async context of a ledger transaction's work. Prefer `refuse`.
+     *
+     * - `refuse`: it fails at once with a `TypeError`.
+     * - `join`: it commits or rolls back with the transaction, even if a shared queue has made it for another request.
+     * - `alone`: it commits by itself, even if the transaction rolls back.
+     *
+     * By default, it causes a warning, and joins only if the work awaits it directly.
+     */
+    insideTransaction?: "refuse" | "join" | "alone" | undefined;
+    /**
      * Whether concurrent grants and spends share statements. By default, they do only on a driver's unchanged pool. Set it
      * only if the database is the same for every caller, and never a caller's transaction.
      */

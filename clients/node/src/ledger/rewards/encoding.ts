@@ -70,10 +70,6 @@ export function playerLease(player: Id): string {
     return `lock:player-${String(player)}`;
 }
 
-export function isPlayerLease(name: string): boolean {
-    return name.startsWith(playerLease(""));
-}
-
 export function itemsAsText(items: Reward["items"]): Record<string, string> {
     return Object.fromEntries(Object.entries(items).map(([item, count]) => [item, String(count)]));
 }
