@@ -1,4 +1,4 @@
-//! An axum shop that rewards, sells, refunds and shows balances, with sled as its only database.
+//! An axum shop that rewards, sells, refunds and shows balances, with sled or PostgreSQL as its only database.
 //!
 //! Start a lease store, then run `cargo run -p examples --example shop -- 127.0.0.1:7420 shop-data 127.0.0.1:3000`. Every
 //! request can be repeated. A real shop must also authenticate its players and its payment provider.
@@ -32,12 +32,9 @@ async fn main() -> Result<(), Error> {
             return serve(Rewards::new(RemoteLedger::new(store)?, client), listen).await;
         }
         Some(_) => Ledger::on_postgres(store).await?,
-        None => {
-            let ledger = Ledger::open(SledStore::open(store)?);
-            ledger.keep_balances().await?;
-            ledger
-        }
+        None => Ledger::open(SledStore::open(store)?),
     };
+    ledger.keep_balances().await?;
     if let Some(address) = service.first() {
         Service::bind(ledger.clone(), address.parse()?, Access::LoopbackOnly)
             .await?

@@ -407,6 +407,14 @@ CREATE TABLE reward_setting (
     value text NOT NULL
 );
 
+-- The balances of a ledger that keeps them. `player` is in canonical form. The free space lets a new balance add no index entry.
+CREATE TABLE reward_kept_balance (
+    player  text   COLLATE "C",
+    item    text   COLLATE "C",
+    balance bigint NOT NULL,
+    PRIMARY KEY (player, item)
+) WITH (fillfactor = 90);
+
 -- The installer puts functions.sql here.
 @FUNCTIONS@
 

@@ -73,18 +73,6 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION reward_check_wallet_filled() RETURNS void
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    IF EXISTS (SELECT FROM reward_setting WHERE name = 'balances') THEN
-        RAISE 'the imported balances are not in the wallet yet; as the ledger''s owner, register the wallet function, and run '
-            'SELECT %.ledger_fill_wallet(''wallet'') with the name of your table',
-            (SELECT relnamespace::regnamespace FROM pg_catalog.pg_class WHERE oid = 'reward_setting'::regclass)
-            USING ERRCODE = '55000', CONSTRAINT = 'wallet_function';
-    END IF;
-END
-$$;
-
 CREATE OR REPLACE FUNCTION reward_check_sequence(highest bigint) RETURNS void
 LANGUAGE plpgsql AS $$
 BEGIN
@@ -102,7 +90,8 @@ $$;
 CREATE OR REPLACE FUNCTION reward_check_numbering() RETURNS void
 LANGUAGE plpgsql AS $$
 BEGIN
-    PERFORM (SELECT CASE WHEN is_finished THEN reward_check_wallet_filled() ELSE reward_check_import() END FROM reward_import WHERE one),
+    PERFORM (SELECT reward_check_import() FROM reward_import WHERE one AND NOT is_finished),
+        (SELECT reward_await_fill() FROM reward_setting WHERE name = 'balances'),
         reward_check_sequence((SELECT id FROM reward_ledger ORDER BY id DESC LIMIT 1));
 END
 $$;
@@ -183,6 +172,9 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_widened_id_type() RETURNS text
+LANGUAGE sql STABLE AS $$ SELECT CASE reward_player_id_type() WHEN 'text' THEN 'text' ELSE 'auto' END $$;
+
 CREATE OR REPLACE FUNCTION reward_player_of_type(id text, id_type text) RETURNS text
 LANGUAGE plpgsql IMMUTABLE STRICT AS $$
 BEGIN
@@ -208,6 +200,12 @@ $$;
 
 CREATE OR REPLACE FUNCTION reward_is_canonical_uuid(id text) RETURNS boolean
 LANGUAGE sql IMMUTABLE AS $$ SELECT id LIKE '________-____-____-____-____________' AND id ~ '^[0-9a-f]+(?:-[0-9a-f]+){4}$' $$;
+
+CREATE OR REPLACE FUNCTION reward_balance_player(id text) RETURNS text
+LANGUAGE sql STABLE AS $$
+    SELECT CASE WHEN (id ~ '^[1-9][0-9]*$' AND octet_length(id) < 19) OR reward_is_canonical_uuid(id) THEN id
+        WHEN reward_player_id_type() = 'text' THEN id ELSE reward_player_canonical(id) END
+$$;
 
 CREATE OR REPLACE FUNCTION reward_player(id text, id_type text, OUT canonical text, OUT key bigint)
 LANGUAGE plpgsql STABLE AS $$
@@ -1406,6 +1404,7 @@ CREATE OR REPLACE FUNCTION reward_outbox_mark_credited(ids bigint[], OUT marked 
 LANGUAGE plpgsql AS $$
 BEGIN
     PERFORM reward_begin(true), reward_check_import();
+    PERFORM reward_check_own_wallet(reward_wallet());
     PERFORM FROM reward_outbox_head WHERE player_id = ANY (ARRAY(SELECT player_id FROM reward_outbox WHERE claim_id = ANY (ids)))
     ORDER BY player_id FOR UPDATE;
     UPDATE reward_outbox SET state = 'delivered', note = 'credited', in_doubt = false, ended_ms = reward_now_ms(), due_ms = NULL
@@ -1414,16 +1413,25 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_kept_wallet() RETURNS text
+LANGUAGE sql IMMUTABLE AS $$ SELECT 'reward_credit_kept_balances' $$;
+
 CREATE OR REPLACE FUNCTION reward_bound_settings() RETURNS jsonb
 LANGUAGE sql STABLE AS $$ SELECT '{}'::jsonb $$;
 
 CREATE OR REPLACE FUNCTION reward_unbound_wallet(wallet text, entries ledger_entry[], path text, OUT balances bigint[])
 LANGUAGE plpgsql AS $$
 DECLARE
-    -- The name may come from an imported file, so it is quoted again.
-    call   pg_catalog.text := format('SELECT ARRAY(SELECT %I.%I(pg_catalog.unnest($1))::bigint)', VARIADIC parse_ident(wallet));
-    unused pg_catalog.text := set_config('search_path', path, true);
+    call   pg_catalog.text;
+    unused pg_catalog.text;
 BEGIN
+    IF wallet = reward_kept_wallet() THEN
+        balances := reward_credit_kept_balances(entries);
+        RETURN;
+    END IF;
+    -- The name may come from an imported file, so it is quoted again.
+    call := format('SELECT ARRAY(SELECT %I.%I(pg_catalog.unnest($1))::bigint)', VARIADIC parse_ident(wallet));
+    unused := set_config('search_path', path, true);
     EXECUTE call INTO balances USING entries;
 END
 $$;
@@ -1455,7 +1463,7 @@ BEGIN
     END IF;
     EXECUTE format('CREATE OR REPLACE FUNCTION reward_bound_settings() RETURNS jsonb LANGUAGE sql STABLE AS %L',
         format('SELECT %L::jsonb', settings));
-    IF wallet IS NOT NULL THEN
+    IF wallet <> reward_kept_wallet() THEN
         EXECUTE format('CREATE OR REPLACE FUNCTION reward_bound_wallet(wallet text, entries ledger_entry[], path text) '
             'RETURNS bigint[] LANGUAGE plpgsql AS %L', format(body, VARIADIC wallet || parse_ident(wallet)));
     END IF;
@@ -1510,7 +1518,8 @@ CREATE OR REPLACE FUNCTION reward_wallet_problem() RETURNS text
 LANGUAGE sql AS $$
     SELECT format('the wallet function %s does not exist; create it, or register another with ledger_set_wallet', wallet)
     FROM reward_wallet() wallet
-    WHERE wallet IS NOT NULL AND NOT EXISTS (SELECT FROM reward_wallet_candidates() WHERE ARRAY[schema, name] = parse_ident(wallet))
+    WHERE wallet <> reward_kept_wallet()
+        AND NOT EXISTS (SELECT FROM reward_wallet_candidates() WHERE ARRAY[schema, name] = parse_ident(wallet))
 $$;
 
 CREATE OR REPLACE FUNCTION reward_resolve_wallet(wallet text, entry_type regtype, path text) RETURNS text
@@ -1548,6 +1557,7 @@ BEGIN
         OR (resolved IS NOT NULL AND EXISTS (SELECT FROM reward_outbox_head)) THEN
         PERFORM reward_lock_settings(), reward_begin(true);
         PERFORM reward_check_import();
+        PERFORM reward_stop_keeping_balances() WHERE reward_keeps_balances();
         PERFORM reward_store_wallet(resolved, spender);
         ids := ARRAY(SELECT claim_id FROM reward_outbox WHERE due_ms IS NOT NULL AND resolved IS NOT NULL);
     END IF;
@@ -1632,7 +1642,8 @@ $$;
 
 CREATE OR REPLACE FUNCTION reward_wallet_path(wallet text, path text) RETURNS text
 LANGUAGE sql AS $$
-    SELECT CASE WHEN path = '"$user", public' AND starts_with(wallet, 'public.') THEN path ELSE reward_choose_wallet_path(wallet, path) END
+    SELECT CASE WHEN wallet = reward_kept_wallet() OR (path = '"$user", public' AND starts_with(wallet, 'public.')) THEN path
+        ELSE reward_choose_wallet_path(wallet, path) END
 $$;
 
 CREATE OR REPLACE FUNCTION reward_check_deferred(mode text, path text) RETURNS void
@@ -1716,6 +1727,9 @@ BEGIN
         END IF;
     END LOOP;
     cost_place := NULL;
+    IF reward_awaits_fill() THEN
+        PERFORM reward_prove_filled(wallet, entries, balances, path);
+    END IF;
     unused := reward_check_deferred(deferred, path);
     unused := set_config('search_path', own_path, true);
     unused := set_config('reward.entry_kind', outer_kind, true);
@@ -1725,7 +1739,13 @@ EXCEPTION
         RAISE;
     WHEN OTHERS OR assert_failure THEN
         GET STACKED DIAGNOSTICS violated = CONSTRAINT_NAME;
+        IF SQLSTATE = '55000' AND violated = 'balances' THEN
+            RAISE;
+        END IF;
         result := reward_wallet_failure(wallet, entries[cost_place], SQLSTATE, SQLERRM, violated);
+        IF reward_awaits_fill() AND NOT result.is_broken THEN
+            PERFORM reward_compare_filled(entries, NULL);
+        END IF;
 END
 $$;
 
@@ -2091,6 +2111,7 @@ BEGIN
     r := reward_claim_request(resource, token, player, reward_player_id_type(), event, item, amount, coalesce(attempt, ''),
         source_key, source_once, allow_random_look, bundle, NULL);
     unused := reward_check_numbering();
+    unused := reward_check_own_wallet(reward_wallet());
     result := reward_claim_record(r, credited);
     d := result.d;
     outcome := d.outcome;
@@ -2506,6 +2527,7 @@ BEGIN
         RAISE 'the outbox would deliver this event again; first register the wallet function with ledger_set_wallet'
             USING ERRCODE = '55000', CONSTRAINT = 'wallet_function';
     END IF;
+    unused := reward_check_own_wallet(granted.wallet);
     outcome := granted.outcomes[1];
     claim_id := granted.claim_ids[1];
     unused := reward_lift_lock_limit(limited);
@@ -2530,6 +2552,7 @@ BEGIN
         RAISE 'the outbox would deliver this event again; first register the wallet function with ledger_set_wallet'
             USING ERRCODE = '55000', CONSTRAINT = 'wallet_function';
     END IF;
+    unused := reward_check_own_wallet(granted.wallet);
     outcome := granted.outcomes[1];
     claim_id := granted.claim_ids[1];
     unused := reward_lift_lock_limit(limited);
@@ -2554,6 +2577,7 @@ BEGIN
         RAISE 'the outbox would deliver this event again; first register the wallet function with ledger_set_wallet'
             USING ERRCODE = '55000', CONSTRAINT = 'wallet_function';
     END IF;
+    unused := reward_check_own_wallet(granted.wallet);
     outcome := granted.outcomes[1];
     claim_id := granted.claim_ids[1];
     unused := reward_lift_lock_limit(limited);
@@ -2633,7 +2657,7 @@ BEGIN
         WHEN SQLSTATE 'FN000' OR data_exception OR integrity_constraint_violation OR program_limit_exceeded
             OR SQLSTATE '55000' THEN
             GET STACKED DIAGNOSTICS hint = PG_EXCEPTION_HINT, violated = CONSTRAINT_NAME;
-            IF starts_with(SQLSTATE, '55') AND violated <> 'spends' THEN
+            IF starts_with(SQLSTATE, '55') AND violated NOT IN ('spends', 'balances') THEN
                 RAISE;
             ELSIF size = 1 THEN
                 results[1] := reward_grant_refusal(SQLSTATE, concat_ws('. ', SQLERRM, nullif(hint, '')), violated);
@@ -2706,6 +2730,9 @@ DECLARE
     is_debited boolean;
     is_held    boolean;
 BEGIN
+    IF credited THEN
+        PERFORM reward_check_own_wallet(reward_wallet());
+    END IF;
     FOR claim IN
         SELECT * FROM reward_claim c
         WHERE c.claim_id = ANY (claim_ids) AND (SELECT true FROM reward_reversal v WHERE v.claim_id = c.claim_id) IS NULL
@@ -3616,12 +3643,135 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_fill_remedy() RETURNS text
+LANGUAGE sql STABLE AS $$
+    SELECT format('run SELECT %s.ledger_fill_wallet(''wallet'') with the name of your table', relnamespace::regnamespace)
+    FROM pg_catalog.pg_class WHERE oid = 'reward_setting'::regclass
+$$;
+
+CREATE OR REPLACE FUNCTION reward_awaits_fill() RETURNS boolean
+LANGUAGE sql STABLE AS $$ SELECT current_setting('reward.awaits_fill', true) IS NOT DISTINCT FROM reward_ledger_lock()::text $$;
+
+CREATE OR REPLACE FUNCTION reward_check_wallet_filled() RETURNS void
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF reward_awaits_fill() THEN
+        RAISE 'the ledger''s balances are not in a wallet yet; as its owner, call keepBalances (keep_balances or '
+            'ledger_keep_balances), or register a wallet function and %', reward_fill_remedy()
+            USING ERRCODE = '55000', CONSTRAINT = 'wallet_function';
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_await_fill() RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM set_config('reward.awaits_fill', reward_ledger_lock()::text, true);
+    PERFORM reward_check_wallet_filled() WHERE reward_wallet() IS NULL;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_expected_balances(entries ledger_entry[]) RETURNS numeric[]
+LANGUAGE sql STABLE AS $$
+    WITH added AS (
+        SELECT ordinality AS place, min(id) OVER () AS first_id, item, amount, reward_player(player_id, reward_widened_id_type()) AS player
+        FROM unnest(entries) WITH ORDINALITY
+    )
+    SELECT array_agg(balance ORDER BY place) FROM (
+        SELECT place, sum(amount) OVER (PARTITION BY (player).canonical, item ORDER BY place) + (
+            SELECT coalesce(sum(e.amount), 0) FROM reward_applied_entries() e
+            WHERE e.player_key = (a.player).key AND e.item = a.item AND e.id < a.first_id
+                AND reward_balance_player(e.player) = (a.player).canonical) AS balance
+        FROM added a) expected
+$$;
+
+CREATE OR REPLACE FUNCTION reward_fill_expectation(entries ledger_entry[], OUT balances numeric[], OUT sample ledger_entry)
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    claim pg_catalog.record;
+BEGIN
+    balances := reward_expected_balances(entries);
+    IF balances[1] <> (entries[1]).amount THEN
+        RETURN;
+    END IF;
+    FOR claim IN SELECT coalesce(player_text, player_id::text) AS player, item FROM reward_claim ORDER BY claim_id LIMIT 100 LOOP
+        CONTINUE WHEN reward_balance_player(claim.player) IN (SELECT reward_balance_player(player_id) FROM unnest(entries));
+        sample := ROW(9223372036854775807, claim.player, 'imported-balance#0', reward_item_name(claim.item), 1);
+        IF (reward_expected_balances(ARRAY[sample]))[1] > 1 THEN
+            RETURN;
+        END IF;
+    END LOOP;
+    sample := NULL;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_internal_expectation(entries ledger_entry[],
+    OUT size ledger_number, OUT balances numeric[], OUT sample ledger_entry)
+LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused   text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(size), 0)).schema || ', pg_temp', true);
+    expected record := reward_fill_expectation(entries);
+BEGIN
+    size := cardinality(entries);
+    balances := expected.balances;
+    sample := expected.sample;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_compare_filled(entries ledger_entry[], balances bigint[]) RETURNS ledger_entry
+LANGUAGE plpgsql AS $$
+DECLARE
+    expected pg_catalog.record;
+BEGIN
+    -- The service's role may have privileges only on tables.
+    IF has_function_privilege('ledger_internal_expectation(ledger_entry[])'::regprocedure, 'EXECUTE') THEN
+        expected := ledger_internal_expectation(entries);
+    ELSE
+        expected := reward_fill_expectation(entries);
+    END IF;
+    FOR place IN 1 .. cardinality(entries) LOOP
+        IF balances[place] <> expected.balances[place]
+            OR (balances IS NULL AND (entries[place]).amount < 0 AND 0 <= ALL (expected.balances)) THEN
+            RAISE 'the ledger''s balances are not in the wallet yet: player % has % of %, but the wallet function %; '
+                'as the ledger''s owner, %', (entries[place]).player_id, expected.balances[place] - (entries[place]).amount,
+                to_json((entries[place]).item),
+                coalesce('found ' || balances[place]::numeric - (entries[place]).amount, 'rejected a debit'), reward_fill_remedy()
+                USING ERRCODE = '55000', CONSTRAINT = 'balances';
+        END IF;
+    END LOOP;
+    RETURN expected.sample;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_prove_filled(wallet text, entries ledger_entry[], balances bigint[], path text) RETURNS void
+LANGUAGE plpgsql SET lock_timeout = '1ms' AS $$
+DECLARE
+    own_path pg_catalog.text := current_setting('search_path');
+    samples  entries%TYPE := ARRAY[reward_compare_filled(entries, balances)];
+    violated pg_catalog.text;
+BEGIN
+    IF (samples[1]).id IS NULL THEN
+        RETURN;
+    END IF;
+    BEGIN
+        PERFORM set_config('reward.entry_kind', 'grant', true);
+        balances := reward_bound_wallet(wallet, samples, path);
+        PERFORM set_config('search_path', own_path, true);
+        PERFORM reward_compare_filled(samples, balances);
+        RAISE SQLSTATE 'FN0OK';
+    EXCEPTION WHEN OTHERS OR assert_failure THEN
+        GET STACKED DIAGNOSTICS violated = CONSTRAINT_NAME;
+        IF SQLSTATE = '55000' AND violated = 'balances' THEN
+            RAISE;
+        END IF;
+    END;
+END
+$$;
+
 CREATE OR REPLACE FUNCTION reward_fill_balance(wallet text, player text, item text, balance bigint, path text) RETURNS void
 LANGUAGE plpgsql AS $$
 DECLARE
-    -- The types integer and uuid may refuse players from before they were set.
-    id_type pg_catalog.text := CASE reward_player_id_type() WHEN 'text' THEN 'text' ELSE 'auto' END;
-    key     bigint := (reward_player(player, id_type)).key;
+    key     bigint := (reward_player(player, reward_widened_id_type())).key;
     last_id bigint;
     result  pg_catalog.record;
 BEGIN
@@ -3677,6 +3827,7 @@ BEGIN
         PERFORM reward_lock_settings(), reward_begin(true);
         PERFORM reward_check_import();
         DELETE FROM reward_setting WHERE name = 'balances';
+        unused := set_config('reward.awaits_fill', '', true);
         IF FOUND AND balances IS NOT NULL THEN
             filled := reward_fill_wallet(balances, path);
         END IF;
@@ -3686,10 +3837,23 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_revoke_default_privileges(relation regclass) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    grantee pg_catalog.text;
+BEGIN
+    FOR grantee IN
+        SELECT DISTINCT CASE acl.grantee WHEN 0 THEN 'PUBLIC' ELSE acl.grantee::regrole::text END
+        FROM pg_class, aclexplode(relacl) acl WHERE oid = relation AND acl.grantee <> relowner
+    LOOP
+        EXECUTE format('REVOKE ALL ON %s FROM %s', relation, grantee);
+    END LOOP;
+END
+$$;
+
 DO $$
 DECLARE
-    is_new  boolean := to_regclass('ledger_history') IS NULL;
-    grantee text;
+    is_new boolean := to_regclass('ledger_history') IS NULL;
 BEGIN
 CREATE OR REPLACE VIEW ledger_history AS
     SELECT entry.id,
@@ -3708,13 +3872,7 @@ CREATE OR REPLACE VIEW ledger_history AS
     LEFT JOIN reward_reversal reversal ON reversal.reversal_id = entry.id
     LEFT JOIN reward_outbox outbox ON outbox.claim_id = entry.id;
 
-    -- It reads with its owner's privileges, so default privileges would bypass any row security on the tables.
-    FOR grantee IN
-        SELECT DISTINCT CASE acl.grantee WHEN 0 THEN 'PUBLIC' ELSE acl.grantee::regrole::text END
-        FROM pg_class, aclexplode(relacl) acl WHERE is_new AND oid = 'ledger_history'::regclass AND acl.grantee <> relowner
-    LOOP
-        EXECUTE format('REVOKE ALL ON ledger_history FROM %s', grantee);
-    END LOOP;
+    PERFORM reward_revoke_default_privileges('ledger_history') WHERE is_new;
 END
 $$;
 
@@ -3724,6 +3882,210 @@ DECLARE
     unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(key), 0)).schema || ', pg_temp', true);
 BEGIN
     key := (reward_player(player, reward_player_id_type())).key;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_internal_history(player text, before_id bigint, max_rows integer)
+RETURNS TABLE (id ledger_number, event text, item text, amount bigint, recorded_at bigint, reverses bigint, reason text)
+LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(id), 0)).schema || ', pg_temp', true);
+    parsed record := reward_player(player, reward_widened_id_type());
+BEGIN
+    unused := reward_check_import();
+    -- Whole keys are compared, so that no other index than reward_ledger_player gives the order.
+    RETURN QUERY
+        SELECT l.id::ledger_number, reward_bundle_event(c.reward_event_id, (reward_receipt_extras(c.receipt)).bundle),
+            reward_item_name(l.item), reward_wallet_amount(l.item, l.amount), coalesce(v.at_ms, c.recorded_at_ms), v.claim_id, v.reason
+        FROM reward_ledger l CROSS JOIN reward_claim_of(l.player_id, l.reward_event_id) c
+            LEFT JOIN LATERAL (SELECT * FROM reward_reversal WHERE reversal_id = l.id LIMIT 1) v ON true
+        WHERE (l.player_id, l.id) < (parsed.key, before_id) AND l.player_id >= parsed.key
+            AND reward_balance_player(coalesce(c.player_text, c.player_id::text)) = parsed.canonical
+        ORDER BY l.player_id DESC, l.id DESC LIMIT max_rows;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_keeps_balances() RETURNS boolean
+LANGUAGE sql AS $$ SELECT reward_wallet() IS NOT DISTINCT FROM reward_kept_wallet() $$;
+
+CREATE OR REPLACE FUNCTION reward_add_to_balances(entries ledger_entry[], OUT balances bigint[])
+LANGUAGE plpgsql AS $$
+DECLARE
+    new_balance bigint;
+BEGIN
+    IF ledger_entry_kind() IS NULL THEN
+        RAISE 'only the ledger may write its balances; use spend and grant' USING ERRCODE = 'FN011';
+    END IF;
+    FOR place IN 1 .. cardinality(entries) LOOP
+        INSERT INTO reward_kept_balance AS b (player, item, balance)
+        VALUES (reward_balance_player((entries[place]).player_id), (entries[place]).item, (entries[place]).amount)
+        ON CONFLICT (player, item) DO UPDATE SET balance = b.balance + excluded.balance
+        WHERE b.balance::numeric + excluded.balance BETWEEN -9223372036854775808 AND 9223372036854775807
+        RETURNING balance INTO new_balance;
+        IF NOT FOUND THEN
+            -- As in the other stores, such a refund fails instead of becoming a dead letter.
+            RAISE 'the balance of % would exceed 64 bits', to_json((entries[place]).item)
+                USING ERRCODE = CASE ledger_entry_kind() WHEN 'reversal' THEN '54000' ELSE '22003' END;
+        END IF;
+        balances[place] := new_balance;
+    END LOOP;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_internal_credit(entries ledger_entry[], OUT size ledger_number, OUT balances bigint[])
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(size), 0)).schema || ', pg_temp', true);
+BEGIN
+    size := cardinality(entries);
+    balances := reward_add_to_balances(entries);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_credit_kept_balances(entries ledger_entry[]) RETURNS bigint[]
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF has_function_privilege('ledger_internal_credit(ledger_entry[])'::regprocedure, 'EXECUTE') THEN
+        RETURN (ledger_internal_credit(entries)).balances;
+    END IF;
+    RETURN reward_add_to_balances(entries);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_entry_sums() RETURNS TABLE (player text, item text, balance numeric)
+LANGUAGE sql STABLE SET enable_seqscan = on SET enable_hashjoin = on SET enable_mergejoin = on SET enable_hashagg = off SET jit = off AS $$
+    SELECT reward_balance_player(player) COLLATE "C", item, sum(balance) FROM (
+        SELECT player COLLATE "C", item COLLATE "C", sum(amount) AS balance FROM reward_applied_entries() GROUP BY 1, 2
+    ) spellings GROUP BY 1, 2
+$$;
+
+CREATE OR REPLACE FUNCTION reward_rebuild_balances() RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    INSERT INTO reward_kept_balance (player, item, balance) SELECT * FROM reward_entry_sums()
+    ON CONFLICT (player, item) DO UPDATE SET balance = excluded.balance;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_kept_differences() RETURNS TABLE (player text, item text, wallet numeric, ledger numeric)
+LANGUAGE sql STABLE SET enable_seqscan = on SET enable_hashjoin = on SET enable_mergejoin = on SET jit = off AS $$
+    SELECT player, item, coalesce(b.balance, 0)::numeric, coalesce(s.balance, 0)
+    FROM reward_kept_balance b FULL JOIN reward_entry_sums() s USING (player, item)
+    WHERE coalesce(b.balance, 0) <> coalesce(s.balance, 0) ORDER BY 1, 2
+$$;
+
+CREATE OR REPLACE FUNCTION reward_check_own_wallet(wallet text) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF wallet = reward_kept_wallet() THEN
+        RAISE 'this ledger keeps the balances, which this call would bypass; use grant, spend, voidEvent or voidSource '
+            '(ledger_grant, ledger_spend, ledger_void_event or ledger_void_source_key)' USING ERRCODE = '55000', CONSTRAINT = 'wallet';
+    END IF;
+    PERFORM reward_check_wallet_filled();
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_stop_keeping_balances() RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    INSERT INTO reward_setting SELECT 'balances', 'kept' WHERE EXISTS (SELECT FROM reward_claim) ON CONFLICT DO NOTHING;
+    DELETE FROM reward_kept_balance WHERE true;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_keep_balances(OUT changed ledger_number)
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused      text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(changed), 0)).schema || ', pg_temp', true);
+    wallet      text := reward_bound_settings() ->> 'wallet';
+    awaits_fill boolean;
+BEGIN
+    changed := 0;
+    -- Any role may call this at every start, which must not stall the other writers.
+    IF has_table_privilege('reward_setting', 'SELECT') THEN
+        wallet := reward_wallet();
+    END IF;
+    IF wallet = reward_kept_wallet() THEN
+        RETURN;
+    END IF;
+
+    PERFORM reward_lock_settings(), reward_begin(true);
+    PERFORM reward_check_import();
+    IF reward_keeps_balances() THEN
+        RETURN;
+    END IF;
+    DELETE FROM reward_setting WHERE name = 'balances';
+    awaits_fill := FOUND;
+    unused := set_config('reward.awaits_fill', '', true);
+    -- An export can name a wallet function of an earlier database.
+    IF reward_wallet() IS NOT NULL AND NOT (awaits_fill AND reward_wallet_problem() IS NOT NULL) THEN
+        RAISE 'the wallet function % keeps the balances of this ledger, and is not replaced', reward_wallet()
+            USING ERRCODE = '55000', CONSTRAINT = 'settings';
+    ELSIF NOT awaits_fill AND EXISTS (SELECT FROM reward_claim) THEN
+        RAISE 'this ledger already has claims, which went to its outbox or another wallet; to keep balances, deliver them, '
+            'export the ledger, and import it into a new one that keeps balances' USING ERRCODE = '55000', CONSTRAINT = 'settings';
+    END IF;
+    PERFORM reward_rebuild_balances(), reward_store_wallet(reward_kept_wallet(), reward_kept_wallet());
+    changed := 1;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_balances(player_id text, only_item text) RETURNS TABLE (item text, balance ledger_number)
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    unused    pg_catalog.text := reward_check_import();
+    canonical pg_catalog.text := (reward_player(player_id, reward_widened_id_type())).canonical;
+BEGIN
+    IF NOT reward_keeps_balances() THEN
+        RAISE 'this ledger keeps no balances; %', coalesce('read them from the table of the wallet function ' || reward_wallet(),
+            'before its first grant, call keepBalances (keep_balances, serve --keep-balances or ledger_keep_balances)')
+            USING ERRCODE = '55000', CONSTRAINT = 'kept_balances';
+    ELSIF only_item IS NULL THEN
+        RETURN QUERY SELECT b.item, b.balance::ledger_number FROM reward_kept_balance b WHERE player = canonical ORDER BY 1;
+    ELSE
+        RETURN QUERY SELECT b.item, b.balance::ledger_number FROM reward_kept_balance b WHERE player = canonical AND b.item = only_item;
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_balances(player text, only_item text DEFAULT NULL)
+RETURNS TABLE (item text, balance ledger_number)
+LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(balance), 0)).schema || ', pg_temp', true);
+BEGIN
+    RETURN QUERY SELECT * FROM reward_balances(player::text, only_item);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_balances(player bigint, only_item text DEFAULT NULL)
+RETURNS TABLE (item text, balance ledger_number)
+LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(balance), 0)).schema || ', pg_temp', true);
+BEGIN
+    RETURN QUERY SELECT * FROM reward_balances(player::text, only_item);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_balances(player uuid, only_item text DEFAULT NULL)
+RETURNS TABLE (item text, balance ledger_number)
+LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(balance), 0)).schema || ', pg_temp', true);
+BEGIN
+    RETURN QUERY SELECT * FROM reward_balances(player::text, only_item);
+END
+$$;
+
+DO $$
+DECLARE
+    is_new boolean := to_regclass('ledger_kept_balances') IS NULL;
+BEGIN
+CREATE OR REPLACE VIEW ledger_kept_balances AS
+    SELECT player, item, balance FROM reward_kept_balance, (SELECT) read_only;
+
+    PERFORM reward_revoke_default_privileges('ledger_kept_balances') WHERE is_new;
 END
 $$;
 
@@ -3747,11 +4109,12 @@ BEGIN
     cleared := (SELECT count(*) FROM reward_claim);
     FOREACH relation IN ARRAY '{reward_outbox, reward_outbox_head, reward_outbox_pruned, reward_reversal, reward_ledger,
         reward_claim, reward_void, claim_answer, claim_attempt, payment_attempt_unrecorded, payment_attempt, resource_fence,
-        reward_import}'::regclass[]
+        reward_kept_balance, reward_import}'::regclass[]
     LOOP
         EXECUTE format('DELETE FROM %s WHERE true', relation);
     END LOOP;
     DELETE FROM reward_setting WHERE name = 'balances';
+    unused := set_config('reward.awaits_fill', '', true);
     unused := reward_lift_lock_limit(limited);
 END
 $$;
@@ -5609,7 +5972,13 @@ BEGIN
         ['ledger_internal_reversals', 'ledger_internal_void'],
         ['ledger_owed', 'ledger_internal_void'],
         ['ledger_owed', 'ledger_get'],
-        ['ledger_internal_balances', 'ledger_get']]
+        ['ledger_internal_balances', 'ledger_get'],
+        ['ledger_balances', 'ledger_get'],
+        ['ledger_internal_history', 'ledger_get'],
+        ['ledger_internal_credit', 'ledger_internal_grant'],
+        ['ledger_internal_credit', 'ledger_internal_void'],
+        ['ledger_internal_expectation', 'ledger_internal_grant'],
+        ['ledger_internal_expectation', 'ledger_internal_void']]
     LOOP
         FOR routine, grantee IN
             SELECT DISTINCT added.oid, CASE acl.grantee WHEN 0 THEN 'PUBLIC' ELSE acl.grantee::regrole::text END

@@ -18,8 +18,8 @@
 //! # }
 //! ```
 //!
-//! In production, open a [`SledStore`] and call [`Ledger::keep_balances`], or use [`Ledger::on_postgres`] or `SqlxLedger`
-//! with a wallet function. With [`Rewards::new`], each grant and spend also takes its player's lease.
+//! In production, open a [`SledStore`] or use [`Ledger::on_postgres`], and call [`Ledger::keep_balances`]. `SqlxLedger` runs on
+//! an sqlx pool. With [`Rewards::new`], each grant and spend also takes its player's lease.
 //!
 //! The [modules](#modules) group the rest of the API by topic. Their names can also be imported from the crate root, except
 //! those of `limits`, `command_line` and `testing`.

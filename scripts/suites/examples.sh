@@ -42,6 +42,9 @@ shop() {
     printf '\n>>> the shop, with dropped requests and kills\n'
     bounded python3 -B tests/clients/shop.py "$LEASE_TEST_PROGRAMS/examples/shop"
     need_postgres "the shop moves to it" && need curl curl "the page's commands use it" || return 0
+    printf '\n>>> the shop, with the same requests on sled and on PostgreSQL\n'
+    bounded "$LEASE_TEST_PROGRAMS/with-servers" --shared-postgres \
+        python3 -B tests/clients/shop_requests.py "$LEASE_TEST_PROGRAMS/examples/shop"
     printf '\n>>> docs/ledger/sled.md, under traffic\n'
     PATH=$LEASE_TEST_PROGRAMS:$LEASE_TEST_PROGRAMS/examples:$PATH \
         bounded with-servers --shared-postgres python3 -B tests/clients/sled_page.py

@@ -125,6 +125,25 @@ def check_full_disk(store: str) -> None:
         wait_until("the shop has the gold", lambda: gold(EXTRA, 8) == 500)
 
 
+def run_into_debt() -> None:
+    """Player 9 buys 400 gold and spends 300. One refund leaves a debt, and another precedes its purchase."""
+    for path in ("purchases/a", "purchases/b", "orders/1", "orders/2", "orders/3"):
+        assert ask(GAME, "POST", f"/players/9/{path}"), path
+    assert all(ask(GAME, "POST", f"/refunds/{payment}") for payment in ("a", "early"))
+    assert gold(GAME, 9) == -100
+
+
+def check_debtor() -> None:
+    """The debt, the refunds and the purchase that remains refundable have all moved."""
+    assert gold(GAME, 9) == -100
+    assert ask(GAME, "POST", "/players/9/orders/4") is None
+    assert ask(GAME, "POST", "/players/9/orders/3")["outcome"] == "replayed"
+    for payment in ("a", "early"):
+        assert ask(GAME, "POST", f"/players/9/purchases/{payment}")["outcome"] == "voided"
+    assert ask(GAME, "POST", "/refunds/a")["reversals"] == 0
+    assert ask(GAME, "POST", "/refunds/b")["balances"] == {"gold": -300}
+
+
 def follow_page(shell: "subprocess.Popen[str]", store: str, traffic: Traffic) -> list[int]:
     """Returns the players who finished between the backup and the restore."""
     serve, back_up, restore, add_server, move = blocks("sled.md", "sh")
@@ -140,17 +159,19 @@ def follow_page(shell: "subprocess.Popen[str]", store: str, traffic: Traffic) ->
     run_block(shell, add_server, store)
     check_paused_server(store)
     assert any(player % 2 for player in traffic.finished), "the second server had no traffic"
+    run_into_debt()
     run_block(shell, move, store)
+    check_debtor()
     traffic.advance()
     return at_risk
 
 
 def check_wallet(players: list[int]) -> None:
-    query = "SELECT player, item, balance FROM wallet"
+    query = "SELECT player, item, balance FROM ledger.ledger_kept_balances"
     found = subprocess.check_output(["psql", DATABASE_URL, "-Atc", query], text=True).split()
     expected = {f"{player}|{balance}" for player in players for balance in ("gold|400", "sword|1")}
-    assert set(found) ^ expected == {"7|gold|500"}, set(found) ^ expected
-    subprocess.run(["reward-ledger", "audit", "--store", DATABASE_URL, "--wallet", "wallet"], check=True)
+    assert set(found) ^ expected == {"7|gold|500", "9|gold|-300", "9|sword|3"}, set(found) ^ expected
+    subprocess.run(["reward-ledger", "audit", "--store", DATABASE_URL], check=True)
 
 
 def main() -> None:
@@ -163,8 +184,6 @@ def main() -> None:
         ThreadPoolExecutor() as pool,
         running("bash", "-eu", stdin=subprocess.PIPE) as shell,
     ):
-        wallet = next(code for code in blocks("rewards.md", "sql") if "wallet.sql" in code)
-        Path("wallet.sql").write_text(wallet)
         check_full_disk(str(node.client))
         traffic = Traffic()
         playing = pool.submit(traffic.run)

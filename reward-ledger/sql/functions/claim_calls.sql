@@ -117,6 +117,7 @@ BEGIN
     r := reward_claim_request(resource, token, player, reward_player_id_type(), event, item, amount, coalesce(attempt, ''),
         source_key, source_once, allow_random_look, bundle, NULL);
     unused := reward_check_numbering();
+    unused := reward_check_own_wallet(reward_wallet());
     result := reward_claim_record(r, credited);
     d := result.d;
     outcome := d.outcome;

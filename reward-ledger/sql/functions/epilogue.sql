@@ -48,7 +48,13 @@ BEGIN
         ['ledger_internal_reversals', 'ledger_internal_void'],
         ['ledger_owed', 'ledger_internal_void'],
         ['ledger_owed', 'ledger_get'],
-        ['ledger_internal_balances', 'ledger_get']]
+        ['ledger_internal_balances', 'ledger_get'],
+        ['ledger_balances', 'ledger_get'],
+        ['ledger_internal_history', 'ledger_get'],
+        ['ledger_internal_credit', 'ledger_internal_grant'],
+        ['ledger_internal_credit', 'ledger_internal_void'],
+        ['ledger_internal_expectation', 'ledger_internal_grant'],
+        ['ledger_internal_expectation', 'ledger_internal_void']]
     LOOP
         FOR routine, grantee IN
             SELECT DISTINCT added.oid, CASE acl.grantee WHEN 0 THEN 'PUBLIC' ELSE acl.grantee::regrole::text END

@@ -78,7 +78,7 @@ BEGIN
         WHEN SQLSTATE 'FN000' OR data_exception OR integrity_constraint_violation OR program_limit_exceeded
             OR SQLSTATE '55000' THEN
             GET STACKED DIAGNOSTICS hint = PG_EXCEPTION_HINT, violated = CONSTRAINT_NAME;
-            IF starts_with(SQLSTATE, '55') AND violated <> 'spends' THEN
+            IF starts_with(SQLSTATE, '55') AND violated NOT IN ('spends', 'balances') THEN
                 RAISE;
             ELSIF size = 1 THEN
                 results[1] := reward_grant_refusal(SQLSTATE, concat_ws('. ', SQLERRM, nullif(hint, '')), violated);

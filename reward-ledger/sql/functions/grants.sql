@@ -208,6 +208,7 @@ BEGIN
         RAISE 'the outbox would deliver this event again; first register the wallet function with ledger_set_wallet'
             USING ERRCODE = '55000', CONSTRAINT = 'wallet_function';
     END IF;
+    unused := reward_check_own_wallet(granted.wallet);
     outcome := granted.outcomes[1];
     claim_id := granted.claim_ids[1];
     unused := reward_lift_lock_limit(limited);

@@ -1,10 +1,24 @@
--- The view for reports.
+-- The entries of the ledger, for reports and for a player's history.
+
+-- For a new view. It reads with its owner's privileges, so default privileges would bypass any row security on the tables.
+CREATE OR REPLACE FUNCTION reward_revoke_default_privileges(relation regclass) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    grantee pg_catalog.text;
+BEGIN
+    FOR grantee IN
+        SELECT DISTINCT CASE acl.grantee WHEN 0 THEN 'PUBLIC' ELSE acl.grantee::regrole::text END
+        FROM pg_class, aclexplode(relacl) acl WHERE oid = relation AND acl.grantee <> relowner
+    LOOP
+        EXECUTE format('REVOKE ALL ON %s FROM %s', relation, grantee);
+    END LOOP;
+END
+$$;
 
 -- A view runs under its reader's search path, so it cannot call the functions of spends.sql, which call each other.
 DO $$
 DECLARE
-    is_new  boolean := to_regclass('ledger_history') IS NULL;
-    grantee text;
+    is_new boolean := to_regclass('ledger_history') IS NULL;
 BEGIN
 CREATE OR REPLACE VIEW ledger_history AS
     SELECT entry.id,
@@ -23,13 +37,7 @@ CREATE OR REPLACE VIEW ledger_history AS
     LEFT JOIN reward_reversal reversal ON reversal.reversal_id = entry.id
     LEFT JOIN reward_outbox outbox ON outbox.claim_id = entry.id;
 
-    -- It reads with its owner's privileges, so default privileges would bypass any row security on the tables.
-    FOR grantee IN
-        SELECT DISTINCT CASE acl.grantee WHEN 0 THEN 'PUBLIC' ELSE acl.grantee::regrole::text END
-        FROM pg_class, aclexplode(relacl) acl WHERE is_new AND oid = 'ledger_history'::regclass AND acl.grantee <> relowner
-    LOOP
-        EXECUTE format('REVOKE ALL ON ledger_history FROM %s', grantee);
-    END LOOP;
+    PERFORM reward_revoke_default_privileges('ledger_history') WHERE is_new;
 END
 $$;
 
@@ -40,5 +48,26 @@ DECLARE
     unused text := @ENTER_SCHEMA_OF(key)@;
 BEGIN
     key := (reward_player(player, reward_player_id_type())).key;
+END
+$$;
+
+-- A player's entries before an id, newest first, as HistoryEntry.
+CREATE OR REPLACE FUNCTION ledger_internal_history(player text, before_id bigint, max_rows integer)
+RETURNS TABLE (id ledger_number, event text, item text, amount bigint, recorded_at bigint, reverses bigint, reason text)
+LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := @ENTER_SCHEMA_OF(id)@;
+    parsed record := reward_player(player, reward_widened_id_type());
+BEGIN
+    unused := reward_check_import();
+    -- Whole keys are compared, so that no other index than reward_ledger_player gives the order.
+    RETURN QUERY
+        SELECT l.id::ledger_number, reward_bundle_event(c.reward_event_id, (reward_receipt_extras(c.receipt)).bundle),
+            reward_item_name(l.item), reward_wallet_amount(l.item, l.amount), coalesce(v.at_ms, c.recorded_at_ms), v.claim_id, v.reason
+        FROM reward_ledger l CROSS JOIN reward_claim_of(l.player_id, l.reward_event_id) c
+            LEFT JOIN LATERAL (SELECT * FROM reward_reversal WHERE reversal_id = l.id LIMIT 1) v ON true
+        WHERE (l.player_id, l.id) < (parsed.key, before_id) AND l.player_id >= parsed.key
+            AND reward_balance_player(coalesce(c.player_text, c.player_id::text)) = parsed.canonical
+        ORDER BY l.player_id DESC, l.id DESC LIMIT max_rows;
 END
 $$;

@@ -165,6 +165,7 @@ CREATE OR REPLACE FUNCTION reward_outbox_mark_credited(ids bigint[], OUT marked 
 LANGUAGE plpgsql AS $$
 BEGIN
     PERFORM reward_begin(true), reward_check_import();
+    PERFORM reward_check_own_wallet(reward_wallet());
     PERFORM FROM reward_outbox_head WHERE player_id = ANY (ARRAY(SELECT player_id FROM reward_outbox WHERE claim_id = ANY (ids)))
     ORDER BY player_id FOR UPDATE;
     UPDATE reward_outbox SET state = 'delivered', note = 'credited', in_doubt = false, ended_ms = reward_now_ms(), due_ms = NULL

@@ -61,6 +61,10 @@ BEGIN
 END
 $$;
 
+-- The type that also accepts the players from before integer or uuid was set, as PlayerIdType::widened.
+CREATE OR REPLACE FUNCTION reward_widened_id_type() RETURNS text
+LANGUAGE sql STABLE AS $$ SELECT CASE reward_player_id_type() WHEN 'text' THEN 'text' ELSE 'auto' END $$;
+
 -- The canonical form of a valid player id of a type, or null. The rules are those of PlayerIdType::parse.
 CREATE OR REPLACE FUNCTION reward_player_of_type(id text, id_type text) RETURNS text
 LANGUAGE plpgsql IMMUTABLE STRICT AS $$
@@ -87,6 +91,13 @@ $$;
 
 CREATE OR REPLACE FUNCTION reward_is_canonical_uuid(id text) RETURNS boolean
 LANGUAGE sql IMMUTABLE AS $$ SELECT id LIKE '________-____-____-____-____________' AND id ~ '^[0-9a-f]+(?:-[0-9a-f]+){4}$' $$;
+
+-- The player of a stored entry in canonical form. It refuses none, because a player may be older than the type of player id.
+CREATE OR REPLACE FUNCTION reward_balance_player(id text) RETURNS text
+LANGUAGE sql STABLE AS $$
+    SELECT CASE WHEN (id ~ '^[1-9][0-9]*$' AND octet_length(id) < 19) OR reward_is_canonical_uuid(id) THEN id
+        WHEN reward_player_id_type() = 'text' THEN id ELSE reward_player_canonical(id) END
+$$;
 
 -- Validates a player id. `key` is its player_id in the tables.
 CREATE OR REPLACE FUNCTION reward_player(id text, id_type text, OUT canonical text, OUT key bigint)

@@ -22,11 +22,12 @@ BEGIN
     cleared := (SELECT count(*) FROM reward_claim);
     FOREACH relation IN ARRAY '{reward_outbox, reward_outbox_head, reward_outbox_pruned, reward_reversal, reward_ledger,
         reward_claim, reward_void, claim_answer, claim_attempt, payment_attempt_unrecorded, payment_attempt, resource_fence,
-        reward_import}'::regclass[]
+        reward_kept_balance, reward_import}'::regclass[]
     LOOP
         EXECUTE format('DELETE FROM %s WHERE true', relation);
     END LOOP;
     DELETE FROM reward_setting WHERE name = 'balances';
+    unused := set_config('reward.awaits_fill', '', true);
     unused := reward_lift_lock_limit(limited);
 END
 $$;

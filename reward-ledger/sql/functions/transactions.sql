@@ -47,19 +47,6 @@ BEGIN
 END
 $$;
 
--- See wallet_fill.sql. Programs treat this error like a broken wallet function: they show its message, and store nothing.
-CREATE OR REPLACE FUNCTION reward_check_wallet_filled() RETURNS void
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    IF EXISTS (SELECT FROM reward_setting WHERE name = 'balances') THEN
-        RAISE 'the imported balances are not in the wallet yet; as the ledger''s owner, register the wallet function, and run '
-            'SELECT %.ledger_fill_wallet(''wallet'') with the name of your table',
-            (SELECT relnamespace::regnamespace FROM pg_catalog.pg_class WHERE oid = 'reward_setting'::regclass)
-            USING ERRCODE = '55000', CONSTRAINT = 'wallet_function';
-    END IF;
-END
-$$;
-
 -- Logical replication copies rows, but not sequences. The sequence is read after the snapshot is taken, so concurrent
 -- claims cannot make it appear to be behind.
 CREATE OR REPLACE FUNCTION reward_check_sequence(highest bigint) RETURNS void
@@ -80,7 +67,8 @@ $$;
 CREATE OR REPLACE FUNCTION reward_check_numbering() RETURNS void
 LANGUAGE plpgsql AS $$
 BEGIN
-    PERFORM (SELECT CASE WHEN is_finished THEN reward_check_wallet_filled() ELSE reward_check_import() END FROM reward_import WHERE one),
+    PERFORM (SELECT reward_check_import() FROM reward_import WHERE one AND NOT is_finished),
+        (SELECT reward_await_fill() FROM reward_setting WHERE name = 'balances'),
         reward_check_sequence((SELECT id FROM reward_ledger ORDER BY id DESC LIMIT 1));
 END
 $$;

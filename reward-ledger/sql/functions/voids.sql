@@ -12,6 +12,9 @@ DECLARE
     is_debited boolean;
     is_held    boolean;
 BEGIN
+    IF credited THEN
+        PERFORM reward_check_own_wallet(reward_wallet());
+    END IF;
     FOR claim IN
         SELECT * FROM reward_claim c
         WHERE c.claim_id = ANY (claim_ids) AND (SELECT true FROM reward_reversal v WHERE v.claim_id = c.claim_id) IS NULL

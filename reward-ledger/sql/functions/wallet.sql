@@ -39,7 +39,8 @@ $$;
 -- The same, without a call in the usual case.
 CREATE OR REPLACE FUNCTION reward_wallet_path(wallet text, path text) RETURNS text
 LANGUAGE sql AS $$
-    SELECT CASE WHEN path = '"$user", public' AND starts_with(wallet, 'public.') THEN path ELSE reward_choose_wallet_path(wallet, path) END
+    SELECT CASE WHEN wallet = reward_kept_wallet() OR (path = '"$user", public' AND starts_with(wallet, 'public.')) THEN path
+        ELSE reward_choose_wallet_path(wallet, path) END
 $$;
 
 -- Checks deferred constraints, which would otherwise fail the whole transaction at its commit. The mode 'settle' is for the
@@ -99,7 +100,8 @@ BEGIN
 END
 $$;
 
--- Passes entries to the wallet in order, and applies all or none. Errors that a retry may cure are raised unchanged.
+-- Passes entries to the wallet in order, and applies all or none. Errors that a retry may cure are raised unchanged, and so is
+-- the refusal of a wallet that has yet to be filled.
 -- `kinds` has each entry's ledger_entry_kind, `path` is from reward_wallet_path, and `deferred` is for reward_check_deferred.
 CREATE OR REPLACE FUNCTION reward_wallet_apply(wallet text, entries ledger_entry[], kinds text[], path text, deferred text,
     OUT result reward_wallet_result)
@@ -131,6 +133,9 @@ BEGIN
         END IF;
     END LOOP;
     cost_place := NULL;
+    IF reward_awaits_fill() THEN
+        PERFORM reward_prove_filled(wallet, entries, balances, path);
+    END IF;
     unused := reward_check_deferred(deferred, path);
     unused := set_config('search_path', own_path, true);
     unused := set_config('reward.entry_kind', outer_kind, true);
@@ -140,7 +145,13 @@ EXCEPTION
         RAISE;
     WHEN OTHERS OR assert_failure THEN
         GET STACKED DIAGNOSTICS violated = CONSTRAINT_NAME;
+        IF SQLSTATE = '55000' AND violated = 'balances' THEN
+            RAISE;
+        END IF;
         result := reward_wallet_failure(wallet, entries[cost_place], SQLSTATE, SQLERRM, violated);
+        IF reward_awaits_fill() AND NOT result.is_broken THEN
+            PERFORM reward_compare_filled(entries, NULL);
+        END IF;
 END
 $$;
 

@@ -1,16 +1,15 @@
--- Moves imported balances into the application's wallet.
+-- Moves balances that a ledger has kept into the application's wallet.
 --
--- The export of a ledger that keeps balances has the setting `balances`. While it is stored here, reward_check_wallet_filled
--- refuses new entries. The transaction that fills the wallet deletes it. Imports by version 0.5.0 did not store it.
+-- The export of such a ledger has the setting `balances`, and so has a ledger that stops keeping them. While it is stored,
+-- wallet_proofs.sql checks each new entry. The transaction that fills the wallet deletes it. Imports by version 0.5.0 did not
+-- store it.
 
 -- Passes a whole balance to the wallet function. The result proves that the wallet had none, even if the caller's query of
 -- the balances is wrong. The entry has the id of the item's last claim, in case the function requires unique ids.
 CREATE OR REPLACE FUNCTION reward_fill_balance(wallet text, player text, item text, balance bigint, path text) RETURNS void
 LANGUAGE plpgsql AS $$
 DECLARE
-    -- The types integer and uuid may refuse players from before they were set.
-    id_type pg_catalog.text := CASE reward_player_id_type() WHEN 'text' THEN 'text' ELSE 'auto' END;
-    key     bigint := (reward_player(player, id_type)).key;
+    key     bigint := (reward_player(player, reward_widened_id_type())).key;
     last_id bigint;
     result  pg_catalog.record;
 BEGIN
@@ -69,6 +68,7 @@ BEGIN
         PERFORM reward_lock_settings(), reward_begin(true);
         PERFORM reward_check_import();
         DELETE FROM reward_setting WHERE name = 'balances';
+        unused := set_config('reward.awaits_fill', '', true);
         IF FOUND AND balances IS NOT NULL THEN
             filled := reward_fill_wallet(balances, path);
         END IF;

@@ -3,6 +3,10 @@
 -- It has two settings: `wallet` is the function's qualified name, and `wallet_spends` is the same name if it takes spends.
 -- reward_bind_wallet also writes them into reward_bound_settings and reward_bound_wallet.
 
+-- The name in both settings if the ledger keeps the balances. It has no schema, so no registered function can have it.
+CREATE OR REPLACE FUNCTION reward_kept_wallet() RETURNS text
+LANGUAGE sql IMMUTABLE AS $$ SELECT 'reward_credit_kept_balances' $$;
+
 -- A copy of the settings that a schema-only dump and TRUNCATE keep.
 CREATE OR REPLACE FUNCTION reward_bound_settings() RETURNS jsonb
 LANGUAGE sql STABLE AS $$ SELECT '{}'::jsonb $$;
@@ -11,10 +15,16 @@ LANGUAGE sql STABLE AS $$ SELECT '{}'::jsonb $$;
 CREATE OR REPLACE FUNCTION reward_unbound_wallet(wallet text, entries ledger_entry[], path text, OUT balances bigint[])
 LANGUAGE plpgsql AS $$
 DECLARE
-    -- The name may come from an imported file, so it is quoted again.
-    call   pg_catalog.text := format('SELECT ARRAY(SELECT %I.%I(pg_catalog.unnest($1))::bigint)', VARIADIC parse_ident(wallet));
-    unused pg_catalog.text := set_config('search_path', path, true);
+    call   pg_catalog.text;
+    unused pg_catalog.text;
 BEGIN
+    IF wallet = reward_kept_wallet() THEN
+        balances := reward_credit_kept_balances(entries);
+        RETURN;
+    END IF;
+    -- The name may come from an imported file, so it is quoted again.
+    call := format('SELECT ARRAY(SELECT %I.%I(pg_catalog.unnest($1))::bigint)', VARIADIC parse_ident(wallet));
+    unused := set_config('search_path', path, true);
     EXECUTE call INTO balances USING entries;
 END
 $$;
@@ -48,7 +58,7 @@ BEGIN
     END IF;
     EXECUTE format('CREATE OR REPLACE FUNCTION reward_bound_settings() RETURNS jsonb LANGUAGE sql STABLE AS %L',
         format('SELECT %L::jsonb', settings));
-    IF wallet IS NOT NULL THEN
+    IF wallet <> reward_kept_wallet() THEN
         EXECUTE format('CREATE OR REPLACE FUNCTION reward_bound_wallet(wallet text, entries ledger_entry[], path text) '
             'RETURNS bigint[] LANGUAGE plpgsql AS %L', format(body, VARIADIC wallet || parse_ident(wallet)));
     END IF;
@@ -108,7 +118,8 @@ CREATE OR REPLACE FUNCTION reward_wallet_problem() RETURNS text
 LANGUAGE sql AS $$
     SELECT format('the wallet function %s does not exist; create it, or register another with ledger_set_wallet', wallet)
     FROM reward_wallet() wallet
-    WHERE wallet IS NOT NULL AND NOT EXISTS (SELECT FROM reward_wallet_candidates() WHERE ARRAY[schema, name] = parse_ident(wallet))
+    WHERE wallet <> reward_kept_wallet()
+        AND NOT EXISTS (SELECT FROM reward_wallet_candidates() WHERE ARRAY[schema, name] = parse_ident(wallet))
 $$;
 
 -- The qualified name of a valid wallet function, which is looked up under the search path `path`.
@@ -149,6 +160,7 @@ BEGIN
         OR (resolved IS NOT NULL AND EXISTS (SELECT FROM reward_outbox_head)) THEN
         PERFORM reward_lock_settings(), reward_begin(true);
         PERFORM reward_check_import();
+        PERFORM reward_stop_keeping_balances() WHERE reward_keeps_balances();
         PERFORM reward_store_wallet(resolved, spender);
         ids := ARRAY(SELECT claim_id FROM reward_outbox WHERE due_ms IS NOT NULL AND resolved IS NOT NULL);
     END IF;

@@ -105,15 +105,18 @@ pub(super) async fn import(args: ImportArgs, common: &Common) -> Result<Ended, F
     let reader = Reader::begin(input).map_err(cannot_import)?;
     let ledger = common.store.open().await?.open();
     super::operator::log_direct_write();
+    #[cfg(feature = "postgres")]
+    let kept_balances = ledger.settings().await.is_ok_and(|it| it.keeps_balances());
     let rows = import_from(&ledger, reader, progress_every(PROGRESS_ROWS)).await;
     #[cfg(feature = "postgres")]
-    if rows.is_ok()
+    if rows.as_ref().is_ok_and(|&rows| rows > 0)
+        && !kept_balances
         && common.store.postgres_config().is_some()
         && ledger.settings().await.is_ok_and(|it| it.keeps_balances())
     {
         say_progress(
-            "warning: the ledger refuses entries until its balances are in your wallet; \
-             register the wallet function, and call ledger_fill_wallet",
+            "the export has balances, which the ledger keeps once your program calls keep_balances; \
+             for a table of your own, register its wallet function and call ledger_fill_wallet",
         );
     }
     let closed = ledger.close().await;

@@ -72,7 +72,7 @@ pub(super) struct ServeArgs {
     /// Accept claims without a fencing token; only the unique event id protects them
     #[arg(long, env = "REWARD_LEDGER_ALLOW_UNFENCED", value_parser = BoolishValueParser::new())]
     allow_unfenced: bool,
-    /// Keep the players' balances in a new sled ledger, instead of delivering its entries; this is permanent
+    /// Keep the players' balances in a new or imported ledger, instead of delivering its entries
     #[arg(long, env = "REWARD_LEDGER_KEEP_BALANCES", conflicts_with = "target", value_parser = BoolishValueParser::new())]
     keep_balances: bool,
     /// Regularly prune grants that were delivered longer ago than this, such as 30d [default: keep them]

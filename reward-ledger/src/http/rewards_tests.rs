@@ -7,7 +7,7 @@ use super::tests::{Running, serve};
 use crate::json::{merged, without_nulls};
 use crate::rewards::tests::{Case, Step};
 use crate::rewards::wallet_tests::{check_and_clear, register_wallet};
-use crate::testing::server::PostgresServer;
+use crate::testing::server::{PostgresServer, execute};
 use crate::{Amounts, Ledger, MemoryStore, SledStore};
 
 fn as_text(amounts: &Amounts) -> Value {
@@ -75,6 +75,13 @@ async fn run(service: &Running, case: &Case) {
     }
 }
 
+async fn check_balances(service: &Running, case: &Case) {
+    for (item, balance) in &case.balances {
+        let found = service.get(&format!("/v1/players/42/balances/{item}")).await;
+        assert_eq!(found, (200, json!({ "balance": balance.to_string() })));
+    }
+}
+
 #[tokio::test]
 async fn the_cases_hold_over_http_in_memory_and_on_sled() {
     for case in Case::all() {
@@ -86,10 +93,7 @@ async fn the_cases_hold_over_http_in_memory_and_on_sled() {
             ledger.keep_balances().await.unwrap();
             let service = serve(ledger.clone(), Access::LoopbackOnly).await;
             run(&service, &case).await;
-            for (item, balance) in &case.balances {
-                let found = service.get(&format!("/v1/players/42/balances/{item}")).await;
-                assert_eq!(found, (200, json!({ "balance": balance.to_string() })));
-            }
+            check_balances(&service, &case).await;
             ledger.close().await.unwrap();
         }
     }
@@ -107,6 +111,22 @@ async fn the_cases_hold_over_http_on_postgres_with_the_manuals_wallet() {
     }
     let (status, body) = service.get("/v1/players/42/balances/gold").await;
     assert_eq!((status, problem_name(&body)), (409, Some("no-balances")));
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn the_cases_hold_over_http_on_postgres_with_kept_balances() {
+    let url = PostgresServer::shared().await.database().await;
+    let ledger = Ledger::on_postgres(&url).await.unwrap();
+    ledger.keep_balances().await.unwrap();
+    let service = serve(ledger.clone(), Access::LoopbackOnly).await;
+    for case in Case::all() {
+        run(&service, &case).await;
+        check_balances(&service, &case).await;
+        case.check_balances(&ledger).await;
+        let clear = "SELECT ledger.ledger_clear_for_test(current_database())";
+        execute(&url, clear).await.unwrap();
+    }
 }
 
 #[tokio::test]

@@ -38,8 +38,10 @@ impl Ledger {
         Box::pin(PostgresStore::open_with(config)).await.map(Self::open)
     }
 
-    /// Makes a ledger on sled or in memory keep the players' balances. Every claim and reversal then changes its balance in
-    /// its own commit, and nothing is left for a publisher. The setting is permanent, and the call can be repeated.
+    /// Makes the ledger keep the players' balances. Every claim and reversal then changes its balance in its own commit, and
+    /// nothing is left for a publisher. Call it at every start.
+    ///
+    /// On PostgreSQL, the first call needs the ledger's owner. After an import, it computes the balances from the entries.
     ///
     /// ```
     /// # use reward_ledger::{Ledger, MemoryStore};
@@ -53,7 +55,7 @@ impl Ledger {
     /// ```
     ///
     /// # Errors
-    /// [`SettingError::Refused`] if the ledger already has claims without balances, or is in PostgreSQL.
+    /// [`SettingError::Refused`] if the ledger already has claims without balances, or has a wallet function.
     ///
     /// # Cancel safety
     /// A dropped call may or may not have changed the setting.

@@ -345,8 +345,8 @@ impl Ledger {
     }
 
     /// Checks the ledger's invariants and configured amounts. Claims continue during an audit; those made after its
-    /// start may not be checked. It covers the [ledger's own balances](Ledger::keep_balances); for a wallet in
-    /// PostgreSQL, see [`Ledger::audit_wallet`].
+    /// start may not be checked. It covers the [ledger's own balances](Ledger::keep_balances); for a wallet
+    /// function, see [`Ledger::audit_wallet`].
     ///
     /// # Errors
     /// [`StoreError`]. Violations are not errors; they are in the report.

@@ -25,7 +25,7 @@ pub trait RewardBackend: Backend + Clone {}
 
 impl<L: Backend + Clone> RewardBackend for L {}
 
-/// A [`RewardBackend`] that also reads balances and history: a [`Ledger`] or a `RemoteLedger`.
+/// A [`RewardBackend`] that also reads balances and history: a [`Ledger`], a `RemoteLedger` or a `SqlxLedger`.
 pub trait RewardReader: RewardBackend + Reads {}
 
 impl<L: RewardBackend + Reads> RewardReader for L {}

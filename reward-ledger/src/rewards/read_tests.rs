@@ -104,6 +104,14 @@ async fn reads_and_replays_on_sled() {
 #[cfg(feature = "postgres")]
 #[ignore = "needs PostgreSQL"]
 async fn reads_and_replays_on_postgres() {
+    let server = crate::testing::server::PostgresServer::shared().await;
+    check_all(Ledger::on_postgres(server.database().await).await.unwrap()).await;
+}
+
+#[tokio::test]
+#[cfg(feature = "postgres")]
+#[ignore = "needs PostgreSQL"]
+async fn history_and_replays_with_a_wallet_function() {
     let url = crate::testing::server::PostgresServer::shared()
         .await
         .database()

@@ -28,7 +28,7 @@ impl<L: RewardReader> Rewards<L> {
     ///
     /// # Errors
     /// [`RewardError::NoBalances`] unless the ledger [keeps balances](crate::Ledger::keep_balances).
-    /// On PostgreSQL, read your wallet's table instead.
+    /// With a wallet function, read its table instead.
     pub async fn balance(&self, player: impl Display, item: impl AsRef<str>) -> Result<i64, RewardError> {
         let player = PlayerId::parse_untyped(&player.to_string())?;
         self.ledger.balance(player, Item::new(item)?).await

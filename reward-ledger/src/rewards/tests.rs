@@ -47,7 +47,7 @@ impl Case {
         assert_eq!(ledger.audit().await.unwrap().violations, [], "{}", self.name);
     }
 
-    pub(super) async fn check_balances(&self, ledger: &Ledger) {
+    pub(crate) async fn check_balances(&self, ledger: &Ledger) {
         let rewards = Rewards::unfenced(ledger.clone());
         for (item, balance) in &self.balances {
             assert_eq!(
@@ -67,7 +67,12 @@ impl Case {
 
 impl Step {
     pub(super) async fn run(&self, rewards: &Rewards<impl RewardBackend>) {
-        self.check(self.send(rewards).await.unwrap_or_else(|error| describe(&error)));
+        self.check(self.reply(rewards).await);
+    }
+
+    /// The result or the error.
+    pub(crate) async fn reply(&self, rewards: &Rewards<impl RewardBackend>) -> Value {
+        self.send(rewards).await.unwrap_or_else(|error| describe(&error))
     }
 
     pub(crate) fn check(&self, mut found: Value) {

@@ -37,6 +37,8 @@ pub(crate) const MIGRATIONS: &[Migration] = &[
     migration!(14, "functions", "0014_functions.sql"),
     migration!(15, "functions", "0015_functions.sql"),
     migration!(16, "functions", "0016_functions.sql"),
+    migration!(17, "kept balances", "0017_kept_balances.sql"),
+    migration!(18, "functions", "0018_functions.sql"),
 ];
 
 pub(crate) const FUNCTIONS: &str = include_str!("../../sql/functions.sql");

@@ -282,7 +282,7 @@ async fn owed<E: From<RewardError>>(
     Ok(sums)
 }
 
-fn decode<T: DeserializeOwned>(row: Option<&String>) -> Decided<T> {
+pub(crate) fn decode<T: DeserializeOwned>(row: Option<&String>) -> Decided<T> {
     let row = row.ok_or_else(|| failure(Certainty::Unknown, "the server returned no row"))?;
     serde_json::from_str(row).map_err(|error| failure(Certainty::Unknown, error))
 }
@@ -318,7 +318,7 @@ pub(crate) fn refusal(code: &str, constraint: Option<&str>, message: &str) -> Op
         ("FN010", item) => RewardError::InsufficientBalance {
             item: item.unwrap_or_default().to_owned(),
         },
-        ("55000", Some("spends")) => RewardError::NoBalances { problem },
+        ("55000", Some("spends" | "kept_balances")) => RewardError::NoBalances { problem },
         _ if code == "23514" || code.starts_with("22") => RewardError::Invalid { problem },
         _ => return None,
     })

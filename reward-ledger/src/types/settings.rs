@@ -18,7 +18,7 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// Present if an embedded ledger keeps balances.
+    /// Present if a ledger keeps balances.
     const BALANCES: &str = "balances";
 
     /// Returns the type of player id.
@@ -35,8 +35,8 @@ impl Settings {
         values
     }
 
-    /// Returns whether the ledger [keeps balances](crate::Ledger::keep_balances). On PostgreSQL, it is true from the import of
-    /// such a ledger until the wallet is filled.
+    /// Returns whether the ledger [keeps balances](crate::Ledger::keep_balances). On PostgreSQL, it is also true while the
+    /// balances of such a ledger await a wallet, as they do after an import.
     #[must_use]
     pub fn keeps_balances(&self) -> bool {
         self.others.contains_key(Self::BALANCES)

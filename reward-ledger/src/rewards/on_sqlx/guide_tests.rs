@@ -7,13 +7,13 @@ use fence_client::testing::TestStore;
 use sqlx::PgPool;
 
 use super::tests::database;
-use crate::rewards::wallet_tests::{balance, register_wallet};
 use crate::testing::server::execute;
 use crate::{RewardError, Rewards, SqlxLedger};
 
 async fn install(pool: &PgPool, client: &FenceClient) -> Result<Rewards<SqlxLedger>, RewardError> {
     let ledger = SqlxLedger::new(pool.clone());
     ledger.install_schema().await?;
+    ledger.keep_balances().await?;
     Ok(Rewards::new(ledger, client.clone()))
 }
 
@@ -40,7 +40,6 @@ async fn the_guides_transaction_pays_once_on_one_connection() {
     assert!(lease_core::error_chain(&missing).contains("install_schema"));
 
     install(&pool, &client).await.unwrap();
-    register_wallet(&url).await;
     execute(&url, "CREATE TABLE quest AS SELECT 42 AS player, false AS done")
         .await
         .unwrap();
@@ -48,7 +47,7 @@ async fn the_guides_transaction_pays_once_on_one_connection() {
     for _ in 0..2 {
         sendable(finish_quest(&rewards, &pool)).await.unwrap();
     }
-    assert_eq!(balance(&url, "gold").await, 500);
+    assert_eq!(sendable(rewards.balance(42, "gold")).await.unwrap(), 500);
     assert_eq!(execute(&url, "SELECT done FROM quest").await.unwrap(), ["t"]);
     assert!(sendable(early.get(42, "quest-9")).await.unwrap().is_some());
 }

@@ -4,6 +4,7 @@
 #[cfg(all(feature = "postgres", feature = "test-store"))]
 mod guide_tests;
 mod pool;
+mod reads;
 mod statements;
 #[cfg(test)]
 #[cfg(all(feature = "postgres", feature = "test-store"))]

@@ -7,7 +7,7 @@ use sqlx::pool::PoolConnection;
 use sqlx::{AssertSqlSafe, Executor as _, PgConnection, PgPool, Postgres};
 use tokio::sync::{OnceCell, Semaphore};
 
-use super::statements::{classify, fetch, find_schema, not_applied, not_installed};
+use super::statements::{classify, fetch, find_schema, not_applied, not_installed, not_kept};
 use crate::error::Certainty;
 use crate::event_id::RewardEventId;
 use crate::reward_error::RewardError;
@@ -20,6 +20,7 @@ use crate::types::{Authority, Bundle, PlayerId, Reason, RewardRecord, RewardResu
 
 const SELECT_SCHEMA: &str =
     "SELECT set_config('reward.schema', $1, true), set_config('reward.default_schema', $2, true)";
+const KEEP_BALANCES: &str = "ledger_keep_balances()";
 /// Bounds the wait for a server that has stopped responding.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long one try of a void waits for a lock.
@@ -93,6 +94,25 @@ impl SqlxLedger {
             .map_err(|error| failure(Certainty::Unknown, error))
     }
 
+    /// Makes the ledger keep the players' balances, as [`Ledger::keep_balances`](crate::Ledger::keep_balances) does. Every
+    /// process can call it at each start. The first call needs the ledger's owner.
+    ///
+    /// # Errors
+    /// [`RewardError::NoBalances`] if the ledger has a wallet function or claims without balances, or if the role does not own it.
+    ///
+    /// # Cancel safety
+    /// A dropped call may or may not have changed the setting.
+    pub async fn keep_balances(&self) -> Result<(), RewardError> {
+        let begin = self.pool.begin_with("BEGIN ISOLATION LEVEL READ COMMITTED");
+        let mut transaction = Box::pin(begin).await.map_err(not_applied)?;
+        let schema = self.schema(&mut transaction).await?;
+        // After an import, this reads every entry, so it has no time limit.
+        let kept = fetch(&mut transaction, schema, KEEP_BALANCES, &[]).await;
+        kept.map_err(not_kept)?;
+        let committed = transaction.commit().await;
+        committed.map_err(|error| failure(Certainty::Unknown, error))
+    }
+
     async fn schema(&self, connection: &mut PgConnection) -> Result<&str, RewardError> {
         if let Some(named) = &self.named_schema {
             return Ok(named);
@@ -107,7 +127,7 @@ impl SqlxLedger {
         found.await.map(String::as_str)
     }
 
-    async fn connect(&self) -> Result<Pooled<'_>, RewardError> {
+    pub(super) async fn connect(&self) -> Result<Pooled<'_>, RewardError> {
         let connection = Box::pin(self.pool.acquire()).await.map_err(not_applied)?;
         Ok(Pooled {
             ledger: self,
@@ -152,7 +172,7 @@ impl Backend for SqlxLedger {
 }
 
 /// The connection of one try.
-struct Pooled<'a> {
+pub(super) struct Pooled<'a> {
     ledger: &'a SqlxLedger,
     connection: PoolConnection<Postgres>,
     /// Whether an earlier statement of the try may have committed.

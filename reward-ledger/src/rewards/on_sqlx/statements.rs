@@ -61,6 +61,15 @@ pub(super) fn not_installed(error: sqlx::Error) -> RewardError {
     }
 }
 
+pub(super) fn not_kept(error: sqlx::Error) -> RewardError {
+    match error.as_database_error() {
+        Some(raised) if raised.constraint() == Some("settings") => RewardError::NoBalances {
+            problem: raised.message().to_owned(),
+        },
+        Some(_) | None => classify(error, Certainty::NotApplied),
+    }
+}
+
 fn failed(certainty: Certainty, error: sqlx::Error) -> RewardError {
     if has_state(&error, &SCHEMA_STATES) {
         schema_unusable(certainty, error)

@@ -8,10 +8,11 @@ use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
 use tokio::sync::Barrier;
 use tokio::task::JoinSet;
 
+use crate::rewards::read_tests::{check_balances, check_history};
 use crate::rewards::tests::{Case, fence};
 use crate::rewards::wallet_tests::{balance, check_and_clear, register_wallet};
 use crate::testing::server::{PostgresServer, execute};
-use crate::{RewardError, Rewards, SqlxLedger};
+use crate::{Ledger, RewardError, Rewards, SqlxLedger};
 
 const GOLD: [(&str, i64); 1] = [("gold", 500)];
 
@@ -213,4 +214,45 @@ async fn one_of_two_transactions_in_a_deadlock_can_retry_and_the_other_commits()
     assert_eq!(execute(&url, balances).await.unwrap(), ["500", "500"]);
     pay_both(event, [1, 2], None).await.unwrap();
     assert_eq!(execute(&url, balances).await.unwrap(), ["1000", "1000"]);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn kept_balances_and_history_are_read_on_a_pool_and_in_a_transaction() {
+    let (url, pool) = database(1).await;
+    let rewards = Rewards::unfenced(SqlxLedger::new(pool.clone()));
+    rewards.ledger().install_schema().await.unwrap();
+    let early = rewards.balances(42).await;
+    assert!(matches!(early, Err(RewardError::NoBalances { .. })), "{early:?}");
+    for _ in 0..2 {
+        rewards.ledger().keep_balances().await.unwrap();
+    }
+    check_history(&rewards).await;
+    check_balances(&rewards).await;
+    let direct = Rewards::unfenced(Ledger::on_postgres(&url).await.unwrap());
+    assert_eq!(
+        rewards.history(42).await.unwrap(),
+        direct.history(42).await.unwrap()
+    );
+
+    let mut tx = pool.begin().await.unwrap();
+    let joined = rewards.join(&mut tx);
+    joined.grant(7, "quest", GOLD).await.unwrap();
+    assert_eq!(joined.balance(7, "gold").await.unwrap(), 500);
+    assert_eq!(joined.balances(7).await.unwrap().len(), 1);
+    tx.rollback().await.unwrap();
+    assert_eq!(rewards.balance(7, "gold").await.unwrap(), 0);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn keeping_balances_does_not_replace_a_wallet() {
+    let (url, _, rewards) = shop().await;
+    let refused = rewards.ledger().keep_balances().await;
+    assert!(
+        matches!(refused, Err(RewardError::NoBalances { .. })),
+        "{refused:?}"
+    );
+    rewards.grant(42, "quest", GOLD).await.unwrap();
+    assert_eq!(balance(&url, "gold").await, 500);
 }

@@ -7,7 +7,7 @@ use super::lookup::Found;
 use super::pool::Pool;
 use super::scan::{Pages, Scan, Source, logged};
 use super::trouble::describe;
-use super::{origin, payments, sequence};
+use super::{origin, payments, sequence, settings};
 use crate::error::StoreError;
 use crate::event_id::RewardEventId;
 use crate::store::records::LedgerRow;
@@ -31,6 +31,8 @@ const FINDINGS: [(i32, &str); 3] = [
     (15, "is_forgiven, false FROM reward_wallet_findings"),
     (13, "false, false FROM reward_wallet_differences"),
 ];
+const KEPT_DIFFERENCES: &str =
+    "SELECT player, item, wallet::text, ledger::text, 1::bigint, false, false FROM reward_kept_differences()";
 
 /// Opens the snapshot. Payments of 0.1.0 have no order key, SQL cannot compute it, and an audit cannot write it, so it is
 /// passed in settings of the transaction.
@@ -57,6 +59,8 @@ pub(super) async fn inspect(reads: Arc<Pool>) -> Result<Inspection<'static>, Sto
         .watch(origin::warning(&session.link))
         .await
         .map_err(logged)?;
+    let keeps_balances = session.watch(settings::has_kept_wallet(&session.link));
+    let keeps_balances = keeps_balances.await.map_err(logged)?;
     let payments = format!(
         "SELECT {}, count(*) FILTER (WHERE status <> 'failed') OVER (PARTITION BY coalesce(order_key, computed)), \
            token, reset_from, reset_at_ms, reset_reason \
@@ -82,7 +86,9 @@ pub(super) async fn inspect(reads: Arc<Pool>) -> Result<Inspection<'static>, Sto
         (payments, |row| Table::Payments.entry(payment(row))),
     ];
     Ok(Inspection {
-        balances: None,
+        balances: keeps_balances.then(|| {
+            Box::new(scan.pages(vec![(KEPT_DIFFERENCES.into(), difference)])) as Box<dyn TablePages<_>>
+        }),
         // A snapshot has all rows of a claim or none.
         upto: ClaimId::new(u64::MAX),
         sequence_fault: fault.as_ref().map(describe),

@@ -14,6 +14,9 @@ mod application_tests;
 mod audit;
 #[cfg(test)]
 mod audit_tests;
+mod balances;
+#[cfg(test)]
+mod balances_tests;
 mod batcher;
 #[cfg(test)]
 mod checkout_ending_tests;

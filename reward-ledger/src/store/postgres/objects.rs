@@ -15,6 +15,8 @@ pub(super) const RELATIONS: &[(&str, &[&str])] = &[
     ("reward_claim", APPEND),
     ("reward_claim_number", &["USAGE", "SELECT"]),
     ("reward_import", READ),
+    // Only a ledger that keeps balances uses it.
+    ("reward_kept_balance", &[]),
     ("reward_lane", ALL),
     ("reward_ledger", APPEND),
     ("reward_migration", READ),

@@ -12,7 +12,7 @@ use super::pool::Mode::{Exclusive, Import, Inspect, Read, Write};
 use super::scan::Scan;
 use super::trouble::{Trouble, failed};
 use super::{
-    Access, LOCK_LEDGER, PostgresStore, audit, claims, fences, import, lookup, origin, outbox,
+    Access, LOCK_LEDGER, PostgresStore, audit, balances, claims, fences, import, lookup, origin, outbox,
     payment_events, payments, reversals, rewards, settings,
 };
 use crate::core::{
@@ -81,6 +81,8 @@ impl Store for PostgresStore {
         refund_event(void: Void) -> Decided<VoidResult> = Write, rewards::refund_event;
         refund_source(void: SourceVoid) -> Decided<VoidResult> = Write, rewards::refund_source;
         reward(player: PlayerId, event: RewardEventId) -> Decided<Option<RewardRecord>> = Read, rewards::get;
+        balance(player: PlayerId, item: Item) -> Decided<i64> = Read, balances::one;
+        balances(player: PlayerId) -> Decided<Amounts> = Read, balances::all;
         history(player: PlayerId, before: ClaimId, rows_max: usize) -> Vec<(PlayerId, HistoryEntry)> =
             Read, lookup::history;
     }
@@ -89,16 +91,8 @@ impl Store for PostgresStore {
         Box::pin(async { Ok(self.apply_entries(request.claims).await) })
     }
 
-    fn balance(&self, _: PlayerId, _: Item) -> StoreFuture<'_, Decided<i64>> {
-        Box::pin(async { Ok(Err(rewards::no_balances())) })
-    }
-
-    fn balances(&self, _: PlayerId) -> StoreFuture<'_, Decided<Amounts>> {
-        Box::pin(async { Ok(Err(rewards::no_balances())) })
-    }
-
     fn keep_balances(&self) -> StoreFuture<'_, ()> {
-        Box::pin(async { Err(rewards::cannot_keep_balances()) })
+        Box::pin(balances::keep(self))
     }
 
     fn claim(&self, request: ClaimRequest) -> StoreFuture<'_, ClaimOutcome> {
@@ -199,7 +193,11 @@ impl Store for PostgresStore {
     }
 
     fn finish_import(&self) -> StoreFuture<'_, ()> {
-        self.run(Import, (), |link, ()| Box::pin(import::finish(link)))
+        Box::pin(async {
+            balances::rebuild(self).await?;
+            self.run(Import, (), |link, ()| Box::pin(import::finish(link)))
+                .await
+        })
     }
 
     fn health(&self) -> Health {

@@ -10,7 +10,6 @@ use super::decode::{Decoded, column};
 use super::link::Link;
 use super::pool::Mode;
 use super::trouble::{Trouble, failed};
-use crate::error::{StorageFailure, StoreError};
 use crate::event_id::RewardEventId;
 use crate::reward_error::RewardError;
 use crate::store::Decided;
@@ -49,17 +48,6 @@ pub(super) async fn get(
     (player, event): &(PlayerId, RewardEventId),
 ) -> Result<Decided<Option<RewardRecord>>, Trouble> {
     split(sql_calls::get(&mut Caller(link), &player.to_string(), event.as_str()).await)
-}
-
-pub(super) fn no_balances() -> RewardError {
-    let problem = "on PostgreSQL, balances are in your wallet function's table; read them there".to_owned();
-    RewardError::NoBalances { problem }
-}
-
-pub(super) fn cannot_keep_balances() -> StoreError {
-    let problem =
-        "on PostgreSQL, a wallet function keeps the balances; register it with ledger_set_wallet".to_owned();
-    StoreError::of_one_request(StorageFailure::SettingRefused { problem })
 }
 
 impl PostgresStore {
@@ -128,7 +116,7 @@ async fn call(
     }
 }
 
-fn raised_refusal(trouble: &Trouble) -> Option<RewardError> {
+pub(super) fn raised_refusal(trouble: &Trouble) -> Option<RewardError> {
     let source = trouble.failure().source()?;
     let error = source.downcast_ref::<tokio_postgres::Error>()?.as_db_error()?;
     refusal(error.code().code(), error.constraint(), error.message())

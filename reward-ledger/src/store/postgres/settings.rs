@@ -15,15 +15,38 @@ const SET_TYPE: &str = "SELECT FROM ledger_set_player_id_type($1)";
 const PUT: &str =
     "INSERT INTO reward_setting VALUES ($1, $2) ON CONFLICT (name) DO UPDATE SET value = excluded.value";
 
-pub(super) async fn read(link: &Link) -> Result<Settings, Trouble> {
+/// The settings of the wallet. In a ledger that keeps balances, both are [`KEPT_WALLET`].
+const WALLET: [&str; 2] = ["wallet", "wallet_spends"];
+/// As `reward_kept_wallet`.
+const KEPT_WALLET: &str = "reward_credit_kept_balances";
+
+async fn stored(link: &Link) -> Result<BTreeMap<String, String>, Trouble> {
     if !link.has_migration(MIGRATION) {
-        return Ok(Settings::default());
+        return Ok(BTreeMap::new());
     }
-    let rows = link
-        .select(SELECT, &[], |row| Ok((row.get()?, row.get()?)))
-        .await?;
-    let settings = Settings::try_from(BTreeMap::<String, String>::from_iter(rows));
-    Ok(settings.map_err(|error| corrupt("setting", "player_id_type", error))?)
+    let rows = link.select(SELECT, &[], |row| Ok((row.get()?, row.get()?)));
+    rows.await.map(BTreeMap::from_iter)
+}
+
+/// Whether the ledger keeps balances now. [`Settings::keeps_balances`] is also true while they await a wallet.
+pub(super) async fn has_kept_wallet(link: &Link) -> Result<bool, Trouble> {
+    Ok(stored(link)
+        .await?
+        .get("wallet")
+        .is_some_and(|name| name == KEPT_WALLET))
+}
+
+/// Kept balances have the same setting as in the other stores, so an export moves them in any direction.
+pub(super) async fn read(link: &Link) -> Result<Settings, Trouble> {
+    let mut values = stored(link).await?;
+    let is_kept = values.get("wallet").is_some_and(|name| name == KEPT_WALLET);
+    values.retain(|name, _| !(is_kept && WALLET.contains(&name.as_str())));
+    let mut settings =
+        Settings::try_from(values).map_err(|error| corrupt("setting", "player_id_type", error))?;
+    if is_kept {
+        settings.keep_balances();
+    }
+    Ok(settings)
 }
 
 pub(super) async fn set_player_id_type(link: &Link, id_type: &PlayerIdType) -> Result<(), Trouble> {
@@ -34,11 +57,13 @@ pub(super) async fn set_player_id_type(link: &Link, id_type: &PlayerIdType) -> R
 
 /// Writes only what differs, so that only an import that changes a setting requires the owner.
 ///
-/// The setting `balances` makes the ledger refuse entries until `ledger_fill_wallet` deletes it.
+/// With the setting `balances`, the ledger awaits `ledger_keep_balances` or `ledger_fill_wallet`. A ledger that keeps balances
+/// already goes on doing so.
 pub(super) async fn restore(link: &Link, settings: &Settings) -> Result<(), Trouble> {
     let stored = read(link).await?.values();
+    let is_kept = has_kept_wallet(link).await?;
     for (name, value) in BTreeMap::from(settings.clone()) {
-        if stored.get(&name) != Some(&value) {
+        if stored.get(&name) != Some(&value) && !(is_kept && WALLET.contains(&name.as_str())) {
             link.rows(ACTION, PUT, &[&name, &value]).await?;
         }
     }

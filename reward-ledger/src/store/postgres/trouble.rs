@@ -50,7 +50,7 @@ impl Trouble {
             Some(("55000" | "42501", Some("settings"))) => {
                 return StorageFailure::SettingRefused { problem: message() }.into();
             }
-            Some(("55000", Some("wallet_function"))) => {
+            Some(("55000", Some("wallet_function" | "balances"))) => {
                 return StorageFailure::WalletBroken { problem: message() }.into();
             }
             Some(("FN003" | "FN008" | "FN010", _) | ("55000", Some("spends")))

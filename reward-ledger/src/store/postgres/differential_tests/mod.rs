@@ -1,5 +1,6 @@
 //! The rules exist in Rust and in SQL. Seeded requests go to sled and to PostgreSQL, and every result must be the same.
 
+mod balances;
 mod functions;
 mod grants;
 mod payments;

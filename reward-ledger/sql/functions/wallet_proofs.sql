@@ -1,0 +1,141 @@
+-- Checks entries while the ledger awaits the fill of a wallet, which wallet_fill.sql describes.
+--
+-- The application may have copied the balances itself. An entry is accepted if the wallet function's result proves that.
+
+CREATE OR REPLACE FUNCTION reward_fill_remedy() RETURNS text
+LANGUAGE sql STABLE AS $$
+    SELECT format('run SELECT %s.ledger_fill_wallet(''wallet'') with the name of your table', relnamespace::regnamespace)
+    FROM pg_catalog.pg_class WHERE oid = 'reward_setting'::regclass
+$$;
+
+-- Whether this transaction found the setting. A caller may be unable to read its table.
+CREATE OR REPLACE FUNCTION reward_awaits_fill() RETURNS boolean
+LANGUAGE sql STABLE AS $$ SELECT current_setting('reward.awaits_fill', true) IS NOT DISTINCT FROM reward_ledger_lock()::text $$;
+
+-- Refuses an entry that no wallet function will see. Programs treat this error like a broken wallet function: they show its
+-- message, and store nothing.
+CREATE OR REPLACE FUNCTION reward_check_wallet_filled() RETURNS void
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF reward_awaits_fill() THEN
+        RAISE 'the ledger''s balances are not in a wallet yet; as its owner, call keepBalances (keep_balances or '
+            'ledger_keep_balances), or register a wallet function and %', reward_fill_remedy()
+            USING ERRCODE = '55000', CONSTRAINT = 'wallet_function';
+    END IF;
+END
+$$;
+
+-- Called by a write that finds the setting.
+CREATE OR REPLACE FUNCTION reward_await_fill() RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM set_config('reward.awaits_fill', reward_ledger_lock()::text, true);
+    PERFORM reward_check_wallet_filled() WHERE reward_wallet() IS NULL;
+END
+$$;
+
+-- The balance that each of these new entries must leave. Other entries from the first one's id on are not applied yet.
+CREATE OR REPLACE FUNCTION reward_expected_balances(entries ledger_entry[]) RETURNS numeric[]
+LANGUAGE sql STABLE AS $$
+    WITH added AS (
+        SELECT ordinality AS place, min(id) OVER () AS first_id, item, amount, reward_player(player_id, reward_widened_id_type()) AS player
+        FROM unnest(entries) WITH ORDINALITY
+    )
+    SELECT array_agg(balance ORDER BY place) FROM (
+        SELECT place, sum(amount) OVER (PARTITION BY (player).canonical, item ORDER BY place) + (
+            SELECT coalesce(sum(e.amount), 0) FROM reward_applied_entries() e
+            WHERE e.player_key = (a.player).key AND e.item = a.item AND e.id < a.first_id
+                AND reward_balance_player(e.player) = (a.player).canonical) AS balance
+        FROM added a) expected
+$$;
+
+-- A first entry would have the same result in an empty wallet. `sample` is then a trial grant for another player, who has a
+-- balance from one of the oldest claims.
+CREATE OR REPLACE FUNCTION reward_fill_expectation(entries ledger_entry[], OUT balances numeric[], OUT sample ledger_entry)
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    claim pg_catalog.record;
+BEGIN
+    balances := reward_expected_balances(entries);
+    IF balances[1] <> (entries[1]).amount THEN
+        RETURN;
+    END IF;
+    FOR claim IN SELECT coalesce(player_text, player_id::text) AS player, item FROM reward_claim ORDER BY claim_id LIMIT 100 LOOP
+        CONTINUE WHEN reward_balance_player(claim.player) IN (SELECT reward_balance_player(player_id) FROM unnest(entries));
+        sample := ROW(9223372036854775807, claim.player, 'imported-balance#0', reward_item_name(claim.item), 1);
+        IF (reward_expected_balances(ARRAY[sample]))[1] > 1 THEN
+            RETURN;
+        END IF;
+    END LOOP;
+    sample := NULL;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_internal_expectation(entries ledger_entry[],
+    OUT size ledger_number, OUT balances numeric[], OUT sample ledger_entry)
+LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused   text := @ENTER_SCHEMA_OF(size)@;
+    expected record := reward_fill_expectation(entries);
+BEGIN
+    size := cardinality(entries);
+    balances := expected.balances;
+    sample := expected.sample;
+END
+$$;
+
+-- Fails unless the wallet function returned the ledger's own sums, and returns the sample to try next, if any.
+--
+-- `balances` is null if the function rejected an entry. Its error stands, unless the cause may be a missing balance: an entry
+-- is a debit, and the ledger has enough for all of them.
+CREATE OR REPLACE FUNCTION reward_compare_filled(entries ledger_entry[], balances bigint[]) RETURNS ledger_entry
+LANGUAGE plpgsql AS $$
+DECLARE
+    expected pg_catalog.record;
+BEGIN
+    -- The service's role may have privileges only on tables.
+    IF has_function_privilege('ledger_internal_expectation(ledger_entry[])'::regprocedure, 'EXECUTE') THEN
+        expected := ledger_internal_expectation(entries);
+    ELSE
+        expected := reward_fill_expectation(entries);
+    END IF;
+    FOR place IN 1 .. cardinality(entries) LOOP
+        IF balances[place] <> expected.balances[place]
+            OR (balances IS NULL AND (entries[place]).amount < 0 AND 0 <= ALL (expected.balances)) THEN
+            RAISE 'the ledger''s balances are not in the wallet yet: player % has % of %, but the wallet function %; '
+                'as the ledger''s owner, %', (entries[place]).player_id, expected.balances[place] - (entries[place]).amount,
+                to_json((entries[place]).item),
+                coalesce('found ' || balances[place]::numeric - (entries[place]).amount, 'rejected a debit'), reward_fill_remedy()
+                USING ERRCODE = '55000', CONSTRAINT = 'balances';
+        END IF;
+    END LOOP;
+    RETURN expected.sample;
+END
+$$;
+
+-- Checks the results of new entries, and the sample. That is rolled back, and proves nothing if it is rejected or its row is
+-- busy. Its sum is read while it has the row locked.
+CREATE OR REPLACE FUNCTION reward_prove_filled(wallet text, entries ledger_entry[], balances bigint[], path text) RETURNS void
+LANGUAGE plpgsql SET lock_timeout = '1ms' AS $$
+DECLARE
+    own_path pg_catalog.text := current_setting('search_path');
+    samples  entries%TYPE := ARRAY[reward_compare_filled(entries, balances)];
+    violated pg_catalog.text;
+BEGIN
+    IF (samples[1]).id IS NULL THEN
+        RETURN;
+    END IF;
+    BEGIN
+        PERFORM set_config('reward.entry_kind', 'grant', true);
+        balances := reward_bound_wallet(wallet, samples, path);
+        PERFORM set_config('search_path', own_path, true);
+        PERFORM reward_compare_filled(samples, balances);
+        RAISE SQLSTATE 'FN0OK';
+    EXCEPTION WHEN OTHERS OR assert_failure THEN
+        GET STACKED DIAGNOSTICS violated = CONSTRAINT_NAME;
+        IF SQLSTATE = '55000' AND violated = 'balances' THEN
+            RAISE;
+        END IF;
+    END;
+END
+$$;

@@ -1,0 +1,103 @@
+//! The balances of a ledger that keeps them. `sql/functions/kept_balances.sql` has the rules.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::decode::column;
+use super::link::{BEGIN, Link};
+use super::pool::{Mode, Pool};
+use super::rewards::raised_refusal;
+use super::trouble::{Trouble, is_lock_timeout};
+use super::{PostgresStore, settings};
+use crate::clock::monotonic_now;
+use crate::error::{Certainty, StoreError};
+use crate::store::Decided;
+use crate::types::{Amounts, Item, PlayerId};
+
+/// The service's role may be unable to call the public function.
+const SELECT: &str = "SELECT item, balance::bigint FROM reward_balances($1, $2)";
+const KEEP: &str = "SELECT FROM ledger_keep_balances()";
+const REBUILD: &str = "SELECT reward_begin(true); SELECT reward_rebuild_balances()";
+
+pub(super) async fn one(link: &Link, (player, item): &(PlayerId, Item)) -> Result<Decided<i64>, Trouble> {
+    let found = select(link, *player, Some(item.as_str())).await?;
+    Ok(found.map(|balances| balances.into_values().next().unwrap_or(0)))
+}
+
+pub(super) async fn all(link: &Link, player: &PlayerId) -> Result<Decided<Amounts>, Trouble> {
+    select(link, *player, None).await
+}
+
+async fn select(link: &Link, player: PlayerId, item: Option<&str>) -> Result<Decided<Amounts>, Trouble> {
+    let rows = match link
+        .rows("read balances", SELECT, &[&player.to_string(), &item])
+        .await
+    {
+        Ok(rows) => rows,
+        Err(trouble) => return raised_refusal(&trouble).map(Err).ok_or(trouble),
+    };
+    let mut balances = Amounts::new();
+    for row in &rows {
+        balances.insert(column(row, 0)?, column(row, 1)?);
+    }
+    Ok(Ok(balances))
+}
+
+pub(super) async fn keep(store: &PostgresStore) -> Result<(), StoreError> {
+    match are_kept(store).await? {
+        true => Ok(()),
+        false => store.spawn(sum_entries(Arc::clone(&store.writes), KEEP)).await,
+    }
+}
+
+/// Computes the balances of an import, if the ledger keeps them already.
+pub(super) async fn rebuild(store: &PostgresStore) -> Result<(), StoreError> {
+    match are_kept(store).await? {
+        true => store.spawn(sum_entries(Arc::clone(&store.writes), REBUILD)).await,
+        false => Ok(()),
+    }
+}
+
+async fn are_kept(store: &PostgresStore) -> Result<bool, StoreError> {
+    let read = store.run(Mode::Inspect, (), |link, ()| {
+        Box::pin(settings::has_kept_wallet(link))
+    });
+    read.await
+}
+
+/// Runs statements that may read every entry, and so have their own connection and no time limit, like a migration.
+async fn sum_entries(pool: Arc<Pool>, statements: &'static str) -> Result<(), StoreError> {
+    let patience = pool.config.options.patience;
+    let mut link = Link::open(&pool.config).await.map_err(not_applied)?;
+    let since = monotonic_now();
+    loop {
+        let begun = link.begin_with(
+            BEGIN,
+            "SET LOCAL statement_timeout = 0; SET LOCAL work_mem = '32MB'",
+        );
+        begun.await.map_err(not_applied)?;
+        link.patience = Duration::MAX;
+        let result = link.run("compute the balances", statements).await;
+        link.patience = patience;
+        match result {
+            Ok(()) => break,
+            // Another process may be making the same call.
+            Err(trouble) if is_lock_timeout(&trouble) && monotonic_now() - since < patience => {
+                link.roll_back().await.map_err(not_applied)?;
+            }
+            Err(trouble) => return Err(not_applied(trouble)),
+        }
+    }
+    link.commit()
+        .await
+        .map_err(|trouble| unavailable(Certainty::Unknown, trouble))
+}
+
+fn not_applied(trouble: Trouble) -> StoreError {
+    unavailable(Certainty::NotApplied, trouble)
+}
+
+fn unavailable(certainty: Certainty, trouble: Trouble) -> StoreError {
+    let failure = Arc::new(trouble.into_failure());
+    StoreError::Unavailable { certainty, failure }
+}

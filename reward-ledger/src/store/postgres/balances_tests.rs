@@ -1,0 +1,202 @@
+//! The balances that a ledger keeps on PostgreSQL.
+
+use tokio::task::JoinSet;
+use tokio_postgres::Client;
+
+use super::application_tests::{opened, run};
+use super::job_tests::expect;
+use super::spend_tests::{BALANCES, BUY, shop};
+use crate::rewards::tests::Case;
+use crate::{Ledger, RewardError, Rewards, SettingError};
+
+const KEEP: &str = "SELECT ledger_keep_balances()";
+const KEPT: &str = "SELECT item, balance FROM ledger_balances(7)";
+const PACK: &str =
+    r#"SELECT outcome FROM ledger_grant(7, 'pack', '{"gold": 500}', unfenced => true, source_key => 'pi_1')"#;
+const REFUND: &str = "SELECT balances FROM ledger_void_source_key('pi_1', 'refunded')";
+const OWN_WALLET: &str = "
+    CREATE TABLE wallet (player text, item text, balance bigint NOT NULL, PRIMARY KEY (player, item));
+    CREATE FUNCTION credit(entry ledger_entry) RETURNS bigint LANGUAGE sql AS $$
+        INSERT INTO wallet VALUES (entry.player_id, entry.item, entry.amount)
+        ON CONFLICT (player, item) DO UPDATE SET balance = wallet.balance + entry.amount RETURNING balance $$;
+    SELECT ledger_set_wallet('credit', spends => true)";
+
+/// Player 7 has 500 gold.
+async fn keeping() -> (String, Ledger, Client) {
+    let (url, ledger, session) = opened().await;
+    expect(&session, &[(KEEP, "1"), (KEEP, "0"), (PACK, "applied")]).await;
+    (url, ledger, session)
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn the_cases_hold_with_kept_balances() {
+    let (_, ledger, session) = opened().await;
+    ledger.keep_balances().await.unwrap();
+    for case in Case::all() {
+        case.run(&ledger).await;
+        case.check_balances(&ledger).await;
+        let clear = "SELECT ledger_clear_for_test(current_database())";
+        session.batch_execute(clear).await.unwrap();
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_wallet_or_earlier_claims_prevent_keeping_balances() {
+    let (_, with_wallet, session) = shop().await;
+    let (_, with_claims, other) = opened().await;
+    assert_eq!(run(&other, PACK).await, "applied");
+    for (ledger, cause) in [
+        (with_wallet, "public.credit"),
+        (with_claims, "already has claims"),
+    ] {
+        let refused = ledger.keep_balances().await;
+        assert!(
+            matches!(&refused, Err(SettingError::Refused { problem }) if problem.contains(cause)),
+            "{refused:?}"
+        );
+        let read = Rewards::unfenced(ledger).balance(7, "gold").await;
+        assert!(matches!(read, Err(RewardError::NoBalances { .. })), "{read:?}");
+    }
+    expect(&session, &[(BUY, "applied"), (BALANCES, "axe 1, gold 400")]).await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn nothing_but_an_entry_changes_a_kept_balance() {
+    let (_, ledger, session) = keeping().await;
+    let steps = [
+        (
+            r#"SELECT ledger_record_paid(7, 'old', '{"gold": 1}')"#,
+            "55000 wallet",
+        ),
+        (
+            r#"SELECT ledger_claim_items('lock', 1, 7, 'own', '{"gold": 1}', credited => true)"#,
+            "55000 wallet",
+        ),
+        (
+            "SELECT ledger_void(7, 'pack', 'own', credited => true)",
+            "55000 wallet",
+        ),
+        ("SELECT ledger_mark_credited('{1}')", "55000 wallet"),
+        (
+            "SELECT ledger_internal_credit(ARRAY[(1, '7', 'own', 'gold', 1)::ledger_entry])",
+            "FN011",
+        ),
+        ("UPDATE ledger_kept_balances SET balance = 1", "55000"),
+        ("TABLE ledger_kept_balances", "7 gold 500"),
+    ];
+    expect(&session, &steps).await;
+    assert_eq!(ledger.audit().await.unwrap().violations, []);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn the_audit_forgives_no_kept_balance() {
+    let (_, ledger, session) = keeping().await;
+    let damage = "UPDATE reward_kept_balance SET balance = 0 WHERE item = 'gold';
+        UPDATE reward_kept_balance SET player = '8' WHERE item = 'axe'";
+    expect(
+        &session,
+        &[(BUY, "applied"), (REFUND, r#"{"gold": "-100"}"#), (damage, "")],
+    )
+    .await;
+    let found = ledger.audit().await.unwrap().violations;
+    let expected =
+        [(7, 0, "axe", 1), (7, 0, "gold", -100), (8, 1, "axe", 0)].map(|(player, stored, item, sum)| {
+            format!("player {player} has {stored} {item:?} in the wallet; the ledger has {sum}")
+        });
+    assert_eq!(Vec::from_iter(found.iter().map(ToString::to_string)), expected);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_game_changes_to_its_own_table_without_losing_a_balance() {
+    let (_, ledger, session) = keeping().await;
+    let steps = [
+        (OWN_WALLET, "0"),
+        (KEEP, "55000 settings"),
+        (KEPT, "55000 kept_balances"),
+        (BUY, "55000 balances"),
+        (REFUND, "55000 balances"),
+        ("SELECT ledger_fill_wallet('wallet')", "1"),
+        (BUY, "applied"),
+        (BALANCES, "axe 1, gold 400"),
+        ("TABLE ledger_kept_balances", ""),
+    ];
+    expect(&session, &steps).await;
+    assert!(!ledger.settings().await.unwrap().keeps_balances());
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_wallet_is_served_before_its_fill_if_its_balances_were_copied() {
+    let (_, _ledger, session) = keeping().await;
+    let newcomer = r#"SELECT outcome FROM ledger_grant(8, 'gift', '{"gold": 1}', unfenced => true)"#;
+    let steps = [
+        (OWN_WALLET, "0"),
+        (newcomer, "55000 balances"),
+        ("INSERT INTO wallet VALUES (7, 'gold', 499)", ""),
+        (BUY, "55000 balances"),
+        ("UPDATE wallet SET balance = 500", ""),
+        (newcomer, "applied"),
+        (BUY, "applied"),
+        (REFUND, r#"{"gold": "-100"}"#),
+        (BALANCES, "axe 1, gold -100, gold 1"),
+        ("SELECT ledger_fill_wallet('wallet')", "0"),
+    ];
+    expect(&session, &steps).await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn removing_the_wallet_by_mistake_loses_no_balance() {
+    let (_, _ledger, session) = keeping().await;
+    let steps = [
+        ("SELECT ledger_set_wallet(NULL)", "0"),
+        (REFUND, "55000 wallet_function"),
+        (KEEP, "1"),
+        (KEPT, "gold 500"),
+    ];
+    expect(&session, &steps).await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn kept_balances_follow_a_renamed_schema() {
+    let (_, _ledger, session) = keeping().await;
+    let rename = "ALTER SCHEMA public RENAME TO books; SET search_path = books";
+    expect(
+        &session,
+        &[(rename, ""), (BUY, "applied"), (KEPT, "axe 1, gold 400")],
+    )
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn concurrent_starts_and_spends_never_overdraw() {
+    let (_, ledger, _) = opened().await;
+    let starts = JoinSet::from_iter([(); 4].map(|()| {
+        let ledger = ledger.clone();
+        async move { ledger.keep_balances().await.unwrap() }
+    }));
+    starts.join_all().await;
+    let callers = (0..64).map(|order| (order, Rewards::unfenced(ledger.clone())));
+    let spends = JoinSet::from_iter(callers.map(|(order, rewards)| async move {
+        rewards.grant(order % 4, "pack", [("gold", 50)]).await.unwrap();
+        match rewards
+            .spend(order % 4, format!("shop:{order}"), [("gold", 7)])
+            .await
+        {
+            Err(RewardError::InsufficientBalance { .. }) => None,
+            spent => Some(spent.unwrap()),
+        }
+    }));
+    assert_eq!(spends.join_all().await.into_iter().flatten().count(), 4 * 7);
+    for player in 0..4 {
+        let left = Rewards::unfenced(ledger.clone()).balance(player, "gold").await;
+        assert_eq!(left.unwrap(), 1);
+    }
+}

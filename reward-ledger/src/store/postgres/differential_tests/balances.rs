@@ -1,0 +1,132 @@
+//! Seeded calls of [`Rewards`] go to sled and to PostgreSQL, which both keep balances. Results and reads must be the same.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use super::{Dice, seeds};
+use crate::rewards::tests::Step;
+use crate::testing::server::PostgresServer;
+use crate::{Amounts, HistoryEntry, Ledger, PlayerId, PlayerIdType, Rewards, SledStore};
+
+const UUID: &str = "0f8fad5b-d9cb-469f-a165-70867728950e";
+const HEX: &str = "d5a3f0c19b7e2468";
+
+/// Several spellings of one player, and two players with one key.
+fn players() -> Vec<String> {
+    let same_key = PlayerId::parse(HEX).unwrap().key().to_string();
+    let others = ["7", "Alice", HEX, UUID].map(str::to_owned);
+    Vec::from_iter(
+        others
+            .into_iter()
+            .chain([HEX.to_uppercase(), UUID.to_uppercase(), same_key]),
+    )
+}
+
+fn amounts(dice: &mut Dice, items: &[&str]) -> Amounts {
+    let mut amounts = Amounts::new();
+    for _ in 0..=dice.below(2) {
+        let amount = dice.pick(&[1, 5, 5, 20, 20, 60]);
+        amounts.insert(dice.pick(items).to_owned(), amount);
+    }
+    amounts
+}
+
+/// An event belongs to one spelling of a player, and usually has the same entries.
+fn step(dice: &mut Dice, seed: u64, turn: u64) -> Step {
+    let number = turn / 2 + dice.below(8);
+    let (mut usual, mut step) = (Dice(seed.rotate_left(32) ^ number), Step::default());
+    let players = players();
+    step.player = usual.pick(&Vec::from_iter(&players)).clone();
+    step.event = format!("event-{number}");
+    let call = usual.pick(&["grant", "grant", "spend"]);
+    if call == "spend" {
+        step.cost = amounts(&mut usual, &["gold"]);
+        step.items = amounts(&mut usual, &["Axe", "금화"]);
+    } else {
+        step.items = amounts(&mut usual, &["gold", "gold", "Axe"]);
+        step.source_key = Some(format!("pi_{number}"));
+    }
+    step.call = match dice.below(8) {
+        0 => "void_event",
+        1 if call == "grant" => "void_source",
+        _ => call,
+    }
+    .to_owned();
+    step
+}
+
+/// PostgreSQL skips the ids of refused calls, so only their presence is compared.
+async fn reply(step: &Step, rewards: &Rewards) -> Value {
+    let mut reply = step.reply(rewards).await;
+    if let Some(id) = reply.get_mut("claim_id") {
+        *id = id.is_null().into();
+    }
+    reply
+}
+
+type Entry = (String, String, i64, Option<String>);
+
+async fn account(rewards: &Rewards, player: &str) -> (i64, Amounts, Vec<Entry>) {
+    let history = rewards.history(player).limit(500).await.unwrap().entries;
+    let entry = |it: HistoryEntry| (it.event, it.item, it.amount, it.reason);
+    (
+        rewards.balance(player, "gold").await.unwrap(),
+        rewards.balances(player).await.unwrap(),
+        history.into_iter().map(entry).collect(),
+    )
+}
+
+async fn keeping(ledger: Ledger, id_type: PlayerIdType) -> Rewards {
+    ledger.set_player_id_type(id_type).await.unwrap();
+    ledger.keep_balances().await.unwrap();
+    Rewards::unfenced(ledger)
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn sled_and_postgres_keep_balances_alike() {
+    for seed in seeds() {
+        let (dir, url) = (
+            tempfile::tempdir().unwrap(),
+            PostgresServer::shared().await.database().await,
+        );
+        let id_type = if seed % 2 == 0 {
+            PlayerIdType::Text
+        } else {
+            PlayerIdType::Auto
+        };
+        let sled = keeping(Ledger::open(SledStore::open(dir.path()).unwrap()), id_type).await;
+        let postgres = keeping(Ledger::on_postgres(url).await.unwrap(), id_type).await;
+        let (mut dice, mut seen) = (Dice(seed), BTreeSet::new());
+        for turn in 0..300 {
+            let step = step(&mut dice, seed, turn);
+            let expected = reply(&step, &sled).await;
+            assert_eq!(reply(&step, &postgres).await, expected, "seed {seed}: {step:?}");
+            seen.extend(
+                ["outcome", "error"]
+                    .iter()
+                    .filter_map(|name| expected[name].as_str().map(str::to_owned)),
+            );
+        }
+        for player in players() {
+            let expected = account(&sled, &player).await;
+            assert_eq!(
+                account(&postgres, &player).await,
+                expected,
+                "seed {seed}: {player}"
+            );
+        }
+        let report = postgres.ledger().audit().await.unwrap();
+        assert!(
+            report.is_clean() && report.wallet_checked,
+            "seed {seed}: {report:?}"
+        );
+        if seed == 1 {
+            assert_eq!(
+                Vec::from_iter(seen),
+                ["applied", "insufficient_balance", "replayed", "voided"]
+            );
+        }
+    }
+}
