@@ -45,11 +45,15 @@ const reason = "refunded";
 const cases = JSON.parse(readFileSync("reward-cases.json", "utf8").replace(/(?<=":\s*)-?\d+/g, '"$&"')) as Case[];
 assert(cases.length > 0);
 const { pool } = await emptyDatabase();
-const ledger = new Ledger(client, pool);
-await ledger.installSchema();
+const onWallet = new Ledger(client, pool);
+await onWallet.installSchema();
 await pool.query(WALLET);
+const { pool: keptPool } = await emptyDatabase();
+const keeping = new Ledger(client, keptPool);
+await keeping.installSchema();
+await keeping.keepBalances();
 
-async function callClient(step: Step): Promise<Fields | null> {
+async function callClient(step: Step, ledger = onWallet): Promise<Fields | null> {
     const { player, event, items, cost, source_key: sourceKey, source_once: sourceOnce, metadata } = step;
     const source = "source_key" in step ? { sourceKey, sourceOnce } : {};
     const calls = {
@@ -136,4 +140,14 @@ for (const [entryPoint, call] of Object.entries({ "Node.js": callClient, SQL: ca
             assert.deepEqual(await select("audit_wallet", { balances: "wallet" }), []);
         });
     }
+}
+
+for (const { name, steps, balances } of cases) {
+    test(`kept balances: ${name}`, async () => {
+        await keptPool.query("SELECT ledger.ledger_clear_for_test(current_database())");
+        for (const step of steps)
+            assert.deepEqual({ ...step, expect: comparable(await callClient(step, keeping), step) }, step);
+        const found = new Map(Object.entries(await keeping.balances(42)));
+        for (const [item, balance] of Object.entries(balances)) assert.equal(found.get(item) ?? 0n, BigInt(balance));
+    });
 }

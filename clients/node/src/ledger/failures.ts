@@ -191,12 +191,13 @@ export function functionFailure(cause: unknown, schema: string): unknown {
             return new SchemaError(`the ledger in schema ${schema} is missing or too old; ${remedy}`, { cause });
         }
         case "42501": {
+            if (error.message.startsWith("only the owner")) return new SchemaError(error.message, { cause });
             const grants = `USAGE ON SCHEMA ${schema} and EXECUTE ON ALL FUNCTIONS IN SCHEMA ${schema}`;
             return new SchemaError(`${error.message}; grant this role ${grants}`, { cause });
         }
         case "55000":
             // Prisma drops the constraint's name. An older call that would bypass the wallet keeps the driver's error.
-            return /wallet/.test(error.message) && !error.message.includes("would bypass")
+            return /wallet|balances/.test(error.message) && !error.message.includes("would bypass")
                 ? new SchemaError(error.message, { cause })
                 : cause;
         case "23514":

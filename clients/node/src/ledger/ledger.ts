@@ -15,15 +15,16 @@ import { Calls } from "./rewards/calls.js";
 import * as encoding from "./rewards/encoding.js";
 import { PoolTargets } from "./rewards/targets.js";
 import type {
+    Amounts,
     EventRefund,
     GrantResult,
     Reward,
-    RewardCalls,
     RewardKey,
     RewardReport,
     SourceRefund,
     Spend,
     SpendResult,
+    TransactionCalls,
     VoidReport,
 } from "./rewards/types.js";
 import { Runner } from "./runner.js";
@@ -43,8 +44,8 @@ import type {
 
 type Names = string | readonly string[];
 type LeaseOf<N> = N extends string ? Lease : N extends Names ? MultiLease : N;
-type Work<D, N, T> = (tx: RewardCalls & FencedTransaction<TransactionOf<D>>, lease: LeaseOf<N>) => T | Promise<T>;
-type PlayerWork<D, T> = (tx: RewardCalls & LedgerTransaction<TransactionOf<D>>) => T | Promise<T>;
+type Work<D, N, T> = (tx: TransactionCalls & FencedTransaction<TransactionOf<D>>, lease: LeaseOf<N>) => T | Promise<T>;
+type PlayerWork<D, T> = (tx: TransactionCalls & LedgerTransaction<TransactionOf<D>>) => T | Promise<T>;
 
 const checkLedgerOptions = fields(
     "cannot create a ledger",
@@ -116,6 +117,14 @@ export class Ledger<D extends Database | QueryFunction = Database> {
         return this.#schema.install(this.#transact);
     }
 
+    /**
+     * Makes the ledger keep the players' balances, so that it needs no wallet function. The first call needs the ledger's
+     * owner, and must precede the first grant. Any role can repeat it. It never replaces a wallet function.
+     */
+    keepBalances(): Promise<void> {
+        return this.#schema.keepBalances();
+    }
+
     /** The name of the ledger's schema, without quotes. */
     schema(): Promise<string> {
         return this.#dispatcher.schemaName();
@@ -127,7 +136,7 @@ export class Ledger<D extends Database | QueryFunction = Database> {
         return encoding.playerLease(player);
     }
 
-    /** Grants an event to a player once, and credits the registered wallet. It is safe to repeat after any error. */
+    /** Grants an event to a player once, and credits the balance. It is safe to repeat after any error. */
     grant(reward: Reward): Promise<GrantResult> {
         return this.#calls.grant(reward);
     }
@@ -153,6 +162,11 @@ export class Ledger<D extends Database | QueryFunction = Database> {
     /** Reads a reward or a spend. Returns `null` if the event was neither applied nor voided. */
     get(key: RewardKey): Promise<RewardReport | null> {
         return this.#calls.get(key);
+    }
+
+    /** Reads the balance of each item that the player has ever had. Rejects unless the ledger keeps the balances. */
+    balances(player: Id): Promise<Amounts> {
+        return this.#calls.balances(player);
     }
 
     /** Like `transaction` under the player's lease. It also locks the player, so that even a void waits for it. */
@@ -203,7 +217,7 @@ export class Ledger<D extends Database | QueryFunction = Database> {
     }
 
     /** Runs `work` in a transaction that is not fenced. */
-    async withoutLease<T>(work: (tx: RewardCalls & LedgerTransaction<TransactionOf<D>>) => T | Promise<T>): Promise<T> {
+    async withoutLease<T>(work: PlayerWork<D, T>): Promise<T> {
         callback(work, "the argument of ledger.withoutLease");
         return this.#transaction(undefined, undefined, (tx) => work(tx));
     }
@@ -212,13 +226,13 @@ export class Ledger<D extends Database | QueryFunction = Database> {
     async fence<Db extends Database>(
         transaction: Db,
         lease: Fence | MultiLease,
-    ): Promise<RewardCalls & FencedTransaction<Db>> {
+    ): Promise<TransactionCalls & FencedTransaction<Db>> {
         type("object")(lease, "the lease");
         return this.#runner.joined(driverOf(transaction), lease);
     }
 
     /** Like `fence`, without a lease. */
-    async join<Db extends Database>(transaction: Db): Promise<RewardCalls & LedgerTransaction<Db>> {
+    async join<Db extends Database>(transaction: Db): Promise<TransactionCalls & LedgerTransaction<Db>> {
         return this.#runner.joined(driverOf(transaction));
     }
 

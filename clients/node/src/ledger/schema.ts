@@ -109,6 +109,17 @@ export class Schema {
         await this.statements(this.autocommit);
     }
 
+    /** It has no deadline, because it reads every entry after an import. */
+    async keepBalances(): Promise<void> {
+        let statements: Statements | undefined;
+        try {
+            statements = await this.statements(this.autocommit);
+            await this.autocommit(statements.get("keep_balances"), []);
+        } catch (error) {
+            throw autocommitFailure(error, statements?.quotedSchema);
+        }
+    }
+
     async #find(call: Call): Promise<Statements> {
         const rows = await call(FIND, ["", DEFAULT_SCHEMA]).catch((error: unknown) => {
             throw dialectFailure(error);

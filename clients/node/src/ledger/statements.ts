@@ -13,6 +13,8 @@ const FUNCTIONS = {
     void_event: ["text text text interval", VOID],
     void_source_key: ["text text interval", VOID],
     get: ["text text", "status claim_id items source_key metadata granted_at_ms delivery reason"],
+    keep_balances: ["", "changed"],
+    balances: ["text", "item balance"],
     owed: ["text text", "item amount"],
     owed_by_source: ["text", "item amount"],
     has_function: ["text", "proname"],

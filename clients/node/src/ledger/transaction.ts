@@ -8,13 +8,14 @@ import { Calls, type Target } from "./rewards/calls.js";
 import { checkReward, grantResult, type GrantRow, itemsAsText, player as checkPlayer } from "./rewards/encoding.js";
 import { transactionTarget } from "./rewards/targets.js";
 import type {
+    Amounts,
     GrantResult,
     Reward,
-    RewardCalls,
     RewardKey,
     RewardReport,
     Spend,
     SpendResult,
+    TransactionCalls,
     VoidReport,
 } from "./rewards/types.js";
 import type { Scope } from "./scope.js";
@@ -50,7 +51,7 @@ async function hasWallet(sql: Sql): Promise<boolean> {
     return row?.[0] === "1";
 }
 
-export class Transaction<Db> extends AttemptTransaction implements FencedTransaction<Db>, RewardCalls {
+export class Transaction<Db> extends AttemptTransaction implements FencedTransaction<Db>, TransactionCalls {
     readonly #scope: Scope;
     readonly #telemetry: Telemetry;
     readonly #calls: Calls;
@@ -102,6 +103,10 @@ export class Transaction<Db> extends AttemptTransaction implements FencedTransac
 
     get(key: RewardKey): Promise<RewardReport | null> {
         return this.#calls.get(key);
+    }
+
+    balances(player: Id): Promise<Amounts> {
+        return this.#calls.balances(player);
     }
 
     async lockPlayer(player: Id): Promise<void> {

@@ -4,6 +4,7 @@ import { LedgerError } from "../errors.js";
 import { serializable } from "../json.js";
 import { hasFunction, type Sql } from "../statements.js";
 import { outcomeOf, type Telemetry, type Trace } from "../telemetry.js";
+import type { Id } from "../types.js";
 import * as encoding from "./encoding.js";
 import type {
     Amounts,
@@ -79,6 +80,14 @@ export class Calls {
             if (!row) return null;
             const record = encoding.rewardRecord(row);
             return serializable({ ...record, owed: await owedOf(sql, record.delivery, subject()) });
+        });
+    }
+
+    balances(player: Id): Promise<Amounts> {
+        return this.dispatch("balances", async ({ sql }) => {
+            encoding.player(player, "the player");
+            const rows = await sql.call<[item: string, digits: string]>("balances", [String(player)]);
+            return serializable(Object.fromEntries(rows.map(([item, digits]) => [item, BigInt(digits)])));
         });
     }
 

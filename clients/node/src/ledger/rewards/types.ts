@@ -115,3 +115,9 @@ export interface RewardCalls extends Granting {
     /** Makes the player's grants, spends and voids wait for this transaction. Call it before you read their rows. */
     lockPlayer(player: Id): Promise<void>;
 }
+
+/** The reward calls on a transaction, and the read of kept balances. */
+export interface TransactionCalls extends RewardCalls {
+    /** Like `ledger.balances`, including the changes of this transaction. */
+    balances(player: Id): Promise<Amounts>;
+}
