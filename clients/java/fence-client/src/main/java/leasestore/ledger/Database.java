@@ -105,13 +105,15 @@ final class Database {
         return Optional.ofNullable(named == null && sharesStatements() ? sharedSchema : named);
     }
 
-    /** Returns whether the ledger guards a balance. An older schema lacks the function, and calling it would fail the transaction. */
+    /** Returns whether the ledger guards or keeps the balances. An older schema lacks the function, and calling it would fail the transaction. */
     boolean isGuarded(Connection connection) {
         try {
             return Jdbc.withTimeout(connection, callTimeout, () -> {
-                String function = schema(connection).quoted() + ".ledger_guarded_balances()";
-                return Jdbc.text(connection, "SELECT to_regprocedure(?)", function) != null
+                Schema schema = schema(connection);
+                String function = schema.quoted() + ".ledger_guarded_balances()";
+                boolean hasGuard = Jdbc.text(connection, "SELECT to_regprocedure(?)", function) != null
                     && Jdbc.text(connection, "SELECT min(column_name) FROM " + function) != null;
+                return hasGuard || KeptBalances.areEnabled(connection, schema);
             });
         } catch (SQLException error) {
             throw translate(error, null);

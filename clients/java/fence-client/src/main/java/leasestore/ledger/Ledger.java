@@ -4,6 +4,7 @@ import java.sql.Connection;
 import java.time.Duration;
 import java.util.Collections;
 import java.util.List;
+import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.UUID;
@@ -134,13 +135,23 @@ public final class Ledger {
         });
     }
 
+    /**
+     * Makes the ledger keep the players' balances, so that it needs no wallet function. The first call needs the ledger's owner,
+     * and must precede the first grant. Any role can repeat it.
+     *
+     * @throws SchemaException if the ledger has a wallet function or claims without balances, or the role does not own it
+     */
+    public void keepBalances() {
+        run(null, tx -> KeptBalances.enable(tx.connection(), database.schema(tx.connection())));
+    }
+
     /** Returns the unquoted name of the ledger's schema, for use in your own SQL. It may need a connection, unless the schema was set. */
     public String schemaName() {
         return database.knownSchema().orElseGet(rewards::findSchema).name();
     }
 
     /**
-     * Grants an event to a player once, under the player's lease, and credits the registered wallet. It is safe to repeat
+     * Grants an event to a player once, under the player's lease, and credits the balance. It is safe to repeat
      * after any exception. In an open ledger or Spring transaction, it commits or rolls back with that transaction.
      *
      * @throws WalletRejectedException if the wallet function rejected an item
@@ -206,6 +217,25 @@ public final class Ledger {
     /** Like {@link #get(String, String)}. */
     public Optional<Reward> get(UUID player, String event) {
         return get(Objects.toString(player, null), event);
+    }
+
+    /**
+     * Returns the balance of each item that the player has ever had. It only reads, and joins an open ledger or Spring transaction.
+     *
+     * @throws SchemaException unless the ledger {@linkplain #keepBalances keeps the balances}
+     */
+    public Map<String, Long> balances(String player) {
+        return rewards.balances(player);
+    }
+
+    /** Like {@link #balances(String)}. */
+    public Map<String, Long> balances(long player) {
+        return balances(Long.toString(player));
+    }
+
+    /** Like {@link #balances(String)}. */
+    public Map<String, Long> balances(UUID player) {
+        return balances(Objects.toString(player, null));
     }
 
     /**

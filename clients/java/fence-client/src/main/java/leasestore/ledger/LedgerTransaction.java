@@ -10,6 +10,7 @@ import java.sql.Savepoint;
 import java.time.Duration;
 import java.util.Arrays;
 import java.util.List;
+import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.UUID;
@@ -118,6 +119,21 @@ public final class LedgerTransaction {
     /** Like {@link #get(String, String)}. */
     public Optional<Reward> get(UUID player, String event) {
         return get(Objects.toString(player, null), event);
+    }
+
+    /** Like {@link Ledger#balances(String)}, including the changes of this transaction. */
+    public Map<String, Long> balances(String player) {
+        return withCallTimeout(() -> KeptBalances.read(this::run, player));
+    }
+
+    /** Like {@link #balances(String)}. */
+    public Map<String, Long> balances(long player) {
+        return balances(Long.toString(player));
+    }
+
+    /** Like {@link #balances(String)}. */
+    public Map<String, Long> balances(UUID player) {
+        return balances(Objects.toString(player, null));
     }
 
     /**

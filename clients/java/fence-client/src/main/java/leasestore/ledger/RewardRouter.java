@@ -34,13 +34,25 @@ final class RewardRouter {
     }
 
     Optional<Reward> get(String player, String event) {
+        return read(tx -> tx.get(player, event), connection -> RewardCalls.get(connection, player, event));
+    }
+
+    Map<String, Long> balances(String player) {
+        return read(tx -> tx.balances(player), connection -> KeptBalances.read(connection, player));
+    }
+
+    private interface Read<T> {
+        T run(Autocommit connection) throws SQLException;
+    }
+
+    private <T> T read(Function<LedgerTransaction, T> joined, Read<T> alone) {
         Optional<LedgerTransaction> open = jdbcTransaction().or(this::frameworkTransaction);
         if (open.isPresent()) {
-            return open.get().get(player, event);
+            return joined.apply(open.get());
         }
         transactions.beforeRead();
         try (var connection = new Autocommit(database)) {
-            return RewardCalls.get(connection, player, event);
+            return alone.run(connection);
         } catch (SQLException error) {
             throw database.translate(error, null);
         }

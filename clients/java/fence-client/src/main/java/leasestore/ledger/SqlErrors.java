@@ -19,7 +19,7 @@ final class SqlErrors {
     /** A connection error, a rollback by the server, a lack of resources, a shutdown, a timeout, or a read-only server. */
     private static final Pattern TRANSIENT = Pattern.compile("(08|40|53|57)...|55P03|25P0[34]|25006");
     /** The wallet function is broken, or does not accept spends. */
-    private static final Set<String> WALLET_SETUP = Set.of("wallet_function", "spends");
+    private static final Set<String> WALLET_SETUP = Set.of("wallet_function", "spends", "balances", "kept_balances");
 
     /** An error that a function returned in a row, so that the other requests of its statement could succeed. */
     static final class Refusal extends SQLException {

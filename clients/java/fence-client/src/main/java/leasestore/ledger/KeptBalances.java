@@ -1,0 +1,38 @@
+package leasestore.ledger;
+
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.util.Collections;
+import java.util.Map;
+import java.util.TreeMap;
+
+/** The queries for the balances that the ledger keeps itself. */
+final class KeptBalances {
+    private KeptBalances() {}
+
+    /** It has no timeout, because it reads every entry after an import. */
+    static String enable(Connection connection, Schema schema) {
+        try {
+            return Jdbc.text(connection, "SELECT " + schema.quoted() + ".ledger_keep_balances()");
+        } catch (SQLException error) {
+            String message = SqlErrors.message(error);
+            boolean isRefused = "55000".equals(error.getSQLState()) || message.startsWith("only the owner");
+            throw isRefused ? new SchemaException(message, error) : schema.translate(error, null);
+        }
+    }
+
+    /** An older schema lacks the functions, and calling one would fail the transaction. */
+    static boolean areEnabled(Connection connection, Schema schema) throws SQLException {
+        String name = schema.quoted() + ".reward_kept_wallet()";
+        return Jdbc.text(connection, "SELECT to_regprocedure(?)", name) != null
+            && Jdbc.text(connection, "SELECT min(1) WHERE " + schema.quoted() + ".reward_bound_settings() ->> 'wallet' = " + name) != null;
+    }
+
+    static <E extends Exception> Map<String, Long> read(Call.Runner<E> runner, String player) throws E {
+        var call = new Call<>("item, balance", "ledger_balances(?::text)",
+            row -> Map.entry(row.getString(1), row.getLong(2)), Text.checked("the player id", player));
+        var balances = new TreeMap<String, Long>();
+        runner.run(call).forEach(entry -> balances.put(entry.getKey(), entry.getValue()));
+        return Collections.unmodifiableMap(balances);
+    }
+}

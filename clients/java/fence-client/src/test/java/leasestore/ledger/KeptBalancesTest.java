@@ -1,0 +1,83 @@
+package leasestore.ledger;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import java.sql.SQLException;
+import java.util.Map;
+import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
+import java.util.stream.IntStream;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
+
+@EnabledIfEnvironmentVariable(named = "JDBC_URL", matches = ".+")
+class KeptBalancesTest extends LedgerFixture {
+    @BeforeAll
+    static void keepBalances() {
+        ledger.keepBalances();
+        ledger.keepBalances();
+    }
+
+    @Test
+    void moreCallersThanConnectionsNeitherOverdrawNorLoseABalance() {
+        var calls = IntStream.range(0, 64).mapToObj(order -> WalletFixture.start(() -> buy(100 + order % 8, order))).toList();
+        assertEquals(8 * 5, calls.stream().filter(CompletableFuture::join).count());
+        for (long player = 100; player < 108; player++) {
+            assertEquals(Map.of("gold", 0L, "sword", 5L), ledger.balances(player));
+        }
+    }
+
+    private static boolean buy(long player, int order) {
+        ledger.grant(WalletFixture.gold(player, "quest"));
+        try {
+            return ledger.spend(Spend.of(player, "shop:" + order).cost("gold", 100).item("sword", 1)).applied();
+        } catch (InsufficientBalanceException refused) {
+            return false;
+        }
+    }
+
+    @Test
+    void aRefundLeavesADebtUnderEverySpelling() {
+        UUID player = UUID.randomUUID();
+        ledger.grant(Grant.of(player, "pack").item("gold", 500).sourceKey("pi_1"));
+        ledger.spend(Spend.of(player.toString().toUpperCase(), "shop:1").cost("gold", 100));
+        ledger.voidSource("pi_1", "refunded");
+        assertEquals(Map.of("gold", -100L), ledger.balances(player));
+        assertThrows(IllegalArgumentException.class, () -> ledger.balances("undefined"));
+    }
+
+    @Test
+    void aTransactionReadsItsOwnChanges() {
+        assertThrows(IllegalStateException.class, () -> ledger.playerTransaction(7, tx -> {
+            tx.grant(WalletFixture.gold(7, "quest"));
+            assertEquals(Map.of("gold", 500L), tx.balances(7));
+            assertEquals(Map.of("gold", 500L), ledger.balances(7));
+            throw new IllegalStateException("roll back");
+        }));
+        assertEquals(Map.of(), ledger.balances(7));
+    }
+
+    @Test
+    void noEntityNeedsProtection() throws SQLException {
+        try (var connection = pool.getConnection()) {
+            assertTrue(ledger.database().isGuarded(connection));
+        }
+    }
+
+    @Test
+    void aLedgerWithEarlierClaimsIsRefused() {
+        var other = new Schema("late-" + UUID.randomUUID());
+        Ledger late = Ledger.withoutStore(pool).schema(other.name());
+        late.installSchema();
+        try {
+            late.grant(WalletFixture.gold(7, "quest"));
+            assertTrue(assertThrows(SchemaException.class, late::keepBalances).getMessage().contains("already has claims"));
+            assertThrows(SchemaException.class, () -> late.balances(7));
+        } finally {
+            sql("DROP SCHEMA " + other.quoted() + " CASCADE");
+        }
+    }
+}
