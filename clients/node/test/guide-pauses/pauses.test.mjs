@@ -70,7 +70,7 @@ async function assertDoneOnce(job, id) {
     assert.deepEqual(rows, [{ status: "paid", updates: 1 }]);
     assert.deepEqual([...charges.values()].filter(({ order }) => order === id), [{ order: id, cents: 1999 }]);
   } else {
-    const { rows } = await pool.query("SELECT balance::int FROM wallet WHERE player = $1", [id]);
+    const { rows } = await pool.query("SELECT balance::int FROM ledger.ledger_kept_balances WHERE player = $1", [id]);
     assert.deepEqual(rows, [{ balance: job === "reward" ? 500 : 0 }]);
   }
 }
@@ -163,7 +163,7 @@ test("a sword is sold once, and only to a player who can pay", async () => {
   await assert.rejects(buy(), { name: "InsufficientBalanceError" });
   await deliver("reward", player);
   await Promise.all([buy(), buy()]);
-  const { rows } = await pool.query("SELECT item, balance::int FROM wallet WHERE player = $1 ORDER BY item", [player]);
+  const { rows } = await pool.query("SELECT item, balance::int FROM ledger.ledger_balances($1)", [player]);
   assert.deepEqual(rows, [{ item: "gold", balance: 400 }, { item: "sword", balance: 1 }]);
 });
 
@@ -172,8 +172,9 @@ test("an entry fee is paid once, and only the ledger changes a balance", async (
   const join = () => enter(player, "spring").catch((error) => (error.retryable ? join() : Promise.reject(error)));
   await deliver("reward", player);
   await Promise.all([join(), join()]);
-  await assert.rejects(pool.query("UPDATE wallet SET balance = 0"), { code: "FN011" });
-  const { rows } = await pool.query("SELECT cup, balance::int FROM entrant JOIN wallet USING (player)");
+  await assert.rejects(pool.query("UPDATE ledger.ledger_kept_balances SET balance = 0"), { code: "55000" });
+  const { rows } = await pool.query(
+    "SELECT cup, balance::int FROM entrant JOIN ledger.ledger_kept_balances b ON b.player = entrant.player::text");
   assert.deepEqual(rows, [{ cup: "spring", balance: 450 }]);
 });
 

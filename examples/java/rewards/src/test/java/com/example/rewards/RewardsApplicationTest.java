@@ -19,9 +19,16 @@ class RewardsApplicationTest {
     static final LeaseStoreExtension STORE = new LeaseStoreExtension();
 
     @Test
-    void theGuidesProgramPrintsTheBalance(CapturedOutput output) {
-        TestPropertyValues.of(Map.of("lease-store.addresses", STORE.address(), "spring.datasource.url", TestDatabase.create()))
-            .applyToSystemProperties(() -> RewardsApplication.main(new String[] {"42", "s34:rank-1"}));
+    void theGuidesProgramKeepsItsBalanceWhenItGetsItsOwnTable(CapturedOutput output) {
+        String url = TestDatabase.create();
+        reward(url, "1", "s34:rank-1");
         assertThat(output.getOut()).contains("APPLIED", "gold=500");
+        reward(url, "2", "s34:rank-2");
+        assertThat(output.getOut()).contains("gold=1000");
+    }
+
+    private static void reward(String url, String lastMigration, String event) {
+        TestPropertyValues.of(Map.of("lease-store.addresses", STORE.address(), "spring.datasource.url", url, "spring.flyway.target", lastMigration))
+            .applyToSystemProperties(() -> RewardsApplication.main(new String[] {"42", event}));
     }
 }

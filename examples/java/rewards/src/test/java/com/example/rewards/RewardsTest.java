@@ -13,10 +13,10 @@ import org.springframework.context.annotation.Import;
 @Import(Shop.class)
 class RewardsTest {
     @Test
-    void aRetriedSaleIsChargedOnce(@Autowired Shop shop, @Autowired Wallets wallets) {
+    void aRetriedSaleIsChargedOnce(@Autowired Shop shop) {
         shop.reward(42, "s34:rank-3");
         shop.sellSword(42, "order-1");
         shop.sellSword(42, "order-1");
-        assertEquals(400, wallets.findById(new Wallet.Key(42, "gold")).orElseThrow().balance);
+        assertEquals(300, shop.sellSword(42, "order-2").balances().get("gold"));
     }
 }

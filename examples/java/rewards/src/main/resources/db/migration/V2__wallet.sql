@@ -12,3 +12,4 @@ END $$;
 
 SELECT ledger_set_wallet('credit', spends => true);
 SELECT ledger_guard_balance('wallet', 'balance');
+SELECT ledger_fill_wallet('wallet');

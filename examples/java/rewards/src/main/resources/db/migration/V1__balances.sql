@@ -1,0 +1,1 @@
+SELECT ledger.ledger_keep_balances();
