@@ -1,5 +1,5 @@
-//! Ledgers, exports and a PostgreSQL kit written by releases 0.2.0 (`564680c`), 0.3.0 (`6750c7f8`), 0.4.0 (`17620861`)
-//! and 0.5.0 (`71ea69cd`) open whole.
+//! Ledgers, exports and a PostgreSQL kit written by releases 0.2.0 (`564680c`), 0.3.0 (`6750c7f8`), 0.4.0 (`17620861`),
+//! 0.5.0 (`71ea69cd`) and 0.6.0 (`5ef9e05f`) open whole.
 //!
 //! The `generate` scripts in `tests/data` list their contents. `scripts/compat sql` opens the MariaDB kit's dump.
 
@@ -14,15 +14,14 @@ use crate::program::{Serving, run};
 use crate::spellings::{claim, is_refused_for, on_each_store, pay, post};
 use crate::{database, done, refused};
 
-const RELEASES: [&str; 4] = ["0.2.0", "0.3.0", "0.4.0", "0.5.0"];
+const RELEASES: [&str; 5] = ["0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0"];
 /// The export of the ledger that also has the rows of `calls.sql`.
 const WITH_SQL_CALLS: &str = "0.3.0/postgres.jsonl";
 /// The export of the ledger with a wallet function, settings, checkouts and a dead reversal.
 const WITH_WALLET: &str = "0.4.0/postgres.jsonl";
-/// The export of the ledger that also has spends, an opening balance and a guard.
-const WITH_SPENDS: &str = "0.5.0/postgres.jsonl";
-/// The export of the sled ledger that keeps the balances.
-const WITH_BALANCES: &str = "0.5.0/balances.jsonl";
+/// The releases whose PostgreSQL ledger also has spends, an opening balance and a guard, and that have a sled ledger with
+/// balances.
+const SINCE_SPENDS: [&str; 2] = ["0.5.0", "0.6.0"];
 const KIT: [&str; 3] = [
     include_str!("../../sql/postgres.sql"),
     include_str!("../../sql/postgres_reward.sql"),
@@ -122,16 +121,19 @@ fn assert_wallet_rows_are_kept(store: &str) {
 }
 
 fn assert_rows_are_enforced(store: &str, export: &str) {
+    let has_spends = SINCE_SPENDS
+        .iter()
+        .any(|it| export == format!("{it}/postgres.jsonl"));
     let summary = match export {
         WITH_SQL_CALLS => "10 claims of 4 players, 3 reversals, 7 deliveries open",
         WITH_WALLET => "9 claims of 5 players, 4 reversals, 0 deliveries open, 1 dead",
-        WITH_SPENDS => "15 claims of 7 players, 6 reversals, 0 deliveries open, 1 dead",
+        _ if has_spends => "15 claims of 7 players, 6 reversals, 0 deliveries open, 1 dead",
         _ => "5 claims of 3 players, 2 reversals",
     };
     done(&run(store, &["audit"]), summary);
     let service = Serving::start(store);
     assert_claims_are_enforced(&service);
-    if [WITH_WALLET, WITH_SPENDS].contains(&export) {
+    if has_spends || export == WITH_WALLET {
         assert_wallet_rows_are_kept(&format!("http://{}", service.address));
     } else {
         assert_eq!(claim(&service, 42, "new").0, 201);
@@ -161,11 +163,16 @@ fn a_sled_ledger_opens_whole() {
 
 #[test]
 fn a_sled_ledger_keeps_its_balances() {
-    let (dir, opened) = unpack("0.5.0/balances.tar.gz");
-    assert_same_export(&opened, WITH_BALANCES);
+    SINCE_SPENDS.into_iter().for_each(assert_balances_are_kept);
+}
+
+fn assert_balances_are_kept(release: &str) {
+    let (dir, opened) = unpack(&format!("{release}/balances.tar.gz"));
+    let export = format!("{release}/balances.jsonl");
+    assert_same_export(&opened, &export);
     let imported = format!("sled:{}", dir.path().join("imported").display());
     done(
-        &run(&imported, &["import", "--from", &fixture(WITH_BALANCES)]),
+        &run(&imported, &["import", "--from", &fixture(&export)]),
         "rows imported",
     );
     for store in [opened, imported] {
@@ -180,6 +187,41 @@ fn a_sled_ledger_keeps_its_balances() {
         };
         assert_eq!(spend("shop:1")["outcome"], "replayed");
         assert_eq!(spend("shop:3")["balances"], json!({"gold": "300", "sword": "2"}));
+    }
+}
+
+/// Returns a service on a ledger from `generate-killed`, after checking its rows before and after the recovery.
+fn recover_killed(name: &str, audit: &str) -> (TempDir, Serving) {
+    let (dir, store) = unpack(&format!("0.6.0/{name}.tar.gz"));
+    let export = format!("0.6.0/{name}.jsonl");
+    assert_same_export(&store, &export);
+    let service = Serving::start(&store);
+    let url = format!("http://{}", service.address);
+    assert_same_export(&url, &export);
+    done(&run(&url, &["audit"]), audit);
+    for (player, event, source_key, expected) in [
+        (44, "purchase:pi_5", "pi_5", 200),
+        // Source keys from sled and from the journal.
+        (43, "again", "pi_2", 422),
+        (42, "again", "pi_3", 422),
+    ] {
+        let body = json!({
+            "resource": format!("lock:{player}"), "fence_token": "7", "player_id": player, "reward_event_id": event,
+            "items": {"gold": 200}, "source_key": source_key, "metadata": {"store": "web"},
+        });
+        assert_eq!(post(&service, "/v1/grants", &body).0, expected, "{source_key}");
+    }
+    (dir, service)
+}
+
+#[test]
+fn a_killed_sled_ledger_opens_with_the_commits_of_its_journal() {
+    recover_killed("killed", "8 claims of 4 players, 2 reversals");
+
+    let (_dir, service) = recover_killed("killed-balances", "the wallet was checked");
+    for (player, gold) in [(42, "600"), (43, "200"), (44, "200")] {
+        let (_, body) = service.get(&format!("/v1/players/{player}/balances/gold"));
+        assert_eq!(serde_json::from_str::<Value>(&body).unwrap()["balance"], gold);
     }
 }
 
@@ -267,8 +309,14 @@ async fn a_database_with_a_wallet_opens_whole() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn a_database_with_spends_and_a_guard_opens_whole() {
-    let store = upgraded_database("0.5.0").await;
-    assert_rows_are_enforced(&store, WITH_SPENDS);
+    for release in SINCE_SPENDS {
+        assert_spends_and_guard_are_kept(release).await;
+    }
+}
+
+async fn assert_spends_and_guard_are_kept(release: &str) {
+    let store = upgraded_database(release).await;
+    assert_rows_are_enforced(&store, &format!("{release}/postgres.jsonl"));
     for (event, outcome) in [("shop:1", "replayed"), ("shop:3", "applied")] {
         let spend = format!(
             r#"SELECT outcome FROM ledger_spend(46, '{event}', '{{"gold": 100}}', '{{"sword": 1}}', 'lock:46', 7)"#
@@ -293,7 +341,9 @@ async fn exports_import_into_each_store() {
         "0.4.0/sled.jsonl",
         WITH_WALLET,
         "0.5.0/sled.jsonl",
-        WITH_SPENDS,
+        "0.5.0/postgres.jsonl",
+        "0.6.0/sled.jsonl",
+        "0.6.0/postgres.jsonl",
     ] {
         on_each_store(|store| {
             done(
