@@ -2,10 +2,12 @@
 //! failure, and a restart without the fault has everything that was acknowledged.
 
 use std::io::Write as _;
+use std::ops::Range;
 use std::path::Path;
 use std::process::Command;
 
 use lease_core::wire::Reply;
+use rustix::process::Signal;
 use tests::resp::{Gone, encoded};
 use tests::show::show;
 use tests::{Client, Exit, Launch, Node, http};
@@ -103,6 +105,57 @@ fn a_failed_sync_stops_the_node_and_loses_nothing_acknowledged() {
         assert!(next > last, "{next} after {last}");
         node.stop();
     }
+}
+
+/// The byte ranges of the log that a node wrote under the order `report writes`.
+fn log_writes(exit: &Exit) -> Vec<Range<usize>> {
+    let range = |line: &str| {
+        let (offset, len) = line.split_once("the log is written at ")?.1.split_once(" for ")?;
+        let offset = offset.parse().ok()?;
+        Some(offset..offset + len.parse::<usize>().ok()?)
+    };
+    exit.stderr.lines().filter_map(range).collect()
+}
+
+/// After a failed sync, Linux keeps the new pages in its cache and marks them clean. They reach the disk only if they are
+/// written again.
+#[test]
+fn a_restart_after_a_failed_sync_does_not_build_on_the_page_cache() {
+    let scratch = tempfile::tempdir().unwrap();
+    let (data, order) = (scratch.path().join("data"), scratch.path().join("order"));
+    std::fs::create_dir(&data).unwrap();
+    let launch = || {
+        Launch::in_directory(&data)
+            .faults(&data, &order)
+            .env("FAULTS_CONFIRM", "1")
+    };
+    let value = "v".repeat(10_000);
+    let set = |node: &Node, name| node.client().try_call(&["SET", name, &value]);
+
+    let node = launch().start();
+    assert_eq!(set(&node, "before").unwrap(), Reply::OK);
+    std::fs::write(&order, "report writes\nsync EIO\n").unwrap();
+    assert!(!set(&node, "failed").is_ok_and(|reply| reply == Reply::OK));
+    let unsynced = log_writes(&node.wait()).pop().unwrap();
+
+    std::fs::write(&order, "report writes\n").unwrap();
+    let node = launch().start();
+    assert_eq!(set(&node, "after").unwrap(), Reply::OK);
+    node.signal(Signal::KILL);
+    let rewritten = log_writes(&node.wait());
+
+    // The cache is evicted, and the disk has the zeros from before the failed write.
+    let file = data.join("log/00000000000000000001.wal");
+    let mut bytes = std::fs::read(&file).unwrap();
+    for (offset, byte) in bytes.iter_mut().enumerate() {
+        if unsynced.contains(&offset) && !rewritten.iter().any(|range| range.contains(&offset)) {
+            *byte = 0;
+        }
+    }
+    std::fs::write(&file, bytes).unwrap();
+    let node = Launch::in_directory(&data).start();
+    expect_all_there(&node, &["before", "after"].map(String::from), &value);
+    node.stop();
 }
 
 #[test]

@@ -4,7 +4,7 @@
 use std::ffi::{CStr, c_int, c_uint, c_void};
 use std::sync::OnceLock;
 
-use crate::orders::{Operation, fault};
+use crate::orders::{Operation, fault, report_write};
 use crate::unsynced;
 
 type OfDescriptor = unsafe extern "C" fn(c_int) -> c_int;
@@ -96,6 +96,7 @@ pub(crate) extern "C" fn pwrite64(descriptor: c_int, bytes: *const c_void, len: 
     if let Some(error) = fault(Operation::Write, descriptor) {
         return fail(error) as isize;
     }
+    report_write(descriptor, offset, len);
     // SAFETY: as the caller called it.
     unsynced::changing(descriptor, Some(offset), Some(len), || unsafe {
         real_write_at()(descriptor, bytes, len, offset)

@@ -6,6 +6,7 @@
 //! well, what is written and not synced is noted, and `power cut` takes it and ends the process; under `sync lies` nothing counts
 //! as synced. With `FAULTS_CONFIRM` set, each fault that takes effect says so on the standard error.
 //! `power cut at NAME` waits for a crash point ([`points`]); `spare N` lets the first N calls pass that would meet a fault.
+//! `report writes` confirms the offset and length of each write to the Raft log.
 //!
 //! [`orders`] says what shall fail, [`calls`] and [`clock`] stand in front of libc, [`unsynced`] can take back. Linux only;
 //! elsewhere the library is empty.

@@ -93,6 +93,17 @@ pub(crate) fn confirm(what: &str) {
     }
 }
 
+/// Under the order `report writes`, confirms a positioned write to a log file.
+pub(crate) fn report_write(descriptor: libc::c_int, offset: i64, len: usize) {
+    if !stands("report writes") {
+        return;
+    }
+    let path = std::fs::read_link(format!("/proc/self/fd/{descriptor}"));
+    if path.is_ok_and(|path| path.extension().is_some_and(|suffix| suffix == "wal")) {
+        confirm(&format!("the log is written at {offset} for {len}"));
+    }
+}
+
 /// The orders that stand now, one a line.
 pub(crate) fn in_force() -> String {
     let orders = source().and_then(|source| std::fs::read_to_string(&source.order).ok());

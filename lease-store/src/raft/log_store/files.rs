@@ -78,14 +78,20 @@ impl LogFiles {
     /// # Errors
     /// Damage is reported as [`io::ErrorKind::InvalidData`], and leaves the files unchanged.
     pub(super) fn open(folder: PathBuf) -> io::Result<Self> {
-        let mut log = Self::load(folder, File::options().read(true).write(true))?;
-        log.settle()?;
+        let (mut log, last_group) = Self::read_files(folder, File::options().read(true).write(true))?;
+        log.settle(&last_group)?;
         Ok(log)
     }
 
     /// Checks and indexes the files without changing them.
     pub(in crate::raft) fn load(folder: PathBuf, access: &OpenOptions) -> io::Result<Self> {
+        Self::read_files(folder, access).map(|(log, _)| log)
+    }
+
+    /// Also returns the content of the newest file's last group, which is empty if that file has none.
+    fn read_files(folder: PathBuf, access: &OpenOptions) -> io::Result<(Self, Vec<u8>)> {
         let mut index = Index::default();
+        let mut last_group = Vec::new();
         let mut files = BTreeMap::new();
         let mut last: Option<(u64, Scanned)> = None;
         for number in numbers(&folder)? {
@@ -97,7 +103,7 @@ impl LogFiles {
                 )));
             }
             let file = access.open(path(&folder, number))?;
-            let scanned = read_file(&file, number, &mut index)?;
+            let scanned = read_file(&file, number, &mut index, &mut last_group)?;
             files.insert(number, file);
             last = Some((number, scanned));
         }
@@ -112,7 +118,7 @@ impl LogFiles {
             tail: Tail::Free,
         };
         let (number, scanned) = last.unwrap_or((FIRST_GROUP, empty));
-        Ok(Self {
+        let log = Self {
             newest: Newest {
                 number,
                 sectors: scanned.sectors,
@@ -125,19 +131,31 @@ impl LogFiles {
             index,
             gathered: Vec::new(),
             laid_out: Vec::new(),
-        })
+        };
+        Ok((log, last_group))
     }
 
-    /// What was found may be in the system's memory alone, and behind it may stand parts of a group that a crash cut off.
-    fn settle(&mut self) -> io::Result<()> {
-        match self.files.get(&self.newest.number) {
-            Some(file) => {
-                file.set_len(self.newest.sectors.saturating_mul(SECTOR_BYTES as u64))?;
-                file.sync_all()?;
-                sync_directory(&self.folder)
-            }
-            None => self.begin_file(),
-        }
+    /// Makes the log durable as it was read, and removes any part of a group that a crash cut off.
+    ///
+    /// The last group may exist only in the page cache. If its sync failed, Linux has marked those pages clean, and another
+    /// sync would skip them, so the group is written again. Each earlier group was synced before the next was written.
+    fn settle(&mut self, last_group: &[u8]) -> io::Result<()> {
+        let Some(file) = self.files.get(&self.newest.number) else {
+            return self.begin_file();
+        };
+        let end = self.newest.sectors;
+        let place = end.saturating_sub(last_group.len().div_ceil(CONTENT_BYTES) as u64);
+        let mut laid_out = Vec::new();
+        sectors::lay_out(
+            last_group,
+            self.next_group.saturating_sub(1),
+            place,
+            &mut laid_out,
+        );
+        file.write_all_at(&laid_out, place.saturating_mul(SECTOR_BYTES as u64))?;
+        file.set_len(end.saturating_mul(SECTOR_BYTES as u64))?;
+        file.sync_all()?;
+        sync_directory(&self.folder)
     }
 
     /// The state of the log, including records that are not yet written.
@@ -301,10 +319,12 @@ impl LogFiles {
     }
 }
 
-/// Applies all that a file holds.
-fn read_file(file: &File, number: u64, index: &mut Index) -> io::Result<Scanned> {
+/// Indexes a file's records, and leaves the content of its last group in `last_group`.
+fn read_file(file: &File, number: u64, index: &mut Index, last_group: &mut Vec<u8>) -> io::Result<Scanned> {
+    last_group.clear();
     let mut reader = BufReader::with_capacity(READ_BUFFER_BYTES, file);
     scan(&mut reader, number, |sector, content| {
+        content.clone_into(last_group);
         let before = sector.saturating_mul(CONTENT_BYTES as u64);
         let mut rest = content;
         while let Some((length, behind)) = rest.split_first_chunk::<LENGTH_BYTES>() {
