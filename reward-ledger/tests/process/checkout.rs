@@ -125,3 +125,43 @@ async fn each_ledger_makes_its_own_attempt_ids_and_warns_of_a_missing_key_lifeti
     on_each_store(test).await;
     on_each_store(test).await;
 }
+
+/// On sled, the counts are read once and then follow each write.
+#[test]
+fn the_counts_of_open_payments_follow_every_change() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = crate::archive::sled(dir.path());
+    let counts = |service: &Serving| {
+        ["payments_unresolved", "payments_unrecorded"]
+            .map(|name| crate::monitoring::metric(service, name).to_string())
+    };
+    let service = Serving::start(&store);
+    assert_eq!(counts(&service), ["0", "0"]);
+    for order in ["1", "2", "3"] {
+        assert_eq!(top_up(&service, order, "stripe").0, 201);
+    }
+    assert_eq!(counts(&service), ["3", "0"]);
+    for (order, result, expected) in [
+        (
+            "1",
+            json!({ "result": "pending", "reference": "pi_1" }),
+            ["3", "0"],
+        ),
+        ("2", json!({ "result": "failed" }), ["2", "0"]),
+        (
+            "1",
+            json!({ "result": "approved", "recorded": false }),
+            ["1", "1"],
+        ),
+        ("3", json!({ "result": "unknown" }), ["1", "1"]),
+    ] {
+        assert_eq!(report(&service, order, result).0, 200);
+        assert_eq!(counts(&service), expected);
+    }
+    assert_eq!(service.stop(), Some(0));
+
+    let service = Serving::start(&store);
+    assert_eq!(counts(&service), ["1", "1"]);
+    assert_eq!(close(&service).0, 200);
+    assert_eq!(counts(&service), ["1", "0"]);
+}

@@ -5,7 +5,7 @@ use reward_ledger::testing::server::execute;
 use crate::program::{Serving, run};
 use crate::{body, database, done};
 
-fn metric(service: &Serving, name: &str) -> f64 {
+pub(crate) fn metric(service: &Serving, name: &str) -> f64 {
     let (prefix, text) = (format!("reward_ledger_{name} "), service.get("/metrics").1);
     text.lines()
         .find_map(|line| line.strip_prefix(&prefix))

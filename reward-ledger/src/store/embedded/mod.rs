@@ -2,6 +2,7 @@
 
 mod balance_audit;
 pub(super) mod memory;
+mod open_payments;
 mod pages;
 mod queries;
 mod read_ahead;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
+use super::open_payments::PaymentCounts;
 use crate::error::StorageFailure;
 use crate::store::schema::{Index, Key, PlayerKey, Range, Row, Tables};
 use crate::types::{ClaimId, Partition, Receipt};
@@ -66,6 +67,11 @@ pub(crate) trait Rows {
             }
         }
         Ok(firsts.iter().filter_map(|row| row.key().last_id()).min())
+    }
+
+    /// The counts of open payment attempts, if the store keeps them. An overlay's writes do not count.
+    fn payment_counts(&self) -> Result<Option<PaymentCounts>, StorageFailure> {
+        Ok(None)
     }
 
     /// The number of attempts that [`Range::StoredAttempts`] leaves out.
@@ -208,6 +214,10 @@ impl Rows for Overlay<'_> {
 
     fn first_open(&self) -> Result<Option<ClaimId>, StorageFailure> {
         self.base.first_open()
+    }
+
+    fn payment_counts(&self) -> Result<Option<PaymentCounts>, StorageFailure> {
+        self.base.payment_counts()
     }
 
     fn derived_attempts(&self) -> u64 {

@@ -26,6 +26,7 @@ pub(crate) use read::{
 
 use lease_core::FenceToken;
 
+use super::open_payments::OpenPayments;
 use super::rows::{Overlay, Rows, Writes};
 use crate::core::Protections;
 use crate::error::StorageFailure;
@@ -73,16 +74,11 @@ impl<'a> Transaction<'a> {
         ClaimId::new(self.head.last_claim)
     }
 
-    /// How far the ledger has come, this transaction included.
+    /// The ledger's counters.
     pub(crate) fn standing(&self) -> Result<Standing, StorageFailure> {
-        let mut open = Vec::new();
-        for row in self.rows.scan(&Range::Unresolved, None, usize::MAX)? {
-            open.extend(split_failure(listed_payment(&self.rows, &row))?);
-        }
-        let (unresolved, unrecorded): (Vec<_>, Vec<_>) = open.iter().partition(|it| it.is_unresolved());
-        let oldest = |pending| {
-            let attempts = unresolved.iter().filter(|it| it.details.pending == pending);
-            attempts.map(|it| it.started_at).min()
+        let payments = match self.rows.payment_counts()? {
+            Some(counts) => counts,
+            None => OpenPayments::read(&self.rows)?.counts(),
         };
         Ok(Standing {
             last: self.last_number(),
@@ -91,10 +87,10 @@ impl<'a> Transaction<'a> {
             outbox_oldest: split_failure(self.oldest_open())?.unwrap_or(None),
             outbox_dead: self.head.outbox_dead,
             payments_contradicted: self.rows.scan(&Range::Contradicted, None, usize::MAX)?.len() as u64,
-            payments_unresolved: unresolved.len() as u64,
-            payments_oldest: oldest(false),
-            payments_oldest_pending: oldest(true),
-            payments_unrecorded: unrecorded.len() as u64,
+            payments_unresolved: payments.unresolved,
+            payments_oldest: payments.oldest,
+            payments_oldest_pending: payments.oldest_pending,
+            payments_unrecorded: payments.unrecorded,
         })
     }
 

@@ -23,6 +23,7 @@ impl SledRows {
                 Write::Remove(_) => self.lists.remove(key),
             }
         }
+        self.lists.update_payments(&writes);
         let mut body = BlockWriter::default();
         self.pack(&mut writes, &mut body)?;
         for (key, write) in writes {

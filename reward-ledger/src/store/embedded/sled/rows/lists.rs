@@ -2,6 +2,7 @@
 //!
 //! They are kept in memory, because a scan of the index would have to skip all entries that were removed since a merge.
 
+use std::cell::OnceCell;
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
@@ -10,7 +11,8 @@ use smallvec::SmallVec;
 use super::id_set::IdSet;
 use super::{SledRows, derived, number};
 use crate::error::StorageFailure;
-use crate::store::embedded::rows::scan_start;
+use crate::store::embedded::open_payments::{OpenPayments, PaymentCounts};
+use crate::store::embedded::rows::{Writes, scan_start};
 use crate::store::embedded::transaction::listed_outbox_row;
 use crate::store::schema::{Index, Key, Row};
 use crate::store::split_failure;
@@ -27,6 +29,8 @@ pub(super) struct Lists {
     keys: BTreeSet<ListKey>,
     /// The ids of the [`Index::Open`] entries, whose keys are ordered by player.
     open: IdSet,
+    /// Read when they are first counted, so that opening does not wait for them.
+    payments: OnceCell<OpenPayments>,
 }
 
 impl Lists {
@@ -58,6 +62,27 @@ impl Lists {
 
     pub(super) fn first_open(&self) -> Option<ClaimId> {
         self.open.first()
+    }
+
+    pub(super) fn update_payments(&mut self, writes: &Writes) {
+        let Some(payments) = self.payments.get_mut() else {
+            return;
+        };
+        for write in writes.values() {
+            if let Some(Row::Payment(id, row)) = write.row()
+                && let Ok(payment) = row.attempt(id.clone())
+            {
+                payments.update(&payment);
+            }
+        }
+    }
+
+    pub(super) fn payment_counts(&self, rows: &SledRows) -> Result<PaymentCounts, StorageFailure> {
+        if let Some(payments) = self.payments.get() {
+            return Ok(payments.counts());
+        }
+        let payments = OpenPayments::read(rows)?;
+        Ok(self.payments.get_or_init(|| payments).counts())
     }
 }
 

@@ -18,6 +18,7 @@ use super::index::{DiskIndex, Layers, Value};
 use super::{SledConfig, failed};
 use crate::error::StorageFailure;
 use crate::store::codec::{self, Record};
+use crate::store::embedded::open_payments::PaymentCounts;
 use crate::store::embedded::rows::{Packed, Rows, merge};
 use crate::store::records::{BalanceRow, FenceRow};
 use crate::store::schema::{Key, PlayerKey, Range, Row};
@@ -223,6 +224,10 @@ impl Rows for SledRows {
 
     fn first_open(&self) -> Result<Option<ClaimId>, StorageFailure> {
         Ok(self.lists.first_open())
+    }
+
+    fn payment_counts(&self) -> Result<Option<PaymentCounts>, StorageFailure> {
+        self.lists.payment_counts(self).map(Some)
     }
 
     fn derived_attempts(&self) -> u64 {
