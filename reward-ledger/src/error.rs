@@ -134,9 +134,9 @@ pub enum StoreError {
         /// Whether this request may have been applied.
         certainty: Certainty,
     },
-    /// The database was unreachable, timed out or refused a statement; or the request needs a corrupt row, or an
-    /// import is unfinished. Other requests may succeed.
-    #[error("the ledger's database could not complete the request ({certainty})")]
+    /// The database or the service was unreachable, timed out or refused the request; or the request needs a corrupt
+    /// row, or an import is unfinished. Other requests may succeed.
+    #[error("{} ({certainty})", failure.summary())]
     Unavailable {
         /// Whether this request may have been applied.
         certainty: Certainty,
@@ -165,6 +165,7 @@ impl StoreError {
                 **failure,
                 StorageFailure::CorruptRow { .. }
                     | StorageFailure::SchemaUnusable { .. }
+                    | StorageFailure::ServiceMismatch { .. }
                     | StorageFailure::ServiceRefused { .. }
                     | StorageFailure::SettingRefused { .. }
                     | StorageFailure::SpendNotVoided { .. }
@@ -317,9 +318,28 @@ pub enum StorageFailure {
         /// The service's message.
         problem: String,
     },
+    /// The server at the URL is not a ledger's service, or its certificate is not trusted. A retry does not help.
+    #[error("cannot use the ledger's service: {problem}")]
+    ServiceMismatch {
+        /// The cause and the remedy.
+        problem: String,
+    },
 }
 
 impl StorageFailure {
+    /// The message of [`StoreError::Unavailable`]. It omits a database's error, because the service sends it to clients.
+    fn summary(&self) -> String {
+        if let Self::Service { source } = self {
+            let first: &dyn Error = &**source;
+            let root = std::iter::successors(Some(first), |&cause| cause.source()).last();
+            return format!("{self}: {}", root.unwrap_or(first));
+        }
+        match matches!(self, Self::ServiceRefused { .. } | Self::ServiceMismatch { .. }) {
+            true => self.to_string(),
+            false => "the ledger's database could not complete the request".to_owned(),
+        }
+    }
+
     /// Whether it concerns one request and not the storage: the store goes on.
     pub(crate) const fn is_of_one_request(&self) -> bool {
         match self {
@@ -334,6 +354,7 @@ impl StorageFailure {
             | Self::UnsafeSetting { .. }
             | Self::WriterDied
             | Self::Service { .. }
+            | Self::ServiceMismatch { .. }
             | Self::ServiceRefused { .. }
             | Self::SequenceBehind { .. }
             | Self::SchemaUnusable { .. } => false,

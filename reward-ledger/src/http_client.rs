@@ -7,6 +7,8 @@ use reqwest::{Certificate, Client, Url, redirect};
 
 /// A connection that cannot be made in this time was surely not used.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// The service closes an idle connection after 60 s. A request sent at that moment would have an unknown outcome.
+const IDLE_CONNECTION_KEPT: Duration = Duration::from_secs(30);
 /// Idle connections that are kept: as many as there are usually requests side by side.
 const IDLE_CONNECTIONS_MAX: usize = 256;
 
@@ -18,6 +20,7 @@ pub(crate) fn http_client(url: &Url, roots: Vec<Certificate>) -> reqwest::Client
         .user_agent(concat!("reward-ledger/", env!("CARGO_PKG_VERSION")))
         .redirect(redirect::Policy::none())
         .connect_timeout(CONNECT_TIMEOUT)
+        .pool_idle_timeout(IDLE_CONNECTION_KEPT)
         .pool_max_idle_per_host(IDLE_CONNECTIONS_MAX);
     match url.scheme() {
         "https" => client.tls_certs_merge(roots),
@@ -34,5 +37,40 @@ pub(crate) fn parse_roots(pem: &[u8]) -> Result<Vec<Certificate>, String> {
         Ok(roots) if roots.is_empty() => Err("no certificate in PEM format was found".to_owned()),
         Ok(roots) => Ok(roots),
         Err(_) => Err("a PEM section is damaged; copy it again".to_owned()),
+    }
+}
+
+/// Describes a failed request whose cause a retry cannot remove: the wrong protocol, or a certificate that is not trusted.
+#[cfg(feature = "remote")]
+pub(crate) fn lasting_problem(error: &reqwest::Error) -> Option<String> {
+    use rustls::CertificateError::{NotValidYet, NotValidYetContext};
+
+    if !error.is_connect() {
+        let problem = "the reply is not HTTP; check the URL's port, and use https:// if the service has TLS";
+        return find_cause(error)
+            .is_some_and(hyper::Error::is_parse)
+            .then(|| problem.to_owned());
+    }
+    let cause = find_cause::<rustls::Error>(error)?;
+    if let rustls::Error::InvalidCertificate(defect) = cause {
+        let is_early = matches!(defect, NotValidYet | NotValidYetContext { .. });
+        let remedy = "check the service's certificate, the URL's host, and the authority in ca_pem";
+        return (!is_early).then(|| format!("{cause}; {remedy}"));
+    }
+    let problem = "the reply is not TLS; check the URL's port, and use http:// if the service has no TLS";
+    matches!(cause, rustls::Error::InvalidMessage(_)).then(|| problem.to_owned())
+}
+
+/// The first cause of type `T`. `io::Error::source` skips the error that it wraps, so that is unwrapped here.
+#[cfg(feature = "remote")]
+fn find_cause<'a, T: std::error::Error + 'static>(
+    error: &'a (dyn std::error::Error + 'static),
+) -> Option<&'a T> {
+    if let Some(found) = error.downcast_ref() {
+        return Some(found);
+    }
+    match error.downcast_ref::<std::io::Error>() {
+        Some(error) => find_cause(error.get_ref()?),
+        None => find_cause(error.source()?),
     }
 }

@@ -55,6 +55,7 @@ const HTTP_SERVER: Confined = Confined {
         "lease-store/src/server/admin/",
         "lease-store/src/bin/lease-store/admin_client.rs",
         "reward-ledger/src/http/",
+        "reward-ledger/src/http_client.rs",
         "examples/",
     ],
 };

@@ -53,7 +53,7 @@ impl Patience {
     pub(super) const USUAL: Self = Self {
         // Four for each request that may be worked on: pools of clients keep idle ones.
         connections_max: 4_096,
-        // Clients keep connections for later; one that is closed in their hands costs them a repetition.
+        // Longer than `http_client` keeps an idle connection, so that none is closed just as it is reused.
         head_within: Duration::from_secs(60),
         read_within: Duration::from_secs(30),
         // A request that had just begun gets its answer; an export that is still read is cut off, which shows.

@@ -1,6 +1,7 @@
 //! The backend for a ledger service. Each call is one request, and the service decides it.
 
 mod calls;
+mod failures;
 mod replies;
 #[cfg(test)]
 #[cfg(feature = "service")]
@@ -16,7 +17,7 @@ use serde_json::Value;
 use crate::error::Certainty;
 use crate::http_client::{http_client, parse_roots};
 use crate::reward_error::RewardError;
-use replies::{Problem, unavailable};
+use replies::Problem;
 
 /// The service itself gives up on a request after 30 s.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(35);
@@ -34,6 +35,9 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(35);
 /// Pass it to `Rewards::new`. If a reply is lost, the error [may have applied](RewardError::may_have_applied); repeat the
 /// call to learn its outcome. Calls without a lease need a service whose ledger
 /// [allows them](crate::LedgerBuilder::allow_unfenced).
+///
+/// An error is [retryable](RewardError::is_retryable) if the service is unreachable or failing, but not if the token, the
+/// URL or the certificate authority is wrong.
 #[derive(Clone, derive_more::Debug)]
 #[debug("RemoteLedger({})", url.origin().ascii_serialization())]
 pub struct RemoteLedger {
@@ -96,26 +100,14 @@ async fn exchange<T: DeserializeOwned>(
     request: reqwest::RequestBuilder,
     once_sent: Certainty,
 ) -> Result<Result<T, Problem>, RewardError> {
-    let failed = |error: reqwest::Error| {
-        let certainty = if error.is_connect() {
-            Certainty::NotApplied
-        } else {
-            once_sent
-        };
-        unavailable(certainty, error.without_url())
-    };
+    let failed = |error| failures::of_connection(error, once_sent);
     let response = request.send().await.map_err(failed)?;
     let (status, body) = (response.status(), response.bytes().await.map_err(failed)?);
     let reply = match status.is_success() {
         true => serde_json::from_slice(&body).ok().map(Ok),
         false => Problem::parse(&body).map(Err),
     };
-    reply.ok_or_else(|| {
-        unavailable(
-            once_sent,
-            format!("the reply ({status}) is not a ledger's; check the URL and any proxy"),
-        )
-    })
+    reply.ok_or_else(|| failures::of_foreign_reply(status, &body, once_sent))
 }
 
 impl RemoteLedgerBuilder {

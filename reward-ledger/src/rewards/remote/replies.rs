@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::str::FromStr;
-use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer};
 
+use super::failures::unavailable;
 use crate::core::ConflictSubject;
-use crate::error::{Cause, Certainty, StorageFailure, StoreError};
+use crate::error::{Certainty, StorageFailure, StoreError};
 use crate::reward_error::RewardError;
 use crate::types::{
     Amounts, Authority, ClaimId, HistoryEntry, HistoryPage, RewardDelivery, RewardOutcome, RewardRecord,
@@ -220,6 +220,9 @@ impl From<Problem> for RewardError {
             ("no-balances", _) => Self::NoBalances { problem },
             ("stale-token", _) => Self::StaleToken { problem },
             ("request-timeout", _) => unavailable(Certainty::NotApplied, problem),
+            ("not-found", _) => refused(format!(
+                "{problem}; check the URL, and that the service is not an older version"
+            )),
             (_, 400..500) => refused(problem),
             _ if is_unapplied && reply.retryable == Some(false) => refused(problem),
             _ if is_unapplied => unavailable(Certainty::NotApplied, problem),
@@ -230,11 +233,4 @@ impl From<Problem> for RewardError {
 
 fn refused(problem: String) -> RewardError {
     StoreError::of_one_request(StorageFailure::ServiceRefused { problem }).into()
-}
-
-pub(super) fn unavailable(certainty: Certainty, source: impl Into<Cause>) -> RewardError {
-    let failure = Arc::new(StorageFailure::Service {
-        source: source.into(),
-    });
-    RewardError::Store(StoreError::Unavailable { certainty, failure })
 }

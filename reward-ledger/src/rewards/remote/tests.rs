@@ -159,6 +159,92 @@ async fn a_silent_service_times_out_and_a_wrong_path_is_not_a_missing_event() {
     );
 }
 
+async fn failure_at(url: &str) -> RewardError {
+    let rewards = Rewards::unfenced(RemoteLedger::new(url).unwrap());
+    rewards.grant(42, "welcome", GOLD).await.unwrap_err()
+}
+
+async fn assert_needs_a_change(url: &str, cause: &str) {
+    let error = failure_at(url).await;
+    assert!(
+        !error.is_retryable() && error.to_string().contains(cause),
+        "{url}: {error}: {error:?}"
+    );
+}
+
+/// Reads a request, sends `reply`, and returns the open connection.
+async fn answer(server: &TcpListener, reply: &str) -> TcpStream {
+    let (mut caller, _) = server.accept().await.unwrap();
+    while caller.read_u8().await.unwrap() != b'}' {}
+    caller.write_all(reply.as_bytes()).await.unwrap();
+    caller
+}
+
+fn response(status: &str, body: &str) -> String {
+    format!(
+        "HTTP/1.1 {status}\r\ncontent-length: {}\r\n\r\n{body}",
+        body.len()
+    )
+}
+
+#[tokio::test]
+async fn a_wrong_path_or_scheme_is_named_and_not_retryable() {
+    let address = bind(&open(), Access::LoopbackOnly).await.spawn();
+    assert_needs_a_change(&format!("http://{address}/v1"), "check the URL").await;
+    assert_needs_a_change(&format!("https://{address}"), "http://").await;
+}
+
+#[tokio::test]
+async fn another_servers_reply_is_retryable_only_if_it_reports_a_passing_failure() {
+    for (reply, cause, is_retryable, may_have_applied) in [
+        (response("404 Not Found", ""), "404", false, false),
+        (response("401 Unauthorized", "who?"), "401", false, false),
+        (response("301 Moved Permanently", ""), "301", false, true),
+        (response("200 OK", "<html>"), "check the URL", false, true),
+        ("-ERR unknown command\r\n".to_owned(), "not HTTP", false, true),
+        (response("429 Too Many Requests", ""), "429", true, true),
+        (response("502 Bad Gateway", "<html>"), "502", true, true),
+    ] {
+        let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", server.local_addr().unwrap());
+        let (error, _open) = tokio::join!(failure_at(&url), answer(&server, &reply));
+        assert!(error.to_string().contains(cause), "{reply}: {error}");
+        assert_eq!(
+            (error.is_retryable(), error.may_have_applied()),
+            (is_retryable, may_have_applied),
+            "{reply}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_service_that_is_down_is_named_and_retryable() {
+    let reserved = tokio::net::TcpSocket::new_v4().unwrap();
+    reserved.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let error = failure_at(&format!("http://{}", reserved.local_addr().unwrap())).await;
+    assert!(error.is_retryable() && !error.may_have_applied(), "{error:?}");
+    assert!(error.to_string().contains("Connection refused"), "{error}");
+}
+
+#[tokio::test]
+async fn a_connection_is_not_reused_when_the_service_is_about_to_close_it() {
+    let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let rewards = at(server.local_addr().unwrap());
+    let reply = response("201 Created", r#"{"outcome": "applied", "balances": {}}"#);
+    let grant = || rewards.grant(42, "welcome", GOLD).into_future();
+    let (first, _idle) = tokio::join!(grant(), answer(&server, &reply));
+    first.unwrap();
+
+    tokio::time::pause();
+    tokio::time::advance(Duration::from_secs(59)).await;
+    tokio::time::resume();
+    // Only a new connection gets a reply.
+    let second = tokio::time::timeout(DEFAULT_TIMEOUT, async {
+        tokio::join!(grant(), answer(&server, &reply))
+    });
+    second.await.unwrap().0.unwrap();
+}
+
 #[tokio::test]
 async fn it_needs_the_token_and_checks_the_certificate() {
     let now = std::time::UNIX_EPOCH + Duration::from_millis(crate::SystemClock.now().get());
@@ -188,10 +274,11 @@ async fn it_needs_the_token_and_checks_the_certificate() {
             .await
             .unwrap_err();
         assert!(
-            !refused.may_have_applied() && error_chain(&refused).contains(cause),
-            "{refused:?}"
+            !refused.may_have_applied() && !refused.is_retryable() && refused.to_string().contains(cause),
+            "{refused}: {refused:?}"
         );
     }
+    assert_needs_a_change(&format!("http://{address}"), "https://").await;
     let rewards = Rewards::unfenced(trusting().build().unwrap());
     assert_eq!(
         rewards.grant(42, "welcome", GOLD).await.unwrap().balances["gold"],
