@@ -126,10 +126,16 @@ impl<L: RewardBackend> Rewards<L> {
     /// # #[tokio::main(flavor = "current_thread")]
     /// # async fn main() -> Result<(), RewardError> {
     /// # let rewards = Rewards::unfenced(Ledger::in_memory());
-    /// let first = rewards.grant(42, "s34:rank-3", [("gold", 500)]).await?;
-    /// assert_eq!(first.balances["gold"], 500);
-    /// let retry = rewards.grant(42, "s34:rank-3", [("gold", 500)]).await?;
-    /// assert_eq!(retry.outcome, RewardOutcome::Replayed);
+    /// for expected in [RewardOutcome::Applied, RewardOutcome::Replayed] {
+    ///     let result = rewards.grant(42, "s34:rank-3", [("gold", 500)]).await?;
+    ///     assert_eq!(result.outcome, expected);
+    ///     // A replay changes no balance, so its result has none.
+    ///     let gold = match result.balances.get("gold") {
+    ///         Some(gold) => *gold,
+    ///         None => rewards.balance(42, "gold").await?,
+    ///     };
+    ///     assert_eq!(gold, 500);
+    /// }
     /// # Ok(())
     /// # }
     /// ```
@@ -179,7 +185,8 @@ impl<L: RewardBackend> Rewards<L> {
     /// # async fn main() -> Result<(), RewardError> {
     /// # let rewards = Rewards::unfenced(Ledger::in_memory());
     /// rewards.grant(42, "purchase:pi_1", [("gems", 5)]).source_key("pi_1").await?;
-    /// assert_eq!(rewards.void_source("pi_1", "refunded").await?.balances["gems"], 0);
+    /// rewards.void_source("pi_1", "refunded").await?;
+    /// assert_eq!(rewards.balance(42, "gems").await?, 0);
     /// # Ok(())
     /// # }
     /// ```

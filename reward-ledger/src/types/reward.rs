@@ -48,7 +48,7 @@ pub struct RewardResult {
     pub claim_id: Option<ClaimId>,
     /// Where this call sent the entries, if it applied them.
     pub delivery: Option<RewardDelivery>,
-    /// The balances that this call changed.
+    /// The balances that this call changed. It is empty when a call is repeated, so use `get`, not an index.
     pub balances: Amounts,
     /// Whether this call presented a fencing token.
     pub fenced: bool,
@@ -64,7 +64,7 @@ pub struct VoidResult {
     pub reversals: u64,
     /// Where the reversals are, including those of earlier calls: in the wallet, in the outbox, or dead letters.
     pub delivery: Option<RewardDelivery>,
-    /// The balances that this call changed.
+    /// The balances that this call changed. It is empty when a call is repeated, so use `get`, not an index.
     pub balances: Amounts,
     /// What dead letters have not taken back.
     pub owed: Amounts,
