@@ -1,4 +1,12 @@
 /// A claim's sequence number in the ledger. Numbers start at 1 and increase.
+///
+/// It parses from the text that it displays as, so a history's cursor can travel in a URL:
+///
+/// ```
+/// let cursor: reward_ledger::ClaimId = "17".parse()?;
+/// assert_eq!(cursor.to_string(), "17");
+/// # Ok::<(), std::num::ParseIntError>(())
+/// ```
 #[derive(
     Debug,
     Clone,
@@ -29,5 +37,13 @@ impl ClaimId {
     /// The next number; stays at the last one, which nothing reaches (2^64 claims).
     pub(crate) const fn next(self) -> Self {
         Self(self.0.saturating_add(1))
+    }
+}
+
+impl std::str::FromStr for ClaimId {
+    type Err = std::num::ParseIntError;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        text.parse().map(Self)
     }
 }
