@@ -13,11 +13,13 @@ mod order;
 mod reader;
 #[cfg(test)]
 mod tests;
+mod verify;
 
 pub use export::Exporter;
 pub(crate) use import::import_from;
 pub use import::{ImportError, import};
 pub(crate) use reader::Reader;
+pub(crate) use verify::verify;
 
 /// The format of a ledger that accepts spends. If it no longer does, older versions still refuse their receipts.
 const FORMAT_WITH_SPENDS: u64 = 6;

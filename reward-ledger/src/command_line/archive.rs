@@ -1,28 +1,45 @@
-//! `export` and `import`.
+//! `export`, `verify` and `import`.
 
-use std::fs::{self, File};
-use std::io::{self, BufRead, BufReader, Write};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Seek as _, Write};
 use std::path::{Path, PathBuf};
+use std::time::{Duration, UNIX_EPOCH};
 
 use clap::Args;
+use clap::builder::BoolishValueParser;
 use lease_core::error_chain;
 use serde_json::{Value, json};
+use tokio::signal::unix::{SignalKind, signal};
 
 use super::backend::Backend;
-use super::output::{progress_every, say_progress};
+use super::draft::{Draft, IfExists};
+use super::output::{counted, progress_every, say_progress, say_warning};
 use super::remote::Remote;
 use super::{Common, Ended, Failure, Intent, of_file};
-use crate::archive::{Exporter, ImportError, Reader, import_from};
+use crate::archive::{self, Exporter, ImportError, Reader, import_from};
 
+/// The end of the year 9999, after which a time has no RFC 3339 form.
+const LAST_DATE_MS: u64 = 253_402_300_799_000;
 /// Rows between two lines of progress.
 const PROGRESS_ROWS: u64 = 25_600;
 
 #[derive(Args)]
 pub(super) struct ExportArgs {
-    /// Output file, which must not exist; removed if the export fails [default: standard output]
+    /// Output file, which appears only when the export is complete [default: standard output]
     #[arg(long, value_name = "FILE")]
     to: Option<PathBuf>,
+    /// Replace an existing output file, once the new export is complete and verified
+    #[arg(long, requires = "to")]
+    replace: bool,
+}
+
+#[derive(Args)]
+pub(super) struct VerifyArgs {
+    /// The export [default: standard input]
+    file: Option<PathBuf>,
+    /// Print JSON instead of text
+    #[arg(long, env = "REWARD_LEDGER_JSON", value_parser = BoolishValueParser::new())]
+    json: bool,
 }
 
 #[derive(Args)]
@@ -34,8 +51,13 @@ pub(super) struct ImportArgs {
 
 pub(super) async fn export(args: ExportArgs, common: &Common) -> Result<Ended, Failure> {
     let ledger = common.open(Intent::Read).await?;
+    let if_exists = if args.replace {
+        IfExists::Replace
+    } else {
+        IfExists::Refuse
+    };
     let rows = match &args.to {
-        Some(path) => export_to_file(ledger, path).await,
+        Some(path) => unless_stopped(export_to_file(ledger, path, if_exists)).await,
         None => write_export(ledger, io::stdout()).await,
     };
     let target = args.to.as_deref().unwrap_or(Path::new("standard output"));
@@ -45,23 +67,27 @@ pub(super) async fn export(args: ExportArgs, common: &Common) -> Result<Ended, F
     Ok(Ended::Done)
 }
 
-async fn export_to_file(ledger: &Backend, path: &Path) -> Result<u64, Failure> {
-    let file = File::options()
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(path)?;
-    let written = write_export(ledger, &file).await;
-    let written = written.and_then(|rows| Ok(file.sync_all().map(|()| rows)?));
-    if written.is_err()
-        && let Err(error) = fs::remove_file(path)
-    {
-        say_progress(&format!(
-            "cannot remove the incomplete file {}: {error}",
-            path.display()
-        ));
+/// Drops `export` at SIGINT or SIGTERM, which removes its draft.
+async fn unless_stopped(export: impl Future<Output = Result<u64, Failure>>) -> Result<u64, Failure> {
+    let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    tokio::select! {
+        rows = export => rows,
+        _ = interrupt.recv() => Err("stopped by SIGINT".into()),
+        _ = terminate.recv() => Err("stopped by SIGTERM".into()),
     }
-    written
+}
+
+async fn export_to_file(ledger: &Backend, path: &Path, if_exists: IfExists) -> Result<u64, Failure> {
+    let draft = Draft::create(path, if_exists)?;
+    let mut file = draft.file();
+    let rows = write_export(ledger, file).await?;
+    if if_exists == IfExists::Replace {
+        file.rewind()?;
+        let verified = archive::verify(BufReader::new(file)).await;
+        verified.map_err(|error| format!("the new export is invalid: {}", error_chain(&error)))?;
+    }
+    draft.finish()?;
+    Ok(rows)
 }
 
 async fn write_export(ledger: &Backend, mut out: impl Write) -> Result<u64, Failure> {
@@ -93,12 +119,46 @@ async fn download(remote: &Remote, mut out: impl Write) -> Result<u64, Failure> 
     Ok(lines.saturating_sub(2))
 }
 
+/// Returns the file or standard input, with its name.
+fn open_input(path: Option<&Path>) -> Result<(Box<dyn BufRead>, &Path), Failure> {
+    Ok(match path {
+        Some(path) => (
+            Box::new(BufReader::new(File::open(path).map_err(of_file(path))?)),
+            path,
+        ),
+        None => (Box::new(BufReader::new(io::stdin())), Path::new("standard input")),
+    })
+}
+
+pub(super) async fn verify(args: VerifyArgs) -> Result<Ended, Failure> {
+    let (input, name) = open_input(args.file.as_deref())?;
+    let export = archive::verify(input).await;
+    let export = export.map_err(|error| {
+        format!(
+            "{} is not a valid export: {}",
+            name.display(),
+            error_chain(&error)
+        )
+    })?;
+    if !export.has_checksums {
+        say_warning("this export's format has no checksums, so a changed value cannot be detected");
+    }
+    let at_ms = export.exported_at.get();
+    let at = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(at_ms.min(LAST_DATE_MS)));
+    let rows = export.rows.to_string();
+    lease_process::output::print(match args.json {
+        true => json!({ "rows": rows, "at_ms": at_ms.to_string(), "has_checksums": export.has_checksums })
+            .to_string(),
+        false => format!(
+            "the export is valid: {} as of {at}",
+            counted(&rows, "row", "rows")
+        ),
+    })?;
+    Ok(Ended::Done)
+}
+
 pub(super) async fn import(args: ImportArgs, common: &Common) -> Result<Ended, Failure> {
-    let input: Box<dyn BufRead> = match &args.from {
-        Some(path) => Box::new(BufReader::new(File::open(path).map_err(of_file(path))?)),
-        None => Box::new(BufReader::new(io::stdin())),
-    };
-    let name = args.from.as_deref().unwrap_or(Path::new("standard input"));
+    let (input, name) = open_input(args.from.as_deref())?;
     let cannot_import =
         |error: ImportError| format!("cannot import {}: {}", name.display(), error_chain(&error));
     // Before the ledger is created: an empty one that knows of no import would serve claims and pass audits.

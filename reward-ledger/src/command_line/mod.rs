@@ -7,6 +7,7 @@ mod archive;
 mod audit;
 mod backend;
 mod claims;
+mod draft;
 mod fences;
 mod migrate;
 mod opening;
@@ -152,6 +153,8 @@ enum Command {
     Outbox(outbox::OutboxCommand),
     /// Export the ledger as JSON lines
     Export(Invocation<archive::ExportArgs>),
+    /// Check that an export is complete and unchanged, without importing it
+    Verify(archive::VerifyArgs),
     /// Import an export into an empty ledger on any store
     Import(Invocation<archive::ImportArgs>),
     /// Show and reset fences
@@ -246,6 +249,7 @@ async fn carry_out(command: Command) -> Result<Ended, Failure> {
         Command::Audit(it) => it.run(audit::audit).await,
         Command::Outbox(command) => outbox::outbox(command).await,
         Command::Export(it) => it.run(archive::export).await,
+        Command::Verify(args) => archive::verify(args).await,
         Command::Import(it) => it.run(archive::import).await,
         Command::Fence(command) => fences::fence(command).await,
         Command::Settings(it) => it.run(settings::settings).await,
@@ -296,7 +300,7 @@ mod tests {
             visit(inner, &words, seen);
             if inner.get_subcommands().next().is_none() {
                 let named = |name: &str| inner.get_arguments().any(|argument| argument.get_id() == name);
-                if !words.contains(" help") && !words.ends_with(" completions") {
+                if !words.contains(" help") && !matches!(inner.get_name(), "completions" | "verify") {
                     assert!(
                         named("store") && named("json"),
                         "{words} takes no --store or no --json"

@@ -27,6 +27,11 @@ pub(super) fn printable(text: &str) -> String {
     line
 }
 
+/// A count with its noun, such as `1 player` or `2 players`.
+pub(super) fn counted(count: &str, singular: &str, plural: &str) -> String {
+    format!("{count} {}", if count == "1" { singular } else { plural })
+}
+
 /// A warning on the error output.
 pub(super) fn say_warning(warning: &str) {
     say_progress(&format!("warning: {}", printable(warning)));

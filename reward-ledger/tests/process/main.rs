@@ -10,6 +10,7 @@
 mod archive;
 mod arguments;
 mod audits;
+mod backups;
 mod bulk;
 mod checkout;
 mod contradictions;

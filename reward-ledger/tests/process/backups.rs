@@ -1,0 +1,139 @@
+//! A backup's name holds a whole export or nothing, and `verify` tells which files are whole.
+
+use std::fs;
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::{TcpListener, TcpStream};
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+
+use rustix::process::{Pid, Signal, kill_process};
+use test_servers::launch::without_settings;
+
+use crate::archive::{fails, fill, saved_forms, sled};
+use crate::program::{Exit, program, run, run_to_end};
+use crate::{claim, done};
+
+const EXPORT: &str = include_str!("../data/0.6.0/sled.jsonl");
+
+fn verify(export: impl AsRef<[u8]>) -> Exit {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, export).unwrap();
+    let mut command = Command::new(env!("CARGO_BIN_EXE_reward-ledger"));
+    without_settings(&mut command);
+    command.arg("verify").arg(file.path());
+    run_to_end(command)
+}
+
+fn files_in(dir: &Path) -> usize {
+    fs::read_dir(dir).unwrap().count()
+}
+
+/// Starts an export from a mock service, which announces `length` bytes and sends `body`.
+fn start_export(file: &Path, flags: &[&str], length: usize, body: &str) -> (Child, TcpStream) {
+    let service = TcpListener::bind("127.0.0.1:0").unwrap();
+    let mut command = program(&format!("http://{}", service.local_addr().unwrap()), &["export"]);
+    command.arg("--to").arg(file).args(flags).env("NO_PROXY", "*");
+    let child = command.stderr(Stdio::null()).spawn().unwrap();
+    let (mut socket, _) = service.accept().unwrap();
+    let mut request = BufReader::new(&socket).lines();
+    while !request.next().unwrap().unwrap().is_empty() {}
+    write!(
+        socket,
+        "HTTP/1.1 200 OK\r\ncontent-length: {length}\r\n\r\n{body}"
+    )
+    .unwrap();
+    (child, socket)
+}
+
+#[test]
+fn a_stopped_export_leaves_no_file_or_the_last_good_one() {
+    for signal in [Signal::TERM, Signal::INT, Signal::KILL] {
+        for (last, flags) in [(None, &[][..]), (Some(EXPORT), &["--replace"])] {
+            let dir = tempfile::tempdir().unwrap();
+            let file = dir.path().join("backup");
+            last.inspect(|last| fs::write(&file, last).unwrap());
+            let (mut export, _open) = start_export(&file, flags, EXPORT.len(), &EXPORT[..1_000]);
+            kill_process(Pid::from_child(&export), signal).unwrap();
+            assert!(!export.wait().unwrap().success());
+            assert_eq!(fs::read_to_string(&file).ok().as_deref(), last, "{signal:?}");
+            if signal != Signal::KILL {
+                assert_eq!(files_in(dir.path()), usize::from(last.is_some()));
+            }
+        }
+    }
+}
+
+#[test]
+fn a_damaged_export_does_not_replace_the_last_good_one() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("backup");
+    fs::write(&file, EXPORT).unwrap();
+    let damaged = EXPORT.replacen("lock:42", "lock:24", 1);
+    let (mut export, _open) = start_export(&file, &["--replace"], damaged.len(), &damaged);
+    assert_eq!(export.wait().unwrap().code(), Some(1));
+    assert_eq!(fs::read_to_string(&file).unwrap(), EXPORT);
+    assert_eq!(files_in(dir.path()), 1);
+}
+
+#[test]
+fn a_file_that_appears_during_an_export_is_not_replaced() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("backup");
+    let (mut export, mut socket) = start_export(&file, &[], EXPORT.len(), "");
+    fs::write(&file, "other").unwrap();
+    socket.write_all(EXPORT.as_bytes()).unwrap();
+    assert_eq!(export.wait().unwrap().code(), Some(1));
+    assert_eq!(fs::read_to_string(&file).unwrap(), "other");
+}
+
+#[test]
+fn a_backup_is_replaced_only_on_request_and_through_its_link() {
+    let dir = tempfile::tempdir().unwrap();
+    let (store, file, link) = (
+        sled(dir.path()),
+        dir.path().join("backup"),
+        dir.path().join("latest"),
+    );
+    let export = |to: &Path, flags: &[&str]| {
+        run(
+            &store,
+            &[&["export", "--to", to.to_str().unwrap()], flags].concat(),
+        )
+    };
+    fill(&store);
+    done(&export(&file, &["--replace"]), "");
+    let first = fs::read(&file).unwrap();
+    done(&verify(&first), "16 rows");
+
+    done(&claim(&store, "9", "second-day", "5"), "");
+    fails(&export(&file, &[]), 1, "pass --replace");
+    fails(&export(dir.path(), &["--replace"]), 1, "not a regular file");
+    assert_eq!(fs::read(&file).unwrap(), first);
+
+    std::os::unix::fs::symlink(&file, &link).unwrap();
+    done(&export(&link, &["--replace"]), "");
+    assert!(link.is_symlink());
+    done(&verify(fs::read(&file).unwrap()), "19 rows");
+}
+
+#[test]
+fn verify_accepts_an_export_however_it_was_saved_and_nothing_less() {
+    let lines = Vec::from_iter(EXPORT.split_inclusive('\n'));
+    for form in saved_forms(EXPORT) {
+        done(&verify(form), "the export is valid: 22 rows as of 20");
+    }
+    for (damaged, cause) in [
+        (String::new(), "the input is empty"),
+        (lines[1..].concat(), "not the first line"),
+        (lines[..lines.len() - 1].concat(), "cut off"),
+        (EXPORT[..EXPORT.len() / 2].to_owned(), "cut off"),
+        (EXPORT.replace(lines[3], ""), "lines were removed"),
+        (EXPORT.replacen("lock:42", "lock:24", 1), "checksum"),
+        (EXPORT.repeat(2), "lines were removed or added"),
+    ] {
+        fails(&verify(damaged), 1, cause);
+    }
+    let oldest = verify(include_str!("../data/0.1.0/export.jsonl"));
+    done(&oldest, "16 rows");
+    assert!(oldest.stderr.contains("no checksums"), "{oldest:#?}");
+}
