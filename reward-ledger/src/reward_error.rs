@@ -47,6 +47,9 @@ pub enum RewardError {
         problem: String,
     },
     /// The ledger has seen a higher token for the lease. A retry needs a new lease.
+    ///
+    /// If every new lease is refused too, another store, such as a test node, has used this ledger. Then run
+    /// `lease-store cluster raise-token-floor` with the higher token.
     #[error("{problem}")]
     StaleToken {
         /// A message with both tokens.

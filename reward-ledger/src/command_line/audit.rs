@@ -9,7 +9,7 @@ use lease_core::text::{Lines, TextError};
 use serde_json::{Value, json};
 
 use super::backend::Backend;
-use super::output::{list, printable, progress_every, say_progress, say_warning, text};
+use super::output::{counted, list, printable, progress_every, say_progress, say_warning, text};
 use super::remote::{Problem, Remote};
 use super::sheet::SheetArgs;
 use super::support::spent_and_owed;
@@ -187,13 +187,18 @@ async fn audit_there(
 fn in_words(report: &Value) -> String {
     let violations = match text(report, "violations_found") {
         "0" => "no violation".to_owned(),
-        "1" => "1 violation".to_owned(),
-        more => format!("{more} violations"),
+        found => counted(found, "violation", "violations"),
     };
-    let [claims, players, reversals, open, dead] =
-        ["claims", "players", "reversals", "outbox_open", "outbox_dead"].map(|count| text(report, count));
+    let [claims, players, reversals, open] = [
+        ("claims", "claim", "claims"),
+        ("players", "player", "players"),
+        ("reversals", "reversal", "reversals"),
+        ("outbox_open", "delivery", "deliveries"),
+    ]
+    .map(|(field, singular, plural)| counted(text(report, field), singular, plural));
+    let dead = text(report, "outbox_dead");
     let mut lines = vec![format!(
-        "{claims} claims of {players} players, {reversals} reversals, {open} deliveries open, {dead} dead: {violations}"
+        "{claims} of {players}, {reversals}, {open} open, {dead} dead: {violations}"
     )];
     let further = spent_and_owed(report);
     if !further.is_empty() {

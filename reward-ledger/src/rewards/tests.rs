@@ -186,7 +186,7 @@ async fn a_callers_stale_fence_neither_grants_nor_spends() {
             "{refused:?}"
         );
         let message = refused.unwrap_err().to_string();
-        assert!(message.ends_with("raise-token-floor 3"), "{message}");
+        assert!(message.ends_with("acquire it again"), "{message}");
     }
     assert_eq!(rewards.balance(42, "gold").await.unwrap(), 500);
 }

@@ -148,7 +148,7 @@ fn every_command_does_its_work(store: &str) {
     done(&run(store, &["outbox", "list", "--all"]), "grant/42/");
     let none = run(store, &["outbox", "list"]);
     assert_eq!((none.code, none.stdout.as_str()), (Some(0), ""), "{none:#?}");
-    done(&run(store, &["audit"]), "1 claims of 1 players");
+    done(&run(store, &["audit"]), "1 claim of 1 player");
     let export = run(store, &["export"]);
     done(&export, EVENT);
     done(

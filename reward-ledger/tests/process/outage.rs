@@ -64,7 +64,7 @@ async fn a_database_that_is_out_of_reach_gives_503_and_is_used_again_when_it_is_
     assert_eq!(serving.post("/v1/claims", &numbered(1)), (200, first));
     assert_eq!(serving.post("/v1/claims", &numbered(2)), (200, second));
     assert_eq!(serving.stop(), Some(0));
-    done(&run(&store, &["audit"]), "2 claims of 1 players");
+    done(&run(&store, &["audit"]), "2 claims of 1 player");
 }
 
 /// The program in a shell that lets it write no file longer than `blocks` of 512 bytes.

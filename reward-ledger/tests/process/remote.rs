@@ -57,7 +57,7 @@ fn support_commands_do_their_work(store: &str) {
     assert_eq!(run("reverse --player 9 --reason none").code, Some(3));
     refused(&run("outbox retry 1"), "not a dead letter");
     refused(&run("outbox discard 99 --reason none"), "no such row");
-    done(&run("audit"), "2 claims of 1 players, 2 reversals");
+    done(&run("audit"), "2 claims of 1 player, 2 reversals");
 
     let dir = tempfile::tempdir().unwrap();
     let (copy, file) = (

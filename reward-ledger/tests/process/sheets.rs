@@ -87,7 +87,7 @@ async fn only_what_the_cells_say_is_paid() {
             0,
             "warning: row 2: player_id \"76561198000000010\" ends in 0",
         );
-        done(&run(store, &["audit"]), "1 claims");
+        done(&run(store, &["audit"]), "1 claim of");
     })
     .await;
 }

@@ -173,7 +173,7 @@ fn sled_ledgers_of_formats_4_and_5_open_whole() {
                 Vec::from_iter(exported.lines().skip(1)),
                 Vec::from_iter(export.lines().skip(1))
             );
-            crate::done(&run(&store, &["audit"]), "4 claims of 2 players, 1 reversals");
+            crate::done(&run(&store, &["audit"]), "4 claims of 2 players, 1 reversal");
         }
         let service = Serving::start(&store);
         is_refused_for(&service, 42, "s34:player-42:rank-1", "s34:player-42:Rank-1");

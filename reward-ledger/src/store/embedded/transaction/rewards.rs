@@ -264,11 +264,8 @@ fn owed(reversals: &[Reversal]) -> Amounts {
 fn claim_refusal(outcome: &ClaimOutcome) -> RewardError {
     let problem = outcome.to_string();
     match *outcome {
-        ClaimOutcome::Stale { seen, .. } => RewardError::StaleToken {
-            problem: format!(
-                "{problem}. If new leases are refused too, another store, such as a test node, has used this ledger; \
-                 run lease-store cluster raise-token-floor {seen}"
-            ),
+        ClaimOutcome::Stale { .. } => RewardError::StaleToken {
+            problem: format!("{problem}; the lease has had a newer holder, so acquire it again"),
         },
         ClaimOutcome::Conflict { subject, .. } => RewardError::Conflict { subject, problem },
         ClaimOutcome::SpellingConflict { .. } => RewardError::Conflict {
