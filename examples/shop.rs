@@ -1,9 +1,14 @@
 //! An axum shop that rewards, sells, refunds and shows balances, with sled or PostgreSQL as its only database.
 //!
-//! Start a lease store, then run `cargo run -p examples --example shop -- 127.0.0.1:7420 shop-data 127.0.0.1:3000`. Every
-//! request can be repeated. A real shop must also authenticate its players and its payment provider.
+//! Create its ledger once, with `cargo run -p examples --example shop -- create-ledger shop-data`. Start a lease store, and
+//! run the shop with the arguments `127.0.0.1:7420 shop-data 127.0.0.1:3000`. Every request can be repeated. A real shop must
+//! also authenticate its players and its payment provider.
 //!
 //! `docs/ledger/sled.md` backs this shop up, adds a second server and moves it to PostgreSQL.
+
+#![expect(clippy::print_stderr, reason = "the example reports to its operator")]
+
+use std::process::ExitCode;
 
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
@@ -12,7 +17,7 @@ use axum::{Json, Router};
 use fence_client::FenceClient;
 use reward_ledger::{
     Access, Ledger, RemoteLedger, RewardError, RewardReader, RewardResult, Rewards, Service, SledStore,
-    VoidResult,
+    VoidResult, error_chain,
 };
 use tokio::net::TcpListener;
 
@@ -21,21 +26,41 @@ type Reply<T> = Result<Json<T>, (StatusCode, String)>;
 type Shop<L> = State<Rewards<L>>;
 type PlayerPath = Path<(u64, String)>;
 
+const USAGE: &str = "usage: shop create-ledger DIRECTORY
+       shop LEASE_SERVERS DIRECTORY_OR_URL LISTEN_ADDRESS [SERVICE_ADDRESS]";
+
 #[tokio::main]
-async fn main() -> Result<(), Error> {
-    let [_, servers, store, listen, service @ ..] = &Vec::from_iter(std::env::args())[..] else {
-        return Err("usage: shop LEASE_SERVERS DIRECTORY_OR_URL LISTEN_ADDRESS [SERVICE_ADDRESS]".into());
+async fn main() -> ExitCode {
+    let result = match &Vec::from_iter(std::env::args())[..] {
+        [_, command, dir] if command == "create-ledger" => create_ledger(dir),
+        [_, servers, store, listen, service @ ..] => start(servers, store, listen, service.first()).await,
+        _ => Err(USAGE.into()),
     };
+    let Err(error) = result else {
+        return ExitCode::SUCCESS;
+    };
+    eprintln!("{}", error_chain(&*error));
+    ExitCode::FAILURE
+}
+
+fn create_ledger(dir: &str) -> Result<(), Error> {
+    SledStore::create(dir)?;
+    eprintln!("created an empty ledger in {dir}");
+    Ok(())
+}
+
+async fn start(servers: &str, store: &str, listen: &str, service: Option<&String>) -> Result<(), Error> {
     let client = FenceClient::connect(servers).await?;
     let ledger = match store.split_once("://") {
         Some(("http" | "https", _)) => {
             return serve(Rewards::new(RemoteLedger::new(store)?, client), listen).await;
         }
         Some(_) => Ledger::on_postgres(store).await?,
-        None => Ledger::open(SledStore::open(store)?),
+        // An empty ledger in place of a missing one would pay every reward again.
+        None => Ledger::open(SledStore::open_existing(store)?),
     };
     ledger.keep_balances().await?;
-    if let Some(address) = service.first() {
+    if let Some(address) = service {
         Service::bind(ledger.clone(), address.parse()?, Access::LoopbackOnly)
             .await?
             .spawn();
@@ -43,7 +68,7 @@ async fn main() -> Result<(), Error> {
     // After a storage error, such as a full disk, only a new process can open the ledger again.
     tokio::select! {
         served = serve(Rewards::new(ledger.clone(), client), listen) => served,
-        health = ledger.ended() => Err(format!("the ledger has ended: {health:?}").into()),
+        health = ledger.ended() => Err(health.to_string().into()),
     }
 }
 

@@ -496,6 +496,30 @@ pub enum OpenError {
         /// What is wrong with the journal.
         problem: String,
     },
+    /// An existing ledger is required, and the directory is missing or empty, or nothing was ever stored in it.
+    #[error(
+        "there is no ledger in {}; check the path and that its volume is mounted, restore a backup, or create a new ledger",
+        dir.display()
+    )]
+    NoLedger {
+        /// The directory.
+        dir: PathBuf,
+    },
+    /// An existing ledger is required, and the directory has only part of an export.
+    #[error(
+        "the import into {} was not finished; run it again, or import another export into a new directory",
+        dir.display()
+    )]
+    ImportUnfinished {
+        /// The ledger's directory.
+        dir: PathBuf,
+    },
+    /// A ledger was to be created, and the directory already has one.
+    #[error("there is already a ledger in {}", dir.display())]
+    AlreadyExists {
+        /// The ledger's directory.
+        dir: PathBuf,
+    },
 }
 
 impl OpenError {

@@ -247,6 +247,7 @@ pub mod storage {
     #[cfg(feature = "sled")]
     pub use crate::store::{SledConfig, SledConfigBuilder};
     pub use crate::types::Settings;
+    pub use lease_core::error_chain;
 }
 
 /// Ids, amounts and the other values in requests and results.

@@ -92,6 +92,7 @@ def main() -> None:
     players = range(KILLS * PLAYERS_PER_KILL)
     with cluster(1) as (node,), tempfile.TemporaryDirectory() as data:
         command = [sys.argv[1], str(node.client), data, str(PORT)]
+        subprocess.run([sys.argv[1], "create-ledger", data], check=True)
         acknowledged = []
         for kill in range(KILLS):
             acknowledged += kill_under_load(command, players[kill::KILLS], (kill + 1) * PLAYERS_PER_KILL)

@@ -115,6 +115,7 @@ def check_paused_server(store: str) -> None:
 def check_full_disk(store: str) -> None:
     """A limit on the size of files stands for the disk. The shop exits, and its next start has the gold."""
     command = ["shop", store, "full-data", str(EXTRA)]
+    subprocess.run(["shop", "create-ledger", "full-data"], check=True)
     # Python ignores SIGXFSZ, so without restore_signals the write fails instead of killing the shop.
     with running(*command, restore_signals=False) as shop:
         wait_until("the shop pays", lambda: ask(EXTRA, "POST", "/players/8/quests/1"))
@@ -144,14 +145,30 @@ def check_debtor() -> None:
     assert ask(GAME, "POST", "/refunds/b")["balances"] == {"gold": -300}
 
 
+def check_failed_restores(store: str) -> None:
+    """The shop refuses a missing ledger, and what an import of a damaged backup leaves."""
+    backup = Path("backup.jsonl").read_text()
+    for name, damaged in {"empty": "", "headless": backup[1:], "cut": backup[:-200]}.items():
+        command = ["reward-ledger", "import", "--store", f"sled:{name}"]
+        assert subprocess.run(command, input=damaged, text=True, capture_output=True, check=False).returncode == 1
+        command = ["shop", store, name, str(EXTRA)]
+        refused = subprocess.run(command, text=True, capture_output=True, timeout=WAIT_S, check=False)
+        cause = "was not finished" if name == "cut" else "there is no ledger"
+        assert refused.returncode == 1 and cause in refused.stderr, refused
+
+
 def follow_page(shell: "subprocess.Popen[str]", store: str, traffic: Traffic) -> list[int]:
     """Returns the players who finished between the backup and the restore."""
-    serve, back_up, restore, add_server, move = blocks("sled.md", "sh")
+    create, serve, refund, back_up, restore, add_server, move = blocks("sled.md", "sh")
+    run_block(shell, create, store)
     run_block(shell, serve, store)
     assert gold(GAME, 42) == 700
-    traffic.advance()
-    backed_up = len(traffic.finished)
-    run_block(shell, back_up, store)
+    run_block(shell, refund, store)
+    for _night in range(2):
+        traffic.advance()
+        backed_up = len(traffic.finished)
+        run_block(shell, back_up, store)
+    check_failed_restores(store)
     traffic.advance()
     run_block(shell, restore, store)
     traffic.advance()

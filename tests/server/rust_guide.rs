@@ -1,13 +1,19 @@
 //! Runs the code of `docs/start/rust.md`.
+#![expect(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "the guide's program prints its result"
+)]
 
 use std::error::Error;
 use std::path::Path;
+use std::process::ExitCode;
 
 use fence_client::FenceClient;
 use reward_ledger::{Ledger, RewardError, Rewards, SledStore};
 
 async fn open(servers: &str, dir: &Path) -> Result<Rewards, Box<dyn Error>> {
-    let ledger = Ledger::open(SledStore::open(dir)?);
+    let ledger = Ledger::open(SledStore::open_existing(dir)?);
     ledger.keep_balances().await?;
     Ok(Rewards::new(ledger, FenceClient::connect(servers).await?))
 }
@@ -26,10 +32,22 @@ async fn play(rewards: &Rewards) -> Result<i64, RewardError> {
 }
 
 #[expect(dead_code, reason = "the test makes the same calls with its own address")]
-#[expect(clippy::print_stdout, reason = "the guide's program prints its result")]
 #[tokio::main]
-async fn main() -> Result<(), Box<dyn Error>> {
-    let rewards = open("127.0.0.1:7420", Path::new("ledger")).await?;
+async fn main() -> ExitCode {
+    let Err(error) = start(Path::new("ledger")).await else {
+        return ExitCode::SUCCESS;
+    };
+    eprintln!("error: {}", reward_ledger::error_chain(&*error));
+    ExitCode::FAILURE
+}
+
+async fn start(dir: &Path) -> Result<(), Box<dyn Error>> {
+    if std::env::args().nth(1).as_deref() == Some("create-ledger") {
+        SledStore::create(dir)?;
+        println!("created an empty ledger in {}", dir.display());
+        return Ok(());
+    }
+    let rewards = open("127.0.0.1:7420", dir).await?;
     let game = async { println!("{:?}", play(&rewards).await) };
     run(&rewards, game).await
 }
@@ -37,7 +55,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
 async fn run(rewards: &Rewards, game: impl Future<Output = ()>) -> Result<(), Box<dyn Error>> {
     tokio::select! {
         () = game => {}
-        health = rewards.ledger().ended() => return Err(format!("ledger ended: {health:?}").into()),
+        health = rewards.ledger().ended() => return Err(health.to_string().into()),
     }
     if let Some(client) = rewards.client() {
         client.settle(std::time::Duration::from_secs(5)).await;
@@ -72,6 +90,9 @@ async fn the_guides_code_grants_a_reward() {
     }
 
     let (node, dir) = (tests::Launch::in_memory().start(), tempfile::tempdir().unwrap());
+    let refused = open(&node.resp().to_string(), dir.path()).await.unwrap_err();
+    assert!(refused.to_string().contains("there is no ledger"), "{refused}");
+    SledStore::create(dir.path()).unwrap();
     for _ in 0..2 {
         let rewards = open(&node.resp().to_string(), dir.path()).await.unwrap();
         let game = async { assert_eq!(play(&rewards).await.unwrap(), 400) };

@@ -45,7 +45,7 @@ pub(super) async fn migrate(args: MigrateArgs, common: &Common) -> Result<Ended,
     if args.print || args.check {
         return Err(BadArguments("--print and --check apply only to a postgres:// store").into());
     }
-    common.store.open().await?.open().close().await?;
+    common.store.install().await?;
     common.end(Ended::Done, UP_TO_DATE, json!({"up_to_date": true}))
 }
 

@@ -9,6 +9,8 @@ use super::output::say_progress;
 use super::remote::Remote;
 use super::{BadArguments, Failure};
 use crate::config::LedgerBuilder;
+#[cfg(feature = "sled")]
+use crate::error::OpenError;
 use crate::ledger::Ledger;
 use crate::store::MemoryStore;
 #[cfg(feature = "sled")]
@@ -45,6 +47,8 @@ pub(super) struct StoreArgs {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Intent {
     Create,
+    /// Like `Write`, but it also refuses a sled ledger whose creation or import is unfinished.
+    Serve,
     Write,
     Read,
     /// Like `Read`, but a missing ledger counts as empty.
@@ -56,7 +60,7 @@ impl Intent {
     pub(super) fn restrict(self, config: PostgresConfigBuilder) -> PostgresConfigBuilder {
         match self {
             Self::Create => config,
-            Self::Write => config.existing(),
+            Self::Serve | Self::Write => config.existing(),
             Self::Read | Self::Preview => config.read_only(),
         }
     }
@@ -64,7 +68,7 @@ impl Intent {
 
 #[cfg(feature = "sled")]
 #[derive(Debug, thiserror::Error)]
-#[error("there is no ledger in {}; create one with serve, claim or import", .0.display())]
+#[error("there is no ledger in {}; create one with migrate, serve, claim or import", .0.display())]
 struct NoLedger(PathBuf);
 
 #[cfg_attr(
@@ -164,10 +168,19 @@ impl StoreArgs {
         self.open_to(Intent::Create).await
     }
 
-    #[cfg_attr(
-        not(any(feature = "sled", feature = "postgres")),
-        expect(unused_variables, reason = "memory is always new")
-    )]
+    /// Creates or upgrades the ledger, and closes it.
+    pub(super) async fn install(&self) -> Result<(), Failure> {
+        self.open().await?.open().close().await?;
+        #[cfg(feature = "sled")]
+        if let StoreAddress::Sled(dir) = self.store.clone() {
+            match tokio::task::spawn_blocking(move || SledStore::create(dir)).await? {
+                Err(OpenError::AlreadyExists { .. } | OpenError::ImportUnfinished { .. }) => {}
+                created => created?,
+            }
+        }
+        Ok(())
+    }
+
     pub(super) async fn open_to(&self, intent: Intent) -> Result<LedgerBuilder, Failure> {
         let is_other_store = !matches!(self.store, StoreAddress::Postgres(_) | StoreAddress::Unreadable);
         if (self.schema.is_some() || self.allow_fsync_off) && is_other_store {
@@ -176,12 +189,18 @@ impl StoreArgs {
         match &self.store {
             #[cfg(feature = "sled")]
             StoreAddress::Sled(dir) => {
-                if intent != Intent::Create && !SledStore::exists(dir).map_err(super::of_file(dir))? {
+                let open = match intent {
+                    Intent::Serve => SledStore::open_existing,
+                    Intent::Create | Intent::Write | Intent::Read | Intent::Preview => SledStore::open,
+                };
+                if !matches!(intent, Intent::Create | Intent::Serve)
+                    && !SledStore::exists(dir).map_err(super::of_file(dir))?
+                {
                     return Err(NoLedger(dir.clone()).into());
                 }
                 let dir = dir.clone();
                 // Recovery reads files.
-                let store = tokio::task::spawn_blocking(move || SledStore::open(dir)).await?;
+                let store = tokio::task::spawn_blocking(move || open(dir)).await?;
                 match store {
                     Err(error) if error.is_retryable() => {
                         Err(format!("{error}, or give its service's URL as --store").into())
@@ -199,6 +218,9 @@ impl StoreArgs {
             }
             #[cfg(not(feature = "postgres"))]
             StoreAddress::Postgres(_url) => Err("this build has no PostgreSQL store".into()),
+            StoreAddress::Memory if intent == Intent::Serve => {
+                Err(BadArguments("--existing requires a sled: or postgres:// store").into())
+            }
             StoreAddress::Memory => {
                 tracing::warn!("the ledger is in memory; all claims are lost on exit");
                 Ok(Ledger::builder(MemoryStore::new()))

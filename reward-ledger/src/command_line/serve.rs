@@ -11,6 +11,7 @@ use serde_json::json;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::backend::Backend;
+use super::opening::Intent;
 use super::publishing::PublishArgs;
 use super::watched::{Watched, token_forms};
 use super::{BadArguments, Common, Ended, Failure};
@@ -69,6 +70,9 @@ pub(super) struct ServeArgs {
     /// Allow a non-loopback address without TLS or without a token
     #[arg(long, env = "REWARD_LEDGER_INSECURE", value_parser = BoolishValueParser::new())]
     insecure: bool,
+    /// Refuse to start if the ledger is missing, instead of creating an empty one; create it once with migrate
+    #[arg(long, env = "REWARD_LEDGER_EXISTING", value_parser = BoolishValueParser::new())]
+    existing: bool,
     /// Accept claims without a fencing token; only the unique event id protects them
     #[arg(long, env = "REWARD_LEDGER_ALLOW_UNFENCED", value_parser = BoolishValueParser::new())]
     allow_unfenced: bool,
@@ -153,7 +157,12 @@ pub(super) async fn serve(args: ServeArgs, common: &Common) -> Result<Ended, Fai
 }
 
 async fn open_ledger(args: &ServeArgs, common: &Common) -> Result<Ledger, Failure> {
-    let mut builder = common.store.open().await?;
+    let intent = if args.existing {
+        Intent::Serve
+    } else {
+        Intent::Create
+    };
+    let mut builder = common.store.open_to(intent).await?;
     if args.allow_unfenced {
         builder = builder.allow_unfenced();
     }

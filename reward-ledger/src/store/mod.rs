@@ -349,6 +349,20 @@ pub enum Health {
     Closed,
 }
 
+impl fmt::Display for Health {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Serving => out.write_str("the ledger is serving"),
+            Self::Stalled => out.write_str("the ledger is not responding"),
+            Self::Stopped(failure) => {
+                let cause = lease_core::error_chain(&**failure);
+                write!(out, "the ledger stopped after a storage error: {cause}")
+            }
+            Self::Closed => out.write_str("the ledger is closed"),
+        }
+    }
+}
+
 /// Separates the failure of one request, which becomes the inner error, from a failure of the storage.
 fn split_failure<T>(result: Result<T, StorageFailure>) -> Result<Result<T, StorageFailure>, StorageFailure> {
     match result {

@@ -14,6 +14,7 @@ mod backups;
 mod bulk;
 mod checkout;
 mod contradictions;
+mod creation;
 mod environment;
 mod frameworks;
 mod later_releases;

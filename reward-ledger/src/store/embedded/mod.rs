@@ -1,6 +1,8 @@
 //! The stores inside one process: memory and sled. They run the same transactions over ordered rows.
 
 mod balance_audit;
+#[cfg(feature = "sled")]
+mod creation;
 pub(super) mod memory;
 mod open_payments;
 mod pages;

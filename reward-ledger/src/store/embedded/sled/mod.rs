@@ -60,6 +60,7 @@ use tokio::sync::watch;
 pub use config::{SledConfig, SledConfigBuilder};
 pub use progress::Stage;
 
+use super::creation;
 use super::row_store::RowStore;
 use super::transaction::{Transaction, archive};
 use crate::error::{Cause, OpenError, StorageFailure};
@@ -86,6 +87,9 @@ impl SledStore {
     /// Opens the ledger in `dir`, creating it if necessary. Blocks during recovery, and while it rebuilds the index.
     /// Waits up to two seconds for a ledger that is still closing there.
     ///
+    /// In production, use [`SledStore::open_existing`]. If a volume is not mounted, this call creates an empty ledger, which
+    /// pays every reward again.
+    ///
     /// # Errors
     /// [`OpenError`]: the ledger is in use, unreadable, corrupt, truncated or in another format. No claim was applied.
     /// After a disk error, the directory may stay locked until this process ends.
@@ -93,8 +97,37 @@ impl SledStore {
         Self::open_with(SledConfig::of(dir.into()))
     }
 
+    /// Like [`SledStore::open`], but only for a ledger that was [created](SledStore::create), imported or written to before.
+    ///
+    /// # Errors
+    /// [`OpenError::NoLedger`], [`OpenError::ImportUnfinished`], and the errors of [`SledStore::open`].
+    pub fn open_existing(dir: impl Into<PathBuf>) -> Result<Self, OpenError> {
+        let mut config = SledConfig::of(dir.into());
+        config.must_exist = true;
+        Self::open_with(config)
+    }
+
+    /// Creates an empty ledger in `dir` for [`SledStore::open_existing`], and closes it. Run it once, as a step of the
+    /// installation. A restore does not need it.
+    ///
+    /// ```
+    /// # use reward_ledger::{Ledger, SledStore};
+    /// # let temporary = tempfile::tempdir()?;
+    /// # let dir = temporary.path();
+    /// assert!(SledStore::open_existing(dir).is_err());
+    /// SledStore::create(dir)?;
+    /// let ledger = Ledger::open(SledStore::open_existing(dir)?);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Errors
+    /// [`OpenError::AlreadyExists`], [`OpenError::ImportUnfinished`], and the errors of [`SledStore::open`].
+    pub fn create(dir: impl Into<PathBuf>) -> Result<(), OpenError> {
+        let dir = dir.into();
+        creation::create(&Self::open(&dir)?, &dir)
+    }
+
     /// Whether a ledger was ever opened in `dir`.
-    #[cfg(feature = "server")]
     pub(crate) fn exists(dir: &std::path::Path) -> std::io::Result<bool> {
         dir.join(directory::DATABASE).try_exists()
     }
@@ -104,8 +137,16 @@ impl SledStore {
     /// # Errors
     /// See [`SledStore::open`].
     pub fn open_with(config: SledConfig) -> Result<Self, OpenError> {
+        let dir = &config.dir;
+        if config.must_exist && !Self::exists(dir).map_err(directory::files(dir, "look for the ledger"))? {
+            return Err(OpenError::NoLedger { dir: dir.clone() });
+        }
         let opened = directory::open(&config)?;
-        writer::spawn(opened, &config)
+        let store = writer::spawn(opened, &config)?;
+        if config.must_exist {
+            creation::require_ledger(&store, dir)?;
+        }
+        Ok(store)
     }
 }
 

@@ -74,6 +74,18 @@ impl<'a> Transaction<'a> {
         ClaimId::new(self.head.last_claim)
     }
 
+    /// Whether nothing was ever committed.
+    #[cfg(feature = "sled")]
+    pub(crate) const fn is_blank(&self) -> bool {
+        self.head.commits == 0
+    }
+
+    /// Makes this transaction commit even if it changes nothing else.
+    #[cfg(feature = "sled")]
+    pub(crate) fn force_commit(&mut self) {
+        self.rows.put(Row::Head(self.head));
+    }
+
     /// The ledger's counters.
     pub(crate) fn standing(&self) -> Result<Standing, StorageFailure> {
         let payments = match self.rows.payment_counts()? {
