@@ -292,6 +292,17 @@ tests:
           - {labels: '{alertname="RewardLedgerPaymentPending"}', value: 1}
           - {labels: '{alertname="RewardLedgerPaymentUnrecorded"}', value: 1}
 
+  - name: a sled ledger was repaired when it started
+    interval: 1m
+    input_series:
+      - {series: 'reward_ledger_repairs_total', values: 0x4 1x25}
+    promql_expr_test:
+      - *healthy
+      - expr: *firing
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="RewardLedgerRepaired"}', value: 1}
+
   - name: a claim is stale
     interval: 1m
     input_series:

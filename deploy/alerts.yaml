@@ -183,6 +183,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Claims were refused for a stale token. Look for workers that outlive their leases, or a fence above the store's tokens."
+      - alert: RewardLedgerRepaired
+        expr: reward_ledger_repairs_total > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} repaired damaged or missing files. No claim is lost. Check its disk; a restart ends this alert."
       - alert: RewardLedgerConnectionsNearlyFull
         expr: reward_ledger_http_connections / reward_ledger_http_connections_max > 0.8
         for: 1m

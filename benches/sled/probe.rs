@@ -1,24 +1,28 @@
-//! Runs one workload on a sled ledger with balances, and prints its cost as JSON. `run.py` builds it against two releases.
+//! Runs one workload on a sled ledger with balances, and prints its cost as JSON. `run.py` builds and runs it.
 
+mod mix;
 #[expect(dead_code, reason = "the comparison uses the rest")]
 #[path = "../src/rewards.rs"]
 mod rewards;
+mod sqlite;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use reward_ledger::{
-    ArchiveTable, Claim, ClaimOutcome, Fence, FenceToken, LeaseName, Ledger, RewardEventId, RewardOutcome, Rewards,
-    SledStore, Snapshot, Store,
+    ArchiveTable, Claim, ClaimOutcome, Ledger, RewardEventId, RewardOutcome, Rewards, SledStore, Snapshot, Store,
 };
 use tokio::task::JoinSet;
 
+use crate::mix::Entry;
 use crate::rewards::{GOLD, Reward};
+use crate::sqlite::Sqlite;
 
 type Error = Box<dyn std::error::Error + Send + Sync>;
 
-const USAGE: &str = "usage: probe fill|fill-fenced|open|new|returning|audit|export DIR CLAIMS CALLERS SECONDS";
+const USAGE: &str = "usage: probe COMMAND DIR CLAIMS CALLERS SECONDS, with one of the commands fill, fill-grants, \
+                     fill-purchases, fill-sqlite, open, new, returning, mix, mix-sqlite, audit and export";
 const BATCH_CLAIMS: u32 = 250;
 const FIRST_EVENT: &str = "season-34:rank-3";
 
@@ -28,10 +32,43 @@ async fn main() -> Result<(), Error> {
     let [_, command, dir, claims, callers, seconds] = arguments.as_slice() else {
         return Err(USAGE.into());
     };
-    let (claims, seconds): (u32, u64) = (claims.parse()?, seconds.parse()?);
+    let (claims, callers, length) = (claims.parse()?, callers.parse()?, Duration::from_secs(seconds.parse()?));
+    let (elapsed, mut times) = match command.as_str() {
+        "fill-sqlite" => {
+            let start = Instant::now();
+            mix::fill(Sqlite::open(dir.as_ref())?, claims, Entry::purchase).await?;
+            (start.elapsed(), Vec::new())
+        }
+        "mix-sqlite" => (length, mix::play(Sqlite::open(dir.as_ref())?, claims, callers, length).await?),
+        "mix" => {
+            let rewards = Rewards::unfenced(Ledger::open(SledStore::open(dir)?));
+            std::mem::forget(rewards.clone());
+            (length, mix::play(rewards, claims, callers, length).await?)
+        }
+        _ => beside_grants(command, dir, claims, callers, length).await?,
+    };
+
+    times.sort_unstable();
+    let seconds = elapsed.as_secs_f64();
+    let rate = times.len() as f64 / seconds;
+    let p999 = times.get(times.len() * 999 / 1_000).map_or(0.0, Duration::as_secs_f64) * 1e3;
+    let peak = peak_kibibytes()? / 1_024;
+    println!(r#"{{"seconds": {seconds}, "peak_mib": {peak}, "rate": {rate}, "p999_ms": {p999}}}"#);
+    // The ledger is not closed, as in a crash.
+    std::process::exit(0)
+}
+
+/// Runs a command while the callers make grants. Returns its time, and that of each grant.
+async fn beside_grants(
+    command: &str,
+    dir: &str,
+    claims: u32,
+    callers: u32,
+    length: Duration,
+) -> Result<(Duration, Vec<Duration>), Error> {
     let opened_at = Instant::now();
     let store = SledStore::open(dir)?;
-    let snapshot = match command.as_str() {
+    let snapshot = match command {
         "export" => Some(store.snapshot().await?),
         _ => None,
     };
@@ -45,30 +82,25 @@ async fn main() -> Result<(), Error> {
         has_ended: AtomicBool::new(false),
     });
     let start = if command == "open" { opened_at } else { Instant::now() };
-    let callers: JoinSet<_> = (0..callers.parse()?).map(|_: u32| Arc::clone(&traffic).call()).collect();
-    match (command.as_str(), snapshot) {
+    let callers: JoinSet<_> = (0..callers).map(|_| Arc::clone(&traffic).call()).collect();
+    match (command, snapshot) {
         (_, Some(snapshot)) => export(snapshot).await?,
-        ("fill", _) => fill(&ledger, claims, unfenced).await?,
-        ("fill-fenced", _) => fill(&ledger, claims, fenced).await?,
-        ("open", _) => assert!(traffic.rewards.balance(Reward::number(claims - 1).player, "gold").await? >= GOLD),
-        ("new" | "returning", _) => tokio::time::sleep(Duration::from_secs(seconds)).await,
+        ("fill", _) => fill(&ledger, claims).await?,
+        ("fill-grants", _) => mix::fill(traffic.rewards.clone(), claims, Entry::grant).await?,
+        ("fill-purchases", _) => mix::fill(traffic.rewards.clone(), claims, Entry::purchase).await?,
+        ("open", _) => assert!(traffic.rewards.balance(Reward::number(0).player, "gold").await? >= GOLD),
+        ("new" | "returning", _) => tokio::time::sleep(length).await,
         ("audit", _) => {
             let report = ledger.audit().await?;
             assert!(report.is_clean() && report.wallet_checked && report.claims >= claims.into());
         }
         _ => return Err(USAGE.into()),
     }
-    let seconds = start.elapsed().as_secs_f64();
+    let elapsed = start.elapsed();
     traffic.has_ended.store(true, Ordering::Relaxed);
-
-    let mut times = callers.join_all().await.into_iter().collect::<Result<Vec<_>, _>>()?.concat();
-    times.sort_unstable();
-    let rate = times.len() as f64 / seconds;
-    let p999 = times.get(times.len() * 999 / 1_000).map_or(0.0, Duration::as_secs_f64) * 1e3;
-    let peak = peak_kibibytes()? / 1_024;
-    println!(r#"{{"seconds": {seconds}, "peak_mib": {peak}, "rate": {rate}, "p999_ms": {p999}}}"#);
-    // The ledger is not closed, as in a crash.
-    std::process::exit(0)
+    let times = callers.join_all().await.into_iter().collect::<Result<Vec<_>, _>>()?;
+    std::mem::forget(ledger);
+    Ok((elapsed, times.concat()))
 }
 
 struct Traffic {
@@ -99,9 +131,10 @@ impl Traffic {
     }
 }
 
-async fn fill(ledger: &Ledger, claims: u32, claim: fn(Reward) -> Result<Claim, Error>) -> Result<(), Error> {
+/// Gives each player one unfenced claim.
+async fn fill(ledger: &Ledger, claims: u32) -> Result<(), Error> {
     for from in (0..claims).step_by(BATCH_CLAIMS as usize) {
-        let batch = (from..claims.min(from + BATCH_CLAIMS)).map(Reward::number).map(claim);
+        let batch = (from..claims.min(from + BATCH_CLAIMS)).map(Reward::number).map(unfenced);
         for outcome in ledger.claim_each(batch.collect::<Result<_, _>>()?).await? {
             assert!(matches!(outcome, ClaimOutcome::Applied(_)), "{outcome:?}");
         }
@@ -113,14 +146,6 @@ async fn fill(ledger: &Ledger, claims: u32, claim: fn(Reward) -> Result<Claim, E
 fn unfenced(reward: Reward) -> Result<Claim, Error> {
     let claim = Claim::unfenced_builder(reward.player, RewardEventId::parse(FIRST_EVENT)?, GOLD);
     Ok(claim.item("gold").build()?)
-}
-
-/// A claim whose resource and event both contain the player's id.
-fn fenced(reward: Reward) -> Result<Claim, Error> {
-    let fence = Fence::new(LeaseName::new(reward.resource)?, FenceToken::new(1)?);
-    let event = RewardEventId::parse_for(reward.player, reward.event)?;
-    let claim = Claim::builder(fence, reward.player, event, GOLD).item("gold");
-    Ok(claim.attempt(reward.attempt).build()?)
 }
 
 /// Reads all rows of an export, without formatting them.

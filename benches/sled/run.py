@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Compares the speed, memory and disk use of a large sled ledger with those of release 0.5.0 or later."""
+"""Measures a large sled ledger: a game's calls against SQLite, and its costs alone or against an earlier release."""
 
 import argparse
 import json
@@ -29,6 +29,7 @@ path = "{source}"
 
 [dependencies]
 reward-ledger = {{ path = "{tree}/reward-ledger", default-features = false, features = ["sled"] }}
+rusqlite = {{ version = "0.37", features = ["bundled"] }}
 tokio = "1"
 
 [profile.release]
@@ -49,31 +50,41 @@ class Cost:
 
 @dataclass
 class Subject:
-    """A build of the probe, and the size of its ledger."""
+    """A build of the probe, and its ledger: the number of claims, and the probe's command that writes them."""
 
     home: Path
     claims: int
+    filler: str = "fill"
 
     @property
     def ledger(self) -> Path:
-        return self.home / f"ledger-{self.claims}"
+        return self.home / f"{self.filler}-{self.claims}"
 
     def probe(self, command: str, ledger: Path, callers: int = 0, seconds: int = 0) -> Cost:
         os.sync()
         arguments = map(str, [self.home / "probe", command, ledger, self.claims, callers, seconds])
         return Cost(**json.loads(subprocess.check_output(list(arguments))))
 
+    def fill(self) -> None:
+        if self.claims and not self.ledger.exists():
+            print(self.ledger, self.probe(self.filler, self.ledger), file=sys.stderr)
+
     def run(self, command: str, callers: int, seconds: int) -> Cost:
         """Uses a copy, because sled replays its whole log only at the first start."""
+        self.fill()
+        if self.filler == "fill-sqlite":
+            command += "-sqlite"
         with tempfile.TemporaryDirectory(dir=self.home) as scratch:
             if self.claims:
                 shutil.copytree(self.ledger, scratch, dirs_exist_ok=True)
             return self.probe(command, Path(scratch), callers, seconds)
 
-    def upgrade(self, older: "Subject") -> Cost:
-        """Opens a copy of an earlier release's ledger."""
+    def open_copy(self, source: "Subject", without: str | None = None) -> Cost:
+        """Opens a copy of a subject's ledger, which may lack one folder."""
         with tempfile.TemporaryDirectory(dir=self.home) as scratch:
-            shutil.copytree(older.ledger, scratch, dirs_exist_ok=True)
+            shutil.copytree(source.ledger, scratch, dirs_exist_ok=True)
+            if without:
+                shutil.rmtree(Path(scratch, without))
             return self.probe("open", Path(scratch))
 
     def bytes_per_claim(self) -> float:
@@ -105,38 +116,49 @@ def build(home: Path, tree: Path) -> None:
     shutil.copy(target / "release/probe", home)
 
 
-def fill(subject: Subject, command: str) -> None:
-    if not subject.ledger.exists():
-        print(subject.ledger, subject.probe(command, subject.ledger), file=sys.stderr)
-
-
-def report(what: str, costs: list[list[Cost]], figure: str) -> float:
-    """Prints and returns the median of the rounds' ratios."""
-    ours, theirs = ([float(getattr(cost, figure)) for cost in side] for side in costs)
-    ratios = [one / other for one, other in zip(ours, theirs, strict=True)]
-    spread, medians = f"{min(ratios):.2f} to {max(ratios):.2f}", f"{median(ours):.1f} / {median(theirs):.1f}"
-    print(f"| {what} | {median(ratios):.2f} | {spread} | {medians} |", flush=True)
+def report(what: str, figures: list[list[float]]) -> float:
+    """Prints the medians of one or two subjects' rounds, and returns the median of their ratios, or 1."""
+    medians = " / ".join(f"{median(side):.2f}" for side in figures)
+    if len(figures) == 1:
+        print(f"| {what} | | | {medians} |", flush=True)
+        return 1
+    ratios = [one / other for one, other in zip(*figures, strict=True)]
+    print(f"| {what} | {median(ratios):.2f} | {min(ratios):.2f} to {max(ratios):.2f} | {medians} |", flush=True)
     return median(ratios)
 
 
-def compare(subjects: list[Subject], rounds: Rounds) -> bool:
-    """Returns whether this tree is within the tolerances."""
-    empty = [Subject(subject.home, 0) for subject in subjects]
-    slowdowns = []
+def pick(costs: list[list[Cost]], figure: str) -> list[list[float]]:
+    return [[float(getattr(cost, figure)) for cost in side] for side in costs]
+
+
+def compare_with_sqlite(home: Path, claims: int, rounds: Rounds) -> None:
+    subjects = [Subject(home, claims, "fill-purchases"), Subject(home, claims, "fill-sqlite")]
     for callers in (1, 64):
-        costs = rounds.run(empty, "new", callers)
-        slowdowns.append(1 / report(f"Grants per second, callers: {callers}", costs, "rate"))
-        report("Their p99.9, in ms", costs, "p999_ms")
-    opened = rounds.run(subjects, "open")
-    slowdowns.append(report("Opening, in s", opened, "seconds"))
-    memory = report("Its peak MiB", opened, "peak_mib")
-    slowdowns.append(report("Audit, in s", Rounds(1, 0).run(subjects, "audit"), "seconds"))
-    ours, theirs = (subject.bytes_per_claim() for subject in subjects)
-    print(f"| Bytes per claim | {ours / theirs:.2f} | | {ours:.0f} / {theirs:.0f} |")
-    for task in ("audit", "export"):
-        print(f"| An {task} with 8 callers | | | {subjects[0].run(task, 8, 0)} |", flush=True)
-    print(f"| Opening the release's ledger | | | {subjects[0].upgrade(subjects[1])} |", flush=True)
-    return max(slowdowns) <= RATIO and max(memory, ours / theirs) <= SIZE
+        costs = rounds.run(subjects, "mix", callers)
+        report(f"A game's calls per second, ledger / SQLite, callers: {callers}", pick(costs, "rate"))
+        report("Their p99.9, in ms", pick(costs, "p999_ms"))
+
+
+def measure(homes: list[Path], claims: int, rounds: Rounds) -> bool:
+    """Returns whether this tree is within the tolerances of the release, if there is one."""
+    slowdowns, sizes = [], []
+    for callers in (1, 64):
+        costs = rounds.run([Subject(home, 0) for home in homes], "new", callers)
+        slowdowns.append(1 / report(f"Grants per second on a new ledger, callers: {callers}", pick(costs, "rate")))
+        report("Their p99.9, in ms", pick(costs, "p999_ms"))
+    for kind in ("grants", "purchases"):
+        subjects = [Subject(home, claims, f"fill-{kind}") for home in homes]
+        opened = rounds.run(subjects, "open")
+        slowdowns.append(report(f"Opening a ledger of {kind}, in s", pick(opened, "seconds")))
+        sizes.append(report("Its peak MiB", pick(opened, "peak_mib")))
+        sizes.append(report("Its bytes per claim", [[subject.bytes_per_claim()] for subject in subjects]))
+    slowdowns.append(report("Auditing the purchases, in s", pick(Rounds(1, 0).run(subjects, "audit"), "seconds")))
+    print(f"| An export with 8 callers | | | {subjects[0].run('export', 8, 0)} |", flush=True)
+    for part in ("sled", "index"):
+        print(f"| Repairing {part}/ | | | {subjects[0].open_copy(subjects[0], without=part)} |", flush=True)
+    for older in subjects[1:]:
+        print(f"| Opening the release's ledger | | | {subjects[0].open_copy(older)} |", flush=True)
+    return max(slowdowns) <= RATIO and max(sizes) <= SIZE
 
 
 def compare_sizes(large: Subject, small: Subject, rounds: Rounds) -> None:
@@ -145,39 +167,37 @@ def compare_sizes(large: Subject, small: Subject, rounds: Rounds) -> None:
     print(f"| Bytes per claim | | | {large.bytes_per_claim():.0f} |")
     for players in ("new", "returning"):
         costs = rounds.run([large, small], players, 64)
-        report(f"Grants per second to {players} players, large / small", costs, "rate")
-        report("Their peak MiB", costs, "peak_mib")
+        report(f"Grants per second to {players} players, large / small", pick(costs, "rate"))
+        report("Their peak MiB", pick(costs, "peak_mib"))
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    source = parser.add_mutually_exclusive_group(required=True)
-    source.add_argument("--release", type=Path, help="source tree of the earlier release")
+    source = parser.add_mutually_exclusive_group()
+    source.add_argument("--release", type=Path, help="source tree of an earlier release, 0.6.0 or later")
     source.add_argument("--reuse", action="store_true", help="use the programs and ledgers of the last run")
-    parser.add_argument("--dir", type=Path, default=ROOT / "target/tmp/sled", help="directory for both")
+    parser.add_argument("--dir", type=Path, default=ROOT / "target/tmp/sled", help="directory for the programs and ledgers")
     parser.add_argument("--claims", type=int, default=1_000_000)
     parser.add_argument("--large", type=int, help="also measure this tree with this many claims")
-    parser.add_argument("--fenced", action="store_true", help="fill with fenced claims that have long ids")
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=int, default=5, help="length of a round of grants")
     options = parser.parse_args()
-    if min(options.claims, options.rounds, options.seconds) < 1:
-        parser.error("--claims, --rounds and --seconds must be positive")
+    if min(options.rounds, options.seconds) < 1 or options.claims < 10_000:
+        parser.error("--rounds and --seconds must be positive, and --claims at least 10000")
 
     current, release = (options.dir.resolve() / name for name in ("current", "release"))
+    if not options.reuse:
+        shutil.rmtree(release, ignore_errors=True)
+        build(current, ROOT)
     if options.release:
         build(release, options.release.resolve())
-        build(current, ROOT)
-    subjects = [Subject(current, options.claims), Subject(release, options.claims)]
-    sizes = [Subject(current, options.large), Subject(current, 10_000)] if options.large else []
-    for subject in subjects + sizes:
-        fill(subject, "fill-fenced" if options.fenced else "fill")
 
     rounds = Rounds(options.rounds, options.seconds)
-    print("| Figure | Ratio | Range | This tree / the release |\n|---|--:|---|---|")
-    holds = compare(subjects, rounds)
-    if sizes:
-        compare_sizes(sizes[0], sizes[1], rounds)
+    print("| Figure | Ratio | Range | This tree / the other |\n|---|--:|---|---|")
+    holds = measure([home for home in (current, release) if home.exists()], options.claims, rounds)
+    compare_with_sqlite(current, options.claims, rounds)
+    if options.large:
+        compare_sizes(Subject(current, options.large), Subject(current, 10_000), rounds)
     return 0 if holds else 1
 
 

@@ -448,11 +448,16 @@ pub enum OpenError {
         /// The underlying error.
         source: Cause,
     },
-    /// The files are corrupt. Keep the directory, import the latest export into an empty one, and resend the later
+    /// The database is damaged or missing, and the index cannot repair it. Put the right files back if you have them.
+    /// Otherwise keep the directory, import the latest export into an empty one, and resend the later
     /// claims. They are delivered again under the same idempotency keys, so do this within the target's
     /// deduplication window. Do not restore a copy of the directory instead: it would redeliver rows that were
-    /// pending in it.
-    #[error("the ledger in {} is corrupt: keep it aside and import the newest export; later claims can then be paid again", dir.display())]
+    /// pending in it. Without an export, create an empty file named `accept-loss` in the directory to open what remains.
+    #[error(
+        "the ledger in {} is corrupt, and its index cannot repair it: keep it aside and import the newest export, or create \
+         the file accept-loss in it to open what remains; lost claims can then be paid again",
+        dir.display()
+    )]
     Corrupt {
         /// The ledger's directory.
         dir: PathBuf,
@@ -460,7 +465,7 @@ pub enum OpenError {
         source: Cause,
     },
     /// The log ends before the last acknowledged commit: it was truncated, or the data is older than the `witness`
-    /// file. Recover as for [`OpenError::Corrupt`], or delete `witness` to accept the loss.
+    /// file. The index lacks those commits too. Recover as for [`OpenError::Corrupt`].
     #[error(
         "the ledger in {} lost acknowledged work: it ends at commit {found} of {acknowledged}; import the newest export",
         dir.display()

@@ -50,7 +50,21 @@ pub(super) struct ImportArgs {
 }
 
 pub(super) async fn export(args: ExportArgs, common: &Common) -> Result<Ended, Failure> {
-    let ledger = common.open(Intent::Read).await?;
+    match common.open(Intent::Read).await {
+        Ok(ledger) => export_from(ledger, args).await,
+        #[cfg(feature = "sled")]
+        Err(error) => {
+            let copy = super::unwritable::TemporaryCopy::after(error).await?;
+            let ended = export_from(&copy.ledger, args).await;
+            copy.remove().await;
+            ended
+        }
+        #[cfg(not(feature = "sled"))]
+        Err(error) => Err(error),
+    }
+}
+
+async fn export_from(ledger: &Backend, args: ExportArgs) -> Result<Ended, Failure> {
     let if_exists = if args.replace {
         IfExists::Replace
     } else {

@@ -24,6 +24,8 @@ mod serve;
 mod settings;
 mod sheet;
 mod support;
+#[cfg(feature = "sled")]
+mod unwritable;
 mod watched;
 
 use std::cell::OnceCell;

@@ -178,6 +178,12 @@ pub(super) async fn metrics(state: State) -> Response {
     let is_serving = matches!(state.ledger.health(), Health::Serving) && standing.is_some();
     let help = "1 if the store can be read and written.";
     out.gauge("reward_ledger_store_answers", help, is_serving.into());
+    let help = "Repairs of a sled ledger's database or index, including those at its start.";
+    out.counter(
+        "reward_ledger_repairs_total",
+        help,
+        state.ledger.store().repairs(),
+    );
     if let Some(standing) = standing {
         let help = "Number of the last claim or reversal.";
         out.gauge("reward_ledger_last_number", help, standing.last.get());

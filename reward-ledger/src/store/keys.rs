@@ -3,7 +3,7 @@
 //!
 //! | first byte | row | rest of the key |
 //! |---|---|---|
-//! | `m` | head, import, settings; on sled also format, conversion, grant count, checkpoint | name |
+//! | `m` | head, import, settings; on sled also format, conversion, sum, checkpoint | name |
 //! | `g` | on sled, a packed grant or a page of them | claim id; or 0xff, page, part (1 byte) |
 //! | `f` | fence | resource |
 //! | `c` | claim | player, event |

@@ -307,6 +307,11 @@ pub trait Store: Sealed + fmt::Debug + Send + Sync + 'static {
     /// Marks the import as complete.
     fn finish_import(&self) -> StoreFuture<'_, ()>;
 
+    /// Returns how often a sled ledger has rebuilt one copy of its rows from the other, including while it opened.
+    fn repairs(&self) -> u64 {
+        0
+    }
+
     /// Returns the store's health.
     fn health(&self) -> Health;
 

@@ -28,6 +28,7 @@ mod program;
 mod publishing;
 mod reconciling;
 mod remote;
+mod repair;
 mod resolving;
 mod reversals;
 mod roles;

@@ -32,6 +32,8 @@ use crate::types::{
     UnixMillis, Void, VoidResult,
 };
 
+const REPAIRED: &str = "the ledger has repaired damaged or missing files since it was opened; check its disk";
+
 /// A store over ordered rows.
 pub(crate) trait RowStore: Sealed + fmt::Debug + Send + Sync + 'static {
     /// Runs `job` in a transaction, and returns its result once that is durable. In a group, it counts as `weight` requests.
@@ -55,9 +57,14 @@ pub(crate) trait RowStore: Sealed + fmt::Debug + Send + Sync + 'static {
     /// The ledger as it is now, to be read at leisure.
     fn snapshot(&self) -> StoreFuture<'_, Box<dyn Snapshot>>;
 
-    /// Reads the files that no request reads, and fails if they are corrupt.
+    /// Reads the files that no request reads, and repairs them or fails if they are corrupt.
     fn verify_files(&self) -> StoreFuture<'_, ()> {
         Box::pin(async { Ok(()) })
+    }
+
+    /// See [`Store::repairs`].
+    fn repairs(&self) -> u64 {
+        0
     }
 
     fn watch_health(&self) -> watch::Receiver<Health>;
@@ -246,7 +253,7 @@ impl<S: RowStore> Store for S {
                 upto,
                 derived_attempts,
                 sequence_fault: None,
-                warning: None,
+                warning: (RowStore::repairs(self) > 0).then(|| REPAIRED.to_owned()),
                 balances: keeps_balances.then(|| read_ahead(BalanceAudit::new(self))),
                 tables: tables.map(|table| read_ahead(Pages(self, table, None))),
             })
@@ -292,6 +299,10 @@ impl<S: RowStore> Store for S {
             transaction.finish_import();
             Ok(())
         })
+    }
+
+    fn repairs(&self) -> u64 {
+        RowStore::repairs(self)
     }
 
     fn health(&self) -> Health {

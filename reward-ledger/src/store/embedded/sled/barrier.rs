@@ -10,7 +10,9 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::failed;
+use super::directory::DATABASE;
+use super::journal::JOURNAL_FILES;
+use super::{descriptors, failed};
 use crate::error::StorageFailure;
 
 #[derive(Debug)]
@@ -22,15 +24,30 @@ pub(super) struct Barrier {
 }
 
 impl Barrier {
-    /// Makes durable what a process that was killed left in `dir`, if there is anything. Recovery reads it from the
-    /// system's memory, and clears old segments on the word of it.
+    /// Syncs the database and the journal that an interrupted process left in the ledger's directory, and drops them from
+    /// the page cache, so that recovery reads what is on the disk.
+    ///
+    /// After a failed sync, Linux keeps the unwritten pages in its cache as if they were written, and later syncs succeed.
     pub(super) fn settle(dir: &Path) -> io::Result<()> {
-        match File::options().read(true).write(true).open(dir.join("db")) {
-            Ok(database) => database.sync_all()?,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-            Err(error) => return Err(error),
+        let mut paths = JOURNAL_FILES.map(|name| dir.join(name)).to_vec();
+        let database = dir.join(DATABASE);
+        if database.is_dir() {
+            for entry in fs::read_dir(&database)? {
+                paths.push(entry?.path());
+            }
+            sync_dir(&database)?;
         }
-        sync_dir(dir)
+        for path in paths.iter().filter(|path| path.is_file()) {
+            let file = match File::open(path) {
+                // An interrupted process of root may have left it. Recovery reports that if it needs the file.
+                Err(error) if error.kind() == io::ErrorKind::PermissionDenied => continue,
+                opened => opened?,
+            };
+            file.sync_all()?;
+            #[cfg(target_os = "linux")]
+            rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed)?;
+        }
+        Ok(())
     }
 
     /// A barrier for the open database in `dir`.
@@ -42,7 +59,7 @@ impl Barrier {
         })
     }
 
-    /// Makes the files of the database in `dir`, and their names up to the directory above, durable. sled syncs none of
+    /// Makes the files of the database in `dir`, and their names up to the ledger's directory, durable. sled syncs none of
     /// the names, nor its configuration. The snapshot's name goes first: recovery cleared old segments, in what is not
     /// synced yet, on the word of it.
     pub(super) fn sync_names(&mut self, dir: &Path) -> io::Result<()> {
@@ -55,7 +72,7 @@ impl Barrier {
         }
         self.sync_blobs()?;
         sync_dir(&self.blobs)?;
-        for dir in dir.ancestors().take(3) {
+        for dir in dir.ancestors().take(2) {
             sync_dir(dir)?;
         }
         Ok(())
@@ -77,7 +94,7 @@ impl Barrier {
     fn sync_blobs(&mut self) -> io::Result<()> {
         let mut found = BTreeSet::new();
         let mut names_changed = false;
-        for entry in fs::read_dir(&self.blobs)? {
+        for entry in descriptors::when_free(|| fs::read_dir(&self.blobs))? {
             let entry = entry?;
             let name = entry.file_name();
             if !self.synced_blobs.contains(&name) {

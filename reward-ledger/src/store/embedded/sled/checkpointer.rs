@@ -2,22 +2,25 @@
 //!
 //! A checkpoint stores the commits of one journal file in sled, and then writes the index's table for them as a run. The
 //! writer continues meanwhile. It waits only if the other journal file fills up first.
+//!
+//! Between checkpoints, the index's runs have exactly the rows of sled. An audit compares the two, and if it or a checkpoint
+//! finds damage in sled, this thread builds a new database from the runs.
 
 use std::io;
-use std::mem::ManuallyDrop;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::thread;
 
 use tokio::sync::{mpsc, oneshot, watch};
 
-use super::database::{Database, Verification};
-use super::directory::panic_text;
-use super::failed;
-use super::index::Layers;
+use super::damage::{is_damage, panic_text};
+use super::database::Database;
+use super::index::{BlockScan, Layers};
 use super::journal::Commit;
 use super::progress::Progress;
+use super::scan::DatabaseScan;
 use super::watchdog::set_health;
+use super::{SledConfig, failed, repair};
 use crate::error::StorageFailure;
 use crate::store::Health;
 
@@ -28,6 +31,12 @@ enum Task {
     Checkpoint(Vec<Commit>),
     Verify(Verification, oneshot::Sender<Option<Verification>>),
     Close,
+}
+
+/// The progress of an audit's pass over the files.
+enum Verification {
+    Rows(DatabaseScan),
+    Blocks(BlockScan),
 }
 
 /// The writer's handle.
@@ -42,9 +51,9 @@ pub(super) struct Checkpointer {
 pub(super) struct Verifier(mpsc::Sender<Task>);
 
 impl Verifier {
-    /// Reads every row, between checkpoints. Damage stops the ledger.
+    /// Reads both copies, between checkpoints. Damage to sled is repaired, and damage to the index stops the ledger.
     pub(super) async fn read_all(&self) {
-        let mut unfinished = Some(Verification::default());
+        let mut unfinished = Some(Verification::Rows(DatabaseScan::of_all()));
         while let Some(verification) = unfinished {
             let (reply, next) = oneshot::channel();
             drop(self.0.send(Task::Verify(verification, reply)).await);
@@ -54,8 +63,8 @@ impl Verifier {
 }
 
 struct Worker {
-    /// After a storage error or a panic sled must not be dropped: it would flush and sync again.
-    database: ManuallyDrop<Database>,
+    config: SledConfig,
+    database: Database,
     layers: Arc<Layers>,
     progress: Arc<Progress>,
     health: watch::Sender<Health>,
@@ -63,6 +72,7 @@ struct Worker {
 
 impl Checkpointer {
     pub(super) fn spawn(
+        config: &SledConfig,
         database: Database,
         layers: Arc<Layers>,
         progress: Arc<Progress>,
@@ -71,7 +81,8 @@ impl Checkpointer {
         let (tasks, inbox) = mpsc::channel(TASKS_MAX);
         let (report, finished) = mpsc::channel(1);
         let worker = Worker {
-            database: ManuallyDrop::new(database),
+            config: config.clone(),
+            database,
             layers,
             progress,
             health,
@@ -126,7 +137,7 @@ impl Worker {
                     report.blocking_send(()).ok()?;
                 }
                 Task::Verify(verification, reply) => {
-                    let _gone = reply.send(or_stop(&health, || self.database.verify(verification))?);
+                    let _gone = reply.send(or_stop(&health, || self.verify(verification))?);
                 }
                 Task::Close => {
                     or_stop(&health, || self.close())?;
@@ -136,30 +147,78 @@ impl Worker {
         }
     }
 
-    fn checkpoint(&mut self, mut commits: &[Commit]) -> Result<(), StorageFailure> {
-        while !commits.is_empty() {
-            commits = self.database.store(commits)?;
-            self.progress.checkpoint_advanced();
+    fn checkpoint(&mut self, commits: &[Commit]) -> Result<(), StorageFailure> {
+        let stored = self.database.guarded(|database| {
+            let mut unstored = commits;
+            while !unstored.is_empty() {
+                unstored = database.store(unstored)?;
+                self.progress.checkpoint_advanced();
+            }
+            Ok(())
+        });
+        let defect = defect_of(stored)?;
+        if let Some(last) = commits.last() {
+            self.database.checkpoint.position = last.position;
         }
         let digest = self.database.checkpoint.position.digest;
         self.layers
             .write_frozen(digest)
-            .map_err(failed("write the index"))
+            .map_err(failed("write the index"))?;
+        defect.map_or(Ok(()), |defect| self.repair(&defect))
+    }
+
+    /// Takes the next step of an audit. Returns `None` after the last.
+    fn verify(&mut self, verification: Verification) -> Result<Option<Verification>, StorageFailure> {
+        match verification {
+            Verification::Rows(mut scan) => {
+                let index = self.layers.runs();
+                match self
+                    .database
+                    .guarded(|database| scan.compare_next(database, &index))
+                {
+                    Ok(true) => return Ok(Some(Verification::Rows(scan))),
+                    Ok(false) => {}
+                    Err(defect) if is_damage(&defect) => self.repair(&defect)?,
+                    Err(failure) => return Err(failure),
+                }
+                Ok(Some(Verification::Blocks(BlockScan::of(&self.layers))))
+            }
+            Verification::Blocks(mut scan) => {
+                let has_more = scan.verify_next().map_err(failed("read the index"))?;
+                Ok(has_more.then_some(Verification::Blocks(scan)))
+            }
+        }
+    }
+
+    fn repair(&mut self, defect: &StorageFailure) -> Result<(), StorageFailure> {
+        let index = self.layers.runs();
+        self.database = repair::rebuild_database(&self.config, &index, self.database.checkpoint, defect)?;
+        self.progress.repaired(&self.database.tree.0);
+        Ok(())
     }
 
     fn close(mut self) -> Result<(), StorageFailure> {
-        self.database.set_journal(None)?;
-        drop(ManuallyDrop::into_inner(self.database));
-        Ok(())
+        if let Some(defect) = defect_of(self.database.guarded(|database| database.set_journal(None)))? {
+            self.repair(&defect)?;
+        }
+        self.database.close()
     }
 }
 
-/// Runs `work`, and stops the ledger if it fails. sled panics over some damage, and if its last sync fails.
+/// Returns damage as a value, and any other failure as an error.
+fn defect_of(result: Result<(), StorageFailure>) -> Result<Option<StorageFailure>, StorageFailure> {
+    match result {
+        Err(failure) if !is_damage(&failure) => Err(failure),
+        result => Ok(result.err()),
+    }
+}
+
+/// Runs `work`, and stops the ledger if it fails or panics.
 fn or_stop<T>(health: &watch::Sender<Health>, work: impl FnOnce() -> Result<T, StorageFailure>) -> Option<T> {
     let failure = match catch_unwind(AssertUnwindSafe(work)) {
         Ok(Ok(result)) => return Some(result),
         Ok(Err(failure)) => failure,
-        Err(panic) => failed("use the database, which may be corrupt")(panic_text(&*panic)),
+        Err(panic) => failed("finish a checkpoint")(panic_text(&*panic)),
     };
     tracing::error!(error = ?failure, "the ledger stopped after a storage error; restart this process");
     set_health(health, Health::Stopped(Arc::new(failure)));

@@ -4,8 +4,9 @@
 //! number is written first, with a marker, so that an older build cannot add rows in between. Every step can be repeated,
 //! and the marker is removed last.
 
-use super::database::Database;
-use super::recovery::LOGGED_ROWS;
+use super::database::{Database, FORMAT_KEY};
+use super::repair::LOGGED_ROWS;
+use super::tree::Tree;
 use crate::error::StorageFailure;
 use crate::event_id::RewardEventId;
 use crate::store::embedded::rows::{Overlay, encode_writes};
@@ -14,12 +15,28 @@ use crate::store::schema::{Index, Key, Row};
 use crate::store::split_failure;
 use crate::types::PlayerId;
 
-pub(super) const CONVERTING: &[u8] = b"mconverting";
+const CONVERTING: &[u8] = b"mconverting";
+/// The oldest format whose rows need no conversion.
+const CONVERTED_FORMAT: u32 = 5;
 
 type Convert = fn(&mut Overlay<'_>, Row) -> Result<(), StorageFailure>;
 
-/// Finishes a pending conversion.
-pub(super) fn convert(database: &mut Database) -> Result<(), StorageFailure> {
+/// Marks a database whose format needs a conversion.
+pub(super) fn begin(tree: &Tree, format: u32) -> Result<(), StorageFailure> {
+    if format >= CONVERTED_FORMAT {
+        return Ok(());
+    }
+    tree.apply(vec![
+        (FORMAT_KEY.to_vec(), Some(CONVERTED_FORMAT.to_be_bytes().to_vec())),
+        (CONVERTING.to_vec(), Some(Vec::new())),
+    ])
+}
+
+/// Finishes a pending conversion, if there is one.
+pub(super) fn finish(database: &mut Database) -> Result<(), StorageFailure> {
+    if database.tree.get(CONVERTING)?.is_none() {
+        return Ok(());
+    }
     tracing::info!("converting the ledger to format 5");
     let remove: Convert = |rows, row| {
         rows.remove(row.key());

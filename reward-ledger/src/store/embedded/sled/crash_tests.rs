@@ -171,6 +171,7 @@ impl Told {
             );
         }
         self.receipts.are_in(&ledger, context).await;
+        assert_eq!(ledger.store().repairs(), 0, "{context}: a crash is not damage");
         ledger.close().await.unwrap();
     }
 }

@@ -6,7 +6,7 @@
 use crate::error::{Cause, StorageFailure};
 use crate::store::embedded::rows::{Write, Writes};
 use crate::store::outbox_records::OutboxRow;
-use crate::store::records::{AttemptRow, FenceRow, LedgerRow};
+use crate::store::records::{AttemptRow, FenceRow, LedgerRow, SourceRow};
 use crate::store::schema::{Index, Key, Row};
 use crate::store::{codec, corrupt};
 use crate::types::{ClaimId, Receipt};
@@ -20,6 +20,8 @@ const HAS_ANSWER: u8 = 1;
 const HAS_FENCE: u8 = 2;
 /// A balance follows the receipt.
 const HAS_BALANCE: u8 = 4;
+/// The grant redeemed its source key. Since format 9.
+const HAS_SOURCE: u8 = 8;
 
 #[derive(Debug, Clone)]
 pub(super) struct Grant {
@@ -61,6 +63,15 @@ pub(super) fn answer(receipt: Receipt) -> Row {
     )
 }
 
+pub(super) fn source(receipt: &Receipt) -> Option<Row> {
+    let source_key = receipt.source_key()?.to_owned();
+    let row = SourceRow {
+        claim_id: receipt.claim_id().get(),
+        player: receipt.player().to_string(),
+    };
+    Some(Row::Source(source_key, row))
+}
+
 impl Grant {
     /// Takes the rows that `receipt` implies out of `writes`, unless one is missing or would be hidden by a stored row.
     pub(super) fn pack(
@@ -87,6 +98,7 @@ impl Grant {
             (0, Some(ledger(grant.receipt.clone()))),
             (HAS_ANSWER, Some(answer(grant.receipt.clone()))),
             (HAS_FENCE, grant.fence()),
+            (HAS_SOURCE, source(&grant.receipt)),
         ];
         for (flag, row) in rows.into_iter().filter_map(|(flag, row)| Some((flag, row?))) {
             let key = row.key().encode();
@@ -108,21 +120,26 @@ impl Grant {
         Ok(Some(grant))
     }
 
-    /// Takes the balance that the grant changed out of `writes`, unless a stored row would hide it.
-    pub(super) fn pack_balance(
-        &mut self,
-        writes: &mut Writes,
-        is_stored: impl Fn(&[u8]) -> Result<bool, StorageFailure>,
-    ) -> Result<(), StorageFailure> {
-        let key = self.balance_key().encode();
-        if let Some(Write::Put(Row::Balance(.., row))) = writes.get(&key)
-            && !is_stored(&key)?
+    /// Takes the grant's balance and fence out of `writes`, and removes the stored rows that would hide them.
+    ///
+    /// A rebuild takes each from the grant with the highest id, so this grant must be newer than all earlier commits' grants.
+    pub(super) fn pack_as_newest(&mut self, writes: &mut Writes) {
+        let key = self.balance_key();
+        if let Some(write) = writes.get_mut(&key.encode())
+            && let Write::Put(Row::Balance(.., row)) = write
         {
             self.flags |= HAS_BALANCE;
             self.balance = Some(row.amount);
-            writes.remove(&key);
+            *write = Write::Remove(key);
         }
-        Ok(())
+        if self.flags & HAS_FENCE == 0
+            && let Some(fence) = self.fence()
+            && let Some(write) = writes.get_mut(&fence.key().encode())
+            && write.row() == Some(&fence)
+        {
+            self.flags |= HAS_FENCE;
+            *write = Write::Remove(fence.key());
+        }
     }
 
     fn balance_key(&self) -> Key {
@@ -139,6 +156,7 @@ impl Grant {
             .has_answer()
             .then(|| (Key::Attempt(receipt.attempt().clone(), receipt.token()), id.get()));
         let fence = receipt.fence().filter(|_| self.flags & HAS_FENCE != 0);
+        let source_key = receipt.source_key().filter(|_| self.flags & HAS_SOURCE != 0);
         let open = self
             .outbox
             .due()
@@ -150,6 +168,7 @@ impl Grant {
         .into_iter()
         .chain(answer)
         .chain(fence.map(|fence| (Key::Fence(fence.resource.clone()), fence.token.get())))
+        .chain(source_key.map(|key| (Key::Source(key.to_owned()), id.get())))
         .chain(Index::of_claim(receipt).map(|entry| (Key::Index(entry), 0)))
         .chain(open)
         .chain(

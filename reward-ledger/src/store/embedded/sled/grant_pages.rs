@@ -14,7 +14,7 @@ use crate::limits::RECORD_BYTES_MAX;
 use crate::store::corrupt;
 use crate::store::embedded::rows::Batch;
 
-/// The number of packed grants. No other row would show that one is missing.
+/// The number of packed grants, which formats 5 to 8 have instead of a sum.
 pub(super) const GRANT_COUNT: &[u8] = b"mgrants";
 const PAGES: &[u8] = b"g\xff";
 const PAGE_IDS: u64 = 32;
@@ -26,6 +26,14 @@ pub(super) type Grants = BTreeMap<Vec<u8>, Vec<u8>>;
 pub(super) fn page_of(key: &[u8]) -> u64 {
     key.last_chunk()
         .map_or(0, |id| u64::from_be_bytes(*id) / PAGE_IDS)
+}
+
+/// The key that precedes all parts of a page, given the key of one part. Other keys are unchanged.
+pub(super) fn without_part(key: &[u8]) -> &[u8] {
+    match key.split_last() {
+        Some((_, page)) if key.starts_with(PAGES) => page,
+        Some(_) | None => key,
+    }
 }
 
 pub(super) fn count(tree: &Tree) -> Result<u64, StorageFailure> {
@@ -56,7 +64,7 @@ fn read_part(value: &[u8]) -> io::Result<Grants> {
 /// The writes that add or replace grants, which are given by page.
 pub(super) fn write(tree: &Tree, pages: BTreeMap<u64, Grants>) -> Result<Batch, StorageFailure> {
     let last_single = tree.key_before(PAGES)?.filter(|key| key.starts_with(GRANTS));
-    let (mut batch, mut total) = (Batch::new(), count(tree)?);
+    let mut batch = Batch::new();
     for (number, changed) in pages {
         let prefix = [PAGES, &number.to_be_bytes()].concat();
         let mut page = Grants::new();
@@ -67,10 +75,9 @@ pub(super) fn write(tree: &Tree, pages: BTreeMap<u64, Grants>) -> Result<Batch, 
         let is_new = page.is_empty();
         for (key, value) in changed {
             if Some(key.as_slice()) <= last_single.as_deref() {
-                total += u64::from(tree.get(&key)?.is_none());
                 batch.push((key, Some(value)));
             } else {
-                total += u64::from(page.insert(key, value).is_none());
+                page.insert(key, value);
             }
         }
         for (part, value) in (0..=u8::MAX).zip(parts(&page)) {
@@ -82,7 +89,6 @@ pub(super) fn write(tree: &Tree, pages: BTreeMap<u64, Grants>) -> Result<Batch, 
             batch.push((key, Some(value)));
         }
     }
-    batch.push((GRANT_COUNT.to_vec(), Some(total.to_be_bytes().to_vec())));
     Ok(batch)
 }
 

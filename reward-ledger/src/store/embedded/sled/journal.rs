@@ -7,14 +7,15 @@
 //! number, the previous commit's digest and the length of its body (8 bytes each, big-endian), and the body. The digest is
 //! the XXH3 hash of everything after it, so it identifies the ledger's whole history.
 
-use std::fs::File;
-use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
+use std::fs::{self, File};
+use std::io::{self, Seek as _, SeekFrom, Write as _};
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_64;
 
 use super::barrier::sync_dir;
+use super::damage::is_bad_block;
 use super::permissions::create_private_file;
 
 pub(super) const JOURNAL_FILES: [&str; 2] = ["journal-0", "journal-1"];
@@ -28,7 +29,7 @@ pub(super) struct Position {
     pub(super) digest: u64,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Commit {
     pub(super) position: Position,
     pub(super) previous_digest: u64,
@@ -123,8 +124,10 @@ pub(super) fn was_written(dir: &Path) -> bool {
 }
 
 /// What the files hold of one journal.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Recovered {
+    /// `None` if no file has one.
+    pub(super) id: Option<u64>,
     /// All intact records, in order. There can be gaps.
     pub(super) commits: Vec<Commit>,
     /// Why a file is not part of this journal.
@@ -132,20 +135,39 @@ pub(super) struct Recovered {
 }
 
 impl Recovered {
+    /// Reads the journal whose id is at the start of the files. If their ids differ, it takes the one with more commits.
+    ///
+    /// A closed ledger needs no journal, so a file that cannot be read counts as missing.
+    pub(super) fn read_latest(dir: &Path) -> Self {
+        let files = JOURNAL_FILES.map(|name| fs::read(dir.join(name)).ok());
+        let ids = files.iter().filter_map(|bytes| bytes.as_ref()?.first_chunk());
+        let mut ids = Vec::from_iter(ids.map(|id| u64::from_be_bytes(*id)));
+        ids.dedup();
+        // No journal has this id, and a search for it would stop at every byte of the padding.
+        ids.retain(|id| *id != 0);
+        let journals = ids.into_iter().map(|id| Self::find(&files, id));
+        let latest = journals.max_by_key(|journal| journal.commits.len());
+        latest.unwrap_or_else(|| Self {
+            problem: Some("the journal is missing".to_owned()),
+            ..Self::default()
+        })
+    }
+
     pub(super) fn read(dir: &Path, id: u64) -> io::Result<Self> {
-        let (mut found, id) = (Self::default(), id.to_be_bytes());
-        for name in JOURNAL_FILES {
-            let mut file = match File::options().read(true).write(true).open(dir.join(name)) {
-                Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                    found.problem = Some(format!("{name} is missing"));
-                    continue;
-                }
-                opened => opened?,
+        Ok(Self::find(&read_files(dir)?, id))
+    }
+
+    fn find(files: &[Option<Vec<u8>>], id: u64) -> Self {
+        let mut found = Self {
+            id: Some(id),
+            ..Self::default()
+        };
+        let id = id.to_be_bytes();
+        for (name, bytes) in JOURNAL_FILES.into_iter().zip(files) {
+            let Some(bytes) = bytes else {
+                found.problem = Some(format!("{name} is missing"));
+                continue;
             };
-            // A killed process may have left its last record in the system's cache.
-            file.sync_data()?;
-            let mut bytes = Vec::new();
-            file.read_to_end(&mut bytes)?;
             if !bytes.starts_with(&id) {
                 found.problem = Some(format!(
                     "{name} is corrupt, or is not from the same time as the database"
@@ -156,7 +178,18 @@ impl Recovered {
             found.commits.extend(starts.filter_map(read_record));
         }
         found.commits.sort_by_key(|commit| commit.position.commit);
-        Ok(found)
+        found
+    }
+
+    /// Whether both files belong to the journal with this id.
+    pub(super) fn is_intact(&self, id: u64) -> bool {
+        self.id == Some(id) && self.problem.is_none()
+    }
+
+    /// Whether a commit has this digest or follows it.
+    pub(super) fn has_digest(&self, digest: u64) -> bool {
+        let mut commits = self.commits.iter();
+        commits.any(|commit| commit.position.digest == digest || commit.previous_digest == digest)
     }
 
     /// The unbroken sequence of commits that follows `digest`.
@@ -169,6 +202,16 @@ impl Recovered {
         let mut sequences = rest.chunk_by(|one, next| one.position.digest == next.previous_digest);
         sequences.next().unwrap_or_default()
     }
+}
+
+/// The contents of [`JOURNAL_FILES`]. `None` is a missing file.
+fn read_files(dir: &Path) -> io::Result<Vec<Option<Vec<u8>>>> {
+    let read = |name| match fs::read(dir.join(name)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) if is_bad_block(&error) => Ok(Some(Vec::new())),
+        bytes => bytes.map(Some),
+    };
+    JOURNAL_FILES.into_iter().map(read).collect()
 }
 
 /// Reads a record from the bytes after its id.

@@ -137,7 +137,7 @@ async fn after_a_clean_close_sled_alone_has_every_claim() {
 #[tokio::test]
 async fn a_journal_without_its_database_is_not_taken_for_a_new_ledger() {
     let mut image = with(&history().await[3], "witness", None);
-    image.retain(|name, _| !name.starts_with("sled"));
+    image.retain(|name, _| !name.starts_with("sled") && !name.starts_with("index"));
     let dir = dir_of(&image);
     for _start in 0..2 {
         assert!(matches!(

@@ -7,15 +7,15 @@ use std::sync::Arc;
 use lease_core::{Fence, FenceToken, LeaseName};
 
 use super::corrupt_tests::{raw, tamper};
-use super::database::CHECKPOINT_KEY;
+use super::database::{CHECKPOINT_KEY, FORMAT_KEY};
 use super::grant::GRANTS;
-use super::grant_pages::GRANT_COUNT;
+use super::sum::SUM_KEY;
 use super::tests::{claim, event, grant, killed, numbers, open};
 use super::{SledConfig, SledStore, directory};
 use crate::error::OpenError;
 use crate::store::embedded::row_store::RowStore;
 use crate::store::embedded::rows::Rows;
-use crate::store::schema::{Range, Row};
+use crate::store::schema::{Key, Range, Row};
 use crate::store::{
     BatchRequest, LeaseRequest, MemoryStore, PruneRequest, ResetRequest, ReversalRequest, SettleRequest,
     Share, Store,
@@ -27,7 +27,7 @@ use crate::types::{
 
 /// All rows of a closed ledger, as a store that packs nothing has them.
 pub(super) fn unpacked(dir: &Path) -> BTreeMap<Vec<u8>, Vec<u8>> {
-    let opened = directory::open(&SledConfig::of(dir.into())).unwrap();
+    let (opened, _lock) = directory::open(&SledConfig::of(dir.into())).unwrap();
     let stored = opened
         .database
         .tree
@@ -37,7 +37,7 @@ pub(super) fn unpacked(dir: &Path) -> BTreeMap<Vec<u8>, Vec<u8>> {
     let mut all: BTreeMap<_, _> = stored
         .map(|(key, value)| (key.to_vec(), value.to_vec()))
         .collect();
-    all.retain(|key, _| !key.starts_with(GRANTS) && key != GRANT_COUNT && key != CHECKPOINT_KEY);
+    all.retain(|key, _| !key.starts_with(GRANTS) && key != SUM_KEY && key != CHECKPOINT_KEY);
     let mut ranges = vec![
         Range::Claims,
         Range::Ledger(None),
@@ -51,6 +51,9 @@ pub(super) fn unpacked(dir: &Path) -> BTreeMap<Vec<u8>, Vec<u8>> {
     while let Some(range) = ranges.pop() {
         for row in opened.rows.scan(&range, None, usize::MAX).unwrap() {
             if let Row::Claim(player, _, receipt) = &row {
+                let source_key = receipt.source_key().map(|key| Key::Source(key.to_owned()));
+                let source = source_key.and_then(|key| opened.rows.get(&key).unwrap());
+                all.extend(source.map(|row| (row.key().encode(), row.encode().unwrap())));
                 ranges.push(Range::Open(*player));
                 ranges.extend(
                     receipt
@@ -61,6 +64,7 @@ pub(super) fn unpacked(dir: &Path) -> BTreeMap<Vec<u8>, Vec<u8>> {
             all.entry(row.key().encode()).or_insert(row.encode().unwrap());
         }
     }
+    opened.database.close().unwrap();
     all
 }
 
@@ -147,6 +151,10 @@ async fn operate(store: &dyn Store, seed: u64, now: u64) -> String {
                     0 => Claim::unfenced_builder(player, event(number), 5),
                     _ => Claim::builder(Fence::new(resource.clone(), token), player, event(number), 5),
                 };
+                let claim = match number % 3 {
+                    0 => claim.source_key(format!("charge-{}", number % 6 + now / 30)),
+                    _ => claim,
+                };
                 claim
                     .attempt(format!("{player}/{number}/{}", below(2)))
                     .build()
@@ -200,7 +208,7 @@ async fn sled_answers_and_holds_what_a_store_without_packing_does() {
             let closed = unpacked(dir.path());
             std::fs::remove_dir_all(dir.path().join("index")).unwrap();
             for mut rows in [closed, unpacked(killed.path()), unpacked(dir.path())] {
-                rows.remove(directory::FORMAT_KEY);
+                rows.remove(FORMAT_KEY);
                 memory.tamper(|expected| assert_eq!(rows, *expected, "{seed}, {round}"));
             }
             // From here on, its claims are a mix of both layouts.
@@ -231,7 +239,9 @@ async fn claims_share_a_stored_row_and_the_index_is_not_rebuilt_without_it() {
         db.flush().unwrap();
         drop(db);
         let indexed = killed(dir.path());
-        assert!(open(indexed.path()).audit().await.unwrap_err().must_stop());
+        let ledger = open(indexed.path());
+        assert_eq!(ledger.audit().await.unwrap().claims, 2);
+        assert_eq!(ledger.store().repairs(), 1);
         std::fs::remove_dir_all(dir.path().join("index")).unwrap();
         let refused = SledStore::open(dir.path()).unwrap_err();
         assert!(matches!(refused, OpenError::Corrupt { .. }), "{refused:?}");
@@ -239,8 +249,8 @@ async fn claims_share_a_stored_row_and_the_index_is_not_rebuilt_without_it() {
 }
 
 #[tokio::test]
-async fn a_balance_needs_a_row_of_its_own_only_if_claims_arrive_out_of_order() {
-    for (ids, stored_rows) in [([1, 2, 3], 0), ([1, 3, 2], 1), ([2, 1, 3], 1)] {
+async fn a_balance_needs_a_row_of_its_own_only_if_its_last_claim_arrives_out_of_order() {
+    for (ids, stored_rows) in [([1, 2, 3], 0), ([1, 3, 2], 1), ([2, 1, 3], 0)] {
         let (dir, at) = (tempfile::tempdir().unwrap(), UnixMillis::new(1));
         for id in ids {
             let store = SledStore::open(dir.path()).unwrap();

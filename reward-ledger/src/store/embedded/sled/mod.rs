@@ -4,21 +4,28 @@
 //! Ledger clones ──▶ writer ──one sync for each group──▶ journal
 //!                     │ reads                              │ checkpointer
 //!                     ▼                                    ▼
-//!                   index ◀────────────rebuild─────────── sled
+//!                   index ◀────────────repair───────────▶ sled
 //! ```
-//! sled is the record, and the journal has the commits since the last checkpoint. The index is derived from both. All
-//! requests go through the writer, including reads, because a row is in the index before it is durable.
+//! sled is the record, and the journal has the commits since the last checkpoint. The index is a second copy of the rows,
+//! and either copy repairs the other. All requests go through the writer, including reads, because a row is in the index before
+//! it is durable.
 
 mod barrier;
 mod block;
 mod checkpointer;
+mod completeness;
 mod config;
 mod conversion;
 #[cfg(test)]
 pub(crate) mod corrupt_tests;
 #[cfg(test)]
 mod crash_tests;
+mod damage;
+#[cfg(all(test, feature = "server"))]
+mod damage_tests;
 mod database;
+mod database_files;
+mod descriptors;
 mod directory;
 #[cfg(all(test, feature = "server"))]
 mod export_tests;
@@ -28,12 +35,16 @@ mod grant_pages;
 #[cfg(target_os = "linux")]
 mod growth_tests;
 mod hold;
+#[cfg(all(test, target_os = "linux"))]
+mod host_tests;
 mod index;
+mod index_copy;
 mod journal;
 #[cfg(test)]
 mod journal_tests;
 #[cfg(test)]
 mod layout_tests;
+mod log_check;
 mod mailbox;
 mod permissions;
 #[cfg(test)]
@@ -44,7 +55,12 @@ mod rebuild_tests;
 mod recovery;
 #[cfg(test)]
 mod recovery_tests;
+mod repair;
+#[cfg(test)]
+mod repair_tests;
 mod rows;
+mod scan;
+mod sum;
 #[cfg(test)]
 mod tests;
 mod tree;
@@ -69,22 +85,25 @@ use crate::mutex::lock;
 use crate::store::{ArchivePage, ArchiveTable, Cursor, Health, Sealed, Snapshot, StoreFuture, split_failure};
 use checkpointer::Verifier;
 use mailbox::WriterHandle;
+use progress::Progress;
 use rows::SledRows;
 
 /// An embedded store that keeps claims in a local sled database. A write is durable before it is acknowledged.
 ///
-/// The directory contains `sled/` (the database), `journal-0` and `journal-1` (the latest commits), `index/` (rebuilt if it is
-/// missing or corrupt), `witness` (the last commit's number, which reveals lost commits) and `lock`.
+/// The directory contains `sled/` (the database), `journal-0` and `journal-1` (the latest commits), `index/` (a second copy of
+/// the rows), `witness` (the last commit's number, which reveals lost commits) and `lock`. If `sled/` or `index/` is missing
+/// or damaged, it is repaired from the other.
 ///
 /// It has been tested with ten million claims, and logs a warning beyond that.
 #[derive(Debug)]
 pub struct SledStore {
     writer: WriterHandle,
     verifier: Verifier,
+    progress: Arc<Progress>,
 }
 
 impl SledStore {
-    /// Opens the ledger in `dir`, creating it if necessary. Blocks during recovery, and while it rebuilds the index.
+    /// Opens the ledger in `dir`, creating it if necessary. Blocks during recovery, and during a repair.
     /// Waits up to two seconds for a ledger that is still closing there.
     ///
     /// In production, use [`SledStore::open_existing`]. If a volume is not mounted, this call creates an empty ledger, which
@@ -129,7 +148,23 @@ impl SledStore {
 
     /// Whether a ledger was ever opened in `dir`.
     pub(crate) fn exists(dir: &std::path::Path) -> std::io::Result<bool> {
-        dir.join(directory::DATABASE).try_exists()
+        directory::has_ledger(dir)
+    }
+
+    /// Opens a copy of the ledger in `dir`, which it only reads. The copy is made in the empty directory `scratch`.
+    #[cfg(feature = "server")]
+    pub(crate) fn open_copy(dir: &std::path::Path, scratch: &std::path::Path) -> Result<Self, OpenError> {
+        directory::copy_ledger(dir, scratch)?;
+        Self::open(scratch)
+    }
+
+    /// The system's error behind the source of an [`OpenError::Files`].
+    #[cfg(feature = "server")]
+    pub(crate) fn io_error(source: &Cause) -> Option<&std::io::Error> {
+        match source.downcast_ref() {
+            Some(::sled::Error::Io(error)) => Some(error),
+            Some(_) | None => source.downcast_ref(),
+        }
     }
 
     /// Like [`SledStore::open`], with a custom configuration.
@@ -141,8 +176,8 @@ impl SledStore {
         if config.must_exist && !Self::exists(dir).map_err(directory::files(dir, "look for the ledger"))? {
             return Err(OpenError::NoLedger { dir: dir.clone() });
         }
-        let opened = directory::open(&config)?;
-        let store = writer::spawn(opened, &config)?;
+        let (recovery, lock) = directory::open(&config)?;
+        let store = writer::spawn(recovery, lock, &config)?;
         if config.must_exist {
             creation::require_ledger(&store, dir)?;
         }
@@ -187,6 +222,10 @@ impl RowStore for SledStore {
 
     fn verify_files(&self) -> StoreFuture<'_, ()> {
         Box::pin(self.writer.while_serving(self.verifier.read_all()))
+    }
+
+    fn repairs(&self) -> u64 {
+        self.progress.repairs()
     }
 
     fn watch_health(&self) -> watch::Receiver<Health> {

@@ -45,21 +45,23 @@ mod unix {
     use rustix::fs::{Dir, Mode, OFlags, openat};
     use rustix::io::Errno;
 
-    use super::super::directory::{DATABASE, LOCK, WITNESS};
+    use super::super::directory::{DATABASE, LOCK, NEW_DATABASE, WITNESS};
     use super::super::index::INDEX;
     use super::super::journal::JOURNAL_FILES;
 
     const ROOT: u32 = 0;
 
     pub(super) fn restrict(dir: &Path) -> io::Result<()> {
-        // If root created the database, as an import does, the owner is that of the directory.
-        let database = fs::metadata(dir.join(DATABASE))?;
-        let owner = match database.uid() {
-            ROOT => fs::metadata(dir)?,
-            _ => database,
-        };
+        // Root may have repaired one copy. If it created both, as an import does, the owner is that of the directory.
+        let mut copies = [DATABASE, INDEX]
+            .into_iter()
+            .filter_map(|name| fs::metadata(dir.join(name)).ok());
+        let owner = copies.find(|copy| copy.uid() != ROOT);
+        let owner = owner.map_or_else(|| fs::metadata(dir), Ok)?;
         let parent = File::open(dir)?;
-        let mut names = [DATABASE, INDEX, LOCK, WITNESS].into_iter().chain(JOURNAL_FILES);
+        let mut names = [DATABASE, NEW_DATABASE, INDEX, LOCK, WITNESS]
+            .into_iter()
+            .chain(JOURNAL_FILES);
         names.try_for_each(|name| restrict_tree(&parent, name.as_ref(), &owner))
     }
 

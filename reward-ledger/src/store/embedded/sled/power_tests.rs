@@ -141,7 +141,7 @@ fn config(dir: &Path) -> super::SledConfigBuilder {
         .checkpoint_bytes(1 << 20)
 }
 
-/// New events of the same players, and raised fences. Source keys are scattered rows, so old pages are rewritten.
+/// New events of the same players, and raised fences. Their source keys make the pages large.
 async fn grant_group(ledger: &Ledger, number: u64) -> Vec<Receipt> {
     let claims = (0..CLAIMS_A_GROUP).map(|player| {
         let fence = Fence::new(
@@ -290,12 +290,41 @@ async fn a_power_cut_leaves_each_balance_equal_to_its_claims() {
     assert!(fared.without_it > 0, "the cuts were real: {fared:?}");
 }
 
+#[tokio::test]
+async fn a_power_cut_during_a_repair_loses_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    let ledger = Ledger::open(SledStore::open_with(config(dir.path()).build().unwrap()).unwrap());
+    let receipts = grant_group(&ledger, 0).await;
+    ledger.close().await.unwrap();
+    std::fs::remove_dir_all(dir.path().join("sled")).unwrap();
+
+    let (path, images) = (dir.path().to_owned(), Arc::new(Mutex::new(Vec::new())));
+    let taken = Arc::clone(&images);
+    let repairing = config(dir.path()).on_step(move |step| {
+        taken.lock().unwrap().push((step, image_of(&path)));
+        Ok(())
+    });
+    drop(directory::open(&repairing.build().unwrap()).unwrap());
+    let images = std::mem::take(&mut *images.lock().unwrap());
+
+    let (mut random, mut fared) = (numbers(94), Fared::default());
+    for [(_, synced), (step, written)] in images.array_windows() {
+        let cut = CUTS[usize::try_from(random()).unwrap() % CUTS.len()];
+        let left = cut.left(synced, written, &mut random);
+        fared
+            .look(&left, &receipts, &[], &format!("{step:?}, {cut:?}"))
+            .await;
+    }
+    assert_eq!(fared.broken, Vec::<String>::new());
+    assert!(fared.with_the_group > 5, "{fared:?}");
+}
+
 /// Writes several segments in separate batches between two barriers, which a checkpoint does only now and then. Returns what
 /// is broken if a cut loses one of those segments.
 fn after_losing_a_segment(protections: Protections) -> Vec<String> {
     let dir = tempfile::tempdir().unwrap();
     let config = config(dir.path()).protections(protections).build().unwrap();
-    let mut opened = directory::open(&config).unwrap();
+    let (mut opened, _lock) = directory::open(&config).unwrap();
     let row = |number: u64| format!("z{number:04}").into_bytes();
     opened.database.held(|tree| tree.insert(b"synced", &[])).unwrap();
     let synced = image_of(dir.path());
@@ -321,7 +350,7 @@ fn after_losing_a_segment(protections: Protections) -> Vec<String> {
         bytes.truncate((lost + 2) * SEGMENT_BYTES);
         let dir = dir_of(&left);
         let found = directory::open(&self::config(dir.path()).build().unwrap());
-        match found.map(|opened| opened.database.tree.get(b"synced")) {
+        match found.map(|(opened, _)| opened.database.tree.get(b"synced")) {
             Ok(Ok(Some(_))) => {}
             other => broken.push(format!("segment {lost}: {other:?}")),
         }

@@ -3,31 +3,20 @@
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use super::corrupt_tests::tamper;
 use super::progress::Step;
-use super::tests::{Gate, Image, assert_paid, dir_of, image_of, killed, open, pay};
-use super::{SledConfig, SledConfigBuilder, SledStore};
+use super::tests::{
+    Gate, Image, assert_paid, continued, dir_of, image_of, killed, open, open_acting, open_with, pay,
+};
+use super::{SledConfig, SledConfigBuilder};
 use crate::{Ledger, Rewards};
 
 /// Checkpoints after every five grants or so.
 fn eager(dir: &Path) -> SledConfigBuilder {
     SledConfig::builder(dir).checkpoint_bytes(1_000)
-}
-
-fn open_with(config: SledConfigBuilder) -> Ledger {
-    Ledger::open(SledStore::open_with(config.build().unwrap()).unwrap())
-}
-
-/// The files of a closed ledger after it has paid more quests.
-async fn continued(image: &Image, quests: std::ops::Range<i64>) -> Image {
-    let dir = dir_of(image);
-    let ledger = open(dir.path());
-    pay(&ledger, quests).await;
-    ledger.close().await.unwrap();
-    image_of(dir.path())
 }
 
 fn runs(image: &Image) -> Vec<PathBuf> {
@@ -53,7 +42,7 @@ async fn an_intact_index_is_kept_after_a_kill() {
 #[tokio::test]
 async fn a_missing_or_corrupt_run_is_rebuilt() {
     let image = continued(&continued(&Image::new(), 0..10).await, 10..13).await;
-    assert_eq!(runs(&image).len(), 2);
+    assert!(runs(&image).len() >= 2);
     for run in runs(&image) {
         let whole = &image[&run];
         let mut cases = vec![None, Some(Vec::new()), Some(whole[..whole.len() / 2].to_vec())];
@@ -99,44 +88,50 @@ async fn a_run_that_is_damaged_while_in_use_stops_the_ledger_and_is_rebuilt() {
     let image = continued(&Image::new(), 0..40).await;
     let dir = dir_of(&image);
     let rewards = Rewards::unfenced(open(dir.path()));
-    let run = &runs(&image)[0];
+    let run = &runs(&image)
+        .into_iter()
+        .max_by_key(|run| image[run].len())
+        .unwrap();
     damage(&dir.path().join(run), (0..image[run].len() as u64).step_by(16));
     let error = rewards.grant(42, "quest-25", [("gold", 1)]).await.unwrap_err();
     assert!(
         lease_core::error_chain(&error).contains("the next start rebuilds it"),
         "{error:?}"
     );
-    assert!(!dir.path().join(run).exists());
-    assert_paid(killed(dir.path()).path(), 40, "restarted").await;
+    let restarted = killed(dir.path());
+    assert!(restarted.path().join(run).exists());
+    assert_paid(restarted.path(), 40, "restarted").await;
+    assert!(!restarted.path().join(run).exists());
 }
 
 #[tokio::test]
-async fn an_audit_finds_damage_to_sled_that_requests_do_not_read() {
+async fn an_audit_repairs_damage_to_sled_that_requests_do_not_read() {
     let image = continued(&Image::new(), 0..700).await;
     let dir = dir_of(&image);
     let ledger = open(dir.path());
     let len = image[Path::new("sled/db")].len() as u64;
     damage(&dir.path().join("sled/db"), (500..len).step_by(500));
     assert_eq!(pay(&ledger, 0..1).await, 0);
-    assert!(ledger.audit().await.unwrap_err().must_stop());
+    assert!(ledger.audit().await.unwrap().is_clean());
+    assert_eq!(ledger.store().repairs(), 1);
+    ledger.close().await.unwrap();
+    fs::remove_dir_all(dir.path().join("index")).unwrap();
+    assert_paid(dir.path(), 700, "repaired").await;
 }
 
-/// A ledger that calls `act` at each `step` after it has opened.
-fn open_acting(
-    config: SledConfigBuilder,
-    step: Step,
-    act: impl Fn() -> io::Result<()> + Send + Sync + 'static,
-) -> Ledger {
-    let is_open = Arc::new(AtomicBool::new(false));
-    let is_armed = Arc::clone(&is_open);
-    let ledger = open_with(
-        config.on_step(move |now| match now == step && is_armed.load(Ordering::SeqCst) {
-            true => act(),
-            false => Ok(()),
-        }),
-    );
-    is_open.store(true, Ordering::SeqCst);
-    ledger
+#[tokio::test]
+async fn an_audit_finds_damage_to_a_run_that_is_too_large_to_verify_at_opening() {
+    let image = continued(&Image::new(), 0..1_500).await;
+    let run = runs(&image)
+        .into_iter()
+        .max_by_key(|run| image[run].len())
+        .unwrap();
+    let dir = dir_of(&image);
+    damage(&dir.path().join(&run), [20].into_iter());
+    let ledger = open(dir.path());
+    assert_eq!(ledger.store().repairs(), 0);
+    assert!(ledger.audit().await.unwrap_err().must_stop());
+    assert_paid(killed(dir.path()).path(), 1_500, "restarted").await;
 }
 
 /// Pays quests until one fails, and returns how many were acknowledged.

@@ -1,134 +1,382 @@
 //! Brings the database and the index up to the last commit when a ledger opens. Every step can be repeated after a crash.
+//!
+//! The database is the record, so an index that differs from it is rebuilt. The index replaces the database only if that is
+//! damaged or behind, and the index is whole. If neither is usable, the start fails and leaves both as they are.
 
+use std::fs;
+use std::io;
+use std::path::Path;
+
+use super::barrier::{Barrier, sync_dir};
+use super::completeness::{check_complete, last_position};
+use super::damage::{damaged, is_damage};
 use super::database::{Checkpoint, Database};
-use super::grant_pages::{self, GRANT_COUNT};
-use super::journal::{Position, Recovered};
+use super::database_files::{self, Content};
+use super::directory::{self, ACCEPT_LOSS, DATABASE, Ending, NEW_DATABASE, WITNESS, files};
+use super::index::{Check, Disposal};
+use super::index_copy::IndexCopy;
+use super::journal::{Journal, Position, Recovered};
 use super::rows::SledRows;
-use super::{SledConfig, failed, random_id};
-use crate::error::StorageFailure;
-use crate::store::schema::Key;
+use super::scan::{self, Totals};
+use super::sum::SUM_KEY;
+use super::witness::{self, Witness};
+use super::{SledConfig, conversion, failed, log_check, permissions, random_id, repair};
+use crate::error::{OpenError, StorageFailure};
 
-/// A conversion or a rebuild logs its progress after this many rows.
-pub(super) const LOGGED_ROWS: u64 = 250_000;
-
-/// The last commit that the database and the journal hold without a gap.
-pub(super) fn last_position(checkpoint: &Checkpoint, journal: &Recovered) -> Position {
-    let last = journal.after(checkpoint.position.digest).last();
-    last.map_or(checkpoint.position, |commit| commit.position)
+/// A ledger whose copies agree, with an empty journal.
+#[derive(Debug)]
+pub(super) struct Recovery {
+    pub(super) rows: SledRows,
+    pub(super) database: Database,
+    pub(super) journal: Journal,
+    pub(super) witness: Witness,
+    /// The number of copies that were built from the other.
+    pub(super) repairs: u64,
 }
 
-/// Why the journal may lack acknowledged commits. `acknowledged` is the witness's number, which can be too low.
-///
-/// A commit is written only after the previous one is durable, so only the last record can be torn.
-pub(super) fn journal_problem(
-    checkpoint: &Checkpoint,
-    journal: &Recovered,
-    acknowledged: u64,
-) -> Option<String> {
-    let start = checkpoint.journal?.start;
-    if journal.problem.is_some() {
-        return journal.problem.clone();
-    }
-    let found = last_position(checkpoint, journal).commit;
-    let newest = journal
-        .commits
-        .last()
-        .map_or(start, |commit| commit.position)
-        .commit;
-    if newest > found {
-        Some(format!(
-            "the journal has commit {newest}, but commit {} is corrupt or missing",
-            found + 1
-        ))
-    } else if newest < found.max(acknowledged) {
-        Some(format!(
-            "the journal ends at commit {newest} of {}",
-            found.max(acknowledged)
-        ))
-    } else {
-        None
+/// Why a database is not used.
+#[derive(Debug)]
+enum Refusal {
+    /// The index may replace it.
+    Damaged(StorageFailure),
+    Failed(StorageFailure),
+    Final(OpenError),
+}
+
+impl From<StorageFailure> for Refusal {
+    fn from(failure: StorageFailure) -> Self {
+        match is_damage(&failure) {
+            true => Self::Damaged(failure),
+            false => Self::Failed(failure),
+        }
     }
 }
 
-/// Stores the journal's commits in the database and the index. Afterwards the journal is no longer needed.
-pub(super) fn recover(
-    database: &mut Database,
-    journal: &Recovered,
-    config: &SledConfig,
-) -> Result<SledRows, StorageFailure> {
-    let mut unstored = journal.after(database.checkpoint.position.digest);
-    while !unstored.is_empty() {
-        unstored = database.store(unstored)?;
-    }
-    let Position { commit, digest } = database.checkpoint.position;
-
-    let mut rows = SledRows::open(config)?;
-    let indexed = rows.layers().digest();
-    let unindexed = journal.after(indexed);
-    if unindexed.last().map_or(indexed, |last| last.position.digest) != digest {
-        if commit > 0 {
-            tracing::info!(dir = %config.dir.display(), "building the ledger's index from its database");
+impl Refusal {
+    fn into_error(self, dir: &Path) -> OpenError {
+        match self {
+            Self::Damaged(defect) => OpenError::Corrupt {
+                dir: dir.to_owned(),
+                source: defect.into(),
+            },
+            Self::Failed(StorageFailure::Files { action, source }) => files(dir, action)(source),
+            Self::Failed(failure) => files(dir, "recover the ledger")(failure),
+            Self::Final(error) => error,
         }
-        rebuild(database, &mut rows, config)?;
-    } else if !unindexed.is_empty() {
-        unindexed
-            .iter()
-            .try_for_each(|commit| rows.replay(&commit.body))?;
-        write_run(&mut rows, digest)?;
     }
-    rows.load_lists()?;
-    if database.checkpoint.journal.is_some() {
-        database.set_journal(None)?;
-    }
-    Ok(rows)
 }
 
-/// A corrupt or missing grant is fatal, because its event could be granted again.
-fn rebuild(database: &mut Database, rows: &mut SledRows, config: &SledConfig) -> Result<(), StorageFailure> {
-    rows.clear()?;
-    let (mut loaded, mut table_bytes) = (0_u64, 0);
-    let mut load = |key: &[u8], value: &[u8]| {
-        rows.load(key, Some(value))?;
-        loaded += 1;
-        if loaded.is_multiple_of(LOGGED_ROWS) {
-            tracing::info!(rows = loaded, "still building the ledger's index");
-        }
-        table_bytes += (key.len() + value.len()) as u64;
-        if table_bytes >= config.checkpoint_bytes {
-            table_bytes = 0;
-            // No commit has this digest, so an interrupted rebuild starts again.
-            write_run(rows, random_id().map_err(failed("write the index"))?)?;
-        }
-        Ok(())
+pub(super) fn recover(config: &SledConfig, ending: Ending) -> Result<Recovery, OpenError> {
+    try_recover(config, ending).map_err(|refusal| refusal.into_error(&config.dir))
+}
+
+fn try_recover(config: &SledConfig, ending: Ending) -> Result<Recovery, Refusal> {
+    let path = config.dir.join(DATABASE);
+    if ending == Ending::Interrupted {
+        Barrier::settle(&config.dir).map_err(failed("sync the ledger's files"))?;
+    }
+    let damage =
+        log_check::find_damage(&path, config.segment_bytes, ending).map_err(failed("read the database"))?;
+    let acknowledged = witness::read(&config.dir.join(WITNESS)).map_err(failed("read the witness"))?;
+    let check = match damage {
+        Some(_) => Check::AllRuns,
+        None => Check::SmallRuns,
     };
+    let mut start = Start {
+        config,
+        acknowledged,
+        accepts_loss: config.dir.join(ACCEPT_LOSS).exists(),
+        index: IndexCopy::open(config, acknowledged, check).map_err(Refusal::Failed)?,
+        repairs: 0,
+    };
+    let database = match start.use_database(damage) {
+        Err(Refusal::Damaged(defect)) => start.repair_database(defect)?,
+        used => used?,
+    };
+    Ok(start.finish(database)?)
+}
 
-    let (mut found, mut expected) = (0, 0);
-    database.walk(b'g'..=b'g', |tree, stored| {
-        for (key, value) in stored {
-            for (key, value) in grant_pages::read(&key, &value)? {
-                found += 1;
-                load(&key, &value)?;
+struct Start<'a> {
+    config: &'a SledConfig,
+    /// The witness's number, which can be too low.
+    acknowledged: u64,
+    accepts_loss: bool,
+    index: IndexCopy,
+    repairs: u64,
+}
+
+/// What remains to be done for a database that has passed its checks.
+struct Plan {
+    /// The journal that the database names.
+    journal: Recovered,
+    has_index: bool,
+    /// The database has no sum, or the operator has accepted that its rows differ from it.
+    needs_sum: bool,
+}
+
+impl Start<'_> {
+    /// The position to which the index could restore the database.
+    fn restorable(&self) -> Option<Position> {
+        self.index
+            .position
+            .filter(|_| self.index.is_whole || self.accepts_loss)
+    }
+
+    fn use_database(&mut self, damage: Option<String>) -> Result<Database, Refusal> {
+        match damage {
+            Some(damage) if self.index.is_whole => return Err(damaged(damage).into()),
+            Some(damage) if !self.accepts_loss => self.try_a_copy(&damage)?,
+            Some(_) | None => {}
+        }
+        let mut database = self.open_database(&self.config.dir.join(DATABASE))?;
+        let completed = database.guarded(|database| {
+            let plan = self.check(database)?;
+            self.complete(database, &plan)?;
+            // The journal's files are about to be replaced.
+            if database.checkpoint.journal.is_some() {
+                database.set_journal(None)?;
+            }
+            Ok(())
+        });
+        match completed {
+            Ok(()) => Ok(database),
+            Err(refusal @ Refusal::Failed(_)) => Err(refusal),
+            Err(refusal) => {
+                let _refused_anyway = database.close();
+                Err(refusal)
             }
         }
-        expected = grant_pages::count(tree)?;
-        Ok(())
-    })?;
-    if found != expected {
-        return Err(
-            Key::decode(GRANT_COUNT).corrupt(format!("it does not match the {found} grants that were found"))
-        );
     }
-    for kinds in [b'a'..=b'f', b'h'..=b'z'] {
-        database.walk(kinds, |_, stored| {
-            stored.iter().try_for_each(|(key, value)| load(key, value))
-        })?;
+
+    /// The damage may be in a part that sled no longer needs. Opening erases parts of a damaged database, so a copy is tried.
+    fn try_a_copy(&self, damage: &str) -> Result<(), Refusal> {
+        let [path, copy] = [DATABASE, NEW_DATABASE].map(|name| self.config.dir.join(name));
+        let copied = repair::remove_dir(&copy).and_then(|()| directory::copy_tree(&path, &copy));
+        let tried = copied
+            .map_err(failed("copy the damaged database"))
+            .map_err(Refusal::Failed)
+            .and_then(|()| {
+                let mut database = self.open_database(&copy)?;
+                let checked = database.guarded(|database| self.check(database));
+                let _only_a_copy = database.close();
+                checked
+            });
+        let _removed_by_the_next_start = repair::remove_dir(&copy);
+        match tried {
+            // Without a sum, nothing shows that its rows are intact.
+            Ok(Plan { needs_sum: true, .. }) | Err(Refusal::Damaged(_)) => Err(damaged(damage).into()),
+            Ok(_) => {
+                tracing::warn!(
+                    damage,
+                    "the ledger's database has every row in spite of damage; check the disk"
+                );
+                Ok(())
+            }
+            Err(refusal) => Err(refusal),
+        }
     }
-    write_run(rows, database.checkpoint.position.digest)
+
+    fn open_database(&self, path: &Path) -> Result<Database, Refusal> {
+        let dir = &self.config.dir;
+        let may_be_new = match self.accepts_loss {
+            true => self.index.position.is_none(),
+            false => !directory::has_history(dir).map_err(failed("read the directory"))?,
+        };
+        let missing = || damaged("it is missing or empty").into();
+        if !may_be_new && !path.join("db").exists() {
+            return Err(missing());
+        }
+        let Some(tree) = database_files::open(self.config, path)? else {
+            return Err(Refusal::Final(OpenError::InUse { dir: dir.clone() }));
+        };
+        // Recovery can take long enough to be interrupted.
+        permissions::restrict(dir);
+        let refusal = match database_files::content(&tree)? {
+            Content::Empty if !may_be_new => missing(),
+            Content::Unsupported(found) => Refusal::Final(OpenError::Format {
+                dir: dir.clone(),
+                found,
+                known: super::database::FORMAT,
+            }),
+            content @ (Content::Empty | Content::Format(_)) => {
+                if content == Content::Empty {
+                    tracing::warn!(dir = %dir.display(), "creating a new, empty ledger");
+                }
+                return Ok(Database::open(self.config, path, tree, content)?);
+            }
+        };
+        let _refused_anyway = tree.close();
+        Err(refusal)
+    }
+
+    /// Checks that the database and its journal have every acknowledged commit, and every row if the index needs them.
+    fn check(&self, database: &mut Database) -> Result<Plan, Refusal> {
+        let checkpoint = database.checkpoint;
+        let journal = match checkpoint.journal {
+            Some(open) if self.index.journal.is_intact(open.id) => self.index.journal.clone(),
+            Some(open) => Recovered::read(&self.config.dir, open.id).map_err(failed("read the journal"))?,
+            None => Recovered::default(),
+        };
+        let found = last_position(&checkpoint, &journal);
+        if let Some(Position { commit, .. }) =
+            self.restorable().filter(|indexed| indexed.commit > found.commit)
+        {
+            return Err(damaged(format_args!("it ends at commit {} of {commit}", found.commit)).into());
+        }
+        if self.acknowledged == 0 && !journal.commits.is_empty() {
+            tracing::warn!(
+                "the witness is missing or empty, so an older copy of the journal cannot be detected"
+            );
+        }
+        match check_complete(&self.config.dir, &checkpoint, &journal, self.acknowledged) {
+            Err(_) if self.index.is_whole && self.index.has_other_journal(journal.id) => {
+                return Err(damaged("it is older than the journal").into());
+            }
+            Err(error) if self.accepts_loss => {
+                tracing::warn!(%error, "opening the ledger because {ACCEPT_LOSS} exists")
+            }
+            checked => checked.map_err(Refusal::Final)?,
+        }
+
+        conversion::finish(database)?;
+        let has_index = self
+            .index
+            .position
+            .is_some_and(|indexed| indexed.digest == found.digest);
+        let mut needs_sum = database.tree.get(SUM_KEY)?.is_none();
+        if !has_index {
+            let totals = Totals::of(database)?;
+            match totals.check(&database.tree) {
+                Err(defect)
+                    if self.accepts_loss
+                        && self
+                            .index
+                            .position
+                            .is_none_or(|indexed| indexed.commit < found.commit) =>
+                {
+                    let error = lease_core::error_chain(&defect);
+                    tracing::warn!(error, "opening the ledger because {ACCEPT_LOSS} exists");
+                    needs_sum = true;
+                }
+                checked => checked?,
+            }
+        }
+        Ok(Plan {
+            journal,
+            has_index,
+            needs_sum,
+        })
+    }
+
+    /// Stores the journal's commits in both copies.
+    fn complete(&mut self, database: &mut Database, plan: &Plan) -> Result<(), StorageFailure> {
+        let mut unstored = plan.journal.after(database.checkpoint.position.digest);
+        while !unstored.is_empty() {
+            unstored = database.store(unstored)?;
+        }
+        if plan.has_index {
+            self.index.make_durable()?;
+            if plan.needs_sum {
+                // Otherwise the first sum would certify existing damage.
+                scan::compare(database, self.index.rows.index())?;
+                self.add_sum(database)?;
+            }
+            return Ok(());
+        }
+
+        if plan.needs_sum {
+            database.add_sum()?;
+        } else {
+            tracing::warn!(
+                "the ledger's index is missing, damaged or outdated; repairing it from the database"
+            );
+            self.repairs += 1;
+        }
+        let commit = database.checkpoint.position.commit;
+        if commit > 0 {
+            tracing::info!(dir = %self.config.dir.display(), "building the ledger's index from its database");
+        }
+        let is_ahead = self
+            .index
+            .position
+            .take()
+            .is_some_and(|indexed| indexed.commit > commit);
+        // Such an index is of another ledger, or the database is. Only an operator can tell.
+        let disposal = if is_ahead || self.index.is_whole {
+            Disposal::Keep
+        } else {
+            self.disposal()
+        };
+        self.index.rows.clear(disposal)?;
+        repair::rebuild_index(database, &mut self.index.rows, self.config)
+    }
+
+    /// Gives two equal copies their first sum.
+    fn add_sum(&mut self, database: &mut Database) -> Result<(), StorageFailure> {
+        let sum = database.add_sum()?;
+        self.index.rows.load(SUM_KEY, Some(&sum.encode()))?;
+        self.index.position = Some(database.checkpoint.position);
+        self.index.make_durable()
+    }
+
+    /// After an accepted loss, the unused runs may have rows that nothing else has.
+    const fn disposal(&self) -> Disposal {
+        if self.accepts_loss {
+            Disposal::Keep
+        } else {
+            Disposal::Remove
+        }
+    }
+
+    fn repair_database(&mut self, defect: StorageFailure) -> Result<Database, Refusal> {
+        let Some(position) = self.restorable() else {
+            return Err(Refusal::Damaged(defect));
+        };
+        self.index.make_durable()?;
+        let (index, journal) = (self.index.rows.index(), None);
+        let mut database =
+            match repair::rebuild_database(self.config, index, Checkpoint { position, journal }, &defect) {
+                Err(_) if index.layers().is_suspect() => return Err(Refusal::Damaged(defect)),
+                rebuilt => rebuilt.map_err(Refusal::Failed)?,
+            };
+        self.repairs += 1;
+        if index.get(SUM_KEY)?.is_none() {
+            database.guarded(|database| self.add_sum(database))?;
+        }
+        Ok(database)
+    }
+
+    /// Removes what is no longer needed, and starts a new journal.
+    fn finish(mut self, mut database: Database) -> Result<Recovery, StorageFailure> {
+        let dir = self.config.dir.as_path();
+        let disposal = self.disposal();
+        self.index.rows.dispose_of_unused_files(disposal)?;
+        repair::remove_dir(&dir.join(NEW_DATABASE)).map_err(failed("remove an unfinished database"))?;
+
+        let position = database.checkpoint.position;
+        if position.commit == 0 {
+            directory::sync_name(dir).map_err(failed("sync the parent of the directory"))?;
+        }
+        let witness =
+            Witness::create(&dir.join(WITNESS), position.commit).map_err(failed("write the witness"))?;
+        if self.accepts_loss {
+            remove_durably(dir, ACCEPT_LOSS).map_err(failed("remove accept-loss"))?;
+        }
+        let id = random_id().map_err(failed("create the journal"))?;
+        let journal = Journal::create(dir, id, position.digest).map_err(failed("create the journal"))?;
+        permissions::restrict(dir);
+        database.guarded(|database| database.set_journal(Some(id)))?;
+        Ok(Recovery {
+            rows: self.index.rows,
+            database,
+            journal,
+            witness,
+            repairs: self.repairs,
+        })
+    }
 }
 
-fn write_run(rows: &mut SledRows, digest: u64) -> Result<(), StorageFailure> {
-    rows.freeze()?;
-    rows.layers()
-        .write_frozen(digest)
-        .map_err(failed("write the index"))
+fn remove_durably(dir: &Path, name: &str) -> io::Result<()> {
+    fs::remove_file(dir.join(name))?;
+    sync_dir(dir)
 }

@@ -7,9 +7,9 @@ use lease_core::{Fence, FenceToken, LeaseName};
 
 use super::SledStore;
 use super::corrupt_tests::{raw, tamper};
-use super::directory::FORMAT_KEY;
+use super::database::FORMAT_KEY;
 use super::tests::{copy_dir, event, grant, killed, noise, open};
-use crate::error::{OpenError, StoreError};
+use crate::error::OpenError;
 use crate::ledger::Ledger;
 use crate::types::{Claim, Receipt};
 
@@ -47,7 +47,7 @@ async fn another_format_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     open(dir.path()).close().await.unwrap();
     let db = raw(dir.path());
-    db.insert(FORMAT_KEY, &9_u32.to_be_bytes()).unwrap();
+    db.insert(FORMAT_KEY, &10_u32.to_be_bytes()).unwrap();
     db.flush().unwrap();
     drop(db);
     let refused = SledStore::open(dir.path()).unwrap_err();
@@ -55,8 +55,8 @@ async fn another_format_is_refused() {
         matches!(
             refused,
             OpenError::Format {
-                found: 9,
-                known: 8,
+                found: 10,
+                known: 9,
                 ..
             }
         ),
@@ -65,7 +65,7 @@ async fn another_format_is_refused() {
 }
 
 #[tokio::test]
-async fn an_old_copy_beside_a_newer_witness_is_refused() {
+async fn an_old_copy_without_the_index_is_refused_beside_a_newer_witness() {
     let dir = tempfile::tempdir().unwrap();
     let ledger = open(dir.path());
     grant(&ledger, "a").await;
@@ -78,6 +78,7 @@ async fn an_old_copy_beside_a_newer_witness_is_refused() {
     ledger.close().await.unwrap();
     fs::remove_dir_all(dir.path().join("sled")).unwrap();
     copy_dir(old.path(), &dir.path().join("sled"));
+    fs::remove_dir_all(dir.path().join("index")).unwrap();
     let refused = SledStore::open(dir.path()).unwrap_err();
     assert!(
         matches!(
@@ -122,16 +123,17 @@ async fn a_ledger_opens_after_an_interrupted_start() {
             fs::write(dir.path().join(name), written).unwrap();
             for _start in 0..2 {
                 let ledger = open(dir.path());
-                assert_eq!(unreadable(&ledger, &receipts, written.len()).await, 0);
+                assert_readable(&ledger, &receipts, written.len()).await;
+                assert_eq!(ledger.store().repairs(), 0);
                 ledger.close().await.unwrap();
             }
         }
     }
 }
 
-/// Wherever a byte of the files changes or they are cut: opening says so, or reading says so, or nothing is missing.
+/// Wherever a byte of sled's log changes or it is cut, the ledger opens with every claim.
 #[tokio::test]
-async fn l17_damage_is_noticed_or_harmless() {
+async fn l17_damage_is_repaired_or_harmless() {
     let dir = tempfile::tempdir().unwrap();
     let config = super::SledConfig::builder(dir.path()).checkpoint_bytes(1_000);
     let ledger = Ledger::open(SledStore::open_with(config.build().unwrap()).unwrap());
@@ -153,11 +155,10 @@ async fn l17_damage_is_noticed_or_harmless() {
         let dir = tempfile::tempdir().unwrap();
         copy_dir(whole.path(), dir.path());
         fs::write(dir.path().join("sled/db"), bytes).unwrap();
-        noticed += match SledStore::open(dir.path()) {
-            Err(OpenError::Corrupt { .. } | OpenError::LostCommits { .. } | OpenError::Journal { .. }) => 1,
-            Err(other) => panic!("case {case}: {other:?}"),
-            Ok(store) => unreadable(&Ledger::open(store), &receipts, case).await,
-        };
+        let ledger = open(dir.path());
+        assert_readable(&ledger, &receipts, case).await;
+        noticed += ledger.store().repairs();
+        ledger.close().await.unwrap();
     }
     assert!(noticed > 10, "the damage was real: {noticed}");
 }
@@ -168,16 +169,11 @@ fn flipped(bytes: &[u8], at: usize) -> Vec<u8> {
     bytes
 }
 
-/// 1 if the ledger says that it cannot read a receipt, 0 if it has them all.
-async fn unreadable(ledger: &Ledger, receipts: &[Receipt], case: usize) -> u32 {
+async fn assert_readable(ledger: &Ledger, receipts: &[Receipt], case: usize) {
     for receipt in receipts {
-        match ledger.get(42, receipt.event()).await {
-            Ok(found) => assert_eq!(found.as_ref(), Some(receipt), "case {case}: silently lost"),
-            Err(StoreError::Stopped { .. }) => return 1,
-            Err(other) => panic!("case {case}: {other:?}"),
-        }
+        let found = ledger.get(42, receipt.event()).await.unwrap();
+        assert_eq!(found.as_ref(), Some(receipt), "case {case}");
     }
-    0
 }
 
 #[tokio::test]
@@ -189,7 +185,7 @@ async fn older_versions_are_shut_out_before_the_journal_has_a_commit() {
     });
     let _ledger = open(dir.path());
     let format = raw(killed(dir.path()).path()).get(FORMAT_KEY).unwrap();
-    assert_eq!(format.unwrap(), 8_u32.to_be_bytes());
+    assert_eq!(format.unwrap(), 9_u32.to_be_bytes());
 }
 
 #[tokio::test]

@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex};
 use std::time::Duration;
 
 use lease_core::{Fence, FenceToken, LeaseName};
 
-use super::{SledConfig, SledStore, Stage};
+use super::progress::Step;
+use super::{SledConfig, SledConfigBuilder, SledStore, Stage};
 use crate::core::{ClaimOutcome, Protection, Protections};
 use crate::error::{Certainty, ClaimError, InvalidConfig, OpenError, StorageFailure, StoreError};
 use crate::event_id::RewardEventId;
@@ -128,6 +129,37 @@ pub(super) async fn assert_paid(dir: &Path, quests: i64, context: &str) {
     assert_eq!(balance.unwrap(), quests, "{context}");
     assert!(ledger.audit().await.unwrap().is_clean(), "{context}");
     ledger.close().await.unwrap();
+}
+
+pub(super) fn open_with(config: SledConfigBuilder) -> Ledger {
+    Ledger::open(SledStore::open_with(config.build().unwrap()).unwrap())
+}
+
+/// The files of a closed ledger after it has paid more quests.
+pub(super) async fn continued(image: &Image, quests: std::ops::Range<i64>) -> Image {
+    let dir = dir_of(image);
+    let ledger = open(dir.path());
+    pay(&ledger, quests).await;
+    ledger.close().await.unwrap();
+    image_of(dir.path())
+}
+
+/// A ledger that calls `act` at each `step` after it has opened.
+pub(super) fn open_acting(
+    config: SledConfigBuilder,
+    step: Step,
+    act: impl Fn() -> io::Result<()> + Send + Sync + 'static,
+) -> Ledger {
+    let is_open = Arc::new(AtomicBool::new(false));
+    let is_armed = Arc::clone(&is_open);
+    let ledger = open_with(
+        config.on_step(move |now| match now == step && is_armed.load(Ordering::SeqCst) {
+            true => act(),
+            false => Ok(()),
+        }),
+    );
+    is_open.store(true, Ordering::SeqCst);
+    ledger
 }
 
 /// Text that does not compress.

@@ -1,7 +1,11 @@
+use std::any::Any;
+use std::mem::ManuallyDrop;
 use std::ops::Bound;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use ::sled::IVec;
 
+use super::damage::{damaged, panic_text};
 use super::failed;
 use crate::error::StorageFailure;
 use crate::store::embedded::rows::{Batch, Rows, scan_start};
@@ -13,10 +17,38 @@ const READ: &str = "read from the database";
 
 /// sled's default tree: one tree, so that one batch is one transaction. One thread uses it, so that no scan runs
 /// beside a write.
+///
+/// Dropping it leaves sled open. After an error, closing sled would sync again, or wait for ever for a log that is held.
 #[derive(Debug)]
-pub(super) struct Tree(pub(super) ::sled::Db);
+pub(super) struct Tree(pub(super) ManuallyDrop<::sled::Db>);
 
 impl Tree {
+    pub(super) const fn new(db: ::sled::Db) -> Self {
+        Self(ManuallyDrop::new(db))
+    }
+
+    /// sled panics if its last sync fails.
+    pub(super) fn close(self) -> Result<(), StorageFailure> {
+        let closed = catch_unwind(AssertUnwindSafe(|| drop(ManuallyDrop::into_inner(self.0))));
+        closed.map_err(|panic| failed("close the database")(panic_text(&*panic)))
+    }
+
+    /// Runs `work`, and returns a panic of sled as an error.
+    pub(super) fn guarded<T>(
+        &self,
+        work: impl FnOnce() -> Result<T, StorageFailure>,
+    ) -> Result<T, StorageFailure> {
+        catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|panic| Err(self.failure_of(&*panic)))
+    }
+
+    /// sled panics over damaged pages, and after some failed writes.
+    pub(super) fn failure_of(&self, panic: &(dyn Any + Send)) -> StorageFailure {
+        match self.0.context.global_error() {
+            Ok(()) => damaged(panic_text(panic)),
+            Err(error) => failed(WRITE)(error),
+        }
+    }
+
     /// Applies all writes or none. They are visible at once, and not yet durable.
     pub(super) fn apply(&self, writes: Batch) -> Result<(), StorageFailure> {
         let mut batch = ::sled::Batch::default();

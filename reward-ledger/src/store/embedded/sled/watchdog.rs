@@ -26,12 +26,9 @@ pub(super) type Leash = Sender<()>;
 pub(super) fn spawn(
     progress: Arc<Progress>,
     health: watch::Sender<Health>,
-    db: &::sled::Db,
     stuck_after: Duration,
 ) -> io::Result<Leash> {
     let (leash, dropped) = channel();
-    // The configuration has the database's first error, and holds no file.
-    let config = ::sled::Config::clone(&db.context);
     let mut report_after = stuck_after;
     let watchdog = move || {
         while dropped.recv_timeout(stuck_after / LOOKS) == Err(RecvTimeoutError::Timeout) {
@@ -47,9 +44,8 @@ pub(super) fn spawn(
                 tracing::error!(%stage, ?lasted, "the ledger's writer is stuck");
                 report_after = report_after.saturating_mul(2);
             }
-            let failure = config
-                .global_error()
-                .err()
+            let failure = progress
+                .database_error()
                 .map(failed("write the database's buffers"));
             let next = failure.map_or(Health::Stalled, |failure| {
                 tracing::error!(error = ?failure, "the ledger stopped after a storage error; restart this process");

@@ -8,6 +8,8 @@ use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::Path;
 
+use super::damage::is_bad_block;
+
 const VERSION: u8 = 1;
 /// Bytes of one slot: version, commit, checksum, zeros. Two slots are written in turn, so that a torn write leaves one.
 const SLOT_BYTES: usize = 64;
@@ -17,38 +19,38 @@ pub(super) struct Witness {
     file: File,
 }
 
+/// The last commit that the witness at `path` knows of, or 0.
+pub(super) fn read(path: &Path) -> io::Result<u64> {
+    let file = match File::open(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(0),
+        opened => opened?,
+    };
+    let mut bytes = Vec::new();
+    match file.take(2 * SLOT_BYTES as u64).read_to_end(&mut bytes) {
+        Err(error) if is_bad_block(&error) => return Ok(0),
+        read => read?,
+    };
+    let commits = bytes.as_chunks().0.iter().filter_map(read_slot);
+    Ok(commits.max().unwrap_or(0))
+}
+
 impl Witness {
-    /// Opens or makes the witness at `path`; with it, the last commit that it knows of.
-    pub(super) fn open(path: &Path) -> io::Result<(Self, u64)> {
-        let file = File::options()
-            .read(true)
+    /// Sets the number of the witness at `path` durably, even to a lower one.
+    pub(super) fn create(path: &Path, commit: u64) -> io::Result<Self> {
+        let mut file = File::options()
             .write(true)
             .create(true)
             .truncate(false)
             .open(path)?;
-        let mut bytes = Vec::new();
-        (&file).take(2 * SLOT_BYTES as u64).read_to_end(&mut bytes)?;
-        let known = bytes
-            .as_chunks()
-            .0
-            .iter()
-            .filter_map(read_slot)
-            .max()
-            .unwrap_or(0);
-        Ok((Self { file }, known))
+        file.write_all(&slot(commit).repeat(2))?;
+        file.sync_all()?;
+        Ok(Self { file })
     }
 
     /// Notes that `commit`, and all before it, are durable.
     pub(super) fn note(&mut self, commit: u64) -> io::Result<()> {
         self.file.seek(SeekFrom::Start(commit % 2 * SLOT_BYTES as u64))?;
         self.file.write_all(&slot(commit))
-    }
-
-    /// Sets the number durably, even to a lower one.
-    pub(super) fn reset(&mut self, commit: u64) -> io::Result<()> {
-        self.file.rewind()?;
-        self.file.write_all(&slot(commit).repeat(2))?;
-        self.sync()
     }
 
     pub(super) fn sync(&self) -> io::Result<()> {
@@ -78,11 +80,11 @@ mod tests {
     fn the_last_note_is_read_back() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("witness");
-        let (mut witness, known) = Witness::open(&path).unwrap();
-        assert_eq!(known, 0);
+        assert_eq!(read(&path).unwrap(), 0);
+        let mut witness = Witness::create(&path, 0).unwrap();
         for commit in 1..=9 {
             witness.note(commit).unwrap();
-            assert_eq!(Witness::open(&path).unwrap().1, commit);
+            assert_eq!(read(&path).unwrap(), commit);
         }
     }
 
@@ -90,7 +92,7 @@ mod tests {
     fn a_torn_note_leaves_the_one_before_it() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("witness");
-        let (mut witness, _) = Witness::open(&path).unwrap();
+        let mut witness = Witness::create(&path, 0).unwrap();
         for commit in 1..=8 {
             witness.note(commit).unwrap();
         }
@@ -100,9 +102,9 @@ mod tests {
             let mut torn = whole.clone();
             torn[at] ^= 0x40;
             std::fs::write(&path, &torn).unwrap();
-            assert_eq!(Witness::open(&path).unwrap().1, 7, "byte {at}");
+            assert_eq!(read(&path).unwrap(), 7, "byte {at}");
         }
         std::fs::write(&path, b"").unwrap();
-        assert_eq!(Witness::open(&path).unwrap().1, 0);
+        assert_eq!(read(&path).unwrap(), 0);
     }
 }

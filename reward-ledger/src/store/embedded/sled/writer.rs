@@ -15,10 +15,11 @@ use std::thread;
 use tokio::sync::{mpsc, watch};
 
 use super::checkpointer::Checkpointer;
-use super::directory::{Lock, Opened, files};
+use super::directory::{Lock, files};
 use super::journal::Journal;
 use super::mailbox::{Group, Job, MAILBOX_DEPTH, Message, Reply, WriterHandle};
 use super::progress::Progress;
+use super::recovery::Recovery;
 use super::rows::SledRows;
 use super::watchdog::{Leash, set_health};
 use super::witness::Witness;
@@ -42,20 +43,20 @@ struct Writer {
     protections: Protections,
     progress: Arc<Progress>,
     hook: Hook<Stage>,
-    health: LastWord,
+    health: HealthGuard,
     _watchdog: Leash,
 }
 
-/// Tells everybody when the writer ends in another way than it meant to.
-struct LastWord(watch::Sender<Health>);
+/// Marks the ledger as stopped if the writer ends unexpectedly.
+struct HealthGuard(watch::Sender<Health>);
 
-impl Drop for LastWord {
+impl Drop for HealthGuard {
     fn drop(&mut self) {
         self.stop(StorageFailure::WriterDied);
     }
 }
 
-impl LastWord {
+impl HealthGuard {
     /// Stops the ledger, and returns the error for the requests that it has not looked at.
     fn stop(&self, failure: StorageFailure) -> StoreError {
         let (certainty, failure) = (Certainty::NotApplied, Arc::new(failure));
@@ -69,20 +70,21 @@ impl LastWord {
     }
 }
 
-pub(super) fn spawn(opened: Opened, config: &SledConfig) -> Result<SledStore, OpenError> {
+pub(super) fn spawn(opened: Recovery, lock: Lock, config: &SledConfig) -> Result<SledStore, OpenError> {
     let no_thread = || files(&config.dir, "start a thread for the ledger");
     let (mailbox, inbox) = mpsc::channel(MAILBOX_DEPTH);
     let (sender, health) = watch::channel(Health::Serving);
-    let progress = Arc::new(Progress::new());
-    let watchdog = watchdog::spawn(
+    let progress = Arc::new(Progress::new(&opened.database.tree.0, opened.repairs));
+    let watchdog =
+        watchdog::spawn(Arc::clone(&progress), sender.clone(), config.stuck_after).map_err(no_thread())?;
+    let layers = Arc::clone(opened.rows.layers());
+    let checkpointer = Checkpointer::spawn(
+        config,
+        opened.database,
+        layers,
         Arc::clone(&progress),
         sender.clone(),
-        &opened.database.tree.0,
-        config.stuck_after,
-    )
-    .map_err(no_thread())?;
-    let layers = Arc::clone(opened.rows.layers());
-    let checkpointer = Checkpointer::spawn(opened.database, layers, Arc::clone(&progress), sender.clone());
+    );
     let checkpointer = checkpointer.map_err(no_thread())?;
     let verifier = checkpointer.verifier();
     let writer = Writer {
@@ -91,12 +93,12 @@ pub(super) fn spawn(opened: Opened, config: &SledConfig) -> Result<SledStore, Op
         journal: opened.journal,
         witness: opened.witness,
         checkpointer,
-        lock: ManuallyDrop::new(opened.lock),
+        lock: ManuallyDrop::new(lock),
         checkpoint_bytes: config.checkpoint_bytes,
         protections: config.protections,
-        progress,
+        progress: Arc::clone(&progress),
         hook: config.hook.clone(),
-        health: LastWord(sender),
+        health: HealthGuard(sender),
         _watchdog: watchdog,
     };
     thread::Builder::new()
@@ -104,7 +106,11 @@ pub(super) fn spawn(opened: Opened, config: &SledConfig) -> Result<SledStore, Op
         .spawn(move || writer.run(inbox))
         .map_err(no_thread())?;
     let writer = WriterHandle { mailbox, health };
-    Ok(SledStore { writer, verifier })
+    Ok(SledStore {
+        writer,
+        verifier,
+        progress,
+    })
 }
 
 impl Writer {
@@ -189,7 +195,7 @@ impl Writer {
         permissions::restrict(&self.dir);
         let synced = self.witness.sync().map_err(failed("sync the witness"));
         if closed.is_ok() {
-            drop(ManuallyDrop::into_inner(self.lock));
+            ManuallyDrop::into_inner(self.lock).release_closed();
         }
         self.progress.enter(Stage::Idle);
         let answer = closed.and(synced).map_err(|failure| {

@@ -13,6 +13,7 @@ use super::filter::hash_of_key;
 use super::run::{Run, Span};
 use super::run_writer::RunWriter;
 use super::table::Table;
+use super::{DiskIndex, files};
 use crate::mutex::lock;
 use crate::store::embedded::sled::progress::Step;
 use crate::store::hook::Hook;
@@ -84,6 +85,22 @@ impl Layers {
     /// The digest of the last commit in the runs, or 0.
     pub(crate) fn digest(&self) -> u64 {
         lock(&self.stack).runs.first().map_or(0, |run| run.footer.span.to)
+    }
+
+    /// The index as of the last checkpoint.
+    pub(crate) fn runs(&self) -> DiskIndex {
+        let index = DiskIndex::reading(self, Table::default(), 0);
+        lock(&index.layers.stack).frozen = None;
+        index
+    }
+
+    /// See [`files::suspect`].
+    pub(crate) fn suspect(&self) {
+        files::suspect(&self.dir);
+    }
+
+    pub(crate) fn is_suspect(&self) -> bool {
+        files::is_suspect(&self.dir)
     }
 
     /// Replaces the frozen table with a run that ends at `digest`.

@@ -1,9 +1,10 @@
-//! The index: an ordered map on disk that serves all reads. It is derived from sled and the journal.
+//! The index: an ordered map on disk that serves all reads. It is a second copy of the rows, from which sled can be repaired.
 //!
 //! Changes go to a table in memory. A checkpoint writes that table as a sorted run, and runs are merged in the background.
 //! Each run names the digests of the commits between which it lies, so a missing, stale or foreign run breaks the chain.
 
 mod cursor;
+mod files;
 mod filter;
 mod layers;
 mod run;
@@ -13,14 +14,14 @@ mod table;
 mod tests;
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::io;
 use std::ops::ControlFlow;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use smallvec::SmallVec;
 
+pub(super) use files::{BlockScan, Check, Disposal, has_runs};
 pub(super) use layers::Layers;
 pub(super) use run_writer::BLOCK_BYTES;
 
@@ -32,29 +33,28 @@ use crate::mutex::lock;
 use crate::store::hook::Hook;
 use cursor::{BlockCache, Cursor, merge};
 use filter::{hash_of_key, hash_of_prefix};
-use run::Run;
 use table::Table;
 
 pub(super) const INDEX: &str = "index";
-/// Opening verifies the blocks of runs up to this size. Every block is also verified when it is read.
-const VERIFIED_RUN_BYTES_MAX: u64 = 64 * 1_024 * 1_024;
 const READ: &str = "read the index";
 
 pub(super) type Value = SmallVec<[u8; 16]>;
 
 #[derive(Debug)]
-pub(super) struct DiskIndex {
+pub(crate) struct DiskIndex {
     table: Table,
     layers: Arc<Layers>,
     cache: BlockCache,
+    /// The runs that are unreadable or outside the chain.
+    unused: Vec<PathBuf>,
 }
 
 impl DiskIndex {
-    /// Opens the longest chain of intact runs, and removes the index's other files.
-    pub(super) fn open(config: &SledConfig) -> io::Result<Self> {
+    /// Opens the longest chain of intact runs, and leaves the others in place.
+    pub(super) fn open(config: &SledConfig, check: Check) -> io::Result<Self> {
         let dir = config.dir.join(INDEX);
         create_private_dir(&dir)?;
-        let mut found = intact_runs(&dir)?;
+        let (mut found, mut unused) = files::open_runs(&dir, check)?;
         // After a crash, a merged run can exist beside its inputs.
         found.sort_by_key(|run| run.footer.span.tables);
         let layers = Layers::new(dir, config.step_hook.clone());
@@ -64,34 +64,40 @@ impl DiskIndex {
         {
             lock(&layers.stack).runs.insert(0, Arc::new(found.remove(next)));
         }
-        found.iter().try_for_each(|run| fs::remove_file(&run.path))?;
+        unused.extend(found.into_iter().map(|run| run.path));
         Ok(Self {
             table: Table::default(),
             layers: Arc::new(layers),
             cache: BlockCache::new(config.cached_blocks()),
+            unused,
         })
     }
 
     /// Removes all entries. No merge may be in progress.
-    pub(super) fn clear(&mut self) -> io::Result<()> {
+    pub(super) fn clear(&mut self, disposal: Disposal) -> io::Result<()> {
         self.table = Table::default();
         let stack = std::mem::take(&mut *lock(&self.layers.stack));
-        let mut paths = stack
-            .runs
-            .iter()
-            .map(|run| &run.path)
-            .filter(|path| path.exists());
-        paths.try_for_each(fs::remove_file)
+        self.unused.extend(stack.runs.iter().map(|run| run.path.clone()));
+        self.dispose_of_unused_files(disposal)
+    }
+
+    pub(super) fn dispose_of_unused_files(&mut self, disposal: Disposal) -> io::Result<()> {
+        files::dispose(&self.layers.dir, std::mem::take(&mut self.unused), disposal)
     }
 
     /// A copy that later changes do not affect. It shares the runs, whose space is freed only after it is dropped.
     pub(super) fn snapshot(&self) -> Self {
-        let layers = Layers::new(self.layers.dir.clone(), Hook::none());
-        *lock(&layers.stack) = lock(&self.layers.stack).clone();
+        Self::reading(&self.layers, self.table.clone(), self.cache.slots())
+    }
+
+    fn reading(source: &Layers, table: Table, cached_blocks: usize) -> Self {
+        let layers = Layers::new(source.dir.clone(), Hook::none());
+        *lock(&layers.stack) = lock(&source.stack).clone();
         Self {
-            table: self.table.clone(),
+            table,
             layers: Arc::new(layers),
-            cache: BlockCache::new(self.cache.slots()),
+            cache: BlockCache::new(cached_blocks),
+            unused: Vec::new(),
         }
     }
 
@@ -194,32 +200,4 @@ impl Drop for DiskIndex {
     fn drop(&mut self) {
         self.layers.close();
     }
-}
-
-/// Opens the runs in `dir`, and removes those that are unfinished or corrupt.
-fn intact_runs(dir: &Path) -> io::Result<Vec<Run>> {
-    let mut runs = Vec::new();
-    for entry in fs::read_dir(dir)? {
-        let path = entry?.path();
-        match path.extension().and_then(|extension| extension.to_str()) {
-            Some(run_writer::EXTENSION) => match verified(path.clone()) {
-                Ok(run) => runs.push(run),
-                Err(error) => {
-                    tracing::warn!(file = %path.display(), %error, "removing an unreadable index file");
-                    fs::remove_file(path)?;
-                }
-            },
-            Some("tmp") => fs::remove_file(path)?,
-            Some(_) | None => {}
-        }
-    }
-    Ok(runs)
-}
-
-fn verified(path: PathBuf) -> io::Result<Run> {
-    let run = Run::open(path)?;
-    if run.size() <= VERIFIED_RUN_BYTES_MAX {
-        run.verify()?;
-    }
-    Ok(run)
 }

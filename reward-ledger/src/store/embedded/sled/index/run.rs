@@ -3,7 +3,7 @@
 //! The file consists of frames: the compressed blocks, the filter, the blocks' lower bounds, the block list and the
 //! [`Footer`]. The footer's offset follows. A frame ends with a checksum that also covers its offset and the run's id.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -11,6 +11,7 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_64;
 
+use super::files;
 use super::filter::{Filter, Kinds};
 use crate::store::codec::{self, Record};
 use crate::store::embedded::sled::block::decompress;
@@ -104,22 +105,18 @@ impl Run {
         following.saturating_sub(1)
     }
 
-    /// Reads a block. If that fails, the file is removed, so that the next start rebuilds the index.
+    /// Reads a block. If that fails, the next start verifies the whole index.
     pub(super) fn block(&self, number: usize) -> io::Result<Vec<u8>> {
         self.frame(number)
             .and_then(|frame| decompress(&frame))
             .map_err(|error| {
-                let _already_gone = fs::remove_file(&self.path);
+                self.path.parent().into_iter().for_each(files::suspect);
                 let path = self.path.display();
                 io::Error::other(format!("{path} is corrupt ({error}); the next start rebuilds it"))
             })
     }
 
-    pub(super) fn verify(&self) -> io::Result<()> {
-        (0..self.blocks()).try_for_each(|number| self.frame(number).map(drop))
-    }
-
-    fn frame(&self, number: usize) -> io::Result<Vec<u8>> {
+    pub(super) fn frame(&self, number: usize) -> io::Result<Vec<u8>> {
         let offset = |number: usize| {
             let listed = self.list().get(number).and_then(|listed| listed.first_chunk());
             listed.map_or(self.size(), |offset| u64::from_be_bytes(*offset))

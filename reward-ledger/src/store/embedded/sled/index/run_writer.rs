@@ -10,6 +10,7 @@ use super::run::{FOOTER_ID, Footer, Run, Span, checksum};
 use crate::store::codec;
 use crate::store::embedded::sled::barrier::sync_dir;
 use crate::store::embedded::sled::block::BlockWriter;
+use crate::store::embedded::sled::descriptors::when_free;
 use crate::store::embedded::sled::permissions::create_private_file;
 use crate::store::embedded::sled::random_id;
 
@@ -37,7 +38,7 @@ impl RunWriter {
         let id = random_id()?;
         let temporary = dir.join(format!("{id:016x}.tmp"));
         Ok(Self {
-            file: BufWriter::with_capacity(BUFFER_BYTES, create_private_file(&temporary)?),
+            file: BufWriter::with_capacity(BUFFER_BYTES, when_free(|| create_private_file(&temporary))?),
             temporary,
             offset: 0,
             footer: Footer {
@@ -121,8 +122,8 @@ impl RunWriter {
 
         let path = self.temporary.with_extension(EXTENSION);
         fs::rename(&self.temporary, &path)?;
-        path.parent().map_or(Ok(()), sync_dir)?;
-        Run::open(path)
+        when_free(|| path.parent().map_or(Ok(()), sync_dir))?;
+        when_free(|| Run::open(path.clone()))
     }
 }
 

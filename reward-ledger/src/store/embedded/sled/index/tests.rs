@@ -42,7 +42,7 @@ fn assert_same(index: &DiskIndex, model: &Model, random: &mut impl FnMut() -> u6
 fn it_behaves_like_an_ordered_map_through_checkpoints_merges_and_restarts() {
     let (dir, mut random) = (tempfile::tempdir().unwrap(), numbers(83));
     let config = SledConfig::of(dir.path().into());
-    let (mut index, mut model) = (DiskIndex::open(&config).unwrap(), Model::new());
+    let (mut index, mut model) = (DiskIndex::open(&config, Check::SmallRuns).unwrap(), Model::new());
     let mut snapshots = Vec::new();
     for round in 1..=60 {
         index.freeze();
@@ -63,11 +63,11 @@ fn it_behaves_like_an_ordered_map_through_checkpoints_merges_and_restarts() {
             index.freeze();
             index.layers().write_frozen(2 * round + 1).unwrap();
             drop(index);
-            index = DiskIndex::open(&config).unwrap();
+            index = DiskIndex::open(&config, Check::SmallRuns).unwrap();
             assert_eq!(index.layers().digest(), 2 * round + 1);
         }
     }
-    let files = fs::read_dir(dir.path().join(INDEX)).unwrap().count();
+    let files = std::fs::read_dir(dir.path().join(INDEX)).unwrap().count();
     assert!(files < 15, "66 runs were merged into {files}");
     for (index, model) in snapshots.into_iter().chain([(index, model)]) {
         assert_same(&index, &model, &mut random);

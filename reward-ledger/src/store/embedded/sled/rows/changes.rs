@@ -9,6 +9,7 @@ use crate::store::embedded::rows::{Write, Writes};
 use crate::store::embedded::sled::block::{BlockReader, BlockWriter};
 use crate::store::embedded::sled::failed;
 use crate::store::embedded::sled::grant::{self, Grant};
+use crate::store::embedded::sled::sum::{SUM_KEY, Sum};
 use crate::store::schema::{Index, Key, Row};
 
 /// The size up to which a ledger on sled has been measured.
@@ -25,7 +26,9 @@ impl SledRows {
         }
         self.lists.update_payments(&writes);
         let mut body = BlockWriter::default();
-        self.pack(&mut writes, &mut body)?;
+        let sum = self.index.get(SUM_KEY)?.and_then(|sum| Sum::decode(&sum));
+        let mut sum = sum.ok_or_else(|| failed("read the index")("it has no sum"))?;
+        self.pack(&mut writes, &mut body, &mut sum)?;
         for (key, write) in writes {
             let grant = match write.row() {
                 Some(Row::Outbox(id, _) | Row::Index(Index::Open(_, id))) => self.grant(*id)?,
@@ -39,17 +42,29 @@ impl SledRows {
                 }
                 (Write::Put(Row::Index(Index::Due(..))), _) | (_, Some(_)) => continue,
                 (Write::Put(row), None) => (key, Some(row.encode()?)),
-                (Write::Remove(_), None) if self.index.get(&key)?.is_some() => (key, None),
-                (Write::Remove(_), None) => continue,
+                (Write::Remove(_), None) => (key, None),
             };
-            body.push(&key, value.as_deref());
-            self.load(&key, value.as_deref())?;
+            let grant_key = grant::stored_key(&key);
+            let stored_key = grant_key.as_ref().unwrap_or(&key);
+            let old = self.index.get(stored_key)?;
+            if old.is_some() || value.is_some() {
+                sum.replace(stored_key, old.as_deref(), value.as_deref());
+                body.push(&key, value.as_deref());
+                self.load(&key, value.as_deref())?;
+            }
         }
+        body.push(SUM_KEY, Some(&sum.encode()));
+        self.index.set(SUM_KEY, Some(&sum.encode()));
         Ok(body.into_bytes())
     }
 
     /// Replaces the rows of new claims with packed grants.
-    fn pack(&mut self, writes: &mut Writes, body: &mut BlockWriter) -> Result<(), StorageFailure> {
+    fn pack(
+        &mut self,
+        writes: &mut Writes,
+        body: &mut BlockWriter,
+        sum: &mut Sum,
+    ) -> Result<(), StorageFailure> {
         let newest = self.totals.newest;
         let receipts = writes.values().filter_map(|write| {
             let Write::Put(Row::Claim(.., receipt)) = write else {
@@ -63,12 +78,14 @@ impl SledRows {
             let Some(mut grant) = Grant::pack(receipt, writes, is_stored)? else {
                 continue;
             };
-            // A rebuild takes a balance from the grant with the highest id, and an import may add lower ids later.
+            // An import may add lower ids later.
             if id.get() > newest {
-                grant.pack_balance(writes, is_stored)?;
+                grant.pack_as_newest(writes);
             }
-            let encoded = grant.encode()?;
-            body.push(&grant::key(id), Some(&encoded));
+            let (key, encoded) = (grant::key(id), grant.encode()?);
+            let old = (id.get() <= newest).then(|| self.index.get(&key)).transpose()?;
+            sum.replace(&key, old.flatten().as_deref(), Some(&encoded));
+            body.push(&key, Some(&encoded));
             self.add_grant(grant, &encoded);
         }
         Ok(())
@@ -153,7 +170,7 @@ mod tests {
         let ledger = tests::open(&path);
         let key = grant::key(tests::grant(&ledger, "a").await.claim_id());
         ledger.close().await.unwrap();
-        let mut opened = directory::open(&SledConfig::of(path)).unwrap();
+        let (mut opened, _lock) = directory::open(&SledConfig::of(path)).unwrap();
         let stored = opened.rows.index.get(&key).unwrap();
 
         let subscriber = tracing_subscriber::fmt().with_writer(std::fs::File::create(&log).unwrap());

@@ -13,9 +13,10 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::database::{FORMAT, FORMAT_KEY};
 use super::grant::{self, GRANTS, Grant};
-use super::index::{DiskIndex, Layers, Value};
-use super::{SledConfig, failed};
+use super::index::{Check, DiskIndex, Disposal, Layers, Value};
+use super::{SledConfig, failed, random_id};
 use crate::error::StorageFailure;
 use crate::store::codec::{self, Record};
 use crate::store::embedded::open_payments::PaymentCounts;
@@ -26,6 +27,8 @@ use crate::types::{ClaimId, Receipt};
 use lists::Lists;
 
 const TOTALS_KEY: &[u8] = b"Mtotals";
+/// Marks the runs of an unfinished rebuild.
+const PARTIAL_KEY: &[u8] = b"Mpartial";
 /// Decoded grants that are kept, since the rows of one are usually read together. A prime spreads regular ids.
 const RECENT_GRANTS: u16 = 1_021;
 
@@ -52,8 +55,8 @@ pub(super) struct SledRows {
 
 impl SledRows {
     /// The rows that the index's files hold. Recovery completes them.
-    pub(super) fn open(config: &SledConfig) -> Result<Self, StorageFailure> {
-        let index = DiskIndex::open(config).map_err(failed("open the index"))?;
+    pub(super) fn open(config: &SledConfig, check: Check) -> Result<Self, StorageFailure> {
+        let index = DiskIndex::open(config, check).map_err(failed("open the index"))?;
         let totals = index.get(TOTALS_KEY)?.map(|bytes| codec::decode(&bytes));
         let totals = totals.transpose().map_err(failed("open the index"))?;
         let rows = Self::new(index, totals.unwrap_or_default());
@@ -71,9 +74,20 @@ impl SledRows {
     }
 
     /// Removes all rows, before a rebuild.
-    pub(super) fn clear(&mut self) -> Result<(), StorageFailure> {
+    pub(super) fn clear(&mut self, disposal: Disposal) -> Result<(), StorageFailure> {
         self.totals = Totals::default();
-        self.index.clear().map_err(failed("remove the index"))
+        self.lists = Lists::default();
+        self.recent.get_mut().fill(None);
+        self.index.clear(disposal).map_err(failed("remove the index"))
+    }
+
+    pub(super) fn dispose_of_unused_files(&mut self, disposal: Disposal) -> Result<(), StorageFailure> {
+        let disposed = self.index.dispose_of_unused_files(disposal);
+        disposed.map_err(failed("remove an unused index file"))
+    }
+
+    pub(super) const fn index(&self) -> &DiskIndex {
+        &self.index
     }
 
     /// The rows as they are now, without the lists, which an export does not read.
@@ -89,8 +103,33 @@ impl SledRows {
     pub(super) fn freeze(&mut self) -> Result<(), StorageFailure> {
         let totals = codec::encode(&self.totals).map_err(failed("encode a row"))?;
         self.index.set(TOTALS_KEY, Some(&totals));
+        // An older version must not repair the database from these runs.
+        self.index.set(FORMAT_KEY, Some(&FORMAT.to_be_bytes()));
         self.index.freeze();
         Ok(())
+    }
+
+    /// Writes the changes as a run that ends at `digest`, without the checkpointer.
+    pub(super) fn write_run(&mut self, digest: u64) -> Result<(), StorageFailure> {
+        self.freeze()?;
+        self.layers()
+            .write_frozen(digest)
+            .map_err(failed("write the index"))
+    }
+
+    /// Writes a run of a rebuild. The index is partial until [`SledRows::write_last_run`].
+    pub(super) fn write_partial_run(&mut self) -> Result<(), StorageFailure> {
+        self.index.set(PARTIAL_KEY, Some(&[]));
+        self.write_run(random_id().map_err(failed("write the index"))?)
+    }
+
+    pub(super) fn write_last_run(&mut self, digest: u64) -> Result<(), StorageFailure> {
+        self.index.set(PARTIAL_KEY, None);
+        self.write_run(digest)
+    }
+
+    pub(super) fn is_partial(&self) -> Result<bool, StorageFailure> {
+        Ok(self.index.get(PARTIAL_KEY)?.is_some())
     }
 
     fn remember(&self, grant: Grant) -> Arc<Grant> {
@@ -123,12 +162,16 @@ impl SledRows {
             Key::Ledger(_, id) => (id, grant::ledger),
             Key::Claim(..) => (ClaimId::new(number), Row::claim),
             Key::Attempt(..) => (ClaimId::new(number), grant::answer),
+            Key::Source(_) => {
+                let grant = self.grant(ClaimId::new(number))?;
+                let row = grant.and_then(|grant| grant::source(&grant.receipt));
+                return row.ok_or_else(|| key.corrupt("its grant is missing"));
+            }
             Key::Head()
             | Key::Import()
             | Key::Settings()
             | Key::Spelling(..)
             | Key::Void(..)
-            | Key::Source(_)
             | Key::Outbox(_)
             | Key::Reversal(_)
             | Key::Payment(_)
