@@ -1,4 +1,4 @@
-//! The balances of a sled ledger reach a PostgreSQL wallet exactly once.
+//! The balances of a sled ledger reach PostgreSQL exactly once: as kept balances, or in a wallet.
 
 use reward_ledger::testing::server::execute;
 use serde_json::json;
@@ -172,4 +172,84 @@ async fn an_export_needs_a_fill_only_if_its_source_did() {
         assert_eq!(sql(&copy, BALANCES).await, balances);
         done(&run(&copy, &claim(1)), "applied");
     }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_wallet_that_was_copied_by_hand_is_served_without_a_fill() {
+    let (store, _) = imported().await;
+    let copy = "SELECT ledger.ledger_guard_balance('wallet', 'balance', enabled => false);
+        INSERT INTO wallet VALUES (42, 'gold', 600), (44, 'gold', -5)";
+    sql(&store, copy).await;
+    assert_eq!(sql(&store, SPEND).await, ["applied"]);
+    done(&run(&store, REFUND), "reversed");
+    done(&run(&store, &claim(1)), "applied");
+
+    // The wrong balance refuses only its own player, also within a group.
+    fails(run(&store, &claim(44)), &[UNFILLED, "has -50", "found -5"]);
+    let group = json!(
+        [44, 43]
+            .map(|player| json!({"player": player, "event": "gift", "items": {"gold": 1}, "unfenced": true}))
+    );
+    let grants = format!("SELECT outcome FROM ledger.ledger_grant_many('{group}')");
+    assert_eq!(sql(&store, &grants).await, ["refused", "applied"]);
+    assert_eq!(sql(&store, BALANCES).await, ["1 500", "42 300", "43 1", "44 -5"]);
+
+    sql(&store, "UPDATE wallet SET balance = -50 WHERE player = 44").await;
+    done(&run(&store, &claim(44)), "applied");
+    assert_eq!(sql(&store, FILL).await, ["0"]);
+    done(&run(&store, "audit --wallet wallet"), "no violation");
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_refund_that_an_empty_wallet_rejects_does_not_become_a_debt() {
+    let (store, _) = imported().await;
+    sql(&store, "ALTER TABLE wallet ADD CHECK (balance >= 0)").await;
+    fails(run(&store, REFUND), &[UNFILLED]);
+    assert!(
+        sql(&store, "SELECT id FROM ledger.ledger_owed()")
+            .await
+            .is_empty()
+    );
+}
+
+fn served_balances(store: &str, players: [&str; 3]) -> [String; 3] {
+    let service = Service::start(store, "--keep-balances");
+    players.map(|player| {
+        let (status, text) = service.http.get(&format!("/v1/players/{player}/balances/gold"));
+        assert_eq!(status, 200, "{text}");
+        let body: serde_json::Value = text.parse().unwrap();
+        body["balance"].as_str().unwrap().to_owned()
+    })
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn kept_balances_move_to_postgres_and_back_without_sql() {
+    let players = ["Alice", "43", "5F0C4A7E-8A44-4C0E-9A53-0D8F5C9B2A11"];
+    let (mut export, dir) = (Export::of_sled(players), tempfile::tempdir().unwrap());
+    for _ in 0..2 {
+        let store = database().await;
+        export.import(&store);
+        assert_eq!(served_balances(&store, players), ["600", "0", "-50"]);
+        done(&run(&store, "audit"), "the wallet was checked");
+        export = Export::of(&store);
+    }
+    let sled = format!("sled:{}/ledger", dir.path().display());
+    let import = format!("import --from {}/export", export.0.path().display());
+    done(&run(&sled, &import), "rows imported");
+    assert_eq!(served_balances(&sled, players), ["600", "0", "-50"]);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_ledger_that_keeps_balances_computes_those_of_an_imported_wallet() {
+    let ((source, _), store) = (imported().await, database().await);
+    sql(&source, FILL).await;
+    done(&run(&store, "migrate --schema ledger"), "up to date");
+    sql(&store, "SELECT ledger.ledger_keep_balances()").await;
+    assert!(!Export::of(&source).import(&store).stderr.contains(UNFILLED));
+    assert_eq!(sql(&store, SPEND).await, ["applied"]);
+    assert_eq!(served_balances(&store, ["42", "43", "44"]), ["500", "0", "-50"]);
 }

@@ -176,3 +176,23 @@ async fn a_role_with_a_ledger_of_its_own_writes_only_to_the_one_that_it_names() 
     let heads = format!("SELECT count(*) FROM {name}.reward_outbox_head");
     assert_eq!(sql(&owner, &heads).await, ["0"]);
 }
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_role_with_only_dml_changes_and_reads_kept_balances() {
+    let server = PostgresServer::shared().await;
+    let name = server.restricted_database().await;
+    let (owner, app) = (server.url(&name), server.uri(&name, &name));
+    let serve = "serve --keep-balances --listen 127.0.0.1:0";
+    fails(run(&app, serve), &["only the owner"]);
+    sql(&owner, "SELECT ledger_keep_balances()").await;
+
+    let service = Service::start(&app, "--keep-balances");
+    service.grants_all(1..3);
+    service.accepts_other_writes(1);
+    for (player, gold) in [(1, r#""0""#), (2, r#""500""#)] {
+        let (status, body) = service.http.get(&format!("/v1/players/{player}/balances/gold"));
+        assert!(status == 200 && body.contains(gold), "{body}");
+    }
+    done(&run(&app, "audit"), "the wallet was checked");
+}
