@@ -135,6 +135,7 @@ BEGIN
 END
 $$;
 
+-- Fails if row-level security hides balances, which would otherwise read as 0.
 CREATE OR REPLACE FUNCTION reward_balances(player_id text, only_item text) RETURNS TABLE (item text, balance ledger_number)
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
@@ -144,6 +145,9 @@ BEGIN
     IF NOT reward_keeps_balances() THEN
         RAISE 'this ledger keeps no balances; %', coalesce('read them from the table of the wallet function ' || reward_wallet(),
             'before its first grant, call keepBalances (keep_balances, serve --keep-balances or ledger_keep_balances)')
+            USING ERRCODE = '55000', CONSTRAINT = 'kept_balances';
+    ELSIF row_security_active('reward_kept_balance') THEN
+        RAISE 'row-level security applies to reward_kept_balance, and could hide balances; disable it on that table'
             USING ERRCODE = '55000', CONSTRAINT = 'kept_balances';
     ELSIF only_item IS NULL THEN
         RETURN QUERY SELECT b.item, b.balance::ledger_number FROM reward_kept_balance b WHERE player = canonical ORDER BY 1;
