@@ -40,6 +40,10 @@ impl IndexCopy {
         })
     }
 
+    pub(super) fn is_at(&self, position: Position) -> bool {
+        self.position.is_some_and(|own| own.digest == position.digest)
+    }
+
     /// Whether the files hold an intact journal with another id.
     pub(super) fn has_other_journal(&self, id: Option<u64>) -> bool {
         self.journal.problem.is_none() && self.journal.id != id

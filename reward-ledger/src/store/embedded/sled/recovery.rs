@@ -109,7 +109,6 @@ struct Start<'a> {
 struct Plan {
     /// The journal that the database names.
     journal: Recovered,
-    has_index: bool,
     /// The database has no sum, or the operator has accepted that its rows differ from it.
     needs_sum: bool,
 }
@@ -239,12 +238,8 @@ impl Start<'_> {
         }
 
         conversion::finish(database)?;
-        let has_index = self
-            .index
-            .position
-            .is_some_and(|indexed| indexed.digest == found.digest);
         let mut needs_sum = database.tree.get(SUM_KEY)?.is_none();
-        if !has_index {
+        if !self.index.is_at(found) {
             let totals = Totals::of(database)?;
             match totals.check(&database.tree) {
                 Err(defect)
@@ -261,11 +256,7 @@ impl Start<'_> {
                 checked => checked?,
             }
         }
-        Ok(Plan {
-            journal,
-            has_index,
-            needs_sum,
-        })
+        Ok(Plan { journal, needs_sum })
     }
 
     /// Stores the journal's commits in both copies.
@@ -274,7 +265,7 @@ impl Start<'_> {
         while !unstored.is_empty() {
             unstored = database.store(unstored)?;
         }
-        if plan.has_index {
+        if self.index.is_at(database.checkpoint.position) {
             self.index.make_durable()?;
             if plan.needs_sum {
                 // Otherwise the first sum would certify existing damage.
