@@ -21,7 +21,8 @@ pub(crate) mod corrupt_tests;
 #[cfg(test)]
 mod crash_tests;
 mod damage;
-#[cfg(all(test, feature = "server"))]
+#[cfg(test)]
+#[cfg(feature = "server")]
 mod damage_tests;
 mod database;
 mod database_files;
@@ -35,7 +36,8 @@ mod grant_pages;
 #[cfg(target_os = "linux")]
 mod growth_tests;
 mod hold;
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(test)]
+#[cfg(target_os = "linux")]
 mod host_tests;
 mod index;
 mod index_copy;
