@@ -5,6 +5,7 @@ Usage: with-servers --shared-postgres python3 shop_requests.py PROGRAM
 
 import json
 import os
+import subprocess
 import sys
 import tempfile
 from typing import Any
@@ -58,6 +59,7 @@ def main() -> None:
     clean_up_on_sigterm()
     replies = []
     with cluster(1) as (node,), tempfile.TemporaryDirectory() as data:
+        subprocess.run([sys.argv[1], "create-ledger", data], check=True)
         for store in (data, DATABASE_URL):
             with shop([sys.argv[1], str(node.client), store, str(PORT)]):
                 replies.append([send(request) for request, _, _ in REQUESTS])

@@ -150,7 +150,8 @@ def check_failed_restores(store: str) -> None:
     backup = Path("backup.jsonl").read_text()
     for name, damaged in {"empty": "", "headless": backup[1:], "cut": backup[:-200]}.items():
         command = ["reward-ledger", "import", "--store", f"sled:{name}"]
-        assert subprocess.run(command, input=damaged, text=True, capture_output=True, check=False).returncode == 1
+        imported = subprocess.run(command, input=damaged, text=True, capture_output=True, check=False)
+        assert imported.returncode == 1, imported
         command = ["shop", store, name, str(EXTRA)]
         refused = subprocess.run(command, text=True, capture_output=True, timeout=WAIT_S, check=False)
         cause = "was not finished" if name == "cut" else "there is no ledger"
