@@ -124,7 +124,7 @@ def report(what: str, figures: list[list[float]]) -> float:
         return 1
     ratios = [one / other for one, other in zip(*figures, strict=True)]
     print(f"| {what} | {median(ratios):.2f} | {min(ratios):.2f} to {max(ratios):.2f} | {medians} |", flush=True)
-    return median(ratios)
+    return float(median(ratios))
 
 
 def pick(costs: list[list[Cost]], figure: str) -> list[list[float]]:
