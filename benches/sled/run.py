@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures a large sled ledger: a game's calls against SQLite, and its costs alone or against an earlier release."""
+"""Measures a large sled ledger, against SQLite and optionally against an earlier release."""
 
 import argparse
 import json
@@ -50,7 +50,7 @@ class Cost:
 
 @dataclass
 class Subject:
-    """A build of the probe, and its ledger: the number of claims, and the probe's command that writes them."""
+    """A build of the probe, the number of claims in its ledger, and the command that writes them."""
 
     home: Path
     claims: int
@@ -123,7 +123,8 @@ def report(what: str, figures: list[list[float]]) -> float:
         print(f"| {what} | | | {medians} |", flush=True)
         return 1
     ratios = [one / other for one, other in zip(*figures, strict=True)]
-    print(f"| {what} | {median(ratios):.2f} | {min(ratios):.2f} to {max(ratios):.2f} | {medians} |", flush=True)
+    spread = f"{min(ratios):.2f} to {max(ratios):.2f}"
+    print(f"| {what} | {median(ratios):.2f} | {spread} | {medians} |", flush=True)
     return float(median(ratios))
 
 
@@ -144,7 +145,9 @@ def measure(homes: list[Path], claims: int, rounds: Rounds) -> bool:
     slowdowns, sizes = [], []
     for callers in (1, 64):
         costs = rounds.run([Subject(home, 0) for home in homes], "new", callers)
-        slowdowns.append(1 / report(f"Grants per second on a new ledger, callers: {callers}", pick(costs, "rate")))
+        slowdowns.append(
+            1 / report(f"Grants per second on a new ledger, callers: {callers}", pick(costs, "rate"))
+        )
         report("Their p99.9, in ms", pick(costs, "p999_ms"))
     for kind in ("grants", "purchases"):
         subjects = [Subject(home, claims, f"fill-{kind}") for home in homes]
@@ -152,7 +155,9 @@ def measure(homes: list[Path], claims: int, rounds: Rounds) -> bool:
         slowdowns.append(report(f"Opening a ledger of {kind}, in s", pick(opened, "seconds")))
         sizes.append(report("Its peak MiB", pick(opened, "peak_mib")))
         sizes.append(report("Its bytes per claim", [[subject.bytes_per_claim()] for subject in subjects]))
-    slowdowns.append(report("Auditing the purchases, in s", pick(Rounds(1, 0).run(subjects, "audit"), "seconds")))
+    slowdowns.append(
+        report("Auditing the purchases, in s", pick(Rounds(1, 0).run(subjects, "audit"), "seconds"))
+    )
     print(f"| An export with 8 callers | | | {subjects[0].run('export', 8, 0)} |", flush=True)
     for part in ("sled", "index"):
         print(f"| Repairing {part}/ | | | {subjects[0].open_copy(subjects[0], without=part)} |", flush=True)
@@ -176,7 +181,9 @@ def main() -> int:
     source = parser.add_mutually_exclusive_group()
     source.add_argument("--release", type=Path, help="source tree of an earlier release, 0.6.0 or later")
     source.add_argument("--reuse", action="store_true", help="use the programs and ledgers of the last run")
-    parser.add_argument("--dir", type=Path, default=ROOT / "target/tmp/sled", help="directory for the programs and ledgers")
+    parser.add_argument(
+        "--dir", type=Path, default=ROOT / "target/tmp/sled", help="directory for the programs and ledgers"
+    )
     parser.add_argument("--claims", type=int, default=1_000_000)
     parser.add_argument("--large", type=int, help="also measure this tree with this many claims")
     parser.add_argument("--rounds", type=int, default=3)
