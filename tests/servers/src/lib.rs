@@ -1,7 +1,7 @@
 //! Starts the servers and relays of the tests and benchmarks, on loopback, and has simple clients for them.
 //!
 //! The launchers of PostgreSQL and PgBouncer are in `reward_ledger::testing::server`, which is a public interface. Other
-//! languages use the programs `with-servers` and `node-control`.
+//! languages use the programs `with-servers`, `node-control` and `postgres-pair`.
 //!
 //! A failure of the harness panics with a message that begins with `harness:`. Every wait has a deadline.
 #![cfg(feature = "harness")]

@@ -3,6 +3,7 @@
 //! PostgreSQL must be installed (on Debian, the package `postgresql`). Under root, the server runs as the user
 //! `postgres`.
 
+mod pair;
 mod pgbouncer;
 
 use std::fs;
@@ -18,6 +19,7 @@ use tempfile::TempDir;
 use tokio::sync::OnceCell;
 use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
 
+pub use self::pair::PostgresPair;
 pub use self::pgbouncer::PgBouncer;
 use crate::clock::monotonic_now;
 
