@@ -59,6 +59,10 @@ BEGIN
     IF current_setting('transaction_isolation') <> 'read committed' THEN
         RAISE 'the ledger requires the isolation level READ COMMITTED' USING ERRCODE = '25000';
     END IF;
+    -- Only a warning reports that the commit's wait for a standby was canceled.
+    IF current_setting('client_min_messages') = 'error' THEN
+        unused := set_config('client_min_messages', 'warning', true);
+    END IF;
     unused := pg_advisory_xact_lock_shared(reward_ledger_lock());
     unused := set_config('reward.checks_voids', 'on', true);
 END
@@ -5067,6 +5071,82 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION ledger_commit_id() RETURNS text
+LANGUAGE sql AS $$
+    SELECT CASE
+        WHEN pg_catalog.current_setting('synchronous_standby_names') <> ''
+            AND pg_catalog.current_setting('synchronous_commit') NOT IN ('local', 'off')
+        THEN pg_catalog.concat(
+            (pg_catalog.date_part('epoch', pg_catalog.pg_postmaster_start_time()) * 1000000)::bigint, ':',
+            pg_catalog.txid_current_if_assigned()) END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_confirm(commit_id text, wait interval DEFAULT '5 seconds', OUT warning text)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    deadline  timestamptz := clock_timestamp() + wait;
+    committed pg_lsn;
+    names     text;
+BEGIN
+    IF commit_id IS NULL THEN
+        RETURN;
+    ELSIF commit_id !~ '^[0-9]{1,18}:[0-9]{0,18}$' OR wait IS NULL THEN
+        RAISE 'ledger_confirm needs a result of ledger_commit_id, and a wait that is not null' USING ERRCODE = '22023';
+    ELSIF split_part(commit_id, ':', 1)::bigint <> (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint THEN
+        RAISE 'the server has restarted or failed over since the commit, which may be lost; repeat the transaction'
+            USING ERRCODE = '08007';
+    END IF;
+    CASE txid_status(nullif(split_part(commit_id, ':', 2), '')::bigint)
+        WHEN 'in progress' THEN
+            RAISE 'the transaction is still open; confirm it after its commit' USING ERRCODE = '25000';
+        WHEN 'aborted' THEN
+            RAISE 'the transaction was rolled back' USING ERRCODE = '40000';
+        ELSE
+            committed := pg_current_wal_flush_lsn();
+    END CASE;
+    IF NOT pg_has_role('pg_read_all_stats', 'USAGE') THEN
+        warning := format('the ledger cannot confirm that a commit has reached the standby, so a canceled wait can lose a reward '
+            'in a failover; run: GRANT pg_read_all_stats TO %I;', current_user);
+        RETURN;
+    END IF;
+
+    LOOP
+        -- When the setting is cleared, PostgreSQL also releases the commits that wait.
+        names := current_setting('synchronous_standby_names');
+        EXIT WHEN names = '' OR coalesce(substring(names FROM '(?i)^\s*(?:FIRST|ANY)?\s*([0-9]+)\s*\(')::integer, 1)
+            <= (SELECT count(*) FROM pg_stat_get_wal_senders() WHERE sync_state IN ('sync', 'quorum') AND flush_lsn >= committed);
+        IF clock_timestamp() >= deadline THEN
+            RAISE 'no synchronous standby has confirmed the commit, so a failover may lose it; repeat the transaction'
+                USING ERRCODE = '08007';
+        END IF;
+        PERFORM pg_sleep(0.001);
+    END LOOP;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_replication_warnings(every_role boolean DEFAULT false) RETURNS TABLE (warning text)
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+    SELECT format('synchronous_commit is %s for %s, so a failover can lose its acknowledged rewards; set synchronous_commit = on',
+        value, subject)
+    FROM (
+        SELECT current_setting('synchronous_commit'), format('the role %I', session_user)
+        UNION
+        SELECT lower(split_part(setting, '=', 2)),
+            CASE setrole WHEN 0 THEN 'every role without its own setting' ELSE format('the role %s', setrole::regrole) END
+        FROM pg_db_role_setting, unnest(setconfig) setting
+        WHERE every_role AND starts_with(setting, 'synchronous_commit=')
+            AND setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_database()))
+    ) AS settings (value, subject)
+    WHERE value IN ('local', 'off', 'false', 'no', '0')
+    UNION ALL
+    SELECT 'synchronous_standby_names is empty although the server has a standby, so a failover can lose acknowledged rewards; '
+        'name the standby in it'
+    WHERE current_setting('synchronous_standby_names') = '' AND (
+        EXISTS (SELECT FROM pg_replication_slots WHERE slot_type = 'physical' AND NOT temporary)
+        OR EXISTS (SELECT FROM pg_stat_get_wal_senders() sender
+            WHERE NOT EXISTS (SELECT FROM pg_replication_slots WHERE active_pid = sender.pid)))
+$$;
+
 CREATE OR REPLACE FUNCTION reward_payment_older_status(p payment_attempt) RETURNS text
 LANGUAGE sql IMMUTABLE AS $$
     SELECT CASE WHEN p.status = 'approved' AND p.recording = 'due' AND p.gateway IS NULL AND p.found_by_token IS NOT NULL
@@ -5958,7 +6038,8 @@ BEGIN
     END LOOP;
     FOR routine IN
         SELECT oid FROM pg_proc
-        WHERE pronamespace = quote_ident(current_schema())::regnamespace AND oid <> ALL (existing) AND NOT prosecdef
+        WHERE pronamespace = quote_ident(current_schema())::regnamespace AND oid <> ALL (existing)
+            AND (NOT prosecdef OR proname = 'ledger_confirm')
     LOOP
         EXECUTE format('GRANT EXECUTE ON FUNCTION %s TO PUBLIC', routine);
     END LOOP;

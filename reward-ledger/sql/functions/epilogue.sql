@@ -31,7 +31,8 @@ BEGIN
     END LOOP;
     FOR routine IN
         SELECT oid FROM pg_proc
-        WHERE pronamespace = quote_ident(current_schema())::regnamespace AND oid <> ALL (existing) AND NOT prosecdef
+        WHERE pronamespace = quote_ident(current_schema())::regnamespace AND oid <> ALL (existing)
+            AND (NOT prosecdef OR proname = 'ledger_confirm')
     LOOP
         EXECUTE format('GRANT EXECUTE ON FUNCTION %s TO PUBLIC', routine);
     END LOOP;

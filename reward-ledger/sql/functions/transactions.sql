@@ -33,6 +33,10 @@ BEGIN
     IF current_setting('transaction_isolation') <> 'read committed' THEN
         RAISE 'the ledger requires the isolation level READ COMMITTED' USING ERRCODE = '25000';
     END IF;
+    -- Only a warning reports that the commit's wait for a standby was canceled.
+    IF current_setting('client_min_messages') = 'error' THEN
+        unused := set_config('client_min_messages', 'warning', true);
+    END IF;
     unused := pg_advisory_xact_lock_shared(reward_ledger_lock());
     unused := set_config('reward.checks_voids', 'on', true);
 END

@@ -1,0 +1,84 @@
+-- Whether a commit has reached the synchronous standbys.
+--
+-- If the wait for a standby is canceled, PostgreSQL reports the commit as a success and adds a warning, which some drivers
+-- drop. Their clients select ledger_commit_id beside each write, and pass it to ledger_confirm after the commit.
+-- Every role may call these functions, because they read none of the ledger's rows.
+
+-- Identifies this run of the server and the current transaction. It is null if the commit waits for no standby.
+CREATE OR REPLACE FUNCTION ledger_commit_id() RETURNS text
+LANGUAGE sql AS $$
+    SELECT CASE
+        WHEN pg_catalog.current_setting('synchronous_standby_names') <> ''
+            AND pg_catalog.current_setting('synchronous_commit') NOT IN ('local', 'off')
+        THEN pg_catalog.concat(
+            (pg_catalog.date_part('epoch', pg_catalog.pg_postmaster_start_time()) * 1000000)::bigint, ':',
+            pg_catalog.txid_current_if_assigned()) END
+$$;
+
+-- A visible commit has been flushed, so the current flush position also covers the commits that a replay rests on.
+CREATE OR REPLACE FUNCTION ledger_confirm(commit_id text, wait interval DEFAULT '5 seconds', OUT warning text)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    deadline  timestamptz := clock_timestamp() + wait;
+    committed pg_lsn;
+    names     text;
+BEGIN
+    IF commit_id IS NULL THEN
+        RETURN;
+    ELSIF commit_id !~ '^[0-9]{1,18}:[0-9]{0,18}$' OR wait IS NULL THEN
+        RAISE 'ledger_confirm needs a result of ledger_commit_id, and a wait that is not null' USING ERRCODE = '22023';
+    ELSIF split_part(commit_id, ':', 1)::bigint <> (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint THEN
+        RAISE 'the server has restarted or failed over since the commit, which may be lost; repeat the transaction'
+            USING ERRCODE = '08007';
+    END IF;
+    CASE txid_status(nullif(split_part(commit_id, ':', 2), '')::bigint)
+        WHEN 'in progress' THEN
+            RAISE 'the transaction is still open; confirm it after its commit' USING ERRCODE = '25000';
+        WHEN 'aborted' THEN
+            RAISE 'the transaction was rolled back' USING ERRCODE = '40000';
+        ELSE
+            committed := pg_current_wal_flush_lsn();
+    END CASE;
+    IF NOT pg_has_role('pg_read_all_stats', 'USAGE') THEN
+        warning := format('the ledger cannot confirm that a commit has reached the standby, so a canceled wait can lose a reward '
+            'in a failover; run: GRANT pg_read_all_stats TO %I;', current_user);
+        RETURN;
+    END IF;
+
+    LOOP
+        -- When the setting is cleared, PostgreSQL also releases the commits that wait.
+        names := current_setting('synchronous_standby_names');
+        EXIT WHEN names = '' OR coalesce(substring(names FROM '(?i)^\s*(?:FIRST|ANY)?\s*([0-9]+)\s*\(')::integer, 1)
+            <= (SELECT count(*) FROM pg_stat_get_wal_senders() WHERE sync_state IN ('sync', 'quorum') AND flush_lsn >= committed);
+        IF clock_timestamp() >= deadline THEN
+            RAISE 'no synchronous standby has confirmed the commit, so a failover may lose it; repeat the transaction'
+                USING ERRCODE = '08007';
+        END IF;
+        PERFORM pg_sleep(0.001);
+    END LOOP;
+END
+$$;
+
+-- The settings with which a failover can lose an acknowledged commit. `every_role` adds those of other roles' sessions.
+CREATE OR REPLACE FUNCTION ledger_replication_warnings(every_role boolean DEFAULT false) RETURNS TABLE (warning text)
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+    SELECT format('synchronous_commit is %s for %s, so a failover can lose its acknowledged rewards; set synchronous_commit = on',
+        value, subject)
+    FROM (
+        SELECT current_setting('synchronous_commit'), format('the role %I', session_user)
+        UNION
+        SELECT lower(split_part(setting, '=', 2)),
+            CASE setrole WHEN 0 THEN 'every role without its own setting' ELSE format('the role %s', setrole::regrole) END
+        FROM pg_db_role_setting, unnest(setconfig) setting
+        WHERE every_role AND starts_with(setting, 'synchronous_commit=')
+            AND setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_database()))
+    ) AS settings (value, subject)
+    WHERE value IN ('local', 'off', 'false', 'no', '0')
+    UNION ALL
+    SELECT 'synchronous_standby_names is empty although the server has a standby, so a failover can lose acknowledged rewards; '
+        'name the standby in it'
+    WHERE current_setting('synchronous_standby_names') = '' AND (
+        EXISTS (SELECT FROM pg_replication_slots WHERE slot_type = 'physical' AND NOT temporary)
+        OR EXISTS (SELECT FROM pg_stat_get_wal_senders() sender
+            WHERE NOT EXISTS (SELECT FROM pg_replication_slots WHERE active_pid = sender.pid)))
+$$;
