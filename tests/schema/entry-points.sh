@@ -65,7 +65,7 @@ pay_command_line() { claim "$(url "$1")"; }
 # The other entry points need an own wallet, so the program registers one instead of keeping the balances.
 # It must not credit a backlog. The second run follows the advice of its error.
 pay_node_tutorial() {
-    tests/clients/code-block docs/ledger/rewards.md sql wallet.sql >"$work/wallet.sql"
+    tests/clients/code-block docs/ledger/postgres.md sql wallet.sql >"$work/wallet.sql"
     local sql='(await import("node:fs")).readFileSync("wallet.sql", "utf8")' schema='(await ledger.schema()) + "."'
     sed -i -e "s|ledger.keepBalances()|pool.query($sql.replaceAll(\"ledger.\", $schema))|" \
         -e 's|await ledger.balances(42)|{}|' "$work/pay.mjs"

@@ -9,7 +9,7 @@ use super::{PostgresServer, Service, claim, empty_database, fails, run, sql};
 use crate::done;
 use crate::program::Exit;
 
-const REWARDS_PAGE: &str = include_str!("../../../../docs/ledger/rewards.md");
+const POSTGRES_PAGE: &str = include_str!("../../../../docs/ledger/postgres.md");
 const ADOPTING_PAGE: &str = include_str!("../../../../docs/ledger/adopting.md");
 const FILL: &str = "SELECT ledger.ledger_fill_wallet('wallet')";
 const SPEND: &str =
@@ -20,7 +20,7 @@ const MOVED: [&str; 2] = ["42 600", "44 -50"];
 const UNFILLED: &str = "ledger_fill_wallet";
 
 fn wallet_sql() -> &'static str {
-    let [wallet, _grants] = blocks(REWARDS_PAGE, "Registering the wallet");
+    let [wallet] = blocks(POSTGRES_PAGE, "Registering the wallet");
     wallet
 }
 

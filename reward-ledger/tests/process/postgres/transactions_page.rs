@@ -9,6 +9,7 @@ use super::{own_server, run, sql, wait_for_value};
 use crate::done;
 
 const REWARDS: &str = include_str!("../../../../docs/ledger/rewards.md");
+const POSTGRES: &str = include_str!("../../../../docs/ledger/postgres.md");
 const SPENDING: &str = include_str!("../../../../docs/ledger/spending.md");
 const TRANSACTIONS: &str = include_str!("../../../../docs/ledger/transactions.md");
 const OWN_WALLET: &str = include_str!("../../../../docs/ledger/own-wallet.md");
@@ -70,7 +71,8 @@ async fn set_up(server: &PostgresServer) -> Database {
         owner: server.uri("postgres", "postgres"),
         game: server.uri("game", "postgres"),
     };
-    let [wallet, grants] = blocks(REWARDS, "Registering the wallet");
+    let [wallet] = blocks(POSTGRES, "Registering the wallet");
+    let [grants] = blocks(POSTGRES, "Roles");
     let [orders] = blocks(TRANSACTIONS, "Setup");
     db.operator("migrate", "");
     for block in [
