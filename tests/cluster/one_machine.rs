@@ -8,7 +8,7 @@ use tests::cluster::{NODES, free_ports};
 use tests::{Client, artifact, launch};
 
 /// From the first port of its first node to the last one of its last node.
-const PORTS: u16 = 23;
+const PORTS: u16 = 9;
 /// Clusters of which a port was taken in between, at the most.
 const TRIES: usize = 20;
 
@@ -64,7 +64,7 @@ impl OneMachine {
     fn client(&self, node: u16) -> Client {
         Client::connect(SocketAddr::from((
             [127, 0, 0, 1],
-            self.first_port + 10 * (node - 1),
+            self.first_port + 3 * (node - 1),
         )))
     }
 }
