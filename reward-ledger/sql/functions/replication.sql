@@ -62,7 +62,7 @@ $$;
 -- The settings with which a failover can lose an acknowledged commit. `every_role` adds those of other roles' sessions.
 CREATE OR REPLACE FUNCTION ledger_replication_warnings(every_role boolean DEFAULT false) RETURNS TABLE (warning text)
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
-    SELECT format('synchronous_commit is %s for %s, so a failover can lose its acknowledged rewards; set synchronous_commit = on',
+    SELECT format('synchronous_commit=%s for %s, so a failover can lose its acknowledged rewards; set synchronous_commit=on',
         value, subject)
     FROM (
         SELECT current_setting('synchronous_commit'), format('the role %I', session_user)
