@@ -16,7 +16,7 @@ const KILLS: u64 = 5;
 const CLIENTS: u64 = 8;
 /// Far more than an election takes, on a machine that has other things to do.
 const FIRST_GRANT_WITHIN_MS: u64 = 10_000;
-/// How long after the loss of its leader a cluster grants again, as docs/concepts/guarantees.md has it: at the median, and at worst.
+/// How long after the loss of its leader a cluster grants again, as docs/reference/guarantees.md has it: at the median, and at worst.
 const PUBLISHED_MS: [u64; 2] = [2_000, 4_000];
 /// Longer than a node takes to answer at the most.
 const PATIENCE: Duration = Duration::from_secs(4);

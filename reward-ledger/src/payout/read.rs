@@ -57,7 +57,7 @@ impl InvalidPayout {
 }
 
 impl Payout {
-    /// Reads and checks a file as a spreadsheet saves it. `docs/ledger/payouts.md` lists what is accepted.
+    /// Reads and checks a file as a spreadsheet saves it. `docs/reference/payout-formats.md` lists what is accepted.
     ///
     /// # Errors
     /// [`InvalidPayout`] if any row is invalid or ambiguous.

@@ -19,7 +19,7 @@ use crate::history::reused_owner::{Effect, ReusedOwner, Step, TTL_MS};
 use crate::random::Random;
 
 pub(super) const CLIENTS: u32 = 2;
-/// `docs/concepts/guarantees.md` promises that this timeout is safe on a cluster that is not overloaded.
+/// `docs/reference/guarantees.md` promises that this timeout is safe on a cluster that is not overloaded.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Locks and unlocks until the faults end.

@@ -14,7 +14,7 @@ use crate::resp::{Client, words};
 use crate::show::show;
 
 pub(crate) const REDIS_CLIENTS: usize = 4;
-/// Longer than the timeout that `docs/concepts/guarantees.md` promises for one fault, because faults overlap here.
+/// Longer than the timeout that `docs/reference/guarantees.md` promises for one fault, because faults overlap here.
 const TIMEOUT: Duration = Duration::from_secs(3);
 const STEPS_AFTER_FAULTS: usize = 10;
 
