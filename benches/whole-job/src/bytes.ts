@@ -11,6 +11,13 @@ const CALLERS = 64;
 const SIZES = `
     SELECT relname AS name, pg_total_relation_size(oid)::float8 AS bytes FROM pg_class
     WHERE relnamespace = 'ledger'::regnamespace AND relkind = 'r' ORDER BY name`;
+/** A vacuum during the replays would free a varying part of their space. */
+const STOP_AUTOVACUUM = `
+    DO $$ DECLARE name regclass; BEGIN
+        FOR name IN SELECT oid FROM pg_class WHERE relnamespace = 'ledger'::regnamespace AND relkind = 'r' LOOP
+            EXECUTE format('ALTER TABLE %s SET (autovacuum_enabled = off)', name);
+        END LOOP;
+    END $$`;
 
 /** Pays the first `count` rewards, and returns the growth in bytes per call. */
 async function growth(title: string, system: System, count: number): Promise<number> {
@@ -36,6 +43,7 @@ async function growth(title: string, system: System, count: number): Promise<num
 /** Returns the bytes per grant to a new player, or per replay of such a grant. */
 export async function measureBytes(setup: Setup, { replay }: { replay: boolean }): Promise<number> {
     await using system = await grantSystem(setup);
+    if (replay) await query(system.adminUrl, STOP_AUTOVACUUM);
     const perGrant = await growth("grant", system, setup.players);
     return replay ? await growth("replay", system, setup.players) : perGrant;
 }
