@@ -792,11 +792,8 @@ BEGIN
     IF token IS NULL OR token < 1 THEN
         RAISE 'fencing token must be 1 or more, not %', token USING ERRCODE = 'FN002';
     ELSIF seen > token THEN
-        -- The remedy is in the message, because the results of a group have no hints.
-        RAISE 'stale fencing token % for %: % was seen. '
-            'If new leases are refused too, another store, such as a test node, has used this database; '
-            'run lease-store cluster raise-token-floor %', token, resource, seen, seen
-            USING ERRCODE = 'FN001', HINT = 'The lease has had a newer holder. Roll back, and do not retry under this lease.';
+        RAISE 'stale fencing token % for %: % was seen; the lease has had a newer holder, so acquire it again', token, resource, seen
+            USING ERRCODE = 'FN001', HINT = 'Roll back, and do not retry under this lease.';
     END IF;
 END
 $$;
@@ -3497,7 +3494,7 @@ LANGUAGE sql AS $$ SELECT coalesce(reward_wallet(), 'application') $$;
 CREATE OR REPLACE FUNCTION reward_forgives_debts() RETURNS boolean
 LANGUAGE sql AS $$ SELECT (reward_wallet_setting('wallet_stops_at_zero') = reward_wallet_name()) IS true $$;
 
-CREATE OR REPLACE FUNCTION ledger_set_stops_at_zero(stops boolean, OUT changed ledger_number)
+CREATE OR REPLACE FUNCTION ledger_set_stops_at_zero(stops boolean, opening_prefix text DEFAULT NULL, OUT changed ledger_number)
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(changed), 0)).schema || ', pg_temp', true);
@@ -3505,11 +3502,14 @@ BEGIN
     IF stops IS NULL THEN
         RAISE 'stops must not be null' USING ERRCODE = '23514';
     END IF;
-    changed := (stops <> reward_forgives_debts())::integer;
+    changed := (stops <> reward_forgives_debts()
+        OR (opening_prefix <> coalesce(reward_wallet_setting('opening_prefix'), '')) IS true)::integer;
     IF changed = 1 THEN
         PERFORM reward_lock_settings();
         DELETE FROM reward_setting WHERE name = 'wallet_stops_at_zero';
         INSERT INTO reward_setting SELECT 'wallet_stops_at_zero', reward_wallet_name() WHERE stops;
+        DELETE FROM reward_setting WHERE name = 'opening_prefix' AND opening_prefix IS NOT NULL;
+        INSERT INTO reward_setting SELECT 'opening_prefix', opening_prefix WHERE opening_prefix <> '';
     END IF;
 END
 $$;
@@ -3556,7 +3556,8 @@ LANGUAGE sql STABLE AS $$
         WHERE e.player_key = $1 AND e.item = $2
     ), openings AS (
         SELECT claim_id FROM reward_claim c
-        WHERE c.player_id = $1 AND reward_item_name(c.item) = $2 AND starts_with(reward_event_id, 'opening-balance')
+        WHERE c.player_id = $1 AND reward_item_name(c.item) = $2
+            AND starts_with(reward_event_id, (SELECT value FROM reward_setting WHERE name = 'opening_prefix'))
     )
     SELECT greatest(0, -min(balance)) FROM history WHERE is_refund AND id > ALL (TABLE openings)
 $$;
@@ -3689,28 +3690,37 @@ LANGUAGE sql STABLE AS $$
         FROM added a) expected
 $$;
 
-CREATE OR REPLACE FUNCTION reward_fill_expectation(entries ledger_entry[], OUT balances numeric[], OUT sample ledger_entry)
+CREATE OR REPLACE FUNCTION reward_fill_samples(entries ledger_entry[], player_keys bigint[]) RETURNS ledger_entry[]
+LANGUAGE sql STABLE AS $$
+    SELECT ARRAY(
+        SELECT ROW(9223372036854775807, min(e.player), 'imported-balance#0', e.item, 1)::ledger_entry
+        FROM unnest(player_keys) key, LATERAL (SELECT * FROM reward_applied_entries() WHERE player_key = key OFFSET 0) e
+        WHERE (reward_balance_player(e.player), e.item) NOT IN (SELECT reward_balance_player(player_id), item FROM unnest(entries))
+        GROUP BY reward_balance_player(e.player), e.item HAVING sum(e.amount) <> 0
+            -- This transaction may have written entries that it has yet to apply.
+            AND NOT bool_or(e.id > (entries[1]).id AND (SELECT reward_is_uncommitted(xmin) FROM reward_ledger WHERE id = e.id))
+        ORDER BY sum(e.amount) < 0, min(e.id) LIMIT 16)
+$$;
+
+CREATE OR REPLACE FUNCTION reward_fill_expectation(entries ledger_entry[], OUT balances numeric[], OUT samples ledger_entry[])
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
-    claim pg_catalog.record;
+    players bigint := 16;
+    keys    bigint[];
 BEGIN
     balances := reward_expected_balances(entries);
-    IF balances[1] <> (entries[1]).amount THEN
-        RETURN;
-    END IF;
-    FOR claim IN SELECT coalesce(player_text, player_id::text) AS player, item FROM reward_claim ORDER BY claim_id LIMIT 100 LOOP
-        CONTINUE WHEN reward_balance_player(claim.player) IN (SELECT reward_balance_player(player_id) FROM unnest(entries));
-        sample := ROW(9223372036854775807, claim.player, 'imported-balance#0', reward_item_name(claim.item), 1);
-        IF (reward_expected_balances(ARRAY[sample]))[1] > 1 THEN
-            RETURN;
-        END IF;
+    samples := '{}';
+    WHILE balances[1] = (entries[1]).amount LOOP
+        keys := ARRAY(SELECT DISTINCT player_id FROM reward_claim ORDER BY 1 LIMIT players);
+        samples := reward_fill_samples(entries, keys);
+        EXIT WHEN cardinality(samples) > 0 OR cardinality(keys) < players;
+        players := players * 8;
     END LOOP;
-    sample := NULL;
 END
 $$;
 
 CREATE OR REPLACE FUNCTION ledger_internal_expectation(entries ledger_entry[],
-    OUT size ledger_number, OUT balances numeric[], OUT sample ledger_entry)
+    OUT size ledger_number, OUT balances numeric[], OUT samples ledger_entry[])
 LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     unused   text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(size), 0)).schema || ', pg_temp', true);
@@ -3718,11 +3728,11 @@ DECLARE
 BEGIN
     size := cardinality(entries);
     balances := expected.balances;
-    sample := expected.sample;
+    samples := expected.samples;
 END
 $$;
 
-CREATE OR REPLACE FUNCTION reward_compare_filled(entries ledger_entry[], balances bigint[]) RETURNS ledger_entry
+CREATE OR REPLACE FUNCTION reward_compare_filled(entries ledger_entry[], balances bigint[]) RETURNS ledger_entry[]
 LANGUAGE plpgsql AS $$
 DECLARE
     expected pg_catalog.record;
@@ -3743,7 +3753,7 @@ BEGIN
                 USING ERRCODE = '55000', CONSTRAINT = 'balances';
         END IF;
     END LOOP;
-    RETURN expected.sample;
+    RETURN expected.samples;
 END
 $$;
 
@@ -3751,24 +3761,35 @@ CREATE OR REPLACE FUNCTION reward_prove_filled(wallet text, entries ledger_entry
 LANGUAGE plpgsql SET lock_timeout = '1ms' AS $$
 DECLARE
     own_path pg_catalog.text := current_setting('search_path');
-    samples  entries%TYPE := ARRAY[reward_compare_filled(entries, balances)];
+    samples  entries%TYPE := reward_compare_filled(entries, balances);
     violated pg_catalog.text;
+    problem  pg_catalog.text;
 BEGIN
-    IF (samples[1]).id IS NULL THEN
-        RETURN;
+    FOR place IN 1 .. cardinality(samples) LOOP
+        BEGIN
+            PERFORM set_config('reward.entry_kind', 'grant', true);
+            balances := reward_bound_wallet(wallet, samples[place:place], path);
+            PERFORM set_config('search_path', own_path, true);
+            IF balances[1] IS NULL THEN
+                RAISE 'it returned null instead of the new balance';
+            END IF;
+            PERFORM reward_compare_filled(samples[place:place], balances);
+            RAISE SQLSTATE 'FN0OK';
+        EXCEPTION
+            WHEN SQLSTATE 'FN0OK' THEN
+                RETURN;
+            WHEN OTHERS OR assert_failure THEN
+                GET STACKED DIAGNOSTICS violated = CONSTRAINT_NAME;
+                IF SQLSTATE = '55000' AND violated = 'balances' THEN
+                    RAISE;
+                END IF;
+                problem := SQLERRM;
+        END;
+    END LOOP;
+    IF problem IS NOT NULL THEN
+        RAISE 'the ledger''s balances may not be in the wallet yet, because the wallet function failed every trial grant (%); '
+            'as the ledger''s owner, %', problem, reward_fill_remedy() USING ERRCODE = '55000', CONSTRAINT = 'balances';
     END IF;
-    BEGIN
-        PERFORM set_config('reward.entry_kind', 'grant', true);
-        balances := reward_bound_wallet(wallet, samples, path);
-        PERFORM set_config('search_path', own_path, true);
-        PERFORM reward_compare_filled(samples, balances);
-        RAISE SQLSTATE 'FN0OK';
-    EXCEPTION WHEN OTHERS OR assert_failure THEN
-        GET STACKED DIAGNOSTICS violated = CONSTRAINT_NAME;
-        IF SQLSTATE = '55000' AND violated = 'balances' THEN
-            RAISE;
-        END IF;
-    END;
 END
 $$;
 
@@ -3912,47 +3933,63 @@ $$;
 CREATE OR REPLACE FUNCTION reward_keeps_balances() RETURNS boolean
 LANGUAGE sql AS $$ SELECT reward_wallet() IS NOT DISTINCT FROM reward_kept_wallet() $$;
 
-CREATE OR REPLACE FUNCTION reward_add_to_balances(entries ledger_entry[], OUT balances bigint[])
+CREATE OR REPLACE FUNCTION reward_add_to_balance(entry ledger_entry, newest bigint, OUT new_balance bigint)
 LANGUAGE plpgsql AS $$
-DECLARE
-    new_balance bigint;
 BEGIN
-    IF ledger_entry_kind() IS NULL THEN
-        RAISE 'only the ledger may write its balances; use spend and grant' USING ERRCODE = 'FN011';
+    INSERT INTO reward_kept_balance AS b (player, item, balance, added_ids, newest_id)
+    VALUES (reward_balance_player(entry.player_id), entry.item, entry.amount, ARRAY[entry.id], newest)
+    ON CONFLICT (player, item) DO UPDATE SET balance = b.balance + excluded.balance,
+        closed_id = CASE WHEN entry.id > b.newest_id THEN b.newest_id ELSE b.closed_id END,
+        added_ids = CASE WHEN entry.id > b.newest_id THEN excluded.added_ids ELSE b.added_ids || entry.id END,
+        newest_id = greatest(b.newest_id, newest)
+    WHERE b.balance::numeric + excluded.balance BETWEEN -9223372036854775808 AND 9223372036854775807
+    RETURNING balance INTO new_balance;
+    IF NOT FOUND THEN
+        -- As in the other stores, such a refund fails instead of becoming a dead letter.
+        RAISE 'the balance of % would exceed 64 bits', to_json(entry.item)
+            USING ERRCODE = CASE ledger_entry_kind() WHEN 'reversal' THEN '54000' ELSE '22003' END;
     END IF;
-    FOR place IN 1 .. cardinality(entries) LOOP
-        INSERT INTO reward_kept_balance AS b (player, item, balance)
-        VALUES (reward_balance_player((entries[place]).player_id), (entries[place]).item, (entries[place]).amount)
-        ON CONFLICT (player, item) DO UPDATE SET balance = b.balance + excluded.balance
-        WHERE b.balance::numeric + excluded.balance BETWEEN -9223372036854775808 AND 9223372036854775807
-        RETURNING balance INTO new_balance;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_internal_credit(entries ledger_entry[],
+    OUT size ledger_number, OUT balances bigint[], OUT entry ledger_entry)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(size), 0)).schema || ', pg_temp', true);
+    newest bigint;
+BEGIN
+    size := cardinality(entries);
+    FOREACH entry IN ARRAY entries LOOP
+        SELECT (SELECT max(id) FROM reward_ledger) INTO newest
+        FROM reward_ledger l, reward_claim_of(l.player_id, l.reward_event_id) c
+        WHERE l.id = entry.id AND reward_is_uncommitted(l.xmin) AND coalesce(c.player_text, c.player_id::text) = entry.player_id
+            AND reward_item_name(l.item) = entry.item AND reward_wallet_amount(l.item, l.amount) = entry.amount
+            AND NOT EXISTS (
+                SELECT FROM reward_kept_balance b WHERE b.player = reward_balance_player(entry.player_id) AND b.item = entry.item
+                    AND (entry.id <= b.closed_id OR entry.id = ANY (b.added_ids)));
         IF NOT FOUND THEN
-            -- As in the other stores, such a refund fails instead of becoming a dead letter.
-            RAISE 'the balance of % would exceed 64 bits', to_json((entries[place]).item)
-                USING ERRCODE = CASE ledger_entry_kind() WHEN 'reversal' THEN '54000' ELSE '22003' END;
+            RAISE 'only the ledger may write its balances; use spend and grant' USING ERRCODE = 'FN011';
         END IF;
-        balances[place] := new_balance;
+        balances := balances || reward_add_to_balance(entry, newest);
     END LOOP;
 END
 $$;
 
-CREATE OR REPLACE FUNCTION ledger_internal_credit(entries ledger_entry[], OUT size ledger_number, OUT balances bigint[])
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(size), 0)).schema || ', pg_temp', true);
-BEGIN
-    size := cardinality(entries);
-    balances := reward_add_to_balances(entries);
-END
-$$;
-
-CREATE OR REPLACE FUNCTION reward_credit_kept_balances(entries ledger_entry[]) RETURNS bigint[]
+CREATE OR REPLACE FUNCTION reward_credit_kept_balances(entries ledger_entry[], OUT balances bigint[])
 LANGUAGE plpgsql AS $$
+DECLARE
+    kept pg_catalog.oid := 'reward_kept_balance'::regclass;
 BEGIN
-    IF has_function_privilege('ledger_internal_credit(ledger_entry[])'::regprocedure, 'EXECUTE') THEN
-        RETURN (ledger_internal_credit(entries)).balances;
+    IF NOT has_table_privilege(kept, 'INSERT') OR NOT has_table_privilege(kept, 'UPDATE') OR row_security_active(kept) THEN
+        IF has_function_privilege('ledger_internal_credit(ledger_entry[])'::regprocedure, 'EXECUTE') THEN
+            balances := (ledger_internal_credit(entries)).balances;
+            RETURN;
+        END IF;
     END IF;
-    RETURN reward_add_to_balances(entries);
+    FOR place IN 1 .. cardinality(entries) LOOP
+        balances[place] := reward_add_to_balance(entries[place], (entries[place]).id);
+    END LOOP;
 END
 $$;
 
@@ -4055,7 +4092,7 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION ledger_balances(player text, only_item text DEFAULT NULL)
+CREATE OR REPLACE FUNCTION ledger_kept_balances(player text, only_item text DEFAULT NULL)
 RETURNS TABLE (item text, balance ledger_number)
 LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -4065,7 +4102,7 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION ledger_balances(player bigint, only_item text DEFAULT NULL)
+CREATE OR REPLACE FUNCTION ledger_kept_balances(player bigint, only_item text DEFAULT NULL)
 RETURNS TABLE (item text, balance ledger_number)
 LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -4075,7 +4112,7 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION ledger_balances(player uuid, only_item text DEFAULT NULL)
+CREATE OR REPLACE FUNCTION ledger_kept_balances(player uuid, only_item text DEFAULT NULL)
 RETURNS TABLE (item text, balance ledger_number)
 LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -6057,7 +6094,7 @@ BEGIN
         ['ledger_owed', 'ledger_internal_void'],
         ['ledger_owed', 'ledger_get'],
         ['ledger_internal_balances', 'ledger_get'],
-        ['ledger_balances', 'ledger_get'],
+        ['ledger_kept_balances', 'ledger_get'],
         ['ledger_internal_history', 'ledger_get'],
         ['ledger_internal_credit', 'ledger_internal_grant'],
         ['ledger_internal_credit', 'ledger_internal_void'],

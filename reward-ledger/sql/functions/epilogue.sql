@@ -50,7 +50,7 @@ BEGIN
         ['ledger_owed', 'ledger_internal_void'],
         ['ledger_owed', 'ledger_get'],
         ['ledger_internal_balances', 'ledger_get'],
-        ['ledger_balances', 'ledger_get'],
+        ['ledger_kept_balances', 'ledger_get'],
         ['ledger_internal_history', 'ledger_get'],
         ['ledger_internal_credit', 'ledger_internal_grant'],
         ['ledger_internal_credit', 'ledger_internal_void'],

@@ -6,11 +6,8 @@ BEGIN
     IF token IS NULL OR token < 1 THEN
         RAISE 'fencing token must be 1 or more, not %', token USING ERRCODE = 'FN002';
     ELSIF seen > token THEN
-        -- The remedy is in the message, because the results of a group have no hints.
-        RAISE 'stale fencing token % for %: % was seen. '
-            'If new leases are refused too, another store, such as a test node, has used this database; '
-            'run lease-store cluster raise-token-floor %', token, resource, seen, seen
-            USING ERRCODE = 'FN001', HINT = 'The lease has had a newer holder. Roll back, and do not retry under this lease.';
+        RAISE 'stale fencing token % for %: % was seen; the lease has had a newer holder, so acquire it again', token, resource, seen
+            USING ERRCODE = 'FN001', HINT = 'Roll back, and do not retry under this lease.';
     END IF;
 END
 $$;

@@ -1,6 +1,7 @@
 -- The declaration that a wallet stops refunds at zero, and so forgives the rest.
 --
 -- The setting `wallet_stops_at_zero` has the name of the wallet that was declared to do so. Another wallet does not inherit it.
+-- The setting `opening_prefix` has the beginning of the event ids under which the application records opening balances.
 
 -- Without a wallet function, the application applies the entries.
 CREATE OR REPLACE FUNCTION reward_wallet_name() RETURNS text
@@ -9,8 +10,9 @@ LANGUAGE sql AS $$ SELECT coalesce(reward_wallet(), 'application') $$;
 CREATE OR REPLACE FUNCTION reward_forgives_debts() RETURNS boolean
 LANGUAGE sql AS $$ SELECT (reward_wallet_setting('wallet_stops_at_zero') = reward_wallet_name()) IS true $$;
 
--- `changed` is 1, or 0 if the ledger had this declaration, in which case no writer is delayed.
-CREATE OR REPLACE FUNCTION ledger_set_stops_at_zero(stops boolean, OUT changed ledger_number)
+-- `changed` is 1, or 0 if the ledger had this declaration, in which case no writer is delayed. A null prefix keeps the stored
+-- one, and an empty one removes it.
+CREATE OR REPLACE FUNCTION ledger_set_stops_at_zero(stops boolean, opening_prefix text DEFAULT NULL, OUT changed ledger_number)
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     unused text := @ENTER_SCHEMA_OF(changed)@;
@@ -18,11 +20,14 @@ BEGIN
     IF stops IS NULL THEN
         RAISE 'stops must not be null' USING ERRCODE = '23514';
     END IF;
-    changed := (stops <> reward_forgives_debts())::integer;
+    changed := (stops <> reward_forgives_debts()
+        OR (opening_prefix <> coalesce(reward_wallet_setting('opening_prefix'), '')) IS true)::integer;
     IF changed = 1 THEN
         PERFORM reward_lock_settings();
         DELETE FROM reward_setting WHERE name = 'wallet_stops_at_zero';
         INSERT INTO reward_setting SELECT 'wallet_stops_at_zero', reward_wallet_name() WHERE stops;
+        DELETE FROM reward_setting WHERE name = 'opening_prefix' AND opening_prefix IS NOT NULL;
+        INSERT INTO reward_setting SELECT 'opening_prefix', opening_prefix WHERE opening_prefix <> '';
     END IF;
 END
 $$;

@@ -5,49 +5,71 @@
 CREATE OR REPLACE FUNCTION reward_keeps_balances() RETURNS boolean
 LANGUAGE sql AS $$ SELECT reward_wallet() IS NOT DISTINCT FROM reward_kept_wallet() $$;
 
--- Adds entries in order, and returns the balance after each.
-CREATE OR REPLACE FUNCTION reward_add_to_balances(entries ledger_entry[], OUT balances bigint[])
+-- Adds an entry, and returns the new balance.
+--
+-- The entries that were written together can arrive in any order. `newest` is the highest id among them, or any higher one that
+-- exists. An entry above it belongs to a later write, and closes the earlier ones, which keeps added_ids short.
+CREATE OR REPLACE FUNCTION reward_add_to_balance(entry ledger_entry, newest bigint, OUT new_balance bigint)
 LANGUAGE plpgsql AS $$
-DECLARE
-    new_balance bigint;
 BEGIN
-    IF ledger_entry_kind() IS NULL THEN
-        RAISE 'only the ledger may write its balances; use spend and grant' USING ERRCODE = 'FN011';
+    INSERT INTO reward_kept_balance AS b (player, item, balance, added_ids, newest_id)
+    VALUES (reward_balance_player(entry.player_id), entry.item, entry.amount, ARRAY[entry.id], newest)
+    ON CONFLICT (player, item) DO UPDATE SET balance = b.balance + excluded.balance,
+        closed_id = CASE WHEN entry.id > b.newest_id THEN b.newest_id ELSE b.closed_id END,
+        added_ids = CASE WHEN entry.id > b.newest_id THEN excluded.added_ids ELSE b.added_ids || entry.id END,
+        newest_id = greatest(b.newest_id, newest)
+    WHERE b.balance::numeric + excluded.balance BETWEEN -9223372036854775808 AND 9223372036854775807
+    RETURNING balance INTO new_balance;
+    IF NOT FOUND THEN
+        -- As in the other stores, such a refund fails instead of becoming a dead letter.
+        RAISE 'the balance of % would exceed 64 bits', to_json(entry.item)
+            USING ERRCODE = CASE ledger_entry_kind() WHEN 'reversal' THEN '54000' ELSE '22003' END;
     END IF;
-    FOR place IN 1 .. cardinality(entries) LOOP
-        INSERT INTO reward_kept_balance AS b (player, item, balance)
-        VALUES (reward_balance_player((entries[place]).player_id), (entries[place]).item, (entries[place]).amount)
-        ON CONFLICT (player, item) DO UPDATE SET balance = b.balance + excluded.balance
-        WHERE b.balance::numeric + excluded.balance BETWEEN -9223372036854775808 AND 9223372036854775807
-        RETURNING balance INTO new_balance;
+END
+$$;
+
+-- Every role that grants or voids can call this, so it adds only entries that this transaction has written, and each only once.
+-- `entry` is a parameter only so that its type is fixed here.
+CREATE OR REPLACE FUNCTION ledger_internal_credit(entries ledger_entry[],
+    OUT size ledger_number, OUT balances bigint[], OUT entry ledger_entry)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := @ENTER_SCHEMA_OF(size)@;
+    newest bigint;
+BEGIN
+    size := cardinality(entries);
+    FOREACH entry IN ARRAY entries LOOP
+        SELECT (SELECT max(id) FROM reward_ledger) INTO newest
+        FROM reward_ledger l, reward_claim_of(l.player_id, l.reward_event_id) c
+        WHERE l.id = entry.id AND reward_is_uncommitted(l.xmin) AND coalesce(c.player_text, c.player_id::text) = entry.player_id
+            AND reward_item_name(l.item) = entry.item AND reward_wallet_amount(l.item, l.amount) = entry.amount
+            AND NOT EXISTS (
+                SELECT FROM reward_kept_balance b WHERE b.player = reward_balance_player(entry.player_id) AND b.item = entry.item
+                    AND (entry.id <= b.closed_id OR entry.id = ANY (b.added_ids)));
         IF NOT FOUND THEN
-            -- As in the other stores, such a refund fails instead of becoming a dead letter.
-            RAISE 'the balance of % would exceed 64 bits', to_json((entries[place]).item)
-                USING ERRCODE = CASE ledger_entry_kind() WHEN 'reversal' THEN '54000' ELSE '22003' END;
+            RAISE 'only the ledger may write its balances; use spend and grant' USING ERRCODE = 'FN011';
         END IF;
-        balances[place] := new_balance;
+        balances := balances || reward_add_to_balance(entry, newest);
     END LOOP;
 END
 $$;
 
-CREATE OR REPLACE FUNCTION ledger_internal_credit(entries ledger_entry[], OUT size ledger_number, OUT balances bigint[])
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-    unused text := @ENTER_SCHEMA_OF(size)@;
-BEGIN
-    size := cardinality(entries);
-    balances := reward_add_to_balances(entries);
-END
-$$;
-
--- The wallet. An application's role has privileges on the public functions, and the service's role may have them only on tables.
-CREATE OR REPLACE FUNCTION reward_credit_kept_balances(entries ledger_entry[]) RETURNS bigint[]
+-- The wallet. An application's role has privileges on the public functions. The owner and the service may write the table
+-- themselves, and also add the older entries of the outbox.
+CREATE OR REPLACE FUNCTION reward_credit_kept_balances(entries ledger_entry[], OUT balances bigint[])
 LANGUAGE plpgsql AS $$
+DECLARE
+    kept pg_catalog.oid := 'reward_kept_balance'::regclass;
 BEGIN
-    IF has_function_privilege('ledger_internal_credit(ledger_entry[])'::regprocedure, 'EXECUTE') THEN
-        RETURN (ledger_internal_credit(entries)).balances;
+    IF NOT has_table_privilege(kept, 'INSERT') OR NOT has_table_privilege(kept, 'UPDATE') OR row_security_active(kept) THEN
+        IF has_function_privilege('ledger_internal_credit(ledger_entry[])'::regprocedure, 'EXECUTE') THEN
+            balances := (ledger_internal_credit(entries)).balances;
+            RETURN;
+        END IF;
     END IF;
-    RETURN reward_add_to_balances(entries);
+    FOR place IN 1 .. cardinality(entries) LOOP
+        balances[place] := reward_add_to_balance(entries[place], (entries[place]).id);
+    END LOOP;
 END
 $$;
 
@@ -157,7 +179,8 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION ledger_balances(player @ANY_OF(text, bigint, uuid)@, only_item text DEFAULT NULL)
+-- An application that shares the schema may well have a ledger_balances, whose calls an overload would capture or make ambiguous.
+CREATE OR REPLACE FUNCTION ledger_kept_balances(player @ANY_OF(text, bigint, uuid)@, only_item text DEFAULT NULL)
 RETURNS TABLE (item text, balance ledger_number)
 LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE

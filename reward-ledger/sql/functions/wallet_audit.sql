@@ -39,7 +39,7 @@ LANGUAGE sql STABLE AS $$
 $$;
 
 -- What a wallet that stops refunds at zero has forgiven a player: the deepest debt that a refund leaves in the ledger.
--- An opening balance makes the ledger equal to the wallet, so earlier refunds do not count.
+-- An opening balance makes the ledger equal to the wallet, so earlier refunds do not count: see forgiven_debts.sql.
 CREATE OR REPLACE FUNCTION reward_forgiven_debt(player_key bigint, item text) RETURNS numeric
 LANGUAGE sql STABLE AS $$
     WITH history AS (
@@ -47,7 +47,8 @@ LANGUAGE sql STABLE AS $$
         WHERE e.player_key = $1 AND e.item = $2
     ), openings AS (
         SELECT claim_id FROM reward_claim c
-        WHERE c.player_id = $1 AND reward_item_name(c.item) = $2 AND starts_with(reward_event_id, 'opening-balance')
+        WHERE c.player_id = $1 AND reward_item_name(c.item) = $2
+            AND starts_with(reward_event_id, (SELECT value FROM reward_setting WHERE name = 'opening_prefix'))
     )
     SELECT greatest(0, -min(balance)) FROM history WHERE is_refund AND id > ALL (TABLE openings)
 $$;

@@ -49,30 +49,41 @@ LANGUAGE sql STABLE AS $$
         FROM added a) expected
 $$;
 
--- A first entry would have the same result in an empty wallet. `sample` is then a trial grant for another player, who has a
--- balance from one of the oldest claims.
-CREATE OR REPLACE FUNCTION reward_fill_expectation(entries ledger_entry[], OUT balances numeric[], OUT sample ledger_entry)
+-- Trial grants for other balances than those of `entries`, none of which is zero. They are taken from the players with these
+-- keys. A wallet may have stopped a debt at zero, so debts come last.
+CREATE OR REPLACE FUNCTION reward_fill_samples(entries ledger_entry[], player_keys bigint[]) RETURNS ledger_entry[]
+LANGUAGE sql STABLE AS $$
+    SELECT ARRAY(
+        SELECT ROW(9223372036854775807, min(e.player), 'imported-balance#0', e.item, 1)::ledger_entry
+        FROM unnest(player_keys) key, LATERAL (SELECT * FROM reward_applied_entries() WHERE player_key = key OFFSET 0) e
+        WHERE (reward_balance_player(e.player), e.item) NOT IN (SELECT reward_balance_player(player_id), item FROM unnest(entries))
+        GROUP BY reward_balance_player(e.player), e.item HAVING sum(e.amount) <> 0
+            -- This transaction may have written entries that it has yet to apply.
+            AND NOT bool_or(e.id > (entries[1]).id AND (SELECT reward_is_uncommitted(xmin) FROM reward_ledger WHERE id = e.id))
+        ORDER BY sum(e.amount) < 0, min(e.id) LIMIT 16)
+$$;
+
+-- A first entry would have the same result in an empty wallet, so it needs `samples`. There are none if the ledger has no
+-- other balance.
+CREATE OR REPLACE FUNCTION reward_fill_expectation(entries ledger_entry[], OUT balances numeric[], OUT samples ledger_entry[])
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
-    claim pg_catalog.record;
+    players bigint := 16;
+    keys    bigint[];
 BEGIN
     balances := reward_expected_balances(entries);
-    IF balances[1] <> (entries[1]).amount THEN
-        RETURN;
-    END IF;
-    FOR claim IN SELECT coalesce(player_text, player_id::text) AS player, item FROM reward_claim ORDER BY claim_id LIMIT 100 LOOP
-        CONTINUE WHEN reward_balance_player(claim.player) IN (SELECT reward_balance_player(player_id) FROM unnest(entries));
-        sample := ROW(9223372036854775807, claim.player, 'imported-balance#0', reward_item_name(claim.item), 1);
-        IF (reward_expected_balances(ARRAY[sample]))[1] > 1 THEN
-            RETURN;
-        END IF;
+    samples := '{}';
+    WHILE balances[1] = (entries[1]).amount LOOP
+        keys := ARRAY(SELECT DISTINCT player_id FROM reward_claim ORDER BY 1 LIMIT players);
+        samples := reward_fill_samples(entries, keys);
+        EXIT WHEN cardinality(samples) > 0 OR cardinality(keys) < players;
+        players := players * 8;
     END LOOP;
-    sample := NULL;
 END
 $$;
 
 CREATE OR REPLACE FUNCTION ledger_internal_expectation(entries ledger_entry[],
-    OUT size ledger_number, OUT balances numeric[], OUT sample ledger_entry)
+    OUT size ledger_number, OUT balances numeric[], OUT samples ledger_entry[])
 LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     unused   text := @ENTER_SCHEMA_OF(size)@;
@@ -80,15 +91,15 @@ DECLARE
 BEGIN
     size := cardinality(entries);
     balances := expected.balances;
-    sample := expected.sample;
+    samples := expected.samples;
 END
 $$;
 
--- Fails unless the wallet function returned the ledger's own sums, and returns the sample to try next, if any.
+-- Fails unless the wallet function returned the ledger's own sums, and returns the samples to try next.
 --
 -- `balances` is null if the function rejected an entry. Its error stands, unless the cause may be a missing balance: an entry
 -- is a debit, and the ledger has enough for all of them.
-CREATE OR REPLACE FUNCTION reward_compare_filled(entries ledger_entry[], balances bigint[]) RETURNS ledger_entry
+CREATE OR REPLACE FUNCTION reward_compare_filled(entries ledger_entry[], balances bigint[]) RETURNS ledger_entry[]
 LANGUAGE plpgsql AS $$
 DECLARE
     expected pg_catalog.record;
@@ -109,33 +120,44 @@ BEGIN
                 USING ERRCODE = '55000', CONSTRAINT = 'balances';
         END IF;
     END LOOP;
-    RETURN expected.sample;
+    RETURN expected.samples;
 END
 $$;
 
--- Checks the results of new entries, and the sample. That is rolled back, and proves nothing if it is rejected or its row is
--- busy. Its sum is read while it has the row locked.
+-- Checks the results of new entries, and then tries the samples until the wallet has applied one. A trial is rolled back, and
+-- proves nothing if it is rejected or its row is busy. Its sum is read while it has the row locked.
 CREATE OR REPLACE FUNCTION reward_prove_filled(wallet text, entries ledger_entry[], balances bigint[], path text) RETURNS void
 LANGUAGE plpgsql SET lock_timeout = '1ms' AS $$
 DECLARE
     own_path pg_catalog.text := current_setting('search_path');
-    samples  entries%TYPE := ARRAY[reward_compare_filled(entries, balances)];
+    samples  entries%TYPE := reward_compare_filled(entries, balances);
     violated pg_catalog.text;
+    problem  pg_catalog.text;
 BEGIN
-    IF (samples[1]).id IS NULL THEN
-        RETURN;
+    FOR place IN 1 .. cardinality(samples) LOOP
+        BEGIN
+            PERFORM set_config('reward.entry_kind', 'grant', true);
+            balances := reward_bound_wallet(wallet, samples[place:place], path);
+            PERFORM set_config('search_path', own_path, true);
+            IF balances[1] IS NULL THEN
+                RAISE 'it returned null instead of the new balance';
+            END IF;
+            PERFORM reward_compare_filled(samples[place:place], balances);
+            RAISE SQLSTATE 'FN0OK';
+        EXCEPTION
+            WHEN SQLSTATE 'FN0OK' THEN
+                RETURN;
+            WHEN OTHERS OR assert_failure THEN
+                GET STACKED DIAGNOSTICS violated = CONSTRAINT_NAME;
+                IF SQLSTATE = '55000' AND violated = 'balances' THEN
+                    RAISE;
+                END IF;
+                problem := SQLERRM;
+        END;
+    END LOOP;
+    IF problem IS NOT NULL THEN
+        RAISE 'the ledger''s balances may not be in the wallet yet, because the wallet function failed every trial grant (%); '
+            'as the ledger''s owner, %', problem, reward_fill_remedy() USING ERRCODE = '55000', CONSTRAINT = 'balances';
     END IF;
-    BEGIN
-        PERFORM set_config('reward.entry_kind', 'grant', true);
-        balances := reward_bound_wallet(wallet, samples, path);
-        PERFORM set_config('search_path', own_path, true);
-        PERFORM reward_compare_filled(samples, balances);
-        RAISE SQLSTATE 'FN0OK';
-    EXCEPTION WHEN OTHERS OR assert_failure THEN
-        GET STACKED DIAGNOSTICS violated = CONSTRAINT_NAME;
-        IF SQLSTATE = '55000' AND violated = 'balances' THEN
-            RAISE;
-        END IF;
-    END;
 END
 $$;

@@ -14,7 +14,7 @@ const FUNCTIONS = {
     void_source_key: ["text text interval", VOID],
     get: ["text text", "status claim_id items source_key metadata granted_at_ms delivery reason"],
     keep_balances: ["", "changed"],
-    balances: ["text", "item balance"],
+    kept_balances: ["text", "item balance"],
     owed: ["text text", "item amount"],
     owed_by_source: ["text", "item amount"],
     has_function: ["text", "proname"],

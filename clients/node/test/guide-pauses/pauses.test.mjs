@@ -163,7 +163,7 @@ test("a sword is sold once, and only to a player who can pay", async () => {
   await assert.rejects(buy(), { name: "InsufficientBalanceError" });
   await deliver("reward", player);
   await Promise.all([buy(), buy()]);
-  const { rows } = await pool.query("SELECT item, balance::int FROM ledger.ledger_balances($1)", [player]);
+  const { rows } = await pool.query("SELECT item, balance::int FROM ledger.ledger_kept_balances($1)", [player]);
   assert.deepEqual(rows, [{ item: "gold", balance: 400 }, { item: "sword", balance: 1 }]);
 });
 

@@ -11,7 +11,7 @@ use crate::rewards::backend::{Call, Reads};
 use crate::store::sql_calls::{Driver, decode};
 use crate::types::{Amounts, ClaimId, HistoryEntry, HistoryPage, Item, PlayerId};
 
-const BALANCES: &str = "ledger_balances($1::text, $2)";
+const BALANCES: &str = "ledger_kept_balances($1::text, $2)";
 const HISTORY: &str = "ledger_internal_history($1, $2::bigint, $3::integer)";
 
 #[derive(Deserialize)]

@@ -74,7 +74,7 @@ async fn a_transaction_survives_a_refused_spend_but_not_a_newer_holder() {
     rewards.join(&mut stale).grant(42, "third", GOLD).await.unwrap();
     let refused = rewards.fence(&mut stale, fence(1)).await;
     assert!(matches!(refused, Err(RewardError::StaleToken { .. })));
-    assert!(refused.unwrap_err().to_string().contains("raise-token-floor"));
+    assert!(refused.unwrap_err().to_string().contains("acquire it again"));
     // PostgreSQL answers the commit of an aborted transaction with a rollback.
     drop(stale.commit().await);
     assert_eq!(balance(&url, "gold").await, 500);

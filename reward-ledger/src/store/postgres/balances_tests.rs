@@ -7,10 +7,11 @@ use super::application_tests::{opened, run};
 use super::job_tests::expect;
 use super::spend_tests::{BALANCES, BUY, shop};
 use crate::rewards::tests::Case;
+use crate::testing::server::connect;
 use crate::{Ledger, RewardError, Rewards, SettingError};
 
 const KEEP: &str = "SELECT ledger_keep_balances()";
-const KEPT: &str = "SELECT item, balance FROM ledger_balances(7)";
+const KEPT: &str = "SELECT item, balance FROM ledger_kept_balances(7)";
 const PACK: &str =
     r#"SELECT outcome FROM ledger_grant(7, 'pack', '{"gold": 500}', unfenced => true, source_key => 'pi_1')"#;
 const REFUND: &str = "SELECT balances FROM ledger_void_source_key('pi_1', 'refunded')";
@@ -20,6 +21,9 @@ const OWN_WALLET: &str = "
         INSERT INTO wallet VALUES (entry.player_id, entry.item, entry.amount)
         ON CONFLICT (player, item) DO UPDATE SET balance = wallet.balance + entry.amount RETURNING balance $$;
     SELECT ledger_set_wallet('credit', spends => true)";
+const NEWCOMER: &str = r#"SELECT outcome FROM ledger_grant(8, 'gift', '{"gold": 1}', unfenced => true)"#;
+/// A role with no privilege on the ledger's tables.
+const AS_GAME: &str = "GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA public TO pg_monitor; SET ROLE pg_monitor";
 
 /// Player 7 has 500 gold.
 async fn keeping() -> (String, Ledger, Client) {
@@ -93,6 +97,103 @@ async fn nothing_but_an_entry_changes_a_kept_balance() {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
+async fn a_role_can_credit_only_its_own_new_entries_and_each_only_once() {
+    let (_, ledger, session) = keeping().await;
+    let record = r#"BEGIN; SET LOCAL reward.entry_kind = 'grant';
+        SELECT claim_ids FROM ledger_internal_grant(
+            '[{"player": 7, "event": "gift", "items": {"gold": 5}, "unfenced": true}]')"#;
+    let credit =
+        "SELECT balances FROM ledger_internal_credit(ARRAY[(2, '7', 'gift', 'gold', 5)::ledger_entry])";
+    expect(&session, &[(AS_GAME, ""), (record, "{2}")]).await;
+    for entries in [
+        "(9, '7', 'gift', 'gold', 5)",
+        "(2, '7', 'gift', 'gold', 5000)",
+        "(2, '7', 'gift', 'gems', 5)",
+        "(2, '8', 'gift', 'gold', 5)",
+        "(1, '7', 'pack', 'gold', 500)",
+        "(2, '7', 'gift', 'gold', 5), (2, '7', 'gift', 'gold', 5)",
+    ] {
+        let call =
+            format!("SAVEPOINT trial; SELECT ledger_internal_credit(ARRAY[{entries}]::ledger_entry[])");
+        expect(&session, &[(call.as_str(), "FN011"), ("ROLLBACK TO trial", "")]).await;
+    }
+    let steps = [
+        (credit, "{505}"),
+        (BUY, "applied"),
+        ("SAVEPOINT trial", ""),
+        (credit, "FN011"),
+        ("ROLLBACK TO trial; COMMIT", ""),
+        (credit, "FN011"),
+        (KEPT, "axe 1, gold 405"),
+    ];
+    expect(&session, &steps).await;
+    assert_eq!(ledger.audit().await.unwrap().violations, []);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_role_without_table_privileges_grants_spends_and_voids() {
+    let (_, ledger, session) = keeping().await;
+    // The gold of the bundle has the highest id, but is added first. The last two spends find no gold.
+    let group = r#"SELECT string_agg(outcome, ' ') FROM ledger_grant_many('[
+        {"player": 7, "event": "bundle", "items": {"axe": 1, "gold": 10}, "unfenced": true},
+        {"player": 7, "event": "gift", "items": {"gold": 20}, "unfenced": true},
+        {"player": 7, "event": "all", "cost": {"gold": 530}, "items": {"gems": 1}, "unfenced": true},
+        {"player": 7, "event": "more", "cost": {"gold": 1}, "unfenced": true},
+        {"player": 8, "event": "poor", "cost": {"gold": 1}, "unfenced": true}]')"#;
+    let steps = [
+        (AS_GAME, ""),
+        (group, "applied applied applied refused refused"),
+        (REFUND, r#"{"gold": "-500"}"#),
+        (
+            "SELECT outcome FROM ledger_void_event(7, 'all', 'mistake')",
+            "reversed",
+        ),
+        (KEPT, "axe 1, gems 0, gold 30"),
+    ];
+    expect(&session, &steps).await;
+    assert_eq!(ledger.audit().await.unwrap().violations, []);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn an_application_can_have_its_own_ledger_balances() {
+    let (_, _ledger, session) = keeping().await;
+    let own =
+        "CREATE FUNCTION ledger_balances(player bigint) RETURNS text LANGUAGE sql AS $$ SELECT 'own' $$";
+    let steps = [
+        (own, ""),
+        ("SELECT ledger_balances(7)", "own"),
+        ("SELECT ledger_balances(7::bigint)", "own"),
+        ("SELECT ledger_balances('7')", "own"),
+        ("SELECT * FROM ledger_kept_balances('7')", "gold 500"),
+    ];
+    expect(&session, &steps).await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn balances_that_row_level_security_could_hide_are_not_read() {
+    let (_, _ledger, session) = keeping().await;
+    let read = "SELECT * FROM reward_balances('7', 'gold')";
+    let steps = [
+        ("GRANT SELECT ON ALL TABLES IN SCHEMA public TO pg_monitor", ""),
+        (AS_GAME, ""),
+        (read, "gold 500"),
+        (
+            "RESET ROLE; ALTER TABLE reward_kept_balance ENABLE ROW LEVEL SECURITY",
+            "",
+        ),
+        (AS_GAME, ""),
+        (read, "55000 kept_balances"),
+        // This function runs as the table's owner.
+        (KEPT, "gold 500"),
+    ];
+    expect(&session, &steps).await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_audit_forgives_no_kept_balance() {
     let (_, ledger, session) = keeping().await;
     let damage = "UPDATE reward_kept_balance SET balance = 0 WHERE item = 'gold';
@@ -133,18 +234,81 @@ async fn a_game_changes_to_its_own_table_without_losing_a_balance() {
 #[ignore = "needs PostgreSQL"]
 async fn a_wallet_is_served_before_its_fill_if_its_balances_were_copied() {
     let (_, _ledger, session) = keeping().await;
-    let newcomer = r#"SELECT outcome FROM ledger_grant(8, 'gift', '{"gold": 1}', unfenced => true)"#;
     let steps = [
         (OWN_WALLET, "0"),
-        (newcomer, "55000 balances"),
+        (NEWCOMER, "55000 balances"),
         ("INSERT INTO wallet VALUES (7, 'gold', 499)", ""),
         (BUY, "55000 balances"),
         ("UPDATE wallet SET balance = 500", ""),
-        (newcomer, "applied"),
+        (NEWCOMER, "applied"),
         (BUY, "applied"),
         (REFUND, r#"{"gold": "-100"}"#),
         (BALANCES, "axe 1, gold -100, gold 1"),
         ("SELECT ledger_fill_wallet('wallet')", "0"),
+    ];
+    expect(&session, &steps).await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_first_entry_before_the_fill_is_refused_if_the_wallet_rejects_every_trial() {
+    let (_, _ledger, session) = keeping().await;
+    let returns_null = "CREATE OR REPLACE FUNCTION credit(entry ledger_entry) RETURNS bigint LANGUAGE sql AS $$
+        UPDATE wallet SET balance = balance + entry.amount WHERE player = entry.player_id RETURNING balance $$";
+    let steps = [
+        (OWN_WALLET, "0"),
+        (
+            "ALTER TABLE wallet ADD CONSTRAINT known CHECK (player <> '7')",
+            "",
+        ),
+        (NEWCOMER, "55000 balances"),
+        ("ALTER TABLE wallet DROP CONSTRAINT known", ""),
+        ("INSERT INTO wallet VALUES (8, 'gold', 0)", ""),
+        (returns_null, ""),
+        (NEWCOMER, "55000 balances"),
+        ("SELECT balance FROM wallet", "0"),
+        ("INSERT INTO wallet VALUES (7, 'gold', 500)", ""),
+        (NEWCOMER, "applied"),
+    ];
+    expect(&session, &steps).await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_first_entry_before_the_fill_needs_one_balance_that_is_not_busy() {
+    let (url, _ledger, session) = keeping().await;
+    let other = connect(&url).await.unwrap();
+    let second = r#"SELECT outcome FROM ledger_grant(9, 'pack', '{"gold": 20}', unfenced => true)"#;
+    let copy = "INSERT INTO wallet VALUES (7, 'gold', 500), (9, 'gold', 20)";
+    expect(&session, &[(second, "applied"), (OWN_WALLET, "0"), (copy, "")]).await;
+    expect(&other, &[("BEGIN; UPDATE wallet SET balance = balance", "")]).await;
+    expect(&session, &[(NEWCOMER, "55000 balances")]).await;
+    let one_row = "COMMIT; BEGIN; UPDATE wallet SET balance = balance WHERE player = '7'";
+    expect(&other, &[(one_row, "")]).await;
+    expect(&session, &[(NEWCOMER, "applied")]).await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_first_entry_before_the_fill_is_checked_against_any_other_balance() {
+    let (_, _ledger, session) = opened().await;
+    let voided = r#"
+        SELECT ledger_grant(n, 'pack', '{"gold": 1}', unfenced => true) FROM generate_series(100, 200) n;
+        SELECT ledger_void_event(n, 'pack', 'refunded') FROM generate_series(100, 200) n;
+        SELECT outcome FROM ledger_grant(300, 'pack', '{"gems": 1, "gold": 1}', unfenced => true, source_key => 'pi_1')"#;
+    let other_item = r#"SELECT outcome FROM ledger_grant(300, 'gift', '{"axe": 1}', unfenced => true)"#;
+    let spend = r#"SELECT outcome FROM ledger_spend(300, 'shop', '{"gems": 1}', unfenced => true)"#;
+    let steps = [
+        (KEEP, "1"),
+        (voided, "applied"),
+        (OWN_WALLET, "0"),
+        (NEWCOMER, "55000 balances"),
+        (other_item, "55000 balances"),
+        ("INSERT INTO wallet VALUES (300, 'gems', 1), (300, 'gold', 1)", ""),
+        (other_item, "applied"),
+        (spend, "applied"),
+        // The gold is no sample for the gems, because its own reversal is not applied yet.
+        (REFUND, r#"{"gems": "-1", "gold": "0"}"#),
     ];
     expect(&session, &steps).await;
 }

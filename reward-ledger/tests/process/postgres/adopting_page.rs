@@ -13,6 +13,8 @@ const PAGE: &str = include_str!("../../../../docs/ledger/adopting.md");
 const POINTS: &str = "SELECT string_agg(points::text, ' ' ORDER BY id) FROM member";
 const AUDIT: &str = "SELECT * FROM ledger.ledger_audit_wallet($$ SELECT id, 'points', points FROM member $$)";
 const DECLARE: &str = "SELECT ledger.ledger_set_stops_at_zero(true)";
+const DECLARE_OPENINGS: &str =
+    "SELECT ledger.ledger_set_stops_at_zero(true, opening_prefix => 'opening-balance:')";
 const GRANT: &str = r#"SELECT outcome
     FROM ledger.ledger_grant(42, 'quest-1', '{"points": 500}', unfenced => true, source_key => NULL)"#;
 
@@ -138,6 +140,13 @@ async fn a_refund_before_the_opening_balance_is_no_forgiven_debt() {
     assert_eq!(sql(&db, POINTS).await, ["200"]);
     refund_after_spending("forgiven", 600).await;
     assert_eq!(sql(&db, POINTS).await, ["0"]);
+
+    // No event id has a meaning until it is declared.
+    assert_eq!(sql(&db, AUDIT).await, ["42"]);
+    assert!(PAGE.contains(DECLARE_OPENINGS));
+    assert_eq!(sql(&db, DECLARE_OPENINGS).await, ["1"]);
+    assert_eq!(sql(&db, DECLARE_OPENINGS).await, ["0"]);
+    assert_eq!(sql(&db, DECLARE).await, ["0"]);
     assert!(sql(&db, AUDIT).await.is_empty());
     sql(&db, "UPDATE member SET points = 400").await;
     assert_eq!(sql(&db, AUDIT).await, ["42"]);

@@ -121,7 +121,7 @@ async fn functions_that_every_role_can_call_are_reported_until_migrate_revokes_t
     );
     sql(&owner, &setup).await;
 
-    let problem = "PUBLIC has EXECUTE on ledger_balances, ledger_claim, ";
+    let problem = "PUBLIC has EXECUTE on ledger_claim, ";
     Service::start(&owner, "").wait_for_log(problem).await;
     fails(run(&other, "migrate"), &["only their owner"]);
     assert_problem(&other, problem);

@@ -86,7 +86,7 @@ export class Calls {
     balances(player: Id): Promise<Amounts> {
         return this.dispatch("balances", async ({ sql }) => {
             encoding.player(player, "the player");
-            const rows = await sql.call<[item: string, digits: string]>("balances", [String(player)]);
+            const rows = await sql.call<[item: string, digits: string]>("kept_balances", [String(player)]);
             return serializable(Object.fromEntries(rows.map(([item, digits]) => [item, BigInt(digits)])));
         });
     }

@@ -29,7 +29,7 @@ final class KeptBalances {
     }
 
     static <E extends Exception> Map<String, Long> read(Call.Runner<E> runner, String player) throws E {
-        var call = new Call<>("item, balance", "ledger_balances(?::text)",
+        var call = new Call<>("item, balance", "ledger_kept_balances(?::text)",
             row -> Map.entry(row.getString(1), row.getLong(2)), Text.checked("the player id", player));
         var balances = new TreeMap<String, Long>();
         runner.run(call).forEach(entry -> balances.put(entry.getKey(), entry.getValue()));
