@@ -127,6 +127,9 @@ LANGUAGE sql IMMUTABLE AS $$
         WHEN digits::numeric BETWEEN -9223372036854775808 AND 9223372036854775807 THEN digits::bigint END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_is_plain_number(digits text) RETURNS boolean
+LANGUAGE sql IMMUTABLE AS $$ SELECT digits ~ '^[1-9][0-9]*$' AND octet_length(digits) < 19 $$;
+
 CREATE OR REPLACE FUNCTION reward_player_canonical(id text) RETURNS text
 LANGUAGE plpgsql IMMUTABLE STRICT AS $$
 DECLARE
@@ -207,7 +210,7 @@ LANGUAGE sql IMMUTABLE AS $$ SELECT id LIKE '________-____-____-____-___________
 
 CREATE OR REPLACE FUNCTION reward_balance_player(id text) RETURNS text
 LANGUAGE sql STABLE AS $$
-    SELECT CASE WHEN (id ~ '^[1-9][0-9]*$' AND octet_length(id) < 19) OR reward_is_canonical_uuid(id) THEN id
+    SELECT CASE WHEN reward_is_plain_number(id) OR reward_is_canonical_uuid(id) THEN id
         WHEN reward_player_id_type() = 'text' THEN id ELSE reward_player_canonical(id) END
 $$;
 
@@ -215,7 +218,7 @@ CREATE OR REPLACE FUNCTION reward_player(id text, id_type text, OUT canonical te
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     -- The usual spellings are canonical already.
-    IF id_type <> 'uuid' AND id ~ '^[1-9][0-9]*$' AND octet_length(id) < 19 THEN
+    IF id_type <> 'uuid' AND reward_is_plain_number(id) THEN
         canonical := id;
         key := id::bigint;
         RETURN;
@@ -566,8 +569,8 @@ LANGUAGE plpgsql IMMUTABLE AS $$
 DECLARE
     rest pg_catalog.text := replace(event, ':player-' || player || ':', ':');
 BEGIN
-    IF octet_length(event) <= 256 AND rest ~ '^[a-z0-9_.-]+(?::[a-z0-9_.-]+)*$' AND rest !~ 'player-|:v[0-9]|[a-z0-9]{12}'
-        AND player !~ '^0[0-9a-f]*$|:' THEN
+    IF octet_length(event) <= 256 AND rest ~ '^[a-z0-9_.-]+(?::[a-z0-9_.-]+)*$' AND rest NOT LIKE '%player-%'
+        AND rest !~ ':v[0-9]|[a-z0-9]{12}' AND player !~ '^0[0-9a-f]*$|:' THEN
         RETURN event;
     END IF;
     RETURN reward_event_parse(event, player, allow_random_look);
@@ -578,7 +581,9 @@ CREATE OR REPLACE FUNCTION reward_check_complete(what text, id text, may_be_rand
 LANGUAGE plpgsql IMMUTABLE AS $$
 BEGIN
     -- Most ids have none of the parts that the slower patterns below look for.
-    IF ':' || id || ':' !~ 'undefined|NaN|null|NULL|None|<nil>|[-_/#:]:' THEN
+    IF ':' || id || ':' NOT LIKE ALL (
+        ARRAY['%undefined%', '%NaN%', '%NULL%', '%None%', '%null%', '%<nil>%', '%-:%', E'%\\_:%', '%/:%', '%#:%', '%::%']
+    ) THEN
         RETURN;
     END IF;
     IF id ~ '^:|:$|(?:^|[^A-Za-z])undefined(?:[^A-Za-z]|$)|(?:^|[^A-Za-z0-9])(?:NaN|null|NULL|None|<nil>)(?::|$)'
@@ -669,8 +674,10 @@ BEGIN
     IF bytes IS NULL OR length(bytes) NOT BETWEEN min_bytes AND max_bytes THEN
         RAISE 'the % must be % to % bytes long', what, min_bytes, max_bytes USING ERRCODE = '23514';
     END IF;
-    IF what <> 'resource' AND value !~ '^[ -~]*$' AND encode(bytes, 'hex') ~ '^(..)*([01].|7f|c2[89].)' THEN
-        RAISE 'the % must not contain control characters', what USING ERRCODE = '23514';
+    IF what <> 'resource' AND value !~ '^[ -~]*$' THEN
+        IF encode(bytes, 'hex') ~ '^(..)*([01].|7f|c2[89].)' THEN
+            RAISE 'the % must not contain control characters', what USING ERRCODE = '23514';
+        END IF;
     END IF;
     RETURN int2send(length(bytes)::smallint) || bytes;
 END
@@ -1060,6 +1067,14 @@ LANGUAGE sql STABLE AS $$
     WHERE reward_event_id = event
 $$;
 
+CREATE OR REPLACE FUNCTION reward_claim_exists(player bigint, event text) RETURNS SETOF boolean
+LANGUAGE sql STABLE AS $$
+    SELECT true FROM (
+        SELECT reward_event_id FROM reward_claim WHERE (player_id, reward_event_id) >= (player, event) AND player_id <= player
+        ORDER BY player_id, reward_event_id LIMIT 1) c
+    WHERE reward_event_id = event
+$$;
+
 CREATE OR REPLACE FUNCTION reward_claim_first(player bigint, canonical text) RETURNS SETOF reward_claim
 LANGUAGE sql STABLE AS $$
     SELECT * FROM reward_claim
@@ -1070,8 +1085,9 @@ CREATE OR REPLACE FUNCTION reward_claim_is_new(player bigint, event text, canoni
 LANGUAGE sql STABLE AS $$
     SELECT true WHERE coalesce(
         (SELECT true FROM claim_attempt WHERE attempt_id = attempt),
-        (SELECT true FROM reward_claim_of(player, event)),
-        (SELECT true FROM reward_claim_first(player, canonical)),
+        (SELECT true FROM reward_claim_exists(player, event)),
+        (SELECT true FROM reward_claim
+            WHERE reward_claim_key(player_id, reward_event_id, event_key) = player::text || ' ' || canonical AND NOT is_duplicate LIMIT 1),
         (SELECT true FROM reward_void WHERE player_id = player AND event_key = canonical)) IS NULL
 $$;
 
@@ -1707,19 +1723,24 @@ DECLARE
     -- A wallet function may call the ledger itself.
     outer_kind pg_catalog.text := current_setting('reward.entry_kind', true);
     -- The refusal of a spend must name its item, so those entries are passed singly. The others all have one kind.
-    step       integer := CASE WHEN 'spend' = ANY (kinds) THEN 1 ELSE cardinality(entries) END;
+    has_spend  boolean := 'spend' = ANY (kinds);
+    step       integer := CASE WHEN has_spend THEN 1 ELSE cardinality(entries) END;
     balances   bigint[];
     cost_place integer;
     violated   pg_catalog.text;
 BEGIN
     FOR place IN 1 .. cardinality(entries) BY step LOOP
-        cost_place := CASE WHEN kinds[place] = 'spend' AND (entries[place]).amount < 0 THEN place END;
+        IF has_spend THEN
+            cost_place := CASE WHEN kinds[place] = 'spend' AND (entries[place]).amount < 0 THEN place END;
+        END IF;
         unused := set_config('reward.entry_kind', kinds[place], true);
         balances := balances || reward_bound_wallet(wallet, entries[place:place + step - 1], path);
         unused := set_config('search_path', own_path, true);
         IF array_position(balances, NULL, place) IS NOT NULL THEN
             RAISE 'it returned null instead of the new balance' USING ERRCODE = 'null_value_not_allowed';
-        ELSIF balances[cost_place] < 0 THEN
+        END IF;
+        CONTINUE WHEN cost_place IS NULL;
+        IF balances[cost_place] < 0 THEN
             RAISE 'the balance would be %', balances[cost_place] USING ERRCODE = 'FN010';
         ELSIF balances[cost_place] = 0 THEN
             IF reward_wallet_stops_at_zero(wallet, entries[cost_place], path) THEN
@@ -1836,14 +1857,14 @@ BEGIN
         CONTINUE WHEN (requests[place]).source_key IS NULL;
         INSERT INTO reward_subject_lock
         SELECT DISTINCT reward_subject_hash(source_key) FROM unnest(requests) r
-        WHERE source_key IS NOT NULL AND (SELECT true FROM reward_claim_of(r.player_id, r.event)) IS NULL ORDER BY 1
+        WHERE source_key IS NOT NULL AND (SELECT true FROM reward_claim_exists(r.player_id, r.event)) IS NULL ORDER BY 1
         ON CONFLICT (hash) DO UPDATE SET hash = 0 WHERE false;
         EXIT;
     END LOOP;
     -- An unfenced replay does, because some row lock must make its commit wait for a synchronous standby.
     INSERT INTO reward_subject_lock
     SELECT DISTINCT ON (1) reward_subject_hash(player_id::text) FROM unnest(requests) r
-    WHERE resource IS NULL OR (SELECT true FROM reward_claim_of(r.player_id, r.event)) IS NULL ORDER BY 1
+    WHERE resource IS NULL OR (SELECT true FROM reward_claim_exists(r.player_id, r.event)) IS NULL ORDER BY 1
     ON CONFLICT (hash) DO UPDATE SET hash = 0 WHERE false;
 
     -- A known attempt is locked so that it is not forgotten meanwhile.
@@ -1855,14 +1876,22 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION reward_claim_lock_one(r reward_request) RETURNS void
+CREATE OR REPLACE FUNCTION reward_claim_lock_alone(r reward_request) RETURNS boolean
 LANGUAGE plpgsql AS $$
+DECLARE
+    is_raised boolean;
 BEGIN
     INSERT INTO resource_fence AS f (resource, token) VALUES (r.resource, r.token)
     ON CONFLICT (resource) DO UPDATE SET token = excluded.token WHERE f.token < excluded.token;
+    is_raised := FOUND;
     INSERT INTO reward_subject_lock
-    SELECT reward_subject_hash(r.player_id::text) WHERE NOT EXISTS (SELECT FROM reward_claim_of(r.player_id, r.event))
+    SELECT reward_subject_hash(r.player_id::text) WHERE NOT EXISTS (SELECT FROM reward_claim_exists(r.player_id, r.event))
     ON CONFLICT (hash) DO UPDATE SET hash = 0 WHERE false;
+    IF NOT is_raised THEN
+        RETURN false;
+    END IF;
+    PERFORM FROM reward_claim_is_new(r.player_id, r.event, r.event_key, NULL);
+    RETURN FOUND;
 END
 $$;
 
@@ -1900,15 +1929,45 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_claim_store(requests reward_request[], decisions reward_decision[], delivery text, OUT ids bigint[])
+LANGUAGE plpgsql AS $$
+DECLARE
+    unused  pg_catalog.text;
+    id      bigint;
+    r       pg_catalog.record;
+    grants  requests%TYPE;
+    sources pg_catalog.text[];
+BEGIN
+    -- The numbers are drawn in quick succession, so that they form few runs.
+    FOR place IN 1 .. cardinality(requests) LOOP
+        ids[place] := CASE WHEN (decisions[place]).outcome <> 'applied' THEN NULL ELSE nextval('reward_claim_number') END;
+    END LOOP;
+    FOR place IN 1 .. cardinality(requests) LOOP
+        id := ids[place];
+        CONTINUE WHEN id IS NULL;
+        r := requests[place];
+        IF r.attempt IS NULL THEN
+            r.attempt := reward_derived_attempt(id, r.at_ms);
+            r.receipt := reward_receipt_with_attempt(r);
+        END IF;
+        r.receipt := overlay(r.receipt PLACING int8send(id) FROM 2);
+        grants := grants || r;
+        IF r.source_key IS NOT NULL THEN
+            sources[cardinality(grants)] := CASE WHEN (decisions[place]).redeems THEN r.source_key END;
+        END IF;
+    END LOOP;
+    IF grants IS NOT NULL THEN
+        unused := reward_claim_insert(grants, array_remove(ids, NULL), sources, delivery);
+    END IF;
+END
+$$;
+
 CREATE OR REPLACE FUNCTION reward_claim_write(requests reward_request[], created bytea[], delivery text,
     OUT ids bigint[], OUT decisions reward_decision[], OUT r reward_request, OUT granted reward_decision)
 LANGUAGE plpgsql AS $$
 DECLARE
-    unused       pg_catalog.text;
     decided      pg_catalog.record;
     moves_fences boolean := false;
-    grants       requests%TYPE := '{}';
-    sources      pg_catalog.text[] := '{}';
 BEGIN
     granted.outcome := 'applied';
     granted.raises := true;
@@ -1938,25 +1997,21 @@ BEGIN
         WHERE (c).resource IS NOT NULL AND ((d).raises OR (c).resource = ANY (created)) GROUP BY 1
         ON CONFLICT (resource) DO UPDATE SET token = excluded.token WHERE f.token < excluded.token OR excluded.token = 0;
     END IF;
+    ids := reward_claim_store(requests, decisions, delivery);
+END
+$$;
 
-    -- The numbers are drawn in quick succession, so that they form few runs.
-    FOR place IN 1 .. cardinality(requests) LOOP
-        ids[place] := CASE (decisions[place]).outcome WHEN 'applied' THEN nextval('reward_claim_number') END;
-    END LOOP;
-    FOR place IN 1 .. cardinality(requests) LOOP
-        CONTINUE WHEN ids[place] IS NULL;
-        r := requests[place];
-        r.receipt := overlay(r.receipt PLACING int8send(ids[place]) FROM 2);
-        IF r.attempt IS NULL THEN
-            r.attempt := reward_derived_attempt(ids[place], r.at_ms);
-            r.receipt := reward_receipt_with_attempt(r);
-        END IF;
-        grants := grants || r;
-        sources := sources || CASE WHEN (decisions[place]).redeems THEN r.source_key END;
-    END LOOP;
-    IF cardinality(grants) > 0 THEN
-        unused := reward_claim_insert(grants, array_remove(ids, NULL), sources, delivery);
-    END IF;
+CREATE OR REPLACE FUNCTION reward_claim_write_plain(requests reward_request[], delivery text,
+    OUT ids bigint[], OUT decisions reward_decision[])
+LANGUAGE plpgsql AS $$
+BEGIN
+    decisions := ARRAY(
+        SELECT CASE
+            WHEN c.source_key IS NULL AND c.token >= coalesce((SELECT token FROM resource_fence WHERE resource = c.resource), 0)
+                AND (SELECT true FROM reward_claim_is_new(c.player_id, c.event, c.event_key, NULL))
+            THEN NULL ELSE reward_claim_decide(c) END
+        FROM unnest(requests) c);
+    ids := reward_claim_store(requests, decisions, delivery);
 END
 $$;
 
@@ -2059,8 +2114,14 @@ $$;
 
 CREATE OR REPLACE FUNCTION reward_item_amount(items jsonb, item text, OUT amount bigint)
 LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    digits pg_catalog.text := items ->> item;
 BEGIN
-    amount := reward_bigint(items ->> item);
+    IF reward_is_plain_number(digits) THEN
+        amount := digits::bigint;
+        RETURN;
+    END IF;
+    amount := reward_bigint(digits);
     IF amount IS NULL THEN
         RAISE 'the amount of % must be a 64-bit integer', quote_literal(left(item, 128)) USING ERRCODE = '23514';
     END IF;
@@ -2072,9 +2133,22 @@ CREATE OR REPLACE FUNCTION reward_claim_request(resource text, token bigint, pla
     OUT r reward_request)
 LANGUAGE plpgsql AS $$
 DECLARE
-    unused pg_catalog.text;
-    parsed pg_catalog.record := reward_player(player, id_type);
+    unused    pg_catalog.text;
+    parsed    pg_catalog.record;
+    canonical pg_catalog.text;
+    key       bigint;
+    spelling  pg_catalog.text;
 BEGIN
+    -- For the usual number, the call would cost more than its work.
+    IF id_type <> 'uuid' AND reward_is_plain_number(player) THEN
+        canonical := player;
+        key := player::bigint;
+    ELSE
+        parsed := reward_player(player, id_type);
+        canonical := parsed.canonical;
+        key := parsed.key;
+        spelling := nullif(player, key::text);
+    END IF;
     IF amount IS NULL OR amount < 1 THEN
         RAISE 'the amount must be 1 or more, not %', amount USING ERRCODE = '23514';
     ELSIF source_key IS NOT NULL THEN
@@ -2082,8 +2156,8 @@ BEGIN
     ELSIF source_once THEN
         RAISE 'source_once requires a source key' USING ERRCODE = '23514';
     END IF;
-    r := ROW(convert_to(resource, 'UTF8'), token, parsed.key, nullif(player, parsed.key::text), NULL,
-        event, reward_event_key(event, parsed.canonical, allow_random_look), item, amount, attempt,
+    r := ROW(convert_to(resource, 'UTF8'), token, key, spelling, NULL,
+        event, reward_event_key(event, canonical, allow_random_look), item, amount, attempt,
         source_key, source_once IS true, bundle, reward_now_ms(), NULL)::reward_request;
     r.receipt := reward_receipt_draft(r, resource, metadata);
 END
@@ -2203,6 +2277,8 @@ DECLARE
     may_be_random boolean := source_once OR is_spend OR (request ->> 'allow_random_look')::boolean;
     amounts       pg_catalog.jsonb := request -> 'items';
     names         pg_catalog.jsonb;
+    size          integer;
+    item          pg_catalog.text;
     spend         pg_catalog.record;
     unknown       pg_catalog.jsonb := request
         - '{player,event,cost,items,resource,token,unfenced,source_key,source_once,metadata,allow_random_look,blocked_ms}'::text[];
@@ -2234,20 +2310,22 @@ BEGIN
     IF source_key IS NOT NULL THEN
         unused := reward_check_complete('source key', source_key, true, NULL);
     END IF;
-    IF id_type = 'uuid' AND NOT reward_is_canonical_uuid(player) THEN
-        player := reward_wallet_spelling(player);
+    IF id_type = 'uuid' THEN
+        player := CASE WHEN NOT reward_is_canonical_uuid(player) THEN reward_wallet_spelling(player) ELSE player END;
     END IF;
 
-    FOR place IN 1 .. jsonb_array_length(names) LOOP
+    size := jsonb_array_length(names);
+    FOR place IN 1 .. size LOOP
+        item := names ->> (place - 1);
         claims[place] := reward_claim_request(resource, token, player, id_type,
             event => reward_item_event(event, place),
-            item => names ->> (place - 1),
-            amount => reward_item_amount(amounts, names ->> (place - 1)),
+            item => item,
+            amount => reward_item_amount(amounts, item),
             attempt => NULL,
             source_key => source_key,
             source_once => source_once,
             allow_random_look => may_be_random,
-            bundle => reward_bundle_place(place, jsonb_array_length(names)),
+            bundle => reward_bundle_place(place, size),
             metadata => nullif(request -> 'metadata', 'null'));
         IF is_spend THEN
             claims[place] := reward_spend_claim(claims[place], is_cost => place <= spend.costs);
@@ -2276,13 +2354,18 @@ DECLARE
     unused       text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(size), 0)).schema || ', pg_temp', true);
     id_type      text;
     -- The claims to write next, and the positions of their requests.
-    round        claims%TYPE := '{}';
-    places       integer[] := '{}';
+    round        claims%TYPE;
+    places       integer[];
     -- A bundle's first item decides whether it is voided, so its other items wait for a second round.
-    later        claims%TYPE := '{}';
-    later_places integer[] := '{}';
+    later        claims%TYPE;
+    later_places integer[];
     place        integer;
+    claim        record;
+    -- Whether the round is known to have only a new grant.
+    is_new       boolean;
     written      record;
+    ids          bigint[];
+    id           bigint;
 BEGIN
     unused := reward_begin(true);
     unused := reward_check_numbering();
@@ -2291,50 +2374,60 @@ BEGIN
     size := jsonb_array_length(requests);
     FOR place IN 1 .. size LOOP
         claims := reward_grant_claims(requests -> (place - 1), id_type);
-        round[place] := claims[1];
-        places[place] := place;
-        FOR item IN 2 .. cardinality(claims) LOOP
-            later := later || claims[item];
-            later_places := later_places || place;
-        END LOOP;
+        claim := claims[1];
+        round := round || claim;
+        places := places || place;
+        CONTINUE WHEN claim.bundle IS NULL;
+        later := later || claims[2:];
+        later_places := later_places || array_fill(place, ARRAY[cardinality(claims) - 1]);
     END LOOP;
     IF jsonb_path_exists(requests, '$[*].cost') THEN
         unused := reward_check_spends(wallet);
     END IF;
-    IF size = 1 AND (round[1]).token > 0 AND (round[1]).source_key IS NULL THEN
-        unused := reward_claim_lock_one(round[1]);
+    IF size = 1 AND claim.token > 0 AND claim.source_key IS NULL THEN
+        is_new := reward_claim_lock_alone(claim);
     ELSE
         unused := reward_claim_lock(round, 0);
     END IF;
 
-    WHILE cardinality(round) > 0 LOOP
-        written := reward_claim_write(round, NULL, reward_delivery(wallet));
+    LOOP
+        IF is_new THEN
+            ids := reward_claim_store(round, NULL, reward_delivery(wallet));
+        ELSE
+            written := reward_claim_write_plain(round, reward_delivery(wallet));
+            ids := written.ids;
+        END IF;
         FOR item IN 1 .. cardinality(round) LOOP
             place := places[item];
-            IF written.ids[item] IS NOT NULL THEN
+            claim := round[item];
+            id := ids[item];
+            IF id IS NOT NULL THEN
                 outcomes[place] := 'applied';
-                claim_ids[place] := coalesce(claim_ids[place], written.ids[item]);
-                entries := entries || reward_entry(written.ids[item], round[item]);
+                entries := entries || reward_entry(id, claim);
                 owners := owners || place;
             ELSE
                 -- A bundle counts as replayed while any of its items is not reversed.
                 outcomes[place] := coalesce(
-                    nullif(reward_grant_outcome(round[item], written.decisions[item]), 'voided'), outcomes[place], 'voided');
-                claim_ids[place] := coalesce(claim_ids[place], reward_receipt_id((written.decisions[item]).receipt));
+                    nullif(reward_grant_outcome(claim, written.decisions[item]), 'voided'), outcomes[place], 'voided');
+                id := reward_receipt_id((written.decisions[item]).receipt);
             END IF;
+            claim_ids[place] := coalesce(claim_ids[place], id);
         END LOOP;
-        round := '{}';
-        places := '{}';
+        EXIT WHEN later IS NULL;
+        is_new := false;
+        round := NULL;
+        places := NULL;
         FOR item IN 1 .. cardinality(later) LOOP
             CONTINUE WHEN claim_ids[later_places[item]] IS NULL;
             round := round || later[item];
             places := places || later_places[item];
         END LOOP;
-        later := '{}';
+        later := NULL;
+        EXIT WHEN round IS NULL;
     END LOOP;
 
     -- The wallet gets one request after another, so that each sees the balances that it would see alone.
-    IF size > 1 AND later_places <> '{}' THEN
+    IF later_places IS NOT NULL AND size > 1 THEN
         SELECT array_agg(entries[n]), array_agg(owners[n]) INTO entries, owners
         FROM (SELECT n FROM generate_subscripts(owners, 1) n ORDER BY owners[n], n) ordered;
     END IF;
@@ -2350,13 +2443,16 @@ LANGUAGE plpgsql AS $$
 DECLARE
     granted  pg_catalog.record := ledger_internal_grant(requests);
     owners   integer[] := granted.owners;
-    outcomes pg_catalog.text[] := granted.outcomes;
+    owner    integer;
     kinds    pg_catalog.text[];
+    entry    pg_catalog.record;
+    place    integer := 0;
+    outcome  pg_catalog.text;
     balances pg_catalog.jsonb[];
 BEGIN
     IF granted.wallet IS NOT NULL AND owners IS NOT NULL THEN
-        FOR entry IN 1 .. cardinality(owners) LOOP
-            kinds[entry] := CASE WHEN reward_is_spend(requests -> (owners[entry] - 1)) THEN 'spend' ELSE 'grant' END;
+        FOREACH owner IN ARRAY owners LOOP
+            kinds := kinds || CASE WHEN reward_is_spend(requests -> (owner - 1)) THEN 'spend' ELSE 'grant' END;
         END LOOP;
         path := reward_wallet_path(granted.wallet, path);
         applied := reward_wallet_apply(granted.wallet, granted.entries, kinds, path, deferred);
@@ -2366,14 +2462,16 @@ BEGIN
             END IF;
             RETURN;
         END IF;
-        FOR entry IN 1 .. cardinality(owners) LOOP
-            balances[owners[entry]] := coalesce(balances[owners[entry]], '{}')
-                || jsonb_build_object((granted.entries[entry]).item, applied.balances[entry]::text);
+        FOREACH entry IN ARRAY granted.entries LOOP
+            place := place + 1;
+            owner := owners[place];
+            balances[owner] := coalesce(balances[owner], '{}') || jsonb_build_object(entry.item, applied.balances[place]::text);
         END LOOP;
     END IF;
     FOR place IN 1 .. granted.size LOOP
-        results[place] := ROW(outcomes[place], granted.claim_ids[place],
-            CASE outcomes[place] WHEN 'applied' THEN reward_delivery(granted.wallet) END,
+        outcome := granted.outcomes[place];
+        results := results || ROW(outcome, granted.claim_ids[place],
+            CASE outcome WHEN 'applied' THEN reward_delivery(granted.wallet) END,
             balances[place], NULL, NULL, NULL, 0)::reward_grant_result;
     END LOOP;
 END
@@ -6043,6 +6141,17 @@ LANGUAGE sql STABLE AS $$
         SELECT reversal_id, c.player_id, player_text, item, -amount FROM reward_reversal JOIN reward_claim c USING (claim_id)
     ) entries
     WHERE NOT EXISTS (SELECT FROM reward_outbox o WHERE o.claim_id = id AND o.state <> 'delivered')
+$$;
+
+CREATE OR REPLACE FUNCTION reward_claim_lock_one(r reward_request) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    INSERT INTO resource_fence AS f (resource, token) VALUES (r.resource, r.token)
+    ON CONFLICT (resource) DO UPDATE SET token = excluded.token WHERE f.token < excluded.token;
+    INSERT INTO reward_subject_lock
+    SELECT reward_subject_hash(r.player_id::text) WHERE NOT EXISTS (SELECT FROM reward_claim_of(r.player_id, r.event))
+    ON CONFLICT (hash) DO UPDATE SET hash = 0 WHERE false;
+END
 $$;
 
 CREATE OR REPLACE FUNCTION reward_public_functions() RETURNS SETOF regprocedure

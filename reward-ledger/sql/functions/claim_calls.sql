@@ -61,8 +61,14 @@ $$;
 
 CREATE OR REPLACE FUNCTION reward_item_amount(items jsonb, item text, OUT amount bigint)
 LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    digits pg_catalog.text := items ->> item;
 BEGIN
-    amount := reward_bigint(items ->> item);
+    IF reward_is_plain_number(digits) THEN
+        amount := digits::bigint;
+        RETURN;
+    END IF;
+    amount := reward_bigint(digits);
     IF amount IS NULL THEN
         RAISE 'the amount of % must be a 64-bit integer', quote_literal(left(item, 128)) USING ERRCODE = '23514';
     END IF;
@@ -75,9 +81,22 @@ CREATE OR REPLACE FUNCTION reward_claim_request(resource text, token bigint, pla
     OUT r reward_request)
 LANGUAGE plpgsql AS $$
 DECLARE
-    unused pg_catalog.text;
-    parsed pg_catalog.record := reward_player(player, id_type);
+    unused    pg_catalog.text;
+    parsed    pg_catalog.record;
+    canonical pg_catalog.text;
+    key       bigint;
+    spelling  pg_catalog.text;
 BEGIN
+    -- For the usual number, the call would cost more than its work.
+    IF id_type <> 'uuid' AND reward_is_plain_number(player) THEN
+        canonical := player;
+        key := player::bigint;
+    ELSE
+        parsed := reward_player(player, id_type);
+        canonical := parsed.canonical;
+        key := parsed.key;
+        spelling := nullif(player, key::text);
+    END IF;
     IF amount IS NULL OR amount < 1 THEN
         RAISE 'the amount must be 1 or more, not %', amount USING ERRCODE = '23514';
     ELSIF source_key IS NOT NULL THEN
@@ -85,8 +104,8 @@ BEGIN
     ELSIF source_once THEN
         RAISE 'source_once requires a source key' USING ERRCODE = '23514';
     END IF;
-    r := ROW(convert_to(resource, 'UTF8'), token, parsed.key, nullif(player, parsed.key::text), NULL,
-        event, reward_event_key(event, parsed.canonical, allow_random_look), item, amount, attempt,
+    r := ROW(convert_to(resource, 'UTF8'), token, key, spelling, NULL,
+        event, reward_event_key(event, canonical, allow_random_look), item, amount, attempt,
         source_key, source_once IS true, bundle, reward_now_ms(), NULL)::reward_request;
     r.receipt := reward_receipt_draft(r, resource, metadata);
 END

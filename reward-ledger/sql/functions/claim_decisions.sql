@@ -18,6 +18,15 @@ LANGUAGE sql STABLE AS $$
     WHERE reward_event_id = event
 $$;
 
+-- Returns a row if reward_claim_of does. It is cheaper to start, because its plan does not carry the claim's columns.
+CREATE OR REPLACE FUNCTION reward_claim_exists(player bigint, event text) RETURNS SETOF boolean
+LANGUAGE sql STABLE AS $$
+    SELECT true FROM (
+        SELECT reward_event_id FROM reward_claim WHERE (player_id, reward_event_id) >= (player, event) AND player_id <= player
+        ORDER BY player_id, reward_event_id LIMIT 1) c
+    WHERE reward_event_id = event
+$$;
+
 -- The claim under which an event was first granted, in any spelling.
 CREATE OR REPLACE FUNCTION reward_claim_first(player bigint, canonical text) RETURNS SETOF reward_claim
 LANGUAGE sql STABLE AS $$
@@ -30,8 +39,9 @@ CREATE OR REPLACE FUNCTION reward_claim_is_new(player bigint, event text, canoni
 LANGUAGE sql STABLE AS $$
     SELECT true WHERE coalesce(
         (SELECT true FROM claim_attempt WHERE attempt_id = attempt),
-        (SELECT true FROM reward_claim_of(player, event)),
-        (SELECT true FROM reward_claim_first(player, canonical)),
+        (SELECT true FROM reward_claim_exists(player, event)),
+        (SELECT true FROM reward_claim
+            WHERE reward_claim_key(player_id, reward_event_id, event_key) = player::text || ' ' || canonical AND NOT is_duplicate LIMIT 1),
         (SELECT true FROM reward_void WHERE player_id = player AND event_key = canonical)) IS NULL
 $$;
 

@@ -27,14 +27,14 @@ BEGIN
         CONTINUE WHEN (requests[place]).source_key IS NULL;
         INSERT INTO reward_subject_lock
         SELECT DISTINCT reward_subject_hash(source_key) FROM unnest(requests) r
-        WHERE source_key IS NOT NULL AND (SELECT true FROM reward_claim_of(r.player_id, r.event)) IS NULL ORDER BY 1
+        WHERE source_key IS NOT NULL AND (SELECT true FROM reward_claim_exists(r.player_id, r.event)) IS NULL ORDER BY 1
         ON CONFLICT (hash) DO UPDATE SET hash = 0 WHERE false;
         EXIT;
     END LOOP;
     -- An unfenced replay does, because some row lock must make its commit wait for a synchronous standby.
     INSERT INTO reward_subject_lock
     SELECT DISTINCT ON (1) reward_subject_hash(player_id::text) FROM unnest(requests) r
-    WHERE resource IS NULL OR (SELECT true FROM reward_claim_of(r.player_id, r.event)) IS NULL ORDER BY 1
+    WHERE resource IS NULL OR (SELECT true FROM reward_claim_exists(r.player_id, r.event)) IS NULL ORDER BY 1
     ON CONFLICT (hash) DO UPDATE SET hash = 0 WHERE false;
 
     -- A known attempt is locked so that it is not forgotten meanwhile.
@@ -47,14 +47,23 @@ END
 $$;
 
 -- The same for one fenced claim without an attempt id or a source key. Starting the sorts above would cost more than the locks.
-CREATE OR REPLACE FUNCTION reward_claim_lock_one(r reward_request) RETURNS void
+-- Returns true if the claim has raised its fence and is new, so that nothing can refuse it.
+CREATE OR REPLACE FUNCTION reward_claim_lock_alone(r reward_request) RETURNS boolean
 LANGUAGE plpgsql AS $$
+DECLARE
+    is_raised boolean;
 BEGIN
     INSERT INTO resource_fence AS f (resource, token) VALUES (r.resource, r.token)
     ON CONFLICT (resource) DO UPDATE SET token = excluded.token WHERE f.token < excluded.token;
+    is_raised := FOUND;
     INSERT INTO reward_subject_lock
-    SELECT reward_subject_hash(r.player_id::text) WHERE NOT EXISTS (SELECT FROM reward_claim_of(r.player_id, r.event))
+    SELECT reward_subject_hash(r.player_id::text) WHERE NOT EXISTS (SELECT FROM reward_claim_exists(r.player_id, r.event))
     ON CONFLICT (hash) DO UPDATE SET hash = 0 WHERE false;
+    IF NOT is_raised THEN
+        RETURN false;
+    END IF;
+    PERFORM FROM reward_claim_is_new(r.player_id, r.event, r.event_key, NULL);
+    RETURN FOUND;
 END
 $$;
 
@@ -93,6 +102,41 @@ BEGIN
 END
 $$;
 
+-- Records the new grants among decided claims. Returns the number of each, and null for any other claim. A null decision
+-- stands for a new grant.
+CREATE OR REPLACE FUNCTION reward_claim_store(requests reward_request[], decisions reward_decision[], delivery text, OUT ids bigint[])
+LANGUAGE plpgsql AS $$
+DECLARE
+    unused  pg_catalog.text;
+    id      bigint;
+    r       pg_catalog.record;
+    grants  requests%TYPE;
+    sources pg_catalog.text[];
+BEGIN
+    -- The numbers are drawn in quick succession, so that they form few runs.
+    FOR place IN 1 .. cardinality(requests) LOOP
+        ids[place] := CASE WHEN (decisions[place]).outcome <> 'applied' THEN NULL ELSE nextval('reward_claim_number') END;
+    END LOOP;
+    FOR place IN 1 .. cardinality(requests) LOOP
+        id := ids[place];
+        CONTINUE WHEN id IS NULL;
+        r := requests[place];
+        IF r.attempt IS NULL THEN
+            r.attempt := reward_derived_attempt(id, r.at_ms);
+            r.receipt := reward_receipt_with_attempt(r);
+        END IF;
+        r.receipt := overlay(r.receipt PLACING int8send(id) FROM 2);
+        grants := grants || r;
+        IF r.source_key IS NOT NULL THEN
+            sources[cardinality(grants)] := CASE WHEN (decisions[place]).redeems THEN r.source_key END;
+        END IF;
+    END LOOP;
+    IF grants IS NOT NULL THEN
+        unused := reward_claim_insert(grants, array_remove(ids, NULL), sources, delivery);
+    END IF;
+END
+$$;
+
 -- Decides and records claims whose locks are held. `ids` has the number of each new grant, and otherwise null.
 --
 -- The claims are decided together, so they must not share an attempt id, an event or an unredeemed source key. Either all
@@ -102,11 +146,8 @@ CREATE OR REPLACE FUNCTION reward_claim_write(requests reward_request[], created
     OUT ids bigint[], OUT decisions reward_decision[], OUT r reward_request, OUT granted reward_decision)
 LANGUAGE plpgsql AS $$
 DECLARE
-    unused       pg_catalog.text;
     decided      pg_catalog.record;
     moves_fences boolean := false;
-    grants       requests%TYPE := '{}';
-    sources      pg_catalog.text[] := '{}';
 BEGIN
     granted.outcome := 'applied';
     granted.raises := true;
@@ -136,25 +177,22 @@ BEGIN
         WHERE (c).resource IS NOT NULL AND ((d).raises OR (c).resource = ANY (created)) GROUP BY 1
         ON CONFLICT (resource) DO UPDATE SET token = excluded.token WHERE f.token < excluded.token OR excluded.token = 0;
     END IF;
+    ids := reward_claim_store(requests, decisions, delivery);
+END
+$$;
 
-    -- The numbers are drawn in quick succession, so that they form few runs.
-    FOR place IN 1 .. cardinality(requests) LOOP
-        ids[place] := CASE (decisions[place]).outcome WHEN 'applied' THEN nextval('reward_claim_number') END;
-    END LOOP;
-    FOR place IN 1 .. cardinality(requests) LOOP
-        CONTINUE WHEN ids[place] IS NULL;
-        r := requests[place];
-        r.receipt := overlay(r.receipt PLACING int8send(ids[place]) FROM 2);
-        IF r.attempt IS NULL THEN
-            r.attempt := reward_derived_attempt(ids[place], r.at_ms);
-            r.receipt := reward_receipt_with_attempt(r);
-        END IF;
-        grants := grants || r;
-        sources := sources || CASE WHEN (decisions[place]).redeems THEN r.source_key END;
-    END LOOP;
-    IF cardinality(grants) > 0 THEN
-        unused := reward_claim_insert(grants, array_remove(ids, NULL), sources, delivery);
-    END IF;
+-- The same for claims without attempt ids, whose fences are raised already. The decision is null if nothing can refuse the claim.
+CREATE OR REPLACE FUNCTION reward_claim_write_plain(requests reward_request[], delivery text,
+    OUT ids bigint[], OUT decisions reward_decision[])
+LANGUAGE plpgsql AS $$
+BEGIN
+    decisions := ARRAY(
+        SELECT CASE
+            WHEN c.source_key IS NULL AND c.token >= coalesce((SELECT token FROM resource_fence WHERE resource = c.resource), 0)
+                AND (SELECT true FROM reward_claim_is_new(c.player_id, c.event, c.event_key, NULL))
+            THEN NULL ELSE reward_claim_decide(c) END
+        FROM unnest(requests) c);
+    ids := reward_claim_store(requests, decisions, delivery);
 END
 $$;
 

@@ -461,3 +461,14 @@ LANGUAGE sql STABLE AS $$
     ) entries
     WHERE NOT EXISTS (SELECT FROM reward_outbox o WHERE o.claim_id = id AND o.state <> 'delivered')
 $$;
+
+CREATE OR REPLACE FUNCTION reward_claim_lock_one(r reward_request) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    INSERT INTO resource_fence AS f (resource, token) VALUES (r.resource, r.token)
+    ON CONFLICT (resource) DO UPDATE SET token = excluded.token WHERE f.token < excluded.token;
+    INSERT INTO reward_subject_lock
+    SELECT reward_subject_hash(r.player_id::text) WHERE NOT EXISTS (SELECT FROM reward_claim_of(r.player_id, r.event))
+    ON CONFLICT (hash) DO UPDATE SET hash = 0 WHERE false;
+END
+$$;

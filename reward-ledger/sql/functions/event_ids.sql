@@ -141,8 +141,8 @@ LANGUAGE plpgsql IMMUTABLE AS $$
 DECLARE
     rest pg_catalog.text := replace(event, ':player-' || player || ':', ':');
 BEGIN
-    IF octet_length(event) <= 256 AND rest ~ '^[a-z0-9_.-]+(?::[a-z0-9_.-]+)*$' AND rest !~ 'player-|:v[0-9]|[a-z0-9]{12}'
-        AND player !~ '^0[0-9a-f]*$|:' THEN
+    IF octet_length(event) <= 256 AND rest ~ '^[a-z0-9_.-]+(?::[a-z0-9_.-]+)*$' AND rest NOT LIKE '%player-%'
+        AND rest !~ ':v[0-9]|[a-z0-9]{12}' AND player !~ '^0[0-9a-f]*$|:' THEN
         RETURN event;
     END IF;
     RETURN reward_event_parse(event, player, allow_random_look);
@@ -155,7 +155,9 @@ CREATE OR REPLACE FUNCTION reward_check_complete(what text, id text, may_be_rand
 LANGUAGE plpgsql IMMUTABLE AS $$
 BEGIN
     -- Most ids have none of the parts that the slower patterns below look for.
-    IF ':' || id || ':' !~ 'undefined|NaN|null|NULL|None|<nil>|[-_/#:]:' THEN
+    IF ':' || id || ':' NOT LIKE ALL (
+        ARRAY['%undefined%', '%NaN%', '%NULL%', '%None%', '%null%', '%<nil>%', '%-:%', E'%\\_:%', '%/:%', '%#:%', '%::%']
+    ) THEN
         RETURN;
     END IF;
     IF id ~ '^:|:$|(?:^|[^A-Za-z])undefined(?:[^A-Za-z]|$)|(?:^|[^A-Za-z0-9])(?:NaN|null|NULL|None|<nil>)(?::|$)'

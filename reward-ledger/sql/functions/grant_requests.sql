@@ -49,6 +49,8 @@ DECLARE
     may_be_random boolean := source_once OR is_spend OR (request ->> 'allow_random_look')::boolean;
     amounts       pg_catalog.jsonb := request -> 'items';
     names         pg_catalog.jsonb;
+    size          integer;
+    item          pg_catalog.text;
     spend         pg_catalog.record;
     unknown       pg_catalog.jsonb := request
         - '{player,event,cost,items,resource,token,unfenced,source_key,source_once,metadata,allow_random_look,blocked_ms}'::text[];
@@ -80,20 +82,22 @@ BEGIN
     IF source_key IS NOT NULL THEN
         unused := reward_check_complete('source key', source_key, true, NULL);
     END IF;
-    IF id_type = 'uuid' AND NOT reward_is_canonical_uuid(player) THEN
-        player := reward_wallet_spelling(player);
+    IF id_type = 'uuid' THEN
+        player := CASE WHEN NOT reward_is_canonical_uuid(player) THEN reward_wallet_spelling(player) ELSE player END;
     END IF;
 
-    FOR place IN 1 .. jsonb_array_length(names) LOOP
+    size := jsonb_array_length(names);
+    FOR place IN 1 .. size LOOP
+        item := names ->> (place - 1);
         claims[place] := reward_claim_request(resource, token, player, id_type,
             event => reward_item_event(event, place),
-            item => names ->> (place - 1),
-            amount => reward_item_amount(amounts, names ->> (place - 1)),
+            item => item,
+            amount => reward_item_amount(amounts, item),
             attempt => NULL,
             source_key => source_key,
             source_once => source_once,
             allow_random_look => may_be_random,
-            bundle => reward_bundle_place(place, jsonb_array_length(names)),
+            bundle => reward_bundle_place(place, size),
             metadata => nullif(request -> 'metadata', 'null'));
         IF is_spend THEN
             claims[place] := reward_spend_claim(claims[place], is_cost => place <= spend.costs);

@@ -27,13 +27,18 @@ DECLARE
     unused       text := @ENTER_SCHEMA_OF(size)@;
     id_type      text;
     -- The claims to write next, and the positions of their requests.
-    round        claims%TYPE := '{}';
-    places       integer[] := '{}';
+    round        claims%TYPE;
+    places       integer[];
     -- A bundle's first item decides whether it is voided, so its other items wait for a second round.
-    later        claims%TYPE := '{}';
-    later_places integer[] := '{}';
+    later        claims%TYPE;
+    later_places integer[];
     place        integer;
+    claim        record;
+    -- Whether the round is known to have only a new grant.
+    is_new       boolean;
     written      record;
+    ids          bigint[];
+    id           bigint;
 BEGIN
     unused := reward_begin(true);
     unused := reward_check_numbering();
@@ -42,50 +47,60 @@ BEGIN
     size := jsonb_array_length(requests);
     FOR place IN 1 .. size LOOP
         claims := reward_grant_claims(requests -> (place - 1), id_type);
-        round[place] := claims[1];
-        places[place] := place;
-        FOR item IN 2 .. cardinality(claims) LOOP
-            later := later || claims[item];
-            later_places := later_places || place;
-        END LOOP;
+        claim := claims[1];
+        round := round || claim;
+        places := places || place;
+        CONTINUE WHEN claim.bundle IS NULL;
+        later := later || claims[2:];
+        later_places := later_places || array_fill(place, ARRAY[cardinality(claims) - 1]);
     END LOOP;
     IF jsonb_path_exists(requests, '$[*].cost') THEN
         unused := reward_check_spends(wallet);
     END IF;
-    IF size = 1 AND (round[1]).token > 0 AND (round[1]).source_key IS NULL THEN
-        unused := reward_claim_lock_one(round[1]);
+    IF size = 1 AND claim.token > 0 AND claim.source_key IS NULL THEN
+        is_new := reward_claim_lock_alone(claim);
     ELSE
         unused := reward_claim_lock(round, 0);
     END IF;
 
-    WHILE cardinality(round) > 0 LOOP
-        written := reward_claim_write(round, NULL, reward_delivery(wallet));
+    LOOP
+        IF is_new THEN
+            ids := reward_claim_store(round, NULL, reward_delivery(wallet));
+        ELSE
+            written := reward_claim_write_plain(round, reward_delivery(wallet));
+            ids := written.ids;
+        END IF;
         FOR item IN 1 .. cardinality(round) LOOP
             place := places[item];
-            IF written.ids[item] IS NOT NULL THEN
+            claim := round[item];
+            id := ids[item];
+            IF id IS NOT NULL THEN
                 outcomes[place] := 'applied';
-                claim_ids[place] := coalesce(claim_ids[place], written.ids[item]);
-                entries := entries || reward_entry(written.ids[item], round[item]);
+                entries := entries || reward_entry(id, claim);
                 owners := owners || place;
             ELSE
                 -- A bundle counts as replayed while any of its items is not reversed.
                 outcomes[place] := coalesce(
-                    nullif(reward_grant_outcome(round[item], written.decisions[item]), 'voided'), outcomes[place], 'voided');
-                claim_ids[place] := coalesce(claim_ids[place], reward_receipt_id((written.decisions[item]).receipt));
+                    nullif(reward_grant_outcome(claim, written.decisions[item]), 'voided'), outcomes[place], 'voided');
+                id := reward_receipt_id((written.decisions[item]).receipt);
             END IF;
+            claim_ids[place] := coalesce(claim_ids[place], id);
         END LOOP;
-        round := '{}';
-        places := '{}';
+        EXIT WHEN later IS NULL;
+        is_new := false;
+        round := NULL;
+        places := NULL;
         FOR item IN 1 .. cardinality(later) LOOP
             CONTINUE WHEN claim_ids[later_places[item]] IS NULL;
             round := round || later[item];
             places := places || later_places[item];
         END LOOP;
-        later := '{}';
+        later := NULL;
+        EXIT WHEN round IS NULL;
     END LOOP;
 
     -- The wallet gets one request after another, so that each sees the balances that it would see alone.
-    IF size > 1 AND later_places <> '{}' THEN
+    IF later_places IS NOT NULL AND size > 1 THEN
         SELECT array_agg(entries[n]), array_agg(owners[n]) INTO entries, owners
         FROM (SELECT n FROM generate_subscripts(owners, 1) n ORDER BY owners[n], n) ordered;
     END IF;
@@ -104,13 +119,16 @@ LANGUAGE plpgsql AS $$
 DECLARE
     granted  pg_catalog.record := ledger_internal_grant(requests);
     owners   integer[] := granted.owners;
-    outcomes pg_catalog.text[] := granted.outcomes;
+    owner    integer;
     kinds    pg_catalog.text[];
+    entry    pg_catalog.record;
+    place    integer := 0;
+    outcome  pg_catalog.text;
     balances pg_catalog.jsonb[];
 BEGIN
     IF granted.wallet IS NOT NULL AND owners IS NOT NULL THEN
-        FOR entry IN 1 .. cardinality(owners) LOOP
-            kinds[entry] := CASE WHEN reward_is_spend(requests -> (owners[entry] - 1)) THEN 'spend' ELSE 'grant' END;
+        FOREACH owner IN ARRAY owners LOOP
+            kinds := kinds || CASE WHEN reward_is_spend(requests -> (owner - 1)) THEN 'spend' ELSE 'grant' END;
         END LOOP;
         path := reward_wallet_path(granted.wallet, path);
         applied := reward_wallet_apply(granted.wallet, granted.entries, kinds, path, deferred);
@@ -120,14 +138,16 @@ BEGIN
             END IF;
             RETURN;
         END IF;
-        FOR entry IN 1 .. cardinality(owners) LOOP
-            balances[owners[entry]] := coalesce(balances[owners[entry]], '{}')
-                || jsonb_build_object((granted.entries[entry]).item, applied.balances[entry]::text);
+        FOREACH entry IN ARRAY granted.entries LOOP
+            place := place + 1;
+            owner := owners[place];
+            balances[owner] := coalesce(balances[owner], '{}') || jsonb_build_object(entry.item, applied.balances[place]::text);
         END LOOP;
     END IF;
     FOR place IN 1 .. granted.size LOOP
-        results[place] := ROW(outcomes[place], granted.claim_ids[place],
-            CASE outcomes[place] WHEN 'applied' THEN reward_delivery(granted.wallet) END,
+        outcome := granted.outcomes[place];
+        results := results || ROW(outcome, granted.claim_ids[place],
+            CASE outcome WHEN 'applied' THEN reward_delivery(granted.wallet) END,
             balances[place], NULL, NULL, NULL, 0)::reward_grant_result;
     END LOOP;
 END

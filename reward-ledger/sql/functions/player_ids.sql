@@ -8,6 +8,10 @@ LANGUAGE sql IMMUTABLE AS $$
         WHEN digits::numeric BETWEEN -9223372036854775808 AND 9223372036854775807 THEN digits::bigint END
 $$;
 
+-- Whether a text is the usual spelling of a positive number, which can be cast to bigint without further checks.
+CREATE OR REPLACE FUNCTION reward_is_plain_number(digits text) RETURNS boolean
+LANGUAGE sql IMMUTABLE AS $$ SELECT digits ~ '^[1-9][0-9]*$' AND octet_length(digits) < 19 $$;
+
 -- The form in which a player id is compared, as PlayerId::canonical.
 CREATE OR REPLACE FUNCTION reward_player_canonical(id text) RETURNS text
 LANGUAGE plpgsql IMMUTABLE STRICT AS $$
@@ -95,7 +99,7 @@ LANGUAGE sql IMMUTABLE AS $$ SELECT id LIKE '________-____-____-____-___________
 -- The player of a stored entry in canonical form. It refuses none, because a player may be older than the type of player id.
 CREATE OR REPLACE FUNCTION reward_balance_player(id text) RETURNS text
 LANGUAGE sql STABLE AS $$
-    SELECT CASE WHEN (id ~ '^[1-9][0-9]*$' AND octet_length(id) < 19) OR reward_is_canonical_uuid(id) THEN id
+    SELECT CASE WHEN reward_is_plain_number(id) OR reward_is_canonical_uuid(id) THEN id
         WHEN reward_player_id_type() = 'text' THEN id ELSE reward_player_canonical(id) END
 $$;
 
@@ -104,7 +108,7 @@ CREATE OR REPLACE FUNCTION reward_player(id text, id_type text, OUT canonical te
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     -- The usual spellings are canonical already.
-    IF id_type <> 'uuid' AND id ~ '^[1-9][0-9]*$' AND octet_length(id) < 19 THEN
+    IF id_type <> 'uuid' AND reward_is_plain_number(id) THEN
         canonical := id;
         key := id::bigint;
         RETURN;

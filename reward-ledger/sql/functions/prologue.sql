@@ -5,7 +5,8 @@
 -- The reward_* functions are internal, and run with the caller's privileges and search path. Their variables have qualified
 -- types: PL/pgSQL resolves those once per session, so a caller could otherwise plant its own before the owner runs them.
 --
--- On the path of a claim, `unused := f()` replaces `PERFORM f()`, which would start the executor.
+-- On the path of a claim, `unused := f()` replaces `PERFORM f()`, which would start the executor. PL/pgSQL also prepares the
+-- whole of each expression that a transaction reaches, so a condition that rarely matters has an IF of its own.
 --
 -- scripts/ledger-sql expands two macros:
 --

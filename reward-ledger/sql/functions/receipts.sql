@@ -9,8 +9,10 @@ BEGIN
     IF bytes IS NULL OR length(bytes) NOT BETWEEN min_bytes AND max_bytes THEN
         RAISE 'the % must be % to % bytes long', what, min_bytes, max_bytes USING ERRCODE = '23514';
     END IF;
-    IF what <> 'resource' AND value !~ '^[ -~]*$' AND encode(bytes, 'hex') ~ '^(..)*([01].|7f|c2[89].)' THEN
-        RAISE 'the % must not contain control characters', what USING ERRCODE = '23514';
+    IF what <> 'resource' AND value !~ '^[ -~]*$' THEN
+        IF encode(bytes, 'hex') ~ '^(..)*([01].|7f|c2[89].)' THEN
+            RAISE 'the % must not contain control characters', what USING ERRCODE = '23514';
+        END IF;
     END IF;
     RETURN int2send(length(bytes)::smallint) || bytes;
 END

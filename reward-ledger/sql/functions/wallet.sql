@@ -112,19 +112,24 @@ DECLARE
     -- A wallet function may call the ledger itself.
     outer_kind pg_catalog.text := current_setting('reward.entry_kind', true);
     -- The refusal of a spend must name its item, so those entries are passed singly. The others all have one kind.
-    step       integer := CASE WHEN 'spend' = ANY (kinds) THEN 1 ELSE cardinality(entries) END;
+    has_spend  boolean := 'spend' = ANY (kinds);
+    step       integer := CASE WHEN has_spend THEN 1 ELSE cardinality(entries) END;
     balances   bigint[];
     cost_place integer;
     violated   pg_catalog.text;
 BEGIN
     FOR place IN 1 .. cardinality(entries) BY step LOOP
-        cost_place := CASE WHEN kinds[place] = 'spend' AND (entries[place]).amount < 0 THEN place END;
+        IF has_spend THEN
+            cost_place := CASE WHEN kinds[place] = 'spend' AND (entries[place]).amount < 0 THEN place END;
+        END IF;
         unused := set_config('reward.entry_kind', kinds[place], true);
         balances := balances || reward_bound_wallet(wallet, entries[place:place + step - 1], path);
         unused := set_config('search_path', own_path, true);
         IF array_position(balances, NULL, place) IS NOT NULL THEN
             RAISE 'it returned null instead of the new balance' USING ERRCODE = 'null_value_not_allowed';
-        ELSIF balances[cost_place] < 0 THEN
+        END IF;
+        CONTINUE WHEN cost_place IS NULL;
+        IF balances[cost_place] < 0 THEN
             RAISE 'the balance would be %', balances[cost_place] USING ERRCODE = 'FN010';
         ELSIF balances[cost_place] = 0 THEN
             IF reward_wallet_stops_at_zero(wallet, entries[cost_place], path) THEN
