@@ -48,7 +48,7 @@ public final class Fixtures {
         } finally {
             System.setErr(original);
         }
-        return log.toString().lines().filter(line -> line.contains("WARN leasestore.spring.")).collect(Collectors.joining("\n"));
+        return log.toString().lines().filter(line -> line.contains("WARN leasestore.")).collect(Collectors.joining("\n"));
     }
 
     public static void assertContains(String expected, String text) {

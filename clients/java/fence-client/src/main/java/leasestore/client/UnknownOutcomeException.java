@@ -4,7 +4,7 @@ package leasestore.client;
 public final class UnknownOutcomeException extends LeaseException {
     private static final long serialVersionUID = 1;
 
-    /** The ledger also throws this exception, when the reply to a commit is lost. */
+    /** The ledger also throws this exception, when the reply to a commit is lost or no synchronous standby has confirmed it. */
     public UnknownOutcomeException(String message, Throwable cause) {
         super(message, cause);
     }

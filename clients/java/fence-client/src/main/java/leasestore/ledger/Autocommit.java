@@ -42,6 +42,10 @@ final class Autocommit implements Call.Runner<SQLException>, AutoCloseable {
     @Override
     public <T> List<T> run(Call<T> call) throws SQLException {
         try {
+            if (database.failoverSettings.isDue()) {
+                Schema schema = schema();
+                database.failoverSettings.checkOnce(connection, database.callTimeout, () -> schema);
+            }
             return Jdbc.withTimeout(connection, database.callTimeout, () -> send(call));
         } catch (SQLException error) {
             if (borrowed && SqlErrors.isReadOnly(error)) {
@@ -67,6 +71,9 @@ final class Autocommit implements Call.Runner<SQLException>, AutoCloseable {
     }
 
     static UnknownOutcomeException unknownOutcome(Throwable cause) {
+        if (cause instanceof Standby.Unconfirmed) {
+            return Standby.unknownOutcome(cause);
+        }
         return new UnknownOutcomeException("the database connection was lost or timed out, so the call may have been applied; it is safe to repeat", cause);
     }
 

@@ -25,6 +25,9 @@ final class Database {
     final Schema named;
     final Metrics metrics;
     final Duration callTimeout;
+    /** Shared with the ledgers that options derive from this one, so that they warn once in all. */
+    final FailoverSettings failoverSettings;
+    final Standby standby = new Standby();
     final OpenFences openFences = new OpenFences();
     final LockWait.Permits lockWaits = new LockWait.Permits();
     /** The classes of the pricers that have been used with each gateway name and kind. */
@@ -43,31 +46,32 @@ final class Database {
     private volatile Boolean plain;
 
     Database(Transactions transactions) {
-        this(Objects.requireNonNull(transactions, "transactions"), null, new Metrics(List.of()), Duration.ofSeconds(30), null);
+        this(Objects.requireNonNull(transactions, "transactions"), null, new Metrics(List.of()), Duration.ofSeconds(30), null, new FailoverSettings());
     }
 
-    private Database(Transactions transactions, Schema named, Metrics metrics, Duration callTimeout, Boolean sharing) {
+    private Database(Transactions transactions, Schema named, Metrics metrics, Duration callTimeout, Boolean sharing, FailoverSettings failoverSettings) {
         this.transactions = transactions;
         this.named = named;
         this.metrics = metrics;
         this.callTimeout = callTimeout;
         this.sharing = sharing;
+        this.failoverSettings = failoverSettings;
     }
 
     Database withSchema(Schema schema) {
-        return new Database(transactions, schema, metrics, callTimeout, sharing);
+        return new Database(transactions, schema, metrics, callTimeout, sharing, failoverSettings);
     }
 
     Database withListener(LedgerListener listener) {
-        return new Database(transactions, named, metrics.with(listener), callTimeout, sharing);
+        return new Database(transactions, named, metrics.with(listener), callTimeout, sharing, failoverSettings);
     }
 
     Database withCallTimeout(Duration timeout) {
-        return new Database(transactions, named, metrics, timeout, sharing);
+        return new Database(transactions, named, metrics, timeout, sharing, failoverSettings);
     }
 
     Database withSharing(boolean share) {
-        return new Database(transactions, named, metrics, callTimeout, share);
+        return new Database(transactions, named, metrics, callTimeout, share, failoverSettings);
     }
 
     /** Returns whether another thread may send this thread's statement. */

@@ -22,12 +22,17 @@ final class Jdbc {
 
     private Jdbc() {}
 
-    /** Runs statements of which one returns rows. They are not prepared on the server, which a pooler may not support. */
+    /**
+     * Runs statements of which one returns rows. They are not prepared on the server, which a pooler may not support.
+     *
+     * @throws Standby.Unconfirmed if they committed without their synchronous standby
+     */
     static <T> List<T> queryUnprepared(Connection connection, String sql, RowMapper<T> mapper, Object... parameters) throws SQLException {
         try (var statement = connection.prepareStatement(sql)) {
             ServerPreparation.disable(statement);
             bind(statement, parameters);
             boolean hasRows = statement.execute();
+            Standby.checkWarnings(statement.getWarnings());
             while (!hasRows && statement.getUpdateCount() >= 0) {
                 hasRows = statement.getMoreResults();
             }

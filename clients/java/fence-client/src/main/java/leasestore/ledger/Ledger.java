@@ -159,7 +159,7 @@ public final class Ledger {
      * @throws BlockedException if another transaction kept a lock for 5 s
      * @throws LeaseHeldException if another holder kept the lease for the whole wait
      * @throws StoreUnavailableException in an outage of the store, unless {@link #whenStoreUnavailable} allows the grant
-     * @throws UnknownOutcomeException if the database's reply was lost
+     * @throws UnknownOutcomeException if the database's reply was lost, or its wait for a synchronous standby was canceled
      */
     public GrantResult grant(Grant grant) {
         return rewards.apply(Objects.requireNonNull(grant, "grant").request, leases, options);
@@ -245,7 +245,7 @@ public final class Ledger {
      *
      * @throws LeaseHeldException if another holder kept the lease for the whole wait
      * @throws StaleTokenException if a later holder has taken over
-     * @throws UnknownOutcomeException if the reply to the acquire or the commit was lost
+     * @throws UnknownOutcomeException if the reply to the acquire or the commit was lost, or the wait for a synchronous standby was canceled
      */
     public <T, E extends Exception> T transaction(String name, LedgerWork<T, E> work) throws E {
         return transaction(Collections.singletonList(name), work);
@@ -314,6 +314,21 @@ public final class Ledger {
     /** Joins the caller's transaction without a lease, for voids and deliveries. */
     public LedgerTransaction join(Connection connection) {
         return new LedgerTransaction(connection, database, null).takeOver(false);
+    }
+
+    /**
+     * Waits up to 5 s until a synchronous standby has a transaction that you committed on your own connection. It needs a connection,
+     * so return yours to the pool first. The ledger's transactions, and Spring's that it has joined, are confirmed without this call.
+     *
+     * @param commitId the result of {@link LedgerTransaction#commitId}; if it is null, the call returns at once
+     * @throws UnknownOutcomeException if a failover may lose the transaction, or has lost it; repeat the transaction
+     * @throws IllegalStateException if the transaction is still open
+     * @throws RolledBackException if it was rolled back
+     */
+    public void confirm(String commitId) {
+        if (commitId != null) {
+            rewards.confirm(commitId);
+        }
     }
 
     /** Returns an object that charges orders. {@code price} reads an order under its lease, and {@code record} fulfils it. */

@@ -229,6 +229,14 @@ public final class LedgerTransaction {
         }
     }
 
+    /**
+     * Returns the id to pass to {@link Ledger#confirm} after you commit this transaction yourself. Call it after the writes.
+     * It is null if the commit waits for no synchronous standby.
+     */
+    public String commitId() {
+        return withCallTimeout(() -> call("ledger_commit_id()", row -> row.getString(1))).get(0);
+    }
+
     /** Returns the transaction's connection. Do not commit, roll back or close it. */
     public Connection connection() {
         if (ended) {
@@ -301,6 +309,10 @@ public final class LedgerTransaction {
         return error == refusal;
     }
 
+    Void confirm(String commitId) {
+        return withCallTimeout(() -> database.standby.confirm(this::run, commitId));
+    }
+
     VoidResult runVoid(RewardCalls.Voiding call) {
         return callWallet(call, () -> call.run(this::run, database.maxBlocked()));
     }
@@ -314,6 +326,9 @@ public final class LedgerTransaction {
 
     <T> T withCallTimeout(Jdbc.Work<T> work) {
         try {
+            if (database.failoverSettings.isDue()) {
+                database.failoverSettings.checkOnce(connection(), database.callTimeout, () -> database.schema(connection));
+            }
             return Jdbc.withTimeout(connection(), database.callTimeout, work);
         } catch (SQLException error) {
             throw database.translate(error, lease);

@@ -41,6 +41,14 @@ final class RewardRouter {
         return read(tx -> tx.balances(player), connection -> KeptBalances.read(connection, player));
     }
 
+    void confirm(String commitId) {
+        try {
+            read(tx -> tx.confirm(commitId), connection -> database.standby.confirm(connection, commitId));
+        } catch (LedgerException error) {
+            throw Standby.translate(error);
+        }
+    }
+
     private interface Read<T> {
         T run(Autocommit connection) throws SQLException;
     }

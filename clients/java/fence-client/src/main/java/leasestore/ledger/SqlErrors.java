@@ -109,7 +109,7 @@ final class SqlErrors {
     }
 
     /** JDBC has no interface for these fields, and the driver may be in another class loader. */
-    private static Optional<String> serverField(SQLException error, String getter) {
+    static Optional<String> serverField(SQLException error, String getter) {
         try {
             Object fields = error.getClass().getMethod("getServerErrorMessage").invoke(error);
             return fields == null ? Optional.empty() : Optional.ofNullable((String) fields.getClass().getMethod(getter).invoke(fields));

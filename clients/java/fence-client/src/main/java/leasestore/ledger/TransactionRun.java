@@ -12,12 +12,15 @@ import org.slf4j.LoggerFactory;
 /** Takes one transaction to its end, and decides what a failure means. */
 final class TransactionRun {
     private static final Logger LOG = LoggerFactory.getLogger(TransactionRun.class);
+    private static final String BEFORE_COMMIT = "SELECT txid_current(), pg_backend_pid(), " + Standby.SERVER_RUN + ", " + Standby.SHOW_WARNINGS;
 
     private final Database database;
     /** Null in a transaction without a lease, and while its lease is pending. */
     private Lease lease;
     /** PostgreSQL's id of the transaction. It is null until the commit may have been sent. */
     private Long committingId;
+    /** The value of {@link Standby#SERVER_RUN} before the commit. */
+    private Long serverRun;
     private Exception closeFailure;
 
     TransactionRun(Database database, Lease lease) {
@@ -126,6 +129,7 @@ final class TransactionRun {
         Connection connection = transaction.connection();
         var tx = new LedgerTransaction(connection, database, lease);
         transaction.beforeCommit(() -> prepareCommit(connection));
+        transaction.afterCommit(() -> checkCommit(connection));
         transaction.afterCompletion(tx::end);
         transaction.onEnd(database.openFences.add(lease, connection));
         transaction.translateFailure(this::translate);
@@ -172,17 +176,24 @@ final class TransactionRun {
         }
         transaction.flush();
         prepareCommit(connection);
-        transaction.commit(allowStale);
+        transaction.commit(allowStale, () -> checkCommit(connection));
         return result;
     }
 
     /** The driver reports success when PostgreSQL turns a COMMIT into a rollback. In such a transaction, this query fails. */
     private void prepareCommit(Connection connection) {
         var tx = new LedgerTransaction(connection, database, lease);
-        committingId = tx.withCallTimeout(() -> tx.query("SELECT txid_current(), pg_backend_pid()", row -> {
+        committingId = tx.withCallTimeout(() -> tx.query(BEFORE_COMMIT, row -> {
             ServerPreparation.noteBackend(connection, row.getInt(2));
+            serverRun = row.getObject(3, Long.class);
+            // Not every pool clears the warnings of an earlier commit.
+            connection.clearWarnings();
             return row.getLong(1);
         })).get(0);
+    }
+
+    private void checkCommit(Connection connection) {
+        database.standby.checkCommit(database, connection, serverRun);
     }
 
     private RuntimeException translate(RuntimeException error) {

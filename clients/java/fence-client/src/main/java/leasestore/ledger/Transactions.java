@@ -34,6 +34,12 @@ public interface Transactions {
         /** Commits it. With {@code despiteLoss}, the framework must not refuse because a lease is lost. */
         void commit(boolean despiteLoss) throws SQLException;
 
+        /** Like {@link #commit(boolean)}, and then runs a check, if possible before the pool gets the connection back. */
+        default void commit(boolean despiteLoss, Runnable check) throws SQLException {
+            commit(despiteLoss);
+            check.run();
+        }
+
         /** Rolls it back unless it was committed, and returns the connection to its pool. */
         @Override
         void close() throws SQLException;
@@ -52,6 +58,9 @@ public interface Transactions {
 
         /** Runs a check before its commit. An exception rolls it back. */
         void beforeCommit(Runnable check);
+
+        /** Runs a check after its commit, and passes the check's exception to the caller that commits. By default, it never runs. */
+        default void afterCommit(Runnable check) {}
 
         /** Runs an action after its commit or rollback. */
         void afterCompletion(Runnable action);

@@ -118,6 +118,9 @@ class CheckoutTest extends WalletFixture {
     void anImmediateApprovalTakesTheRoundTripsOfAStartAndAReport() {
         var trips = new AtomicInteger();
         Ledger counted = Ledger.create(client, counting(DataSource.class, pool, trips)).schema(schema.name());
+        // A ledger's first call also checks the server's settings.
+        counted.get(1, "quest-1");
+        trips.set(0);
         String attempt = counted.transaction("by-hand", tx -> tx.startPayment("1", "EUR", 5)).attemptId();
         counted.transaction("by-hand", tx -> tx.reportPayment(attempt, GatewayResult.approved("")));
         assertEquals(10, trips.getAndSet(0));

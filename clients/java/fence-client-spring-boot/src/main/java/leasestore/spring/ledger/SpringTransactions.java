@@ -157,6 +157,10 @@ public final class SpringTransactions implements Transactions {
             return Optional.empty();
         }
         Connection connection = holder().get().getConnection();
+        // A JPA provider can return the connection during its commit.
+        if (isFinished() && connection.isClosed()) {
+            return Optional.empty();
+        }
         // A connection that JdbcTemplate has bound does not come from Hibernate, so it has no tenant.
         if (isFinished() || tenants == null && connection.getAutoCommit()) {
             return Optional.of(connection);
@@ -285,6 +289,16 @@ public final class SpringTransactions implements Transactions {
         }
 
         @Override
+        public void commit(boolean despiteLoss, Runnable check) throws SQLException {
+            if (TransactionSynchronizationManager.isSynchronizationActive()) {
+                join().afterCommit(check);
+                commit(despiteLoss);
+            } else {
+                Owned.super.commit(despiteLoss, check);
+            }
+        }
+
+        @Override
         public void close() {
             try {
                 if (!status.isCompleted()) {
@@ -330,6 +344,22 @@ public final class SpringTransactions implements Transactions {
             TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
                 @Override
                 public void beforeCommit(boolean readOnly) {
+                    check.run();
+                }
+            });
+        }
+
+        /** Precedes the application's afterCommit callbacks, which may report the success. */
+        @Override
+        public void afterCommit(Runnable check) {
+            TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+                @Override
+                public int getOrder() {
+                    return HIGHEST_PRECEDENCE;
+                }
+
+                @Override
+                public void afterCommit() {
                     check.run();
                 }
             });
