@@ -28,7 +28,7 @@ class FlywayRollbackTest {
     private static final String MIGRATIONS = "classpath:db/migration";
     private static final String ROW_OF_0_3_0 = """
         INSERT INTO flyway_schema_history (installed_rank, description, type, script, checksum, installed_by, execution_time, success)
-        VALUES (3, 'lease-store ledger', 'JDBC', 'leasestore.spring.ledger.LedgerMigration', 1, 'postgres', 1, true)""";
+        VALUES (2, 'lease-store ledger', 'JDBC', 'leasestore.spring.ledger.LedgerMigration', 1, 'postgres', 1, true)""";
 
     /** Drops the callback beans, as an application does that sets its own callbacks. */
     @ImportAutoConfiguration({DataSourceAutoConfiguration.class, FlywayAutoConfiguration.class, LedgerAutoConfiguration.class})
