@@ -33,6 +33,12 @@ final class PersistenceContexts {
             && !mayHaveEntities(holder) && !connectionOf(holder).isPhysicallyConnected();
     }
 
+    /** Returns whether a context is known to have a connection, so that its next transaction does not wait for the pool. */
+    static boolean hasConnection() {
+        return Libraries.HIBERNATE
+            && holders().stream().anyMatch(holder -> holder.getEntityManager() instanceof Session && connectionOf(holder).isPhysicallyConnected());
+    }
+
     /** Returns the connection that open-in-view keeps after a transaction. Every context must have been unused before it. */
     static void disconnect() {
         holders().forEach(holder -> connectionOf(holder).manualDisconnect());

@@ -12,6 +12,8 @@ import org.springframework.aop.PointcutAdvisor;
 import org.springframework.aop.ProxyMethodInvocation;
 import org.springframework.aop.framework.Advised;
 import org.springframework.aop.support.AopUtils;
+import org.springframework.transaction.TransactionDefinition;
+import org.springframework.transaction.interceptor.TransactionAttributeSource;
 import org.springframework.transaction.interceptor.TransactionInterceptor;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
@@ -36,11 +38,11 @@ final class TransactionalCall {
     }
 
     /**
-     * Returns whether the call can start again: its transaction takes a new connection, and directly follows the lease. The
-     * application's own advice between them might use the lease.
+     * Returns whether the call can give up its lease: its transaction takes a new connection, and directly follows the lease. The
+     * application's own advice between them might use the lease. A call that cannot start again must not have a snapshot.
      */
     static boolean applies(MethodInvocation call) {
-        if (TransactionSynchronizationManager.isSynchronizationActive() || Transactions.mayHoldConnection()
+        if (TransactionSynchronizationManager.isSynchronizationActive() || Libraries.JPA && PersistenceContexts.hasConnection()
             || !(call instanceof ProxyMethodInvocation invocation && invocation.getProxy() instanceof Advised proxy)) {
             return false;
         }
@@ -53,7 +55,7 @@ final class TransactionalCall {
             } else if (advice == LeaseInterceptor.GUARD_COMMIT) {
                 return isTransactional;
             } else if (isUnderLease && !isOfThisModule(advice) && matches(advisor, call)) {
-                if (!(advice instanceof TransactionInterceptor)) {
+                if (!(advice instanceof TransactionInterceptor interceptor) || !canRestart() && declaresSnapshot(interceptor, call)) {
                     return false;
                 }
                 isTransactional = true;
@@ -70,14 +72,11 @@ final class TransactionalCall {
     }
 
     Object run(MethodInvocation call) throws Throwable {
+        boolean canRestart = canRestart();
         Lease outer = Leases.CURRENT.get();
         try (var pending = new PendingLease<>(method.wait, this::hold, HeldLease::leave)) {
             var invocation = (ProxyMethodInvocation) call;
-            invocation.setUserAttribute(ATTRIBUTE, (Runnable) () -> {
-                if (!pending.tryToBegin(Transactions::readsLatest)) {
-                    throw new Restart();
-                }
-            });
+            invocation.setUserAttribute(ATTRIBUTE, (Runnable) () -> begin(pending, canRestart));
             while (true) {
                 pending.beforeConnect();
                 try {
@@ -95,12 +94,37 @@ final class TransactionalCall {
         }
     }
 
+    private void begin(PendingLease<HeldLease> pending, boolean canRestart) {
+        if (pending.tryToBegin(Transactions::readsLatest)) {
+            return;
+        }
+        if (canRestart) {
+            throw new Restart();
+        }
+        // The level is a default of the pool or the database. A new lease would be younger than the snapshot, so this one is reported lost.
+        if (Transactions.mayHaveSnapshot()) {
+            leases.get(key).lease.check();
+        }
+        pending.afterConnect(false);
+    }
+
     private HeldLease hold(Duration wait) {
         leases.remove(key);
         HeldLease held = acquire.apply(wait);
         leases.put(key, held);
         Leases.CURRENT.set(held.lease);
         return held;
+    }
+
+    /** Under open-in-view, a rollback would detach the entities that the request has read. */
+    private static boolean canRestart() {
+        return !Transactions.mayHoldConnection();
+    }
+
+    private static boolean declaresSnapshot(TransactionInterceptor interceptor, MethodInvocation call) {
+        TransactionAttributeSource attributes = interceptor.getTransactionAttributeSource();
+        TransactionDefinition definition = attributes.getTransactionAttribute(call.getMethod(), AopUtils.getTargetClass(call.getThis()));
+        return definition != null && definition.getIsolationLevel() > TransactionDefinition.ISOLATION_READ_COMMITTED;
     }
 
     private static boolean isOfThisModule(Advice advice) {

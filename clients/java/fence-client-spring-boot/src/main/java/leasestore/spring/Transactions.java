@@ -3,7 +3,7 @@ package leasestore.spring;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.Collection;
-import java.util.List;
+import java.util.stream.Stream;
 import leasestore.client.Lease;
 import org.springframework.jdbc.datasource.ConnectionHolder;
 import org.springframework.transaction.support.TransactionSynchronization;
@@ -23,8 +23,12 @@ final class Transactions {
         if (!Libraries.JDBC || Libraries.JPA && PersistenceContexts.mayHaveEntities()) {
             return false;
         }
-        List<Object> connections = resources().stream().filter(ConnectionHolder.class::isInstance).toList();
-        return !connections.isEmpty() && connections.stream().allMatch(holder -> isReadCommitted(((ConnectionHolder) holder).getConnection()));
+        return connections().findAny().isPresent() && !mayHaveSnapshot();
+    }
+
+    /** Returns whether a JDBC transaction of this thread is above READ COMMITTED. */
+    static boolean mayHaveSnapshot() {
+        return Libraries.JDBC && !connections().allMatch(Transactions::isReadCommitted);
     }
 
     static boolean runAfterCurrent(Runnable action) {
@@ -53,6 +57,10 @@ final class Transactions {
 
     private static Collection<Object> resources() {
         return TransactionSynchronizationManager.getResourceMap().values();
+    }
+
+    private static Stream<Connection> connections() {
+        return resources().stream().filter(ConnectionHolder.class::isInstance).map(holder -> ((ConnectionHolder) holder).getConnection());
     }
 
     /** Asks the connection, because the level can also be a default of the pool or the database. */

@@ -12,6 +12,7 @@ import java.util.function.Consumer;
  *
  * <p>The session's lock_timeout, counted from the first try, is the deadline. A brief try never reaches the front of a busy
  * player's queue, so a call that is near its deadline makes a full one. Only two calls at a time do that, or they would fill the pool.
+ * The others keep trying until they have had that turn, even after a short lock_timeout, but not beyond the default timeout.
  */
 final class LockWait {
     private static final Duration MIN_FULL_WAIT = Duration.ofSeconds(5);
@@ -111,7 +112,7 @@ final class LockWait {
     }
 
     private void tryOnce(LedgerTransaction tx, Limit limit) {
-        boolean isLate = timeout != null && timeLeft().isNegative();
+        boolean isLate = timeout != null && timeLeft().isNegative() && waited().compareTo(permits.defaultTimeout) > 0;
         try {
             tx.lockWithin(limit, limit == Limit.FULL ? fullWait() : BRIEF_WAIT, locks);
         } catch (LedgerException error) {
@@ -119,8 +120,7 @@ final class LockWait {
             if (!wasBlocked || limit == Limit.FULL) {
                 throw error;
             }
-            // Shorter tries end as a full wait does, which gives a fence MIN_FULL_WAIT whatever the lock_timeout.
-            if (!isLate || tx.lacksFence() && waited().compareTo(MIN_FULL_WAIT) < 0) {
+            if (!isLate) {
                 throw new TryAgain();
             }
             if (limit == Limit.BRIEF && tx.lacksFence()) {

@@ -72,11 +72,9 @@ public final class PendingLease<L> implements AutoCloseable {
     }
 
     /**
-     * Like {@link #tryToBegin}. Unless {@code canDisconnect} is true, it waits for the lease with the connection, and returns true.
-     *
-     * @deprecated Use {@link #tryToBegin}.
+     * Like {@link #tryToBegin}, for work that sees the latest commits. Unless {@code canDisconnect} is true, it waits for the lease
+     * with the connection, and returns true.
      */
-    @Deprecated(since = "0.7.0")
     public boolean afterConnect(boolean canDisconnect) {
         if (!tryToBegin(() -> true) && !canDisconnect) {
             acquireWithConnection(this::hold);

@@ -114,6 +114,7 @@ class LockWaitsTest extends WalletFixture {
     @Test
     void everyWaiterForAFenceOutlastsAShortLockTimeoutAndThenFailsItsTakeover() throws SQLException {
         try (var waiters = new BehindAWaiter("200ms"); Connection frozen = pool.getConnection()) {
+            waiters.tested.database().lockWaits.defaultTimeout = Duration.ofSeconds(5);
             frozen.setAutoCommit(false);
             LongStream.range(player, player + 8).forEach(ledger.join(frozen)::lockPlayer);
             var waits = startEach(8, id -> {
@@ -155,31 +156,26 @@ class LockWaitsTest extends WalletFixture {
         assertEquals(1_000, totalGold());
     }
 
-    /** One of the two writers always has the player, and the other is next in the queue. */
     @ParameterizedTest
     @ValueSource(strings = {"5s", "0"})
     void aBusyPlayerGetsATurnBeforeTheLockTimeout(String lockTimeout) throws SQLException {
-        var done = new AtomicBoolean();
-        var turns = new AtomicInteger();
         try (var waiters = new BehindAWaiter(lockTimeout)) {
             waiters.tested.database().lockWaits.defaultTimeout = Duration.ofSeconds(5);
-            var writers = startEach(2, id -> {
-                while (!done.get()) {
-                    ledger.withoutLease(tx -> {
-                        tx.lockPlayer(player);
-                        turns.incrementAndGet();
-                        return tx.query("SELECT pg_sleep(0.2)", row -> null);
-                    });
-                }
-                return null;
-            });
-            try {
-                await(() -> turns.get() >= 2);
-                assertTrue(start(() -> waiters.grant(player)).orTimeout(20, TimeUnit.SECONDS).join().applied());
-            } finally {
-                done.set(true);
-                writers.forEach(CompletableFuture::join);
-            }
+            grantToABusyPlayer(waiters);
+        }
+        assertEquals(1_000, totalGold());
+    }
+
+    /** Two waiters for frozen players have the last waits, for 5 s. */
+    @Test
+    void aBusyPlayerGetsATurnAfterTheLockTimeoutIfOthersHadTheLastWaits() throws SQLException {
+        try (var waiters = new BehindAWaiter("2s"); Connection frozen = pool.getConnection()) {
+            frozen.setAutoCommit(false);
+            LongStream.of(player + 1, player + 2).forEach(ledger.join(frozen)::lockPlayer);
+            var others = startEach(2, id -> waiters.tested.playerTransaction(id + 1, tx -> null));
+            await(() -> waiters.tries.get() >= 4);
+            grantToABusyPlayer(waiters);
+            others.forEach(call -> assertFails(TakeoverFailedException.class, call));
         }
         assertEquals(1_000, totalGold());
     }
@@ -218,6 +214,29 @@ class LockWaitsTest extends WalletFixture {
         // An earlier retry could lock its first player before the other transaction wakes up, and deadlock again.
         grantToBoth(failed.get(0).getKey(), fenced, new Phaser(1));
         assertEquals(2_000, totalGold());
+    }
+
+    /** One of the two writers always has the player, and the other is next in the queue. */
+    private void grantToABusyPlayer(BehindAWaiter waiters) {
+        var done = new AtomicBoolean();
+        var turns = new AtomicInteger();
+        var writers = startEach(2, id -> {
+            while (!done.get()) {
+                ledger.withoutLease(tx -> {
+                    tx.lockPlayer(player);
+                    turns.incrementAndGet();
+                    return tx.query("SELECT pg_sleep(0.2)", row -> null);
+                });
+            }
+            return null;
+        });
+        try {
+            await(() -> turns.get() >= 2);
+            assertTrue(start(() -> waiters.grant(player)).orTimeout(20, TimeUnit.SECONDS).join().applied());
+        } finally {
+            done.set(true);
+            writers.forEach(CompletableFuture::join);
+        }
     }
 
     private void grantToBoth(long first, boolean fenced, Phaser halfway) {

@@ -35,7 +35,6 @@ class PendingLeaseTest {
     }
 
     @Test
-    @SuppressWarnings("deprecation")
     void aCallerThatCannotDisconnectGetsItsLeaseBack() {
         try (var pending = newPending()) {
             stall(pending);

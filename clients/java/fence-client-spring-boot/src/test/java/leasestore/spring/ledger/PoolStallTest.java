@@ -2,6 +2,7 @@ package leasestore.spring.ledger;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertInstanceOf;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -14,11 +15,13 @@ import java.time.Duration;
 import java.util.List;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.FutureTask;
 import java.util.function.Consumer;
 import leasestore.client.Lease;
 import leasestore.client.LeaseHeldException;
+import leasestore.client.LeaseLostException;
 import leasestore.junit.LeaseStoreExtension;
 import leasestore.ledger.Ledger;
 import leasestore.ledger.PendingLease;
@@ -147,26 +150,45 @@ class PoolStallTest {
     }
 
     @Test
-    void aRequestWithEntitiesKeepsThemAndItsLease() throws SQLException {
+    void aRequestWithEntitiesKeepsThemAndGivesUpItsLease() throws SQLException {
         var taken = new CompletableFuture<Connection>();
-        var hasRead = new CompletableFuture<Void>();
-        var call = CompletableFuture.runAsync(() -> inView(entities -> {
-            Wallet wallet = entities.find(Wallet.class, 1L);
-            // This returns the request's connection.
-            ledger.get(1, "quest-1");
-            hasRead.complete(null);
-            taken.join();
-            context.getBean(Methods.class).plain("request", tokens);
-            assertTrue(entities.contains(wallet));
-        }), task -> new Thread(task).start());
-        CompletableFuture.anyOf(hasRead, call).join();
-        try (Connection connection = pool.getConnection()) {
-            taken.complete(connection);
-            awaitWaiters(1);
+        CompletableFuture<Void> call = startWithEntities(taken, methods -> methods.plain("request", tokens));
+        Connection connection = taken.join();
+        long rivalToken;
+        try (connection; Lease rival = acquireWithConnection("request", Duration.ofSeconds(20))) {
+            rivalToken = rival.token();
+        }
+        call.join();
+        assertEquals(1, tokens.size());
+        assertTrue(tokens.get(0) > rivalToken);
+    }
+
+    @Test
+    void aRequestWithEntitiesAndASnapshotKeepsItsLease() throws SQLException {
+        var taken = new CompletableFuture<Connection>();
+        CompletableFuture<Void> call = startWithEntities(taken, methods -> methods.repeatableRead("request", tokens));
+        Connection connection = taken.join();
+        try (connection) {
             assertThrows(LeaseHeldException.class, () -> acquireWithConnection("request", Duration.ofMillis(300)));
         }
         call.join();
         assertEquals(1, tokens.size());
+    }
+
+    @Test
+    void aRequestWithEntitiesDoesNotRunOnASnapshotThatOnlyTheSessionAsksFor() throws SQLException {
+        var taken = new CompletableFuture<Connection>();
+        CompletableFuture<Void> call = startWithEntities(taken, methods -> methods.plain("request", tokens));
+        try {
+            try (Connection connection = taken.join(); var statement = connection.createStatement()) {
+                statement.execute("SET default_transaction_isolation = 'repeatable read'");
+                acquireWithConnection("request", Duration.ofSeconds(20)).release();
+            }
+            assertInstanceOf(LeaseLostException.class, assertThrows(CompletionException.class, call::join).getCause());
+            assertEquals(List.of(), tokens);
+        } finally {
+            ledger.withoutLease(tx -> tx.update("RESET default_transaction_isolation"));
+        }
     }
 
     @ParameterizedTest
@@ -209,6 +231,24 @@ class PoolStallTest {
         rival.release();
         awaitWaiters(1);
         return again;
+    }
+
+    /** Starts a request that has an entity but no connection. Its method waits for the pool's connection, which {@code taken} gets. */
+    private static CompletableFuture<Void> startWithEntities(CompletableFuture<Connection> taken, Consumer<Methods> method) throws SQLException {
+        var hasRead = new CompletableFuture<Void>();
+        var call = CompletableFuture.runAsync(() -> inView(entities -> {
+            Wallet wallet = entities.find(Wallet.class, 1L);
+            // This returns the request's connection.
+            ledger.get(1, "quest-1");
+            hasRead.complete(null);
+            taken.join();
+            method.accept(context.getBean(Methods.class));
+            assertTrue(entities.contains(wallet));
+        }), task -> new Thread(task).start());
+        CompletableFuture.anyOf(hasRead, call).join();
+        taken.complete(pool.getConnection());
+        awaitWaiters(1);
+        return call;
     }
 
     private static void awaitWaiters(int count) {
