@@ -9,7 +9,10 @@ import { build } from "esbuild";
 function embedSql() {
     const installer = execFileSync("bash", ["../../scripts/ledger-schema"], { encoding: "utf8", maxBuffer: Infinity });
     const findLedger = readFileSync("../../reward-ledger/sql/find_ledger.sql", "utf8");
-    const lines = Object.entries({ INSTALLER: installer, FIND_LEDGER: findLedger }).map(
+    const replication = readFileSync("../../reward-ledger/sql/functions/replication.sql", "utf8");
+    const commitId = /FUNCTION ledger_commit_id\(\)[^$]+\$\$\s*(SELECT[^$;]+?)\s*\$\$/.exec(replication)?.[1];
+    if (!commitId) throw new Error("the body of ledger_commit_id must be one SELECT");
+    const lines = Object.entries({ INSTALLER: installer, FIND_LEDGER: findLedger, COMMIT_ID: commitId }).map(
         ([name, sql]) => `exports.${name} = ${JSON.stringify(sql)};\n`,
     );
     writeFileSync("dist/src/ledger/sql.js", lines.join(""));

@@ -51,7 +51,7 @@ async function main() {
     throw new Error("usage: LEASE_SERVERS=HOST:PORT,.. node worker.js PLAYER EVENT AMOUNT TTL_MS WORK_MS");
   }
   const client = await FenceClient.connect(servers, { password });
-  const pool = new Pool();
+  const pool = new Pool({ connectionTimeoutMillis: 5000 });
   const ledger = new Ledger(client, pool, { insideTransaction: "refuse" });
   try {
     const lease = await client.tryAcquire(ledger.playerLease(player), { ttlMs: Number(ttlMs) });

@@ -98,9 +98,9 @@ export async function startRelay(t: TestContext, forward: Forward): Promise<stri
 }
 
 /** Returns the port of a relay, in which `forward` moves the data of each connection. */
-export async function relayTo(t: TestContext, port: number, forward: Forward): Promise<number> {
+export async function relayTo(t: TestContext, port: number | (() => number), forward: Forward): Promise<number> {
     const server = createServer({ noDelay: true }, (front) => {
-        const back = connect({ host: "127.0.0.1", port, noDelay: true });
+        const back = connect({ host: "127.0.0.1", port: typeof port === "number" ? port : port(), noDelay: true });
         forward(front, back);
         back.on("error", () => undefined).on("close", () => front.destroy());
         front.on("error", () => undefined).on("close", () => back.destroy());

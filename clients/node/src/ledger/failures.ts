@@ -52,6 +52,8 @@ const CONNECTION_STATE = /^(08|57P)/;
 const CONNECTION_CODE = /^(ECONNRESET|EPIPE|CONNECTION_CLOSED|P1017)$/;
 /** These errors of pg and Prisma have no code. */
 const CONNECTION_MESSAGE = /Connection terminated|connection error and is not queryable|^ConnectionClosed$/;
+/** The error of pg's `query_timeout`. */
+const QUERY_TIMEOUT = "Query read timeout";
 /** The system gave up on an open socket. The same codes after `connect` would mean that nothing was sent. */
 const UNREACHABLE_MESSAGE = /^(read|write) (ETIMEDOUT|EHOSTUNREACH|ENETUNREACH)$|^SocketTimeout$/m;
 /** Prisma has rolled the transaction back after its own timeout. */
@@ -60,11 +62,18 @@ const EXPIRED_MESSAGE = /cannot be executed on an expired transaction/;
 const ENDED_MESSAGE =
     /^UNSAFE_TRANSACTION: The transaction has ended|on a (committed transaction|transaction that was rolled back)/;
 
-/** The error and those that it wraps. */
+/** The server has committed, but its synchronous standby may lack the commit. */
+export class UnconfirmedError extends OutcomeUnknownError {
+    constructor(reason: string, options?: ErrorOptions) {
+        super(`the commit is not confirmed, so repeat the call: ${reason}`, options);
+    }
+}
+
+/** The error and those that it wraps. Why a confirmation failed says nothing about the call, which has committed. */
 function causesOf(error: unknown): DriverError[] {
     const causes: DriverError[] = [];
     let next = error as DriverError | undefined;
-    while (next && causes.length < CAUSES_MAX) {
+    while (next && !(next instanceof UnconfirmedError) && causes.length < CAUSES_MAX) {
         causes.push(next);
         next = next.cause ?? next.meta?.driverAdapterError ?? next.meta;
     }
@@ -108,6 +117,7 @@ function hasExpired(error: unknown): boolean {
 
 export function isSessionEnd(error: unknown): boolean {
     const isDisconnect = ({ code, message }: DriverError): boolean =>
+        message === QUERY_TIMEOUT ||
         CONNECTION_CODE.test(String(code)) ||
         CONNECTION_MESSAGE.test(String(message)) ||
         UNREACHABLE_MESSAGE.test(String(message));
@@ -136,6 +146,7 @@ export function statementFailure(cause: unknown): unknown {
     if (cause instanceof Error && ENDED_MESSAGE.test(cause.message)) {
         return new NoTransactionError("the transaction has ended", { cause });
     }
+    if (cause instanceof Error && cause.message === QUERY_TIMEOUT) return Object.assign(cause, { retryable: true });
     const error = serverErrorOf(cause);
     switch (error?.state) {
         case "FN001":
@@ -148,8 +159,9 @@ export function statementFailure(cause: unknown): unknown {
             return new WalletRejectedError(error.message, error.constraint || undefined, { cause });
         case "FN010":
             return insufficientBalance(error, cause);
+        case "25006":
         case "40P01":
-            // Programs test the driver's own error for a deadlock.
+            // Programs test the driver's own error for a read-only server or a deadlock.
             return Object.assign(cause as object, { retryable: true });
         default:
             return cause;
@@ -236,6 +248,11 @@ export function rolledBack(cause?: unknown): RolledBackError {
     return new RolledBackError("the transaction was rolled back, because the work caught a statement's error", {
         cause,
     });
+}
+
+/** For any failure of `ledger_confirm`. */
+export function unconfirmed(cause: unknown): UnconfirmedError {
+    return new UnconfirmedError(serverErrorOf(cause)?.message ?? String(cause), { cause });
 }
 
 export function isAbortedTransaction(error: unknown): boolean {

@@ -11,6 +11,8 @@ import { Dispatcher } from "./dispatcher.js";
 import type { Transact } from "./drivers/driver.js";
 import { driverOf } from "./drivers/index.js";
 import { LedgerError } from "./errors.js";
+import { commitIdOf, confirmCommit } from "./own-commits.js";
+import { Replication } from "./replication.js";
 import { Calls } from "./rewards/calls.js";
 import * as encoding from "./rewards/encoding.js";
 import { PoolTargets } from "./rewards/targets.js";
@@ -104,7 +106,8 @@ export class Ledger<D extends Database | QueryFunction = Database> {
         this.#hasClient = client !== null;
         this.#transact = driver.transact;
         this.#telemetry = new Telemetry(client, options.onMetric);
-        this.#schema = new Schema(driver.autocommit, isShared, this.#telemetry, options);
+        const replication = new Replication(driver, this.#telemetry);
+        this.#schema = new Schema(driver.autocommit, isShared, replication, this.#telemetry, options);
         this.#runner = new Runner(client, driver, this.#schema, this.#telemetry, { ttlMs, waitMs });
         const pool = new PoolTargets(client, this.#schema, options, waitMs);
         const settings = { trustsPool: shareStatements === true, waitMs, insideTransaction };
@@ -234,6 +237,27 @@ export class Ledger<D extends Database | QueryFunction = Database> {
     /** Like `fence`, without a lease. */
     async join<Db extends Database>(transaction: Db): Promise<TransactionCalls & LedgerTransaction<Db>> {
         return this.#runner.joined(driverOf(transaction));
+    }
+
+    /**
+     * Identifies a transaction that you commit yourself. Call it after the writes, and pass the result to `confirm`.
+     * It is `null` if the commit will wait for no synchronous standby.
+     *
+     * @param transaction The driver's transaction object, a pg client after its `BEGIN`, or a function that runs a query
+     * in the transaction.
+     */
+    async commitId(transaction: Database | QueryFunction): Promise<string | null> {
+        return commitIdOf(this.#schema, driverOf(transaction));
+    }
+
+    /**
+     * Waits until the synchronous standby has your transaction, or rejects with an `OutcomeUnknownError`. Call it after
+     * you have committed and returned the connection to its pool. For `null`, it sends nothing.
+     */
+    async confirm(commitId: string | null): Promise<void> {
+        if (commitId === null) return;
+        sqlText(1, 100)(commitId, "cannot confirm: the id");
+        await confirmCommit(this.#schema, commitId);
     }
 
     /** Charges orders once through one gateway. */

@@ -3,7 +3,7 @@ import type { LeaseLostError } from "../errors.js";
 import type { Lease, MultiLease } from "../lease.js";
 import { checkOptions, LEASE_RULES, type LeaseOptions } from "../options.js";
 import { fencesOf } from "./arguments.js";
-import type { Driver, Statement, Transact, TransactionPlan } from "./drivers/driver.js";
+import type { Call, Driver, Statement, Transact, TransactionPlan } from "./drivers/driver.js";
 import { LedgerError, NoTransactionError } from "./errors.js";
 import { failureAfterLoss, ISOLATION_REMEDY } from "./failures.js";
 import { OpenTransactions } from "./open-transactions.js";
@@ -72,6 +72,8 @@ export class Runner<Db> {
     async transaction<T>(lease: Held | undefined, work: Work<Db, T>, entry: Entry): Promise<T> {
         const transact = await this.#transact();
         const statements = await this.schema.statements();
+        const check = this.schema.replication.checkOnce((sent, values) => this.schema.send(sent, values), statements);
+        if (check) await check;
         if (this.#isNested() && !this.#hasWarnedOfNesting) {
             this.#hasWarnedOfNesting = true;
             this.telemetry.warn(new LedgerError(NESTED));
@@ -82,7 +84,7 @@ export class Runner<Db> {
         const endWait = this.#open.watchWait(fences, (warning) => this.telemetry.warn(warning));
         try {
             return await this.#restarts.untilEntered(locks.join(), (wait, onEntered) => {
-                const scope = new Scope(statements, this.schema.timeoutMs, lease);
+                const scope = new Scope(statements, this.schema.timeoutMs, this.schema.replication, lease);
                 const enter = async (): Promise<void> => {
                     await scope.enter(entry, wait.ms);
                     onEntered();
@@ -99,10 +101,10 @@ export class Runner<Db> {
     /** Uses a transaction that the caller has begun. */
     async joined<Own>({ connection }: Driver, lease?: Held): Promise<Transaction<Own>> {
         if (!connection) throw new NoTransactionError(NO_TRANSACTION);
-        const statements = await this.schema.statements((statement, values) =>
-            this.schema.deadline().run(() => connection.call(statement, values)),
-        );
-        const scope = new Scope(statements, this.schema.timeoutMs, lease);
+        const call: Call = (statement, values) => this.schema.deadline().run(() => connection.call(statement, values));
+        const statements = await this.schema.statements(call);
+        await this.schema.replication.checkOnce(call, statements);
+        const scope = new Scope(statements, this.schema.timeoutMs, this.schema.replication, lease);
         await scope.join(connection);
         if (lease)
             await this.telemetry.measure(
@@ -132,10 +134,14 @@ export class Runner<Db> {
         const share = PoolShare.of(this.driver);
         const { admitted, leave } = (isNested ? share?.enterAtOnce() : share?.enter()) ?? {};
         const inTurn: Transact = admitted ? (...call) => admitted.then(() => transact(...call)) : transact;
-        const result: Promise<T> = scope.run(inTurn, plan, isQueued, async () => {
+        const committed = scope.run(inTurn, plan, isQueued, async () => {
             await enter();
             const tx = new Transaction<Db>(scope, this.telemetry);
             return this.#open.run(place, scope.fences, () => running.run(() => work(tx)));
+        });
+        const result: Promise<T> = committed.then(async (value) => {
+            if (scope.commitId !== null) await this.schema.confirm(scope.statements, scope.commitId);
+            return value;
         });
         try {
             return await result;

@@ -1,9 +1,10 @@
 import { Deadline } from "./deadline.js";
-import type { Call, Parameter, Statement, Transact } from "./drivers/driver.js";
+import { type Call, encodedText, type Parameter, type Statement, type Transact } from "./drivers/driver.js";
 import { LedgerError } from "./errors.js";
 import { autocommitFailure, dialectFailure, installFailure } from "./failures.js";
+import type { Replication } from "./replication.js";
 import { FIND_LEDGER, INSTALLER } from "./sql.js";
-import { columnsOf, encodedText, type FunctionName, type Sql, Statements } from "./statements.js";
+import { columnsOf, type FunctionName, type Sql, Statements } from "./statements.js";
 import type { Telemetry } from "./telemetry.js";
 import type { LedgerOptions } from "./types.js";
 
@@ -37,6 +38,7 @@ export class Schema {
     constructor(
         private readonly autocommit: Call,
         readonly isShared: () => boolean,
+        readonly replication: Replication,
         private readonly telemetry: Telemetry,
         { schema, prepare, callTimeoutMs = 30_000 }: LedgerOptions,
     ) {
@@ -73,16 +75,24 @@ export class Schema {
     /** Runs the statements of one call. */
     within(deadline: Deadline): Sql {
         let statements: Statements | undefined;
+        const send: Call = (statement, values) => this.send(statement, values, deadline);
         return {
             call: async <Columns extends Parameter[]>(name: FunctionName, values: Parameter[]) => {
                 try {
                     statements ??= await this.statements(undefined, deadline);
-                    return columnsOf<Columns>(await this.send(statements.get(name), values, deadline));
+                    const check = this.replication.checkOnce(send, statements);
+                    if (check) await check;
+                    return await this.#callAndConfirm<Columns>(send, statements, name, values);
                 } catch (error) {
                     throw autocommitFailure(error, statements?.quotedSchema);
                 }
             },
         };
+    }
+
+    /** Waits until the standby has a transaction that has committed. */
+    confirm({ replication }: Statements, commitId: string): Promise<void> {
+        return this.replication.confirm(() => this.send(replication.confirm, [commitId]));
     }
 
     /** A transaction is preferred, because it sets the isolation level, and its errors do not quote the installer. */
@@ -106,6 +116,7 @@ export class Schema {
         } catch (error) {
             throw installFailure(error);
         }
+        this.replication.checkAgain();
         await this.statements(this.autocommit);
     }
 
@@ -114,10 +125,23 @@ export class Schema {
         let statements: Statements | undefined;
         try {
             statements = await this.statements(this.autocommit);
-            await this.autocommit(statements.get("keep_balances"), []);
+            await this.#callAndConfirm(this.autocommit, statements, "keep_balances", []);
         } catch (error) {
             throw autocommitFailure(error, statements?.quotedSchema);
         }
+    }
+
+    async #callAndConfirm<Columns extends Parameter[]>(
+        send: Call,
+        statements: Statements,
+        name: FunctionName,
+        values: Parameter[],
+    ): Promise<Columns[]> {
+        const hasCommitId = this.replication.needsId(name);
+        const rows = columnsOf<Columns>(await send(statements.get(name, { hasCommitId }), values));
+        const id = hasCommitId ? this.replication.takeId(rows) : null;
+        if (id !== null) await this.replication.confirm(() => send(statements.replication.confirmUnlessOpen, [id]));
+        return rows;
     }
 
     async #find(call: Call): Promise<Statements> {

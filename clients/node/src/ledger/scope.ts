@@ -15,7 +15,8 @@ import {
     statementFailure,
     wasTerminated,
 } from "./failures.js";
-import { columnsOf, type FunctionName, type Statements } from "./statements.js";
+import type { Replication } from "./replication.js";
+import { columnsOf, type Extras, type FunctionName, type Statements } from "./statements.js";
 import type { Trace } from "./telemetry.js";
 import type { Id } from "./types.js";
 import { WatchedPromise } from "./watched-promise.js";
@@ -65,6 +66,8 @@ export class Scope {
     #transactionId: unknown;
     /** The id of a fenced transaction, as its takeover returned it. */
     #fencedId: string | undefined;
+    /** Undefined until a statement has selected it. */
+    #commitId: string | null | undefined;
     #running = 0;
     readonly #results: WatchedPromise<unknown>[] = [];
     #firstFailure: unknown;
@@ -76,6 +79,7 @@ export class Scope {
     constructor(
         readonly statements: Statements,
         private readonly timeoutMs: number,
+        private readonly replication: Replication,
         lease?: Held,
     ) {
         this.#lease = lease;
@@ -86,6 +90,11 @@ export class Scope {
         if (this.#expiry.error) throw this.#expiry.error;
         if (!this.#connection) throw new NoTransactionError("the transaction has ended");
         return this.#connection;
+    }
+
+    /** What `ledger_confirm` must check after the commit, if anything. */
+    get commitId(): string | null {
+        return this.#commitId ?? null;
     }
 
     isLeaseLost(): boolean {
@@ -146,8 +155,7 @@ export class Scope {
     /** Locks the fences, and then the player. It asks to wait only `waitMs`, but a takeover still happens. */
     async enter(entry: Entry, waitMs: number): Promise<void> {
         const wait = `${waitMs} ms`;
-        const lock: Lock = (name, values) =>
-            this.#call(this.statements.withLockTimeout(name), [...values, wait], this.statements);
+        const lock: Lock = (name, values) => this.#call(name, [...values, wait], this.statements, { hasLockTimeout: true });
         await this.#takeOver(entry, wait, lock);
         if (entry.player !== undefined) await lock("lock_player", [entry.player]);
     }
@@ -170,7 +178,7 @@ export class Scope {
         values: Argument[],
         statements = this.statements,
     ): Promise<Columns[]> {
-        return this.#call(statements.get(name), values, statements);
+        return this.#call(name, values, statements);
     }
 
     /** Runs one of the ledger's own statements. */
@@ -212,13 +220,19 @@ export class Scope {
     }
 
     async #call<Columns extends Parameter[]>(
-        statement: Statement,
+        name: FunctionName,
         values: Argument[],
-        { quotedSchema }: Statements,
+        statements: Statements,
+        extras?: Extras,
     ): Promise<Columns[]> {
+        const isOwnTransaction = this.#transactionId === undefined;
+        const hasCommitId = isOwnTransaction && statements === this.statements && this.replication.needsId(name);
+        const statement = statements.get(name, { ...extras, hasCommitId });
         const parameters = values.map((value) => value?.toString() ?? null);
-        const translate = (error: unknown): unknown => functionFailure(error, quotedSchema);
-        return columnsOf<Columns>(await this.execute(statement, parameters, translate));
+        const translate = (error: unknown): unknown => functionFailure(error, statements.quotedSchema);
+        const rows = columnsOf<Columns>(await this.execute(statement, parameters, translate));
+        if (hasCommitId && rows.length > 0) this.#commitId = this.replication.takeId(rows);
+        return rows;
     }
 
     #inTime<T>(statement: Promise<T>): Promise<T> {
@@ -251,6 +265,10 @@ export class Scope {
         try {
             const check = connection.checkBeforeCommit?.();
             if (check) await this.#inTime(check);
+            if (this.#commitId === undefined && this.replication.needsSeparateId()) {
+                const read = this.replication.readId(connection.call.bind(connection), this.statements);
+                this.#commitId = await this.#inTime(read);
+            }
             // A takeover is likely now. If COMMIT discovered it, the outcome could be unknown.
             if (this.isLeaseLost()) await this.#inTime(connection.query("SELECT 1", []));
         } catch (error) {

@@ -1,6 +1,7 @@
 import { createHash } from "node:crypto";
 
-import type { Parameter, Row, Statement } from "./drivers/driver.js";
+import { encodedText, type Parameter, type Row, type Statement } from "./drivers/driver.js";
+import { ReplicationStatements } from "./replication-statements.js";
 
 const ENTRY = "id player_id event_id item amount";
 const GRANT = "outcome claim_id delivery balances";
@@ -37,6 +38,32 @@ const FUNCTIONS = {
 
 export type FunctionName = keyof typeof FUNCTIONS;
 
+/** Any other function counts as a write. */
+const READS = new Set<FunctionName>([
+    "get",
+    "kept_balances",
+    "owed",
+    "owed_by_source",
+    "has_function",
+    "has_wallet",
+    "order_payments",
+    "open_payments",
+    "due_payments",
+    "unresolved_payments",
+]);
+
+export function isWrite(name: FunctionName): boolean {
+    return !READS.has(name);
+}
+
+/** What a statement does besides calling its function. */
+export interface Extras {
+    /** It takes a `lock_timeout` for this statement alone as one more parameter. */
+    readonly hasLockTimeout?: boolean;
+    /** It returns the commit id as one more column. */
+    readonly hasCommitId?: boolean;
+}
+
 /** Calls the ledger's functions, in a transaction or outside one. */
 export interface Sql {
     call<Columns extends Parameter[]>(name: FunctionName, values: Parameter[]): Promise<Columns[]>;
@@ -47,45 +74,36 @@ export async function hasFunction(sql: Sql, name: FunctionName | "internal_void"
     return (await sql.call("has_function", [`ledger_${name}`])).length > 0;
 }
 
-/** An expression for any text, which needs neither a parameter nor escaping. */
-export function encodedText(text: string): string {
-    return `convert_from(decode('${Buffer.from(text).toString("hex")}', 'hex'), 'UTF8')`;
-}
-
 /** Columns are read by position, because a driver may rename them. */
 export function columnsOf<Columns extends Parameter[]>(rows: readonly Row[]): Columns[] {
     return rows.map((row) => Object.values(row) as Columns);
 }
 
 /** The nesting orders the steps: PostgreSQL neither merges nor omits a subquery's volatile functions. */
-function underLockTimeout(list: string, call: string, timeout: string): string {
+function underLockTimeout(call: string, timeout: string): string {
     const set = `SELECT saved, set_config('lock_timeout', ${timeout}, true) FROM current_setting('lock_timeout') saved`;
-    const called = `SELECT saved, ${call} FROM (${set}) limited`;
-    return `SELECT ${list}, set_config('lock_timeout', saved, true) FROM (${called}) called`;
+    return `(SELECT saved, ${call} FROM (${set}) limited) called`;
 }
 
 /** The calls of the SQL functions in one schema. */
 export class Statements {
     readonly quotedSchema: string;
+    readonly replication: ReplicationStatements;
     readonly #prepare: boolean | undefined;
-    readonly #built: Partial<Record<FunctionName, Statement>> = {};
-    readonly #builtWithTimeout: Partial<Record<FunctionName, Statement>> = {};
+    readonly #built: Partial<Record<string, Statement>> = {};
 
     constructor(
         readonly schema: string,
         prepare: boolean | undefined,
     ) {
         this.quotedSchema = `"${schema.replaceAll('"', '""')}"`;
+        this.replication = new ReplicationStatements(this.quotedSchema);
         this.#prepare = prepare;
     }
 
-    get(name: FunctionName): Statement {
-        return (this.#built[name] ??= this.#build(name, false));
-    }
-
-    /** Like `get`, with a `lock_timeout` for this statement alone as one more parameter. */
-    withLockTimeout(name: FunctionName): Statement {
-        return (this.#builtWithTimeout[name] ??= this.#build(name, true));
+    get(name: FunctionName, { hasLockTimeout = false, hasCommitId = false }: Extras = {}): Statement {
+        const key = `${name} ${hasLockTimeout} ${hasCommitId}`;
+        return (this.#built[key] ??= this.#build(name, { hasLockTimeout, hasCommitId }));
     }
 
     #from(name: FunctionName, parameters: string): string {
@@ -95,15 +113,21 @@ export class Statements {
             AND pronamespace = to_regnamespace(${encodedText(this.quotedSchema)})`;
     }
 
-    #build(name: FunctionName, hasLockTimeout: boolean): Statement {
+    #build(name: FunctionName, { hasLockTimeout, hasCommitId }: Extras): Statement {
         const [types, results] = FUNCTIONS[name];
         const parameters = (types.match(/\w+/g) ?? []).map((type, index) => `$${index + 1}::text::${type}`);
         const columns = results.split(" ");
-        const list = columns.map((column) => `${column}::text`).join(", ");
-        const from = this.#from(name, parameters.join(", "));
-        const text = hasLockTimeout
-            ? underLockTimeout(list, from, `$${parameters.length + 1}::text`)
-            : `SELECT ${list} FROM ${from}`;
+        const list = columns.map((column) => `${column}::text`);
+        let from = this.#from(name, parameters.join(", "));
+        if (hasLockTimeout) {
+            from = underLockTimeout(from, `$${parameters.length + 1}::text`);
+            list.push("set_config('lock_timeout', saved, true)");
+        }
+        if (hasCommitId) {
+            columns.push("commit_id");
+            list.push(this.replication.commitIdColumn);
+        }
+        const text = `SELECT ${list.join(", ")} FROM ${from}`;
         // Ledgers in different schemas may share a connection.
         const hash = createHash("sha256").update(text).digest("hex").slice(0, 16);
         return { text, columns, name: this.#prepare ? `ledger_${name}_${hash}` : undefined };

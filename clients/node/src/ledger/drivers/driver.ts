@@ -21,6 +21,11 @@ export function replaceParameters(text: string, replacement: (index: number) => 
     );
 }
 
+/** An expression for any text, which needs neither a parameter nor escaping. */
+export function encodedText(text: string): string {
+    return `convert_from(decode('${Buffer.from(text).toString("hex")}', 'hex'), 'UTF8')`;
+}
+
 /** A driver's connection or transaction. */
 export interface Connection {
     /** The driver's own object. */
@@ -51,6 +56,8 @@ export interface Source {
     readonly route: object | undefined;
     /** The pool's limit on connections, if that is known. */
     readonly size?: number | undefined;
+    /** Whether a login is known to have no time limit. */
+    readonly lacksConnectionTimeout?: boolean | undefined;
 }
 
 /** Adapts one of a driver's objects. */
@@ -58,6 +65,8 @@ export interface Driver {
     /** Whether a statement is known to mean the same in every async context. A pool can be patched at any time. */
     readonly isPlain?: () => boolean;
     readonly source?: () => Source;
+    /** Whether `autocommit` and `transact` fail by themselves if the wait for a synchronous standby was canceled. */
+    readonly readsNotices?: () => boolean;
     /** Runs one statement outside any transaction. Absent if the object is a transaction already. */
     readonly autocommit?: Call;
     /** The driver's own default isolation level, if one is configured. */

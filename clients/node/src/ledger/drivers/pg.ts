@@ -1,6 +1,6 @@
 import { withRealTicks } from "../../timers.js";
 import type { Expiry } from "../deadline.js";
-import { isReadOnly, isSessionEnd, rolledBack, serverErrorOf } from "../failures.js";
+import { isReadOnly, isSessionEnd, rolledBack, serverErrorOf, UnconfirmedError } from "../failures.js";
 import {
     type Connection,
     type Driver,
@@ -25,7 +25,14 @@ interface Emitter {
     on(event: "error", listener: (error: Error) => void): unknown;
 }
 
+interface Notice {
+    readonly message?: string;
+    readonly routine?: string;
+}
+
 export interface PgClient extends Emitter {
+    on(event: "error", listener: (error: Error) => void): unknown;
+    on(event: "notice", listener: (notice: Notice) => void): unknown;
     /** Text with several statements has a result for each. */
     query(config: Query, values?: unknown[]): Promise<Result | Result[]>;
     escapeLiteral(text: string): string;
@@ -38,7 +45,7 @@ export interface PgPool extends Emitter {
     query(text: string, values: unknown[]): Promise<Result>;
     listenerCount(event: string): number;
     readonly totalCount: number;
-    readonly options?: { readonly max?: number };
+    readonly options?: { readonly max?: number; readonly connectionTimeoutMillis?: number };
     readonly Client?: { readonly prototype: object };
     readonly _clients?: readonly object[];
 }
@@ -48,11 +55,17 @@ interface State {
     failure?: Error;
     /** Set once the server has refused a write, as a former primary does. */
     isReadOnly?: boolean;
+    /** The server's warning that it has stopped waiting for a synchronous standby. */
+    canceledWait?: Notice | undefined;
     /** Settles when a single client has finished its queued calls. */
     idle?: Promise<unknown>;
 }
 
 const BEGIN = "BEGIN ISOLATION LEVEL READ COMMITTED";
+/** The warning's code is generic and its text is translated, so only the routine identifies it. */
+const STANDBY_WAIT = "SyncRepWaitForLSN";
+/** The errors of `connectionTimeoutMillis`, in the pool's queue and during a login. */
+const CONNECTION_TIMEOUT = /timeout exceeded when trying to connect|due to connection timeout/;
 const states = new WeakMap<Emitter, State>();
 
 /** pg reports an ended session as an `error` event, which ends the process unless it has a listener. */
@@ -65,12 +78,22 @@ function watch(emitter: Emitter): State {
     return state;
 }
 
+function watchClient(client: PgClient): State {
+    const known = states.get(client);
+    if (known) return known;
+    const state = watch(client);
+    client.on("notice", (notice) => {
+        if (notice.routine === STANDBY_WAIT) state.canceledWait = notice;
+    });
+    return state;
+}
+
 class PgConnection implements Connection {
     readonly #state: State;
     #needsBegin = false;
 
     constructor(readonly db: PgClient) {
-        this.#state = watch(db);
+        this.#state = watchClient(db);
     }
 
     async transact(...[work, plan]: Parameters<Transact>): Promise<void> {
@@ -84,6 +107,13 @@ class PgConnection implements Connection {
             await this.#send("ROLLBACK").catch((failure: unknown) => (this.#state.failure ??= failure as Error));
             throw error;
         }
+        this.#checkConfirmed();
+    }
+
+    async autocommit(send: () => Promise<Row[]>): Promise<Row[]> {
+        const rows = await send();
+        this.#checkConfirmed();
+        return rows;
     }
 
     async call({ name, text }: Statement, values: Parameter[]): Promise<Row[]> {
@@ -114,8 +144,14 @@ class PgConnection implements Connection {
         if (this.#state.failure) throw this.#state.failure;
     }
 
+    #checkConfirmed(): void {
+        const cause = this.#state.canceledWait;
+        if (cause) throw new UnconfirmedError(String(cause.message), { cause });
+    }
+
     async #send(config: Query, values?: unknown[]): Promise<Result> {
         if (this.#state.failure) throw this.#state.failure;
+        this.#state.canceledWait = undefined;
         try {
             const result = await this.db.query(config, values);
             return Array.isArray(result) ? (result.at(-1) as Result) : result;
@@ -142,6 +178,10 @@ const isClientQuery = mentions("._pulseQueryQueue");
 const hasPgQuery = (client: object): boolean => isClientQuery(Reflect.get(client, "query"));
 const overrides = (pool: PgPool, method: string): boolean => replaces(pool, method, "_pulseQueue");
 const isWrapped = (pool: PgPool): boolean => overrides(pool, "connect") || overrides(pool, "query");
+/** Such a pool finds the caller's tenant or transaction only in `query`. */
+const needsOwnQuery = (pool: PgPool): boolean => overrides(pool, "query") && !overrides(pool, "connect");
+/** pg-native lacks this method, and drops a notice's routine. */
+const emitsNotices = (client: object): boolean => "_handleNotice" in client;
 
 /** A listener for `acquire` can configure a connection for its caller, and so can a patch of pg's classes. */
 export function isPlainPool(pool: PgPool): boolean {
@@ -153,14 +193,25 @@ export function isPlainPool(pool: PgPool): boolean {
 /** A proxy returns the options of the pool behind it. A wrapper that has no connections may be using other pools. */
 export function poolSource(pool: PgPool): Source {
     const route = isWrapped(pool) ? undefined : pool;
-    return { pool: pool.options ?? pool, route, size: route || pool.totalCount > 0 ? pool.options?.max : undefined };
+    const options = route || pool.totalCount > 0 ? pool.options : undefined;
+    const lacksConnectionTimeout = options && !options.connectionTimeoutMillis;
+    return { pool: pool.options ?? pool, route, size: options?.max, lacksConnectionTimeout };
+}
+
+async function connect(pool: PgPool): ReturnType<PgPool["connect"]> {
+    try {
+        return await withRealTicks(() => pool.connect());
+    } catch (error) {
+        const hasTimedOut = error instanceof Error && CONNECTION_TIMEOUT.test(error.message);
+        throw hasTimedOut ? Object.assign(error, { retryable: true }) : error;
+    }
 }
 
 export function pgPool(pool: PgPool): Driver {
     watch(pool);
     const borrow: Borrow = async (expiry = {}, use) => {
-        const client = await withRealTicks(() => pool.connect());
-        const state = watch(client);
+        const client = await connect(pool);
+        const state = watchClient(client);
         let isReleased = false;
         const release = (): void => {
             if (!isReleased) client.release(state.failure !== undefined || state.isReadOnly === true);
@@ -181,20 +232,20 @@ export function pgPool(pool: PgPool): Driver {
     return {
         isPlain: () => isPlainPool(pool),
         source: () => poolSource(pool),
+        readsNotices: () => emitsNotices(pool.Client?.prototype ?? {}) && !needsOwnQuery(pool),
         transact: (work, plan) => borrow(plan.expiry, (connection) => connection.transact(work, plan)),
         autocommit(statement, values, expiry) {
-            // Such a pool finds the caller's tenant or transaction only in `query`.
-            if (overrides(pool, "query") && !overrides(pool, "connect")) {
+            if (needsOwnQuery(pool)) {
                 return withRealTicks(() => pool.query(statement.text, values)).then(({ rows }) => rows);
             }
-            return borrow(expiry, (connection) => connection.callOrDiscard(statement, values));
+            return borrow(expiry, (connection) => connection.autocommit(() => connection.callOrDiscard(statement, values)));
         },
     };
 }
 
 /** A single client cannot reconnect, so it is never discarded. */
 export function pgClient(client: PgClient): Driver {
-    const state = watch(client);
+    const state = watchClient(client);
     const borrow: Borrow = async (expiry, use) => {
         const previous = state.idle;
         let finish: (() => void) | undefined;
@@ -215,8 +266,10 @@ export function pgClient(client: PgClient): Driver {
     return {
         isPlain: () => isOwn() && hasPgQuery(client),
         source: () => ({ pool: client, route: isOwn() ? client : undefined, size: 1 }),
+        readsNotices: () => emitsNotices(client),
         connection: new PgConnection(client),
         transact: (work, plan) => borrow(plan.expiry, (connection) => connection.transact(work, plan)),
-        autocommit: (statement, values, expiry) => borrow(expiry, (connection) => connection.call(statement, values)),
+        autocommit: (statement, values, expiry) =>
+            borrow(expiry, (connection) => connection.autocommit(() => connection.call(statement, values))),
     };
 }

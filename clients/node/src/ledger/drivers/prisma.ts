@@ -14,7 +14,7 @@ export interface Prisma {
     readonly _engineConfig?: {
         activeProvider?: string;
         transactionOptions?: { isolationLevel?: string; timeout?: number };
-        adapter?: { externalPool?: PgPool | null; config?: { max?: number } };
+        adapter?: { externalPool?: PgPool | null; config?: PgPool["options"] };
     };
     /** The object behind Prisma's own proxy, and that proxy. */
     readonly _originalClient?: object;
@@ -44,7 +44,9 @@ function sourceOf(client: Prisma): Source {
     const { externalPool, config } = client._engineConfig?.adapter ?? {};
     const original = client._originalClient ?? client;
     const ownSize = externalPool === null ? config?.max || PG_POOL_SIZE : undefined;
-    const source = externalPool ? poolSource(externalPool) : { pool: original, route: original, size: ownSize };
+    const lacksConnectionTimeout = externalPool === null && !config?.connectionTimeoutMillis;
+    const own = { pool: original, route: original, size: ownSize, lacksConnectionTimeout };
+    const source = externalPool ? poolSource(externalPool) : own;
     return { ...source, route: source.route && (isUnchanged(client) ? source.route : client._extensions) };
 }
 
