@@ -233,25 +233,6 @@ test("the work runs once, with the session's own lock_timeout", async () => {
     assert.deepEqual([runs, await goldOf(game, player)], [1, 0]);
 });
 
-for (const [size, count] of [
-    [2, 2],
-    [4, 3],
-]) {
-    test(`${count} transactions that wait for each other fit a pool of ${size}`, async (t) => {
-        const ledger = new Ledger(client, poolOf(t, size));
-        const players = newPlayers(count);
-        let begun = 0;
-        const meet = (player: string): Promise<{ outcome: string }> =>
-            ledger.withoutLease(async (tx) => {
-                begun++;
-                await until(() => begun === players.length);
-                return tx.grant(quest(player));
-            });
-        assert.deepEqual(await tally(players.map(meet)), { applied: count });
-        assert.equal(await goldOf(game, ...players), count * 500);
-    });
-}
-
 test("on a pool of two, a payment does not wait for another transaction's statement", async (t) => {
     const ledger = new Ledger(client, poolOf(t, 2));
     const checkout = ledger.checkout({ gateway, price, record: (tx, { order }) => tx.grant(quest(order)) });

@@ -60,6 +60,7 @@ const checkLedgerOptions = fields(
         whenStoreUnavailable: oneOf("fail", "grant-unfenced"),
         insideTransaction: oneOf("refuse", "join", "alone"),
         shareStatements: flag,
+        reserveConnection: flag,
         callTimeoutMs: range(1, 2 ** 31 - 1),
         onMetric: callback,
     },
@@ -101,14 +102,14 @@ export class Ledger<D extends Database | QueryFunction = Database> {
         const driver = driverOf(db);
         if (!driver.autocommit)
             throw new TypeError("cannot create a ledger on a transaction; pass that to ledger.fence");
-        const { ttlMs, waitMs = 30_000, shareStatements, insideTransaction } = options;
+        const { ttlMs, waitMs = 30_000, shareStatements, insideTransaction, reserveConnection } = options;
         const isShared = (): boolean => shareStatements ?? driver.isPlain?.() ?? false;
         this.#hasClient = client !== null;
         this.#transact = driver.transact;
         this.#telemetry = new Telemetry(client, options.onMetric);
         const replication = new Replication(driver, this.#telemetry);
         this.#schema = new Schema(driver.autocommit, isShared, replication, this.#telemetry, options);
-        this.#runner = new Runner(client, driver, this.#schema, this.#telemetry, { ttlMs, waitMs });
+        this.#runner = new Runner(client, driver, this.#schema, this.#telemetry, { ttlMs, waitMs, reserveConnection });
         const pool = new PoolTargets(client, this.#schema, options, waitMs);
         const settings = { trustsPool: shareStatements === true, waitMs, insideTransaction };
         this.#dispatcher = new Dispatcher(client, driver, this.#schema, pool, this.#telemetry, settings);

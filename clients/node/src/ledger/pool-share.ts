@@ -1,29 +1,72 @@
+// Decides which of the ledger's transactions may take a connection of their pool.
+//
+// Transactions leave the last connection free, because their work may query the pool, or they may all be waiting for locks.
+// Unless `reserveConnection` is set, there are two exceptions:
+//
+// - A transaction's work may be awaiting a nested transaction. One of them at a time can take the last connection.
+// - In a pool of two, one slow transaction would stop everything else. Transactions of different kinds run side by side.
+//
+// The application can still exhaust the pool, or make a running transaction wait for a queued one. Either wait ends with a
+// retryable error at `callTimeoutMs`.
+
+import { now, startTimeout } from "../clock.js";
 import { Queue } from "../queue.js";
 import type { Driver } from "./drivers/driver.js";
+import { BlockedError } from "./errors.js";
+import type { Scope } from "./scope.js";
 
-/** In a smaller pool, a reserved connection would let one slow transaction stop all others. */
-const RESERVING_SIZE_MIN = 3;
+/** A `lock wait` stays in the database's queue for its first lock, and then becomes one of the other kinds. */
+export type Kind = "work" | "payment" | "lock wait";
+
+export interface Request {
+    readonly scope: Scope;
+    readonly kind: Kind;
+    /** The transaction in whose async context this one has begun. */
+    readonly parent: Scope | undefined;
+    readonly reserveConnection: boolean | undefined;
+    /** Whether another caller is waiting in the driver for a connection. */
+    readonly isPoolAwaited: () => boolean;
+}
 
 /** A transaction's claim on one connection. */
-interface Seat {
+export interface Seat {
     /** Absent if there is no need to wait. */
-    readonly admitted?: Promise<void>;
+    readonly admitted?: Promise<void> | undefined;
+    readonly become: (kind: Kind) => void;
     readonly leave: () => void;
 }
 
+/** The waiting transactions to which the same rule applies. */
+interface Lane {
+    readonly waiting: Queue<Member>;
+    movedAt: number;
+}
+
+interface Member {
+    readonly request: Request;
+    readonly place: number;
+    readonly parent: Member | undefined;
+    readonly nested: { readonly waiting: Queue<Member>; running: number };
+    kind: Kind;
+    /** Set while it waits. */
+    queued?: { readonly lane: Lane; readonly remove: () => void; readonly admit: () => void } | undefined;
+    stopTimeout?: () => void;
+}
+
+const WITHHELD =
+    "cannot begin a transaction: no earlier one has ended within callTimeoutMs, and the pool's last connection is " +
+    "reserved; nothing was stored. If the transactions wait for each other, enlarge the pool or set reserveConnection: false";
+
 const shares = new WeakMap<object, PoolShare>();
 
-/**
- * Keeps a pool's last connection from the ledger's transactions, for the calls outside them. The transactions may be
- * awaiting such a call, or may all be waiting for locks.
- */
 export class PoolShare {
-    readonly #holders = new Set<object>();
-    /** Calling a waiter admits its transaction. */
-    readonly #waiting = new Queue<() => void>();
+    readonly #holders = new Map<Scope, Member>();
+    readonly #lanes = new Map<string, Lane>();
     readonly #lockWaiters = new Set<object>();
     #size = Infinity;
     #reservations = 0;
+    #arrivals = 0;
+    #leftAt = 0;
 
     /** All ledgers on a pool have the same share. */
     static of(driver: Driver): PoolShare | undefined {
@@ -44,7 +87,7 @@ export class PoolShare {
         return this.#holders.size >= this.#size;
     }
 
-    /** Keeps the last connection of even a small pool from further transactions, until the returned function is called. */
+    /** Keeps the last connection from all but nested transactions, until the returned function is called. */
     reserve(): () => void {
         this.#reservations++;
         return () => {
@@ -66,41 +109,109 @@ export class PoolShare {
     }
 
     /** Queues a transaction, unless there is room for it. */
-    enter(): Seat {
-        if (this.#hasRoom()) return this.enterAtOnce();
-        let admit!: () => void;
-        const admitted = new Promise<void>((resolve) => (admit = resolve));
-        const link = this.#waiting.add(admit);
-        const leave = (): void => {
-            this.#waiting.remove(link);
-            this.#leave(admit);
+    enter(request: Request): Seat {
+        const member: Member = {
+            request,
+            place: this.#arrivals++,
+            parent: request.parent && this.#holders.get(request.parent),
+            nested: { waiting: new Queue(), running: 0 },
+            kind: request.kind,
         };
-        return { admitted, leave };
+        let admitted: Promise<void> | undefined;
+        if (this.#hasRoom(member)) this.#hold(member);
+        else admitted = this.#queue(member);
+        const become = (kind: Kind): void => {
+            if (member.kind === kind) return;
+            member.kind = kind;
+            this.#admit();
+        };
+        return { admitted, become, leave: () => this.#leave(member) };
     }
 
-    /** For a transaction that the others may be awaiting. */
-    enterAtOnce(): Seat {
-        const seat: Seat = { leave: () => this.#leave(seat) };
-        this.#holders.add(seat);
-        return seat;
+    #hasRoom(member: Member): boolean {
+        const free = this.#size - this.#holders.size;
+        if (free > 1 || this.hasOneConnection()) return true;
+        const { reserveConnection } = member.request;
+        if (free < 1 || reserveConnection === true) return false;
+        const { parent, kind } = member;
+        if (parent?.nested.running === 0 && this.#holders.has(parent.request.scope)) return true;
+        if (this.#reservations > 0) return false;
+        if (reserveConnection === false) return true;
+        return this.#size === 2 && [...this.#holders.values()].every((holder) => holder.kind !== kind);
     }
 
-    #leave(holder: object): void {
-        this.#holders.delete(holder);
+    #queue(member: Member): Promise<void> {
+        const key = `${member.kind} ${String(member.request.reserveConnection)}`;
+        const lane = this.#lanes.get(key) ?? { waiting: new Queue<Member>(), movedAt: 0 };
+        this.#lanes.set(key, lane);
+        const queues = member.parent ? [lane.waiting, member.parent.nested.waiting] : [lane.waiting];
+        const links = queues.map((queue) => ({ queue, link: queue.add(member) }));
+        const remove = (): void => {
+            for (const { queue, link } of links) queue.remove(link);
+            member.stopTimeout?.();
+            member.queued = undefined;
+        };
+        return new Promise((admit, reject) => {
+            member.queued = { lane, remove, admit };
+            this.#watchStall(member, {
+                movedAt: () => lane.movedAt,
+                isHarmful: () => !this.isFull(),
+                end() {
+                    remove();
+                    reject(new BlockedError(WITHHELD));
+                },
+            });
+        });
+    }
+
+    #hold(member: Member): void {
+        const { scope, reserveConnection, isPoolAwaited } = member.request;
+        this.#holders.set(scope, member);
+        if (member.parent) member.parent.nested.running++;
+        if (!this.isFull() || this.hasOneConnection() || reserveConnection === false) return;
+        this.#watchStall(member, {
+            movedAt: () => this.#leftAt,
+            isHarmful: () => this.isFull() && isPoolAwaited(),
+            end: () => scope.expire(),
+        });
+    }
+
+    /** Ends the member's transaction once nothing has moved for its timeout. */
+    #watchStall(member: Member, stall: { movedAt(): number; isHarmful(): boolean; end(): unknown }): void {
+        const { timeoutMs } = member.request.scope;
+        const check = (): void => {
+            const leftMs = stall.movedAt() + timeoutMs - now();
+            if (leftMs <= 0 && stall.isHarmful()) stall.end();
+            else member.stopTimeout = startTimeout(leftMs > 0 ? leftMs : timeoutMs, check);
+        };
+        member.stopTimeout = startTimeout(timeoutMs, check);
+    }
+
+    #leave(member: Member): void {
+        member.queued?.remove();
+        member.stopTimeout?.();
+        if (!this.#holders.delete(member.request.scope)) return;
+        if (member.parent) member.parent.nested.running--;
+        this.#leftAt = now();
         this.#admit();
     }
 
     #admit(): void {
-        for (let link = this.#waiting.first; link && this.#hasRoom(); link = this.#waiting.first) {
-            this.#waiting.remove(link);
-            this.#holders.add(link.value);
-            link.value();
+        for (let member = this.#next(); member?.queued; member = this.#next()) {
+            const { lane, remove, admit } = member.queued;
+            if (lane.waiting.first?.value === member) lane.movedAt = now();
+            remove();
+            this.#hold(member);
+            admit();
         }
     }
 
-    #hasRoom(): boolean {
-        if (this.hasOneConnection()) return true;
-        const isReserved = this.#size >= RESERVING_SIZE_MIN || this.#reservations > 0;
-        return this.#holders.size < (isReserved ? this.#size - 1 : this.#size);
+    /** The earliest waiting transaction for which there is room. */
+    #next(): Member | undefined {
+        const lanes = [...this.#lanes.values()].filter(({ waiting }) => waiting.size > 0);
+        if (lanes.length === 0) return undefined;
+        const queues = [...lanes, ...[...this.#holders.values()].map(({ nested }) => nested)];
+        const firsts = queues.flatMap(({ waiting }) => waiting.first?.value ?? []);
+        return firsts.filter((member) => this.#hasRoom(member)).sort((a, b) => a.place - b.place)[0];
     }
 }

@@ -16,6 +16,7 @@ const TIMER_MS_MAX = 2 ** 31 - 1;
 
 export interface Wait {
     readonly ms: number;
+    readonly isLong?: true;
     /** Replaces the driver's limit on the transaction, so that a long wait does not use up the work's time. */
     readonly transactionMs?: number | undefined;
 }
@@ -117,6 +118,7 @@ export class Restarts {
         const { transactionMsMax } = this.driver;
         return {
             ms: ms === DEFAULT_WAIT_MS ? ms - 1 : ms,
+            isLong: true,
             transactionMs: transactionMsMax && Math.min(transactionMsMax + ms, TIMER_MS_MAX),
         };
     }

@@ -7,7 +7,7 @@ import type { Call, Driver, Statement, Transact, TransactionPlan } from "./drive
 import { LedgerError, NoTransactionError } from "./errors.js";
 import { failureAfterLoss, ISOLATION_REMEDY } from "./failures.js";
 import { OpenTransactions } from "./open-transactions.js";
-import { PoolShare } from "./pool-share.js";
+import { PoolShare, type Seat } from "./pool-share.js";
 import { Restarts } from "./restarts.js";
 import { playerLease } from "./rewards/encoding.js";
 import { RunningWork } from "./running-work.js";
@@ -16,6 +16,7 @@ import { type Entry, type Held, NO_TRANSACTION, Scope } from "./scope.js";
 import { columnsOf } from "./statements.js";
 import type { Telemetry } from "./telemetry.js";
 import { Transaction } from "./transaction.js";
+import type { LedgerOptions } from "./types.js";
 
 type Work<Db, T> = (tx: Transaction<Db>) => T | Promise<T>;
 
@@ -41,7 +42,7 @@ export class Runner<Db> {
         private readonly driver: Driver,
         private readonly schema: Schema,
         private readonly telemetry: Telemetry,
-        private readonly defaults: Pick<LeaseOptions, "ttlMs" | "waitMs">,
+        private readonly settings: Pick<LedgerOptions, "ttlMs" | "waitMs" | "reserveConnection">,
     ) {
         this.#open = new OpenTransactions(driver.connection !== undefined);
         this.#restarts = new Restarts(driver, schema.timeoutMs);
@@ -56,7 +57,7 @@ export class Runner<Db> {
         if (!this.client)
             throw new TypeError("this ledger has no lease client; use ledger.grant or ledger.withoutLease");
         checkOptions(options, LEASE_RULES, "cannot acquire a lease");
-        const { ttlMs = this.defaults.ttlMs, waitMs = this.defaults.waitMs } = options;
+        const { ttlMs = this.settings.ttlMs, waitMs = this.settings.waitMs } = options;
         let granted: Lease | MultiLease | undefined;
         try {
             return await this.client.runScoped(names, { ...options, ttlMs, waitMs }, (lease) => {
@@ -74,24 +75,33 @@ export class Runner<Db> {
         const statements = await this.schema.statements();
         const check = this.schema.replication.checkOnce((sent, values) => this.schema.send(sent, values), statements);
         if (check) await check;
-        if (this.#isNested() && !this.#hasWarnedOfNesting) {
+        if (RunningWork.onPoolOf(this.driver) && !this.#hasWarnedOfNesting) {
             this.#hasWarnedOfNesting = true;
             this.telemetry.warn(new LedgerError(NESTED));
         }
         const fences = lease ? fencesOf(lease) : [];
         const locks = entry.player === undefined ? fences.map(({ name }) => name) : [playerLease(entry.player)];
         const startsWithCall = locks.length > 0;
+        const kind = entry.isPayment ? "payment" : "work";
         const endWait = this.#open.watchWait(fences, (warning) => this.telemetry.warn(warning));
         try {
             return await this.#restarts.untilEntered(locks.join(), (wait, onEntered) => {
                 const scope = new Scope(statements, this.schema.timeoutMs, this.schema.replication, lease);
+                const seat = PoolShare.of(this.driver)?.enter({
+                    scope,
+                    kind: wait.isLong ? "lock wait" : kind,
+                    parent: RunningWork.onPoolOf(this.driver)?.scope,
+                    reserveConnection: this.settings.reserveConnection,
+                    isPoolAwaited: () => Boolean(this.driver.source?.().waiting),
+                });
                 const enter = async (): Promise<void> => {
                     await scope.enter(entry, wait.ms);
+                    seat?.become(kind);
                     onEntered();
                     endWait?.();
                 };
                 const timed: Transact = (run, plan) => transact(run, { ...plan, timeoutMs: wait.transactionMs });
-                return this.#attempt(timed, { startsWithCall }, scope, enter, work);
+                return this.#attempt(timed, { startsWithCall }, { scope, seat }, enter, work);
             });
         } finally {
             endWait?.();
@@ -115,24 +125,20 @@ export class Runner<Db> {
         return new Transaction(scope, this.telemetry);
     }
 
-    #isNested(): boolean {
-        return RunningWork.onPoolOf(this.driver) !== undefined;
-    }
-
     async #attempt<T>(
         transact: Transact,
         plan: TransactionPlan,
-        scope: Scope,
+        { scope, seat }: { scope: Scope; seat: Seat | undefined },
         enter: () => Promise<void>,
         work: Work<Db, T>,
     ): Promise<T> {
         const place = this.#open.arrive();
         const running = new RunningWork(this.client, this.driver.source?.(), scope, () => result);
         // The transactions ahead of a nested one may all be waiting for their own nested ones.
-        const isNested = this.#isNested();
-        const isQueued = isNested ? (): boolean => false : this.#open.watchQueue(place);
-        const share = PoolShare.of(this.driver);
-        const { admitted, leave } = (isNested ? share?.enterAtOnce() : share?.enter()) ?? {};
+        const parent = RunningWork.onPoolOf(this.driver);
+        const hasQueueMoved = this.#open.watchQueue(place);
+        const isQueued = (): boolean => hasQueueMoved() && !parent?.isRunning;
+        const { admitted, leave } = seat ?? {};
         const inTurn: Transact = admitted ? (...call) => admitted.then(() => transact(...call)) : transact;
         const committed = scope.run(inTurn, plan, isQueued, async () => {
             await enter();

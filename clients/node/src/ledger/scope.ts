@@ -29,6 +29,7 @@ type Lock = (name: FunctionName, values: Argument[]) => Promise<Parameter[][]>;
 export interface Entry {
     readonly trace: Trace;
     readonly allowStale?: boolean;
+    readonly isPayment?: boolean;
     readonly player?: Id | undefined;
 }
 
@@ -78,7 +79,7 @@ export class Scope {
     /** @param timeoutMs Limits each of the ledger's own statements, including BEGIN and COMMIT. */
     constructor(
         readonly statements: Statements,
-        private readonly timeoutMs: number,
+        readonly timeoutMs: number,
         private readonly replication: Replication,
         lease?: Held,
     ) {
@@ -115,7 +116,7 @@ export class Scope {
         const progress: { work?: Promise<T>; isCommitting?: true; hasEnded?: true } = {};
         const onTimeout = (): void => {
             if (!progress.work && isQueued()) stopTimeout = startTimeout(this.timeoutMs, onTimeout);
-            else this.#expire();
+            else this.expire();
         };
         let stopTimeout = startTimeout(this.timeoutMs, onTimeout);
         const runWork = async (connection: Connection): Promise<void> => {
@@ -155,7 +156,8 @@ export class Scope {
     /** Locks the fences, and then the player. It asks to wait only `waitMs`, but a takeover still happens. */
     async enter(entry: Entry, waitMs: number): Promise<void> {
         const wait = `${waitMs} ms`;
-        const lock: Lock = (name, values) => this.#call(name, [...values, wait], this.statements, { hasLockTimeout: true });
+        const lock: Lock = (name, values) =>
+            this.#call(name, [...values, wait], this.statements, { hasLockTimeout: true });
         await this.#takeOver(entry, wait, lock);
         if (entry.player !== undefined) await lock("lock_player", [entry.player]);
     }
@@ -210,6 +212,14 @@ export class Scope {
         }
     }
 
+    /** Fails the transaction with a timeout, and discards its connection if the driver can. */
+    expire(): Error {
+        const error = (this.#expiry.error ??= timeoutError(this.timeoutMs));
+        this.#abandon?.(error);
+        this.#expiry.discard?.();
+        return error;
+    }
+
     async #takeOver({ trace, allowStale = false }: Entry, wait: string, lock: Lock): Promise<void> {
         for (const { name, token } of this.fences) {
             trace.fenced = true;
@@ -237,16 +247,9 @@ export class Scope {
 
     #inTime<T>(statement: Promise<T>): Promise<T> {
         return new Promise((resolve, reject) => {
-            const stopTimeout = startTimeout(this.timeoutMs, () => reject(this.#expire()));
+            const stopTimeout = startTimeout(this.timeoutMs, () => reject(this.expire()));
             statement.finally(stopTimeout).then(resolve, reject);
         });
-    }
-
-    #expire(): Error {
-        const error = (this.#expiry.error ??= timeoutError(this.timeoutMs));
-        this.#abandon?.(error);
-        this.#expiry.discard?.();
-        return error;
     }
 
     async #runUntilCommit<T>(connection: Connection, work: () => T | Promise<T>): Promise<T> {

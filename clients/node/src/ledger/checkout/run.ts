@@ -93,7 +93,7 @@ export class PaymentRun<Db> {
     /** A stale reply is committed too, and an interrupted one is repeated: an approval is evidence of the charge. */
     async #commit(request: Request): Promise<Step> {
         const allowStale = request.result !== undefined;
-        const entry = { allowStale, trace: { fenced: true, takeovers: 0 } };
+        const entry = { allowStale, isPayment: true, trace: { fenced: true, takeovers: 0 } };
         const transact = (sent: Request): Promise<Step> =>
             this.runner.transaction(this.held.lease, (tx) => this.#step(tx, sent), entry);
         try {

@@ -56,6 +56,8 @@ export interface Source {
     readonly route: object | undefined;
     /** The pool's limit on connections, if that is known. */
     readonly size?: number | undefined;
+    /** The number of callers that wait for a connection, if that is known. */
+    readonly waiting?: number | undefined;
     /** Whether a login is known to have no time limit. */
     readonly lacksConnectionTimeout?: boolean | undefined;
 }

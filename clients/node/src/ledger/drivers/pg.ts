@@ -45,6 +45,7 @@ export interface PgPool extends Emitter {
     query(text: string, values: unknown[]): Promise<Result>;
     listenerCount(event: string): number;
     readonly totalCount: number;
+    readonly waitingCount?: number;
     readonly options?: { readonly max?: number; readonly connectionTimeoutMillis?: number };
     readonly Client?: { readonly prototype: object };
     readonly _clients?: readonly object[];
@@ -195,7 +196,7 @@ export function poolSource(pool: PgPool): Source {
     const route = isWrapped(pool) ? undefined : pool;
     const options = route || pool.totalCount > 0 ? pool.options : undefined;
     const lacksConnectionTimeout = options && !options.connectionTimeoutMillis;
-    return { pool: pool.options ?? pool, route, size: options?.max, lacksConnectionTimeout };
+    return { pool: pool.options ?? pool, route, size: options?.max, waiting: pool.waitingCount, lacksConnectionTimeout };
 }
 
 async function connect(pool: PgPool): ReturnType<PgPool["connect"]> {
@@ -238,7 +239,9 @@ export function pgPool(pool: PgPool): Driver {
             if (needsOwnQuery(pool)) {
                 return withRealTicks(() => pool.query(statement.text, values)).then(({ rows }) => rows);
             }
-            return borrow(expiry, (connection) => connection.autocommit(() => connection.callOrDiscard(statement, values)));
+            return borrow(expiry, (connection) =>
+                connection.autocommit(() => connection.callOrDiscard(statement, values)),
+            );
         },
     };
 }
