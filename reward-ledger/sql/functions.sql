@@ -5260,7 +5260,9 @@ END
 $$;
 
 CREATE OR REPLACE FUNCTION ledger_replication_warnings(every_role boolean DEFAULT false) RETURNS TABLE (warning text)
-LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    RETURN QUERY
     SELECT format('synchronous_commit=%s for %s, so a failover can lose its acknowledged rewards; set synchronous_commit=on',
         value, subject)
     FROM (
@@ -5272,14 +5274,19 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
         WHERE every_role AND starts_with(setting, 'synchronous_commit=')
             AND setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_database()))
     ) AS settings (value, subject)
-    WHERE value IN ('local', 'off', 'false', 'no', '0')
-    UNION ALL
+    WHERE value IN ('local', 'off', 'false', 'no', '0');
+
+    RETURN QUERY
     SELECT 'synchronous_standby_names is empty although the server has a standby, so a failover can lose acknowledged rewards; '
         'name the standby in it'
     WHERE current_setting('synchronous_standby_names') = '' AND (
         EXISTS (SELECT FROM pg_replication_slots WHERE slot_type = 'physical' AND NOT temporary)
         OR EXISTS (SELECT FROM pg_stat_get_wal_senders() sender
-            WHERE NOT EXISTS (SELECT FROM pg_replication_slots WHERE active_pid = sender.pid)))
+            WHERE NOT EXISTS (SELECT FROM pg_replication_slots WHERE active_pid = sender.pid)));
+-- A provider may hide these catalogs, and a warning must not fail the caller's transaction.
+EXCEPTION WHEN insufficient_privilege OR feature_not_supported THEN
+    RETURN;
+END
 $$;
 
 CREATE OR REPLACE FUNCTION reward_payment_older_status(p payment_attempt) RETURNS text

@@ -5,6 +5,7 @@
 -- Every role may call these functions, because they read none of the ledger's rows.
 
 -- Identifies this run of the server and the current transaction. It is null if the commit waits for no standby.
+-- The Node.js client embeds this body, so ledger_confirm must always accept its format.
 CREATE OR REPLACE FUNCTION ledger_commit_id() RETURNS text
 LANGUAGE sql AS $$
     SELECT CASE
@@ -61,7 +62,9 @@ $$;
 
 -- The settings with which a failover can lose an acknowledged commit. `every_role` adds those of other roles' sessions.
 CREATE OR REPLACE FUNCTION ledger_replication_warnings(every_role boolean DEFAULT false) RETURNS TABLE (warning text)
-LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    RETURN QUERY
     SELECT format('synchronous_commit=%s for %s, so a failover can lose its acknowledged rewards; set synchronous_commit=on',
         value, subject)
     FROM (
@@ -73,12 +76,17 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
         WHERE every_role AND starts_with(setting, 'synchronous_commit=')
             AND setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_database()))
     ) AS settings (value, subject)
-    WHERE value IN ('local', 'off', 'false', 'no', '0')
-    UNION ALL
+    WHERE value IN ('local', 'off', 'false', 'no', '0');
+
+    RETURN QUERY
     SELECT 'synchronous_standby_names is empty although the server has a standby, so a failover can lose acknowledged rewards; '
         'name the standby in it'
     WHERE current_setting('synchronous_standby_names') = '' AND (
         EXISTS (SELECT FROM pg_replication_slots WHERE slot_type = 'physical' AND NOT temporary)
         OR EXISTS (SELECT FROM pg_stat_get_wal_senders() sender
-            WHERE NOT EXISTS (SELECT FROM pg_replication_slots WHERE active_pid = sender.pid)))
+            WHERE NOT EXISTS (SELECT FROM pg_replication_slots WHERE active_pid = sender.pid)));
+-- A provider may hide these catalogs, and a warning must not fail the caller's transaction.
+EXCEPTION WHEN insufficient_privilege OR feature_not_supported THEN
+    RETURN;
+END
 $$;
