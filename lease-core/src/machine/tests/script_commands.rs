@@ -8,7 +8,7 @@ use proptest::sample::select;
 use super::properties::{cases, run};
 use super::scripts::eval;
 use super::steps::{all_keys, any_key, any_members, beginning, steps};
-use super::words::{owner, snapshot_of};
+use super::words::{Lab, ask, caller, granted, key, owner, snapshot_of, token, ttl};
 use crate::lua::ScriptReply;
 use crate::machine::{
     Command, KeyCommand, LeaseKey, LeaseMachine, Limits, ManyCondition, Outcome, Preview, RunScript, Set,
@@ -144,18 +144,61 @@ fn script_of(commands: &[KeyCommand]) -> String {
     text
 }
 
-fn in_database_0(command: &KeyCommand) -> bool {
-    let is_0 = |key: &LeaseKey| key.database == Database::ZERO;
+fn keys_of(command: &KeyCommand) -> Vec<&LeaseKey> {
     match command {
-        KeyCommand::Set(set) => is_0(&set.key),
+        KeyCommand::Set(set) => vec![&set.key],
         KeyCommand::SetTtl { key, .. }
         | KeyCommand::DeleteIf { key, .. }
         | KeyCommand::Take { key }
         | KeyCommand::ExpireNow { key, .. }
-        | KeyCommand::AddMembers { key, .. } => is_0(key),
-        KeyCommand::Delete { keys } | KeyCommand::Look { keys } => keys.iter().all(is_0),
-        KeyCommand::SetMany { pairs, .. } => pairs.iter().all(|(key, _)| is_0(key)),
-        KeyCommand::Publish { .. } => true,
+        | KeyCommand::AddMembers { key, .. } => vec![key],
+        KeyCommand::Delete { keys } | KeyCommand::Look { keys } => keys.iter().collect(),
+        KeyCommand::SetMany { pairs, .. } => pairs.iter().map(|(key, _)| key).collect(),
+        KeyCommand::Publish { .. } => Vec::new(),
+    }
+}
+
+fn in_database_0(command: &KeyCommand) -> bool {
+    keys_of(command).iter().all(|key| key.database == Database::ZERO)
+}
+
+/// Drops each command that names a key of an earlier one.
+fn without_repeated_keys(mut commands: Vec<KeyCommand>) -> Vec<KeyCommand> {
+    let mut named = Vec::new();
+    commands.retain(|command| {
+        let is_new = keys_of(command).iter().all(|key| !named.contains(*key));
+        named.extend(keys_of(command).into_iter().cloned());
+        is_new
+    });
+    commands
+}
+
+/// Both orders are fixed, because every replica must issue the same tokens.
+#[test]
+fn a_script_serves_names_in_the_order_of_their_first_change_and_a_transaction_in_that_of_their_release() {
+    let commands = vec![
+        KeyCommand::SetTtl {
+            key: key("a"),
+            ttl: Some(ttl(500)),
+            condition: TtlCondition::Always,
+        },
+        KeyCommand::Take { key: key("b") },
+        KeyCommand::Take { key: key("a") },
+    ];
+    let script = eval(&script_of(&commands), &[], &[]).into();
+    let watched = Vec::new();
+    for (command, tokens) in [
+        (script, [3, 4]),
+        (Command::Transaction { watched, commands }, [4, 3]),
+    ] {
+        let mut lab = Lab::new();
+        for (name, waiter) in [("a", caller(1)), ("b", caller(2))] {
+            lab.grant(0, ask(name, "holder", 100));
+            lab.at(0, ask(name, "waiter", 100).waiting(1_000, waiter));
+        }
+        lab.at(1, command);
+        let issued = [1, 2].map(|waiter| granted(lab.told(caller(waiter)).unwrap()));
+        assert_eq!(issued, tokens.map(token));
     }
 }
 
@@ -172,6 +215,8 @@ proptest! {
     ) {
         let commands: Vec<KeyCommand> = commands.into_iter().filter(in_database_0).collect();
         let (machine, _) = run(&beginning, &before);
+        // The previous test shows the order in which the two then serve their waiters.
+        let commands = if machine.stats().waiters > 1 { without_repeated_keys(commands) } else { commands };
         let at = Timestamp::from_millis(machine.now().as_millis().saturating_add(later_ms));
         // Total bounds refuse a whole script, and one command of a transaction.
         let mut by_script = machine;
