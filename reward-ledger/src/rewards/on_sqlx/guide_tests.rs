@@ -23,7 +23,7 @@ async fn finish_quest(rewards: &Rewards<SqlxLedger>, pool: &PgPool) -> Result<()
     finish.execute(&mut *tx).await?;
     let joined = rewards.join(&mut tx);
     joined.grant(42, "quest-9", [("gold", 500)]).await?;
-    Ok(tx.commit().await?)
+    Ok(rewards.commit(tx).await?)
 }
 
 /// As axum requires of a handler.

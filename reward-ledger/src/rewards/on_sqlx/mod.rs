@@ -1,20 +1,30 @@
 //! [`Rewards`] on the application's own sqlx pool or transaction.
 
+mod connections;
+#[cfg(test)]
+#[cfg(all(feature = "postgres", feature = "test-store"))]
+mod failover_tests;
+#[cfg(test)]
+#[cfg(all(feature = "postgres", feature = "test-store"))]
+mod group_tests;
 #[cfg(test)]
 #[cfg(all(feature = "postgres", feature = "test-store"))]
 mod guide_tests;
-mod pool;
+mod ledger;
 mod reads;
+mod replication;
 mod statements;
 #[cfg(test)]
 #[cfg(all(feature = "postgres", feature = "test-store"))]
 mod tests;
 mod transaction;
 
+use std::sync::Arc;
+
 use lease_core::Fence;
 use sqlx::PgTransaction;
 
-pub use self::pool::SqlxLedger;
+pub use self::ledger::SqlxLedger;
 pub use self::transaction::SqlxTransaction;
 use super::Rewards;
 use crate::reward_error::RewardError;
@@ -30,7 +40,7 @@ impl Rewards<SqlxLedger> {
     /// # async fn example(rewards: Rewards<SqlxLedger>, pool: sqlx::PgPool) -> Result<(), Box<dyn std::error::Error>> {
     /// let mut tx = pool.begin().await?;
     /// rewards.join(&mut tx).grant(42, "quest-9", [("gold", 500)]).await?;
-    /// tx.commit().await?;
+    /// rewards.commit(tx).await?;
     /// # Ok(())
     /// # }
     /// ```
@@ -38,8 +48,23 @@ impl Rewards<SqlxLedger> {
     pub fn join<'a>(&self, transaction: &'a mut PgTransaction<'_>) -> Rewards<SqlxTransaction<'a>> {
         Rewards::unfenced(SqlxTransaction::new(
             transaction,
-            self.ledger.named_schema.clone(),
+            Arc::clone(&self.ledger.connections),
         ))
+    }
+
+    /// Commits a transaction that these rewards have [joined](Rewards::join), and confirms that a synchronous standby has it.
+    /// sqlx's own `commit` also succeeds if the wait for the standby was canceled, and a failover can then lose the
+    /// transaction. Without a synchronous standby, this only commits.
+    ///
+    /// The confirmation takes a connection from the pool, after the transaction has returned its own.
+    ///
+    /// # Errors
+    /// [`RewardError`]. If it [may have applied](RewardError::may_have_applied), repeat the whole transaction.
+    ///
+    /// # Cancel safety
+    /// After a dropped call, the outcome is unknown.
+    pub async fn commit(&self, transaction: PgTransaction<'_>) -> Result<(), RewardError> {
+        Box::pin(transaction::commit(transaction, &self.ledger.connections)).await
     }
 
     /// Protects a whole transaction with a lease that you hold, and ends the open transactions of its earlier holders.
@@ -51,7 +76,7 @@ impl Rewards<SqlxLedger> {
     /// let mut tx = pool.begin().await?;
     /// rewards.fence(&mut tx, fence).await?;
     /// sqlx::query("UPDATE quest SET done = true WHERE player = 42").execute(&mut *tx).await?;
-    /// tx.commit().await?;
+    /// rewards.commit(tx).await?;
     /// # Ok(())
     /// # }
     /// ```

@@ -1,13 +1,17 @@
 //! Statements on an sqlx connection, and the meaning of their errors.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use sqlx::postgres::{PgDatabaseError, PgSeverity};
 use sqlx::{AssertSqlSafe, PgConnection, Postgres};
 
 use crate::error::{Cause, Certainty, StorageFailure, StoreError};
 use crate::reward_error::RewardError;
-use crate::store::sql_calls::{self, Arguments, DEFAULT_SCHEMA, FIND_LEDGER, failure};
+use crate::store::sql_calls::{
+    self, Arguments, DEFAULT_SCHEMA, Driver, FIND_LEDGER, GRANT_MANY, GrantRequest, failure,
+};
+use crate::types::RewardResult;
 
 /// The SQLSTATEs of a missing schema, privilege and function.
 const SCHEMA_STATES: [&str; 3] = ["3F000", "42501", "42883"];
@@ -29,6 +33,16 @@ pub(super) async fn fetch(
         query = query.bind(*argument);
     }
     query.fetch_all(connection).await
+}
+
+/// Tries a grant or a spend once, with the short waits of `ledger_grant_many`.
+pub(super) async fn send_grant(
+    driver: &mut dyn Driver<RewardError>,
+    request: &GrantRequest,
+    blocked: Duration,
+) -> Result<RewardResult, RewardError> {
+    let rows = driver.write(GRANT_MANY, &[Some(&request.alone(blocked))]).await?;
+    request.result(rows.first())
 }
 
 /// Returns the ledger's schema, and a warning if it may be the wrong one.

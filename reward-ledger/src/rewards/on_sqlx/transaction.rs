@@ -3,16 +3,20 @@
 use std::sync::Arc;
 
 use lease_core::Fence;
-use sqlx::{Executor as _, PgConnection};
+use sqlx::{Executor as _, PgConnection, PgTransaction};
 use tokio::sync::Mutex;
 
-use super::statements::{DEADLOCK, classify, fetch, find_schema, not_applied};
+use super::connections::Connections;
+use super::replication::commit_id;
+use super::statements::{DEADLOCK, classify, fetch, find_schema, not_applied, send_grant};
 use crate::clock::monotonic_now;
 use crate::error::Certainty;
 use crate::event_id::RewardEventId;
 use crate::reward_error::RewardError;
 use crate::rewards::backend::{Backend, Call};
-use crate::store::sql_calls::{self, Arguments, BLOCKED_MAX, Driver, RowsFuture, Subject, failure};
+use crate::store::sql_calls::{
+    self, Arguments, BLOCKED_MAX, Driver, GrantRequest, RowsFuture, Subject, failure,
+};
 use crate::types::{Authority, Bundle, PlayerId, Reason, RewardRecord, RewardResult, VoidResult};
 
 const TAKE_OVER: &str = "ledger_take_over($1, $2::bigint)";
@@ -21,15 +25,20 @@ const TAKE_OVER: &str = "ledger_take_over($1, $2::bigint)";
 #[derive(Debug, Clone)]
 pub struct SqlxTransaction<'a> {
     connection: Arc<Mutex<&'a mut PgConnection>>,
-    /// Without it, each statement looks the ledger up, because a transaction may set a tenant's search path.
-    named_schema: Option<Arc<str>>,
+    ledger: Arc<Connections>,
+}
+
+#[derive(Clone, Copy)]
+enum Access {
+    Read,
+    Write,
 }
 
 impl<'a> SqlxTransaction<'a> {
-    pub(super) fn new(connection: &'a mut PgConnection, named_schema: Option<Arc<str>>) -> Self {
+    pub(super) fn new(connection: &'a mut PgConnection, ledger: Arc<Connections>) -> Self {
         Self {
             connection: Arc::new(Mutex::new(connection)),
-            named_schema,
+            ledger,
         }
     }
 
@@ -41,21 +50,53 @@ impl<'a> SqlxTransaction<'a> {
             Some(token.as_str()),
         ];
         let mut connection = self.connection.lock().await;
-        self.run(&mut connection, TAKE_OVER, &arguments).await.map(drop)
+        self.run(&mut connection, Access::Write, TAKE_OVER, &arguments)
+            .await
+            .map(drop)
     }
 
     async fn run(
         &self,
         connection: &mut PgConnection,
+        access: Access,
         function: &str,
         arguments: Arguments<'_>,
     ) -> Result<Vec<String>, RewardError> {
-        let schema = match &self.named_schema {
-            Some(named) => named.to_string(),
-            None => find_schema(connection).await?.0,
+        let schema = schema_of(connection, &self.ledger).await?;
+        let rows = match access {
+            Access::Read => fetch(connection, &schema, function, arguments).await,
+            Access::Write => {
+                let written = self
+                    .ledger
+                    .replication
+                    .write(connection, &schema, function, arguments);
+                written.await.map(|(rows, _)| rows)
+            }
         };
-        let rows = fetch(connection, &schema, function, arguments).await;
         rows.map_err(|error| classify(error, Certainty::NotApplied))
+    }
+
+    /// A failed statement would abort the transaction, and sqlx reports the commit of an aborted transaction as a success.
+    async fn run_in_savepoint(
+        &self,
+        access: Access,
+        function: &str,
+        arguments: Arguments<'_>,
+    ) -> Result<Vec<String>, RewardError> {
+        let mut guard = self.connection.lock().await;
+        let connection = &mut **guard;
+        connection
+            .execute("SAVEPOINT reward_call")
+            .await
+            .map_err(not_applied)?;
+        let rows = self.run(connection, access, function, arguments).await;
+        let end = match rows {
+            Ok(_) => "RELEASE reward_call",
+            Err(_) => "ROLLBACK TO reward_call; RELEASE reward_call",
+        };
+        let ended = connection.execute(end).await;
+        ended.map_err(|error| failure(Certainty::Unknown, error))?;
+        rows
     }
 
     async fn void(&self, subject: Subject<'_>, reason: &Reason) -> Result<VoidResult, RewardError> {
@@ -69,10 +110,11 @@ impl Backend for SqlxTransaction<'_> {
             if let Authority::Fenced(fence) = &authority {
                 self.take_over(fence).await?;
             }
+            let request = GrantRequest::new(bundle.claims(), &authority)?;
             let since = monotonic_now();
             loop {
                 let blocked = monotonic_now() - since;
-                let result = sql_calls::apply(&mut self.clone(), bundle.claims(), &authority, blocked).await;
+                let result = send_grant(&mut self.clone(), &request, blocked).await;
                 // After a deadlock, the other transaction waits until this one ends.
                 let can_pass =
                     matches!(&result, Err(RewardError::Blocked { problem }) if problem != DEADLOCK);
@@ -97,24 +139,39 @@ impl Backend for SqlxTransaction<'_> {
     }
 }
 
-/// Each statement has a savepoint, because sqlx reports the commit of an aborted transaction as a success.
 impl Driver<RewardError> for SqlxTransaction<'_> {
     fn call<'a>(&'a mut self, function: &'a str, arguments: Arguments<'a>) -> RowsFuture<'a, RewardError> {
-        Box::pin(async move {
-            let mut guard = self.connection.lock().await;
-            let connection = &mut **guard;
-            connection
-                .execute("SAVEPOINT reward_call")
-                .await
-                .map_err(not_applied)?;
-            let rows = self.run(connection, function, arguments).await;
-            let end = match rows {
-                Ok(_) => "RELEASE reward_call",
-                Err(_) => "ROLLBACK TO reward_call; RELEASE reward_call",
-            };
-            let ended = connection.execute(end).await;
-            ended.map_err(|error| failure(Certainty::Unknown, error))?;
-            rows
-        })
+        Box::pin(self.run_in_savepoint(Access::Read, function, arguments))
+    }
+
+    fn write<'a>(&'a mut self, function: &'a str, arguments: Arguments<'a>) -> RowsFuture<'a, RewardError> {
+        Box::pin(self.run_in_savepoint(Access::Write, function, arguments))
+    }
+}
+
+/// Commits, and confirms the commit if it waits for a standby.
+pub(super) async fn commit(
+    mut transaction: PgTransaction<'_>,
+    ledger: &Connections,
+) -> Result<(), RewardError> {
+    let mut pending = None;
+    if ledger.replication.has_standby() {
+        let schema = schema_of(&mut transaction, ledger).await?;
+        let id = commit_id(&mut transaction, &schema).await.map_err(not_applied)?;
+        pending = id.map(|id| (schema, id));
+    }
+    let committed = transaction.commit().await;
+    committed.map_err(|error| classify(error, Certainty::NotApplied))?;
+    match pending {
+        Some((schema, id)) => ledger.confirm(&schema, &id).await,
+        None => Ok(()),
+    }
+}
+
+/// Unless the schema is named, each statement looks it up, because a transaction may set a tenant's search path.
+async fn schema_of(connection: &mut PgConnection, ledger: &Connections) -> Result<String, RewardError> {
+    match &ledger.named_schema {
+        Some(named) => Ok(named.to_string()),
+        None => Ok(find_schema(connection).await?.0),
     }
 }

@@ -167,8 +167,13 @@ fn statement_timeout(requests: &[&BatchRequest], tries: &Tries, patience: Durati
         // The server gives up before the client does, so that the outcome is known.
         return patience.mul_f64(0.9);
     }
-    let claims = requests.iter().flat_map(|request| &request.claims);
-    let allowance: Duration = claims.map(|_| SLOW_PER_CLAIM).sum();
+    let claims = requests.iter().map(|request| request.claims.len());
+    slow_after(claims.sum(), patience)
+}
+
+/// The statement timeout of a group's first try.
+pub(super) fn slow_after(claims: usize, patience: Duration) -> Duration {
+    let allowance = SLOW_PER_CLAIM.saturating_mul(u32::try_from(claims).unwrap_or(u32::MAX));
     (SLOW_AFTER + allowance).min(patience / 2)
 }
 

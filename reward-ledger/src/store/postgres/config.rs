@@ -157,7 +157,7 @@ impl PostgresConfigBuilder {
         self.existing.unwrap_or(Access::ReadWrite)
     }
 
-    /// Sets the number of connections that write claims, from 1 to 64. The default is 2. The store opens up to seven
+    /// Sets the number of connections that write claims, grants and spends, from 1 to 64. The default is 2. The store opens up to seven
     /// more: two for other writes, two for reads, one for health checks, and two for requests that wait for locks.
     ///
     /// With too few, batches wait for each other's commits. With too many, batches are small and each costs a commit.

@@ -16,6 +16,12 @@ const ABSENT: &str = "SELECT name FROM pg_namespace n, LATERAL ( \
        (SELECT unnest($3::text[]) EXCEPT SELECT proname::text FROM pg_proc WHERE pronamespace = n.oid) \
      ) AS absent (name) WHERE nspname = $1::text ORDER BY name";
 const WALLET_PROBLEM: &str = "SELECT problem FROM reward_wallet_problem() problem WHERE problem IS NOT NULL";
+/// Other roles than this one run the application, and its driver may need `ledger_confirm`.
+const REPLICATION_WARNINGS: &str = "SELECT ledger_replication_warnings(every_role => true) UNION ALL \
+     SELECT format('ledger_confirm cannot see the synchronous standby, which sqlx, postgres.js, Prisma and transactions that \
+       the application commits rely on; run: GRANT pg_read_all_stats TO %s;', proowner::regrole) \
+     FROM pg_proc WHERE oid = 'ledger_confirm(text, interval)'::regprocedure \
+       AND current_setting('synchronous_standby_names') <> '' AND NOT pg_has_role(proowner, 'pg_read_all_stats', 'USAGE')";
 
 /// The result of `migrate --check`.
 #[derive(Debug, Default)]
@@ -136,6 +142,10 @@ async fn inspect(mut config: PostgresConfig, report: &mut SchemaReport) -> Resul
     match absent.is_empty() {
         true => {
             warnings.extend(origin::detection_warning(&link).await?.map(str::to_owned));
+            warnings.extend(
+                link.select(REPLICATION_WARNINGS, &[], |row| row.get::<String>())
+                    .await?,
+            );
             problems.extend(
                 link.select(WALLET_PROBLEM, &[], |row| row.get::<String>())
                     .await?,

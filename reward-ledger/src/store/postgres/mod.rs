@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! Ledger clones ──claims, by resource──────────────▶ batchers (a group is one call of the claim writer)  ──▶ server
+//!        ├────────grants and spends────────────────▶ lanes (a group is one call of ledger_grant_many)  ──▶ server
 //!        ├────────outbox, payments, corrections────▶ the pool that writes ────────────────────────────────▶ server
 //!        ├────────reads────────────────────────────▶ the pool that reads ─────────────────────────────────▶ server
 //!        └────────an audit or an export────────────▶ one snapshot, over a connection of its own ──────────▶ server
@@ -37,6 +38,7 @@ mod failover_tests;
 mod fences;
 #[cfg(test)]
 mod grant_tests;
+mod grant_writer;
 mod grants;
 #[cfg(test)]
 mod guard_key_tests;
@@ -125,11 +127,13 @@ pub(crate) use other_ledgers::{Grants, OtherLedgers};
 #[cfg(any(test, feature = "test-util"))]
 pub use stage::PostgresStage;
 
+use super::sql_calls::Groups;
 use super::{BatchRequest, StoreFuture};
 use crate::core::ClaimOutcome;
 use crate::error::{Certainty, StorageFailure, StoreError};
 use crate::mutex::lock;
 use batcher::{Batch, Job, MAILBOX_DEPTH};
+use grant_writer::GrantWriter;
 use health::{Monitor, Source};
 use pool::{Mode, Pool, Work};
 
@@ -158,6 +162,10 @@ pub struct PostgresStore {
     reads: Arc<Pool>,
     /// Held by the export that is in progress.
     export: Arc<Semaphore>,
+    /// They share the batchers' connections.
+    grant_groups: Arc<Groups>,
+    /// Sends the grants and spends that their groups did not settle.
+    lone_grants: Arc<GrantWriter>,
     /// Held while a blocked grant or spend is retried, so that such calls leave a connection to the others.
     blocked_reward: Semaphore,
     monitor: Arc<Monitor>,
@@ -205,6 +213,8 @@ impl PostgresStore {
             mailboxes.push(sender);
             batchers.spawn(batcher::run(mailbox, Arc::clone(&claims)));
         }
+        let grant_groups = Groups::new(GrantWriter::new(&claims, &schema), config.options.writers);
+        let lone_grants = GrantWriter::new(&writes, &schema);
         let ((close, closed), mut tasks) = (watch::channel(false), JoinSet::new());
         let (pools, probe) = (
             [claims, Arc::clone(&writes), Arc::clone(&reads)],
@@ -226,6 +236,8 @@ impl PostgresStore {
             writes,
             reads,
             export: Arc::new(Semaphore::new(1)),
+            grant_groups,
+            lone_grants,
             blocked_reward: Semaphore::new(1),
             monitor,
             closed,
@@ -272,14 +284,19 @@ impl PostgresStore {
         Box::pin(self.spawn(async move { pool.run(mode, &request, work).await }))
     }
 
+    fn check_open(&self) -> Result<(), StoreError> {
+        match lock(&self.mailboxes).is_empty() {
+            true => Err(StoreError::Closed),
+            false => Ok(()),
+        }
+    }
+
     /// Runs `work` on the store's runtime, until the caller drops the future.
     async fn spawn<T: Send + 'static>(
         &self,
         work: impl Future<Output = Result<T, StoreError>> + Send + 'static,
     ) -> Result<T, StoreError> {
-        if lock(&self.mailboxes).is_empty() {
-            return Err(StoreError::Closed);
-        }
+        self.check_open()?;
         let mut task = JoinSet::new();
         task.spawn_on(work, &self.runtime);
         let done = task.join_next().await.and_then(Result::ok);

@@ -9,6 +9,8 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use tokio_postgres::Row;
+
 use super::decode::column;
 use super::health::{Monitor, Source};
 use super::link::{BEGIN, BEGIN_READING, Link, PLANNING};
@@ -35,11 +37,6 @@ const SHORT_FOR: Duration = Duration::from_secs(5);
 
 /// Lets a transaction open outbox rows although a wallet is registered. It passes new ones to [`super::outbox::credit`].
 const CREDITS_WALLET: &str = "SET LOCAL reward.credits_wallet = on";
-/// Records the transaction under its connection's name, if it has written anything. With a synchronous standby it always
-/// does: a replay may rest on a commit that is visible but not replicated, and only a commit of its own waits for that.
-const NOTE_COMMIT: &str = "INSERT INTO reward_lane (lane, committed) SELECT $1::text::uuid, txid_current() \
-     WHERE txid_current_if_assigned() IS NOT NULL OR current_setting('synchronous_standby_names') <> '' \
-     ON CONFLICT (lane) DO UPDATE SET committed = excluded.committed, seen_at = now() RETURNING committed";
 /// Waits for a transaction of that connection that is still in flight.
 const LAST_COMMIT: &str = "INSERT INTO reward_lane (lane, committed) VALUES ($1::text::uuid, 0) \
      ON CONFLICT (lane) DO UPDATE SET seen_at = now() RETURNING committed";
@@ -49,6 +46,13 @@ const FORGET_COMMITS: &str =
 /// The statements of a transaction for a request. They may be run again.
 pub(super) type Work<R, T> =
     for<'a> fn(&'a Link, &'a R) -> Pin<Box<dyn Future<Output = Result<T, Trouble>> + Send + 'a>>;
+
+/// An answer, and the transaction's id if it remains to be committed.
+pub(super) type Uncommitted<T> = Result<(T, Option<i64>), Trouble>;
+
+/// One try of a transaction, up to its commit.
+pub(super) type Try<R, T> =
+    for<'a> fn(&'a Pool, &'a Lent<'a>, &'a R) -> Pin<Box<dyn Future<Output = Uncommitted<T>> + Send + 'a>>;
 
 /// The kind of a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -88,8 +92,28 @@ pub(super) struct Lent<'a> {
     pub(super) link: Link,
     /// The statement that sets the lock timeout for this try.
     pub(super) lock_timeout: &'static str,
-    name: AttemptId,
+    pub(super) name: AttemptId,
     turn: Turn<'a>,
+}
+
+impl Lent<'_> {
+    /// Takes the rows of [`note_commit`], and rolls back if there is nothing to commit.
+    pub(super) async fn finish<T>(&self, answer: T, noted: &[Row]) -> Uncommitted<T> {
+        match noted.first() {
+            Some(row) => Ok((answer, Some(column(row, 0)?))),
+            None => self.link.roll_back().await.map(|()| (answer, None)),
+        }
+    }
+}
+
+/// The statement that records a transaction under its connection's name, if it has written anything. With a synchronous standby
+/// it always does: a replay may rest on a commit that is visible but not replicated, and only a commit of its own waits for that.
+pub(super) fn note_commit(table: &str) -> String {
+    format!(
+        "INSERT INTO {table} (lane, committed) SELECT $1::text::uuid, txid_current() \
+         WHERE txid_current_if_assigned() IS NOT NULL OR current_setting('synchronous_standby_names') <> '' \
+         ON CONFLICT (lane) DO UPDATE SET committed = excluded.committed, seen_at = now() RETURNING committed"
+    )
 }
 
 impl Pool {
@@ -113,11 +137,25 @@ impl Pool {
     }
 
     /// Runs `work` in a transaction, which is applied at most once.
-    pub(super) async fn run<R, T>(&self, mode: Mode, request: &R, work: Work<R, T>) -> Result<T, StoreError> {
+    pub(super) async fn run<R: Sync, T: Send>(
+        &self,
+        mode: Mode,
+        request: &R,
+        work: Work<R, T>,
+    ) -> Result<T, StoreError> {
+        let job = (mode, request, work);
+        self.retry(&job, |pool, lent, (mode, request, work)| {
+            Box::pin(pool.transact(lent, *mode, work(&lent.link, request)))
+        })
+        .await
+    }
+
+    /// Repeats `attempt` until its transaction has committed, which it does at most once.
+    pub(super) async fn retry<R, T>(&self, request: &R, attempt: Try<R, T>) -> Result<T, StoreError> {
         let mut tries = Tries::start(&self.config);
         loop {
             let (lent, mut unconfirmed) = (self.take(&mut tries).await?, None);
-            let result = match self.transact(&lent, mode, work(&lent.link, request)).await {
+            let result = match attempt(self, &lent, request).await {
                 Ok((answer, Some(transaction))) => match self.commit(&lent.link, &mut tries).await {
                     Ok(()) => Ok(answer),
                     Err(trouble) => {
@@ -140,18 +178,13 @@ impl Pool {
         }
     }
 
-    /// Returns the answer, and the transaction's id if it remains to be committed.
     async fn transact<T>(
         &self,
-        Lent {
-            link,
-            name,
-            lock_timeout,
-            ..
-        }: &Lent<'_>,
+        lent: &Lent<'_>,
         mode: Mode,
         work: impl Future<Output = Result<T, Trouble>>,
-    ) -> Result<(T, Option<i64>), Trouble> {
+    ) -> Uncommitted<T> {
+        let (link, lock_timeout) = (&lent.link, lent.lock_timeout);
         self.at(PostgresStage::BeforeTransaction)?;
         let check = match mode {
             Mode::Read | Mode::Write | Mode::Trial | Mode::Exclusive => "SELECT reward_check_import()",
@@ -180,14 +213,11 @@ impl Pool {
         if matches!(mode, Mode::Trial) {
             return link.roll_back().await.map(|()| (answer, None));
         }
-        match link
-            .rows("record the commit", NOTE_COMMIT, &[&name.as_str()])
-            .await?
-            .first()
-        {
-            Some(row) => Ok((answer, Some(column(row, 0)?))),
-            None => link.roll_back().await.map(|()| (answer, None)),
-        }
+        let note = note_commit("reward_lane");
+        let noted = link
+            .rows("record the commit", &note, &[&lent.name.as_str()])
+            .await?;
+        lent.finish(answer, &noted).await
     }
 
     /// Commits, and notes in `tries` if the outcome is unknown.
@@ -310,7 +340,7 @@ impl Pool {
             turns.close().await;
         }
         let idle = std::mem::take(&mut *lock(&self.idle));
-        for (link, name) in idle.into_iter().filter(|_| self.source == Source::Writes) {
+        for (link, name) in idle.into_iter().filter(|_| self.source != Source::Reads) {
             if let Err(trouble) = link
                 .transact("close a connection", FORGET_COMMITS, &[&name.as_str()])
                 .await

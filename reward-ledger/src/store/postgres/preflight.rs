@@ -5,6 +5,7 @@ use super::migrations::{MIGRATIONS, OLDEST_READABLE};
 use super::{Access, OpenPostgresError, PostgresConfig, grants, migrations, schema};
 
 const SETTINGS: &str = "SELECT current_setting('fsync'), current_setting('synchronous_commit'), current_setting('server_encoding')";
+const REPLICATION_WARNINGS: &str = "SELECT ledger_replication_warnings()";
 /// Returns the statement that stops every role from creating objects in schema `$1`, if they can.
 const PUBLIC_CREATE: &str = "SELECT format('REVOKE CREATE ON SCHEMA %I FROM PUBLIC', $1::text) \
      WHERE has_schema_privilege('public', $1::text, 'CREATE')";
@@ -66,6 +67,12 @@ async fn check_ledger(link: &Link, config: &PostgresConfig, schema: &str) -> Res
         if let Some(warning) = super::origin::detection_warning(link).await? {
             tracing::warn!("{warning}");
         }
+        for warning in link
+            .select(REPLICATION_WARNINGS, &[], |row| row.get::<String>())
+            .await?
+        {
+            tracing::warn!("{warning}");
+        }
     }
     for remedy in link
         .select(PUBLIC_CREATE, &[&schema], |row| row.get::<String>())
@@ -101,12 +108,6 @@ async fn check_settings(
     if fsync == "off" {
         tracing::warn!(
             "the server runs with fsync=off; claims survive a crash only if its storage is durable without fsync"
-        );
-    }
-    if synchronous_commit == "local" {
-        tracing::warn!(
-            "synchronous_commit=local does not wait for a standby, so a claim can be granted again after a failover; \
-             set synchronous_commit=on"
         );
     }
     // SQL_ASCII stores UTF-8 unchanged.

@@ -1,20 +1,17 @@
-//! The calls of [`Rewards`](crate::Rewards), through the SQL functions that the other clients use.
+//! The voids and reads of [`Rewards`](crate::Rewards), through the SQL functions that the other clients use.
 
 use std::error::Error as _;
-use std::time::Duration;
 
 use tokio_postgres::types::ToSql;
 
-use super::PostgresStore;
 use super::decode::{Decoded, column};
 use super::link::Link;
-use super::pool::Mode;
 use super::trouble::{Trouble, failed};
 use crate::event_id::RewardEventId;
 use crate::reward_error::RewardError;
 use crate::store::Decided;
 use crate::store::sql_calls::{self, ACTION, Arguments, Driver, RowsFuture, Subject, refusal};
-use crate::types::{Authority, Claim, PlayerId, RewardRecord, RewardResult, SourceVoid, Void, VoidResult};
+use crate::types::{PlayerId, RewardRecord, SourceVoid, Void, VoidResult};
 
 /// Returns the ledger's schema and the store's search path. The wallet function then gets the session's defaults.
 const ENTER: &str = "SAVEPOINT reward_call; \
@@ -48,23 +45,6 @@ pub(super) async fn get(
     (player, event): &(PlayerId, RewardEventId),
 ) -> Result<Decided<Option<RewardRecord>>, Trouble> {
     split(sql_calls::get(&mut Caller(link), &player.to_string(), event.as_str()).await)
-}
-
-impl PostgresStore {
-    pub(super) async fn apply_entries(&self, claims: Vec<Claim>) -> Decided<RewardResult> {
-        let send = |blocked| self.try_reward(claims.clone(), blocked);
-        sql_calls::retry_blocked(&self.blocked_reward, send).await
-    }
-
-    async fn try_reward(&self, claims: Vec<Claim>, blocked: Duration) -> Decided<RewardResult> {
-        let sent = self.run(Mode::Write, (claims, blocked), |link, (claims, blocked)| {
-            Box::pin(async move {
-                let authority = claims.first().map_or(&Authority::Unfenced, Claim::authority);
-                split(sql_calls::apply(&mut Caller(link), claims, authority, *blocked).await)
-            })
-        });
-        sent.await?
-    }
 }
 
 impl Driver<CallError> for Caller<'_> {

@@ -34,7 +34,10 @@ struct Member {
     stopped: Vec<String>,
 }
 
-#[expect(clippy::missing_errors_doc, reason = "the type's documentation covers every method")]
+#[expect(
+    clippy::missing_errors_doc,
+    reason = "the type's documentation covers every method"
+)]
 impl PostgresPair {
     /// Starts both servers, and waits until the standby is synchronous.
     pub async fn start() -> io::Result<Self> {

@@ -2,6 +2,11 @@
 //!
 //! Arguments are text and rows are JSON, so a driver needs to know no other type.
 
+mod grants;
+mod groups;
+#[cfg(test)]
+mod groups_tests;
+
 use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -10,20 +15,20 @@ use std::time::Duration;
 use lease_core::LeaseName;
 use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer};
-use serde_json::json;
 use tokio::sync::Semaphore;
 
+pub(crate) use self::grants::{GRANT_MANY, GrantRequest};
+pub(crate) use self::groups::{GroupError, GroupFuture, GroupWriter, Groups};
 use super::Decided;
 use crate::clock::monotonic_now;
 use crate::core::ConflictSubject;
 use crate::error::{Cause, Certainty, StorageFailure, StoreError};
 use crate::reward_error::RewardError;
 use crate::types::{
-    Amounts, Authority, Claim, ClaimId, InvalidField, Reason, RewardDelivery, RewardOutcome, RewardRecord,
-    RewardResult, UnixMillis, VoidResult,
+    Amounts, ClaimId, InvalidField, Reason, RewardDelivery, RewardRecord, UnixMillis, VoidResult,
 };
 
-pub(crate) const FIND_LEDGER: &str = include_str!("../../sql/find_ledger.sql");
+pub(crate) const FIND_LEDGER: &str = include_str!("../../../sql/find_ledger.sql");
 /// Where the clients create a ledger.
 pub(crate) const DEFAULT_SCHEMA: &str = "ledger";
 pub(crate) const ACTION: &str = "call a ledger function";
@@ -32,7 +37,6 @@ pub(crate) const BLOCKED_MAX: Duration = Duration::from_secs(5);
 /// The server truncates longer identifiers.
 const SCHEMA_BYTES_MAX: usize = 63;
 
-const APPLY: &str = "ledger_grant_many($1::text::jsonb)";
 const VOID_EVENT: &str =
     "ledger_void_event($1::text, $2, $3, coalesce($4, current_setting('lock_timeout'))::interval)";
 const VOID_SOURCE: &str =
@@ -47,6 +51,11 @@ pub(crate) type RowsFuture<'a, E> = Pin<Box<dyn Future<Output = Result<Vec<Strin
 pub(crate) trait Driver<E>: Send {
     /// Runs the [`statement`] of a function.
     fn call<'a>(&'a mut self, function: &'a str, arguments: Arguments<'a>) -> RowsFuture<'a, E>;
+
+    /// Like [`Driver::call`], for a function that writes.
+    fn write<'a>(&'a mut self, function: &'a str, arguments: Arguments<'a>) -> RowsFuture<'a, E> {
+        self.call(function, arguments)
+    }
 }
 
 /// What a void cancels.
@@ -55,26 +64,6 @@ pub(crate) enum Subject<'a> {
     /// A player and an event id.
     Event(&'a str, &'a str),
     Source(&'a str),
-}
-
-#[derive(Deserialize)]
-#[serde(untagged)]
-enum ApplyRow {
-    Refused {
-        error_code: String,
-        error_constraint: Option<String>,
-        error_message: String,
-    },
-    Done {
-        outcome: RewardOutcome,
-        claim_id: Option<ClaimId>,
-        delivery: Option<RewardDelivery>,
-        #[serde(deserialize_with = "amounts")]
-        balances: Amounts,
-    },
-    Other {
-        outcome: String,
-    },
 }
 
 #[derive(Deserialize)]
@@ -109,13 +98,16 @@ pub(crate) fn statement(quoted_schema: &str, function: &str) -> String {
     format!("SELECT to_json(result)::text FROM {quoted_schema}.{function} result")
 }
 
-/// Repeats a call while it is blocked, and tells it for how long it has been. Repeats share `turn`, so that they leave
-/// connections to other calls.
-pub(crate) async fn retry_blocked<T, F>(turn: &Semaphore, send: impl Fn(Duration) -> F) -> Decided<T>
+/// Repeats a call while its `result` is blocked, and tells it for how long it has been. Repeats share `turn`, so that they
+/// leave connections to other calls.
+pub(crate) async fn retry_if_blocked<T, F>(
+    mut result: Decided<T>,
+    turn: &Semaphore,
+    send: impl Fn(Duration) -> F,
+) -> Decided<T>
 where
     F: Future<Output = Decided<T>>,
 {
-    let mut result = send(Duration::ZERO).await;
     let (since, mut last_tries) = (monotonic_now(), 0);
     // A try can end an earlier holder, so another one follows even if the time has run out.
     while matches!(result, Err(RewardError::Blocked { .. })) && last_tries < 2 {
@@ -125,81 +117,6 @@ where
         result = send(blocked).await;
     }
     result
-}
-
-/// Tries a grant or a spend once, with the short waits of `ledger_grant_many`. A refusal leaves the transaction usable.
-pub(crate) async fn apply<E: From<RewardError>>(
-    driver: &mut dyn Driver<E>,
-    claims: &[Claim],
-    authority: &Authority,
-    blocked: Duration,
-) -> Result<RewardResult, E> {
-    let request = request(claims, authority, blocked)?;
-    let rows = driver.call(APPLY, &[Some(&request)]).await?;
-    let error = match decode(rows.first())? {
-        ApplyRow::Done {
-            outcome,
-            claim_id,
-            delivery,
-            balances,
-        } => {
-            let fenced = *authority != Authority::Unfenced;
-            return Ok(RewardResult {
-                outcome,
-                claim_id,
-                delivery,
-                balances,
-                fenced,
-            });
-        }
-        ApplyRow::Refused {
-            error_code,
-            error_constraint,
-            error_message,
-        } => refusal(&error_code, error_constraint.as_deref(), &error_message)
-            .unwrap_or_else(|| failure(Certainty::NotApplied, error_message)),
-        ApplyRow::Other { outcome } if outcome == "blocked" => blocked_error(),
-        ApplyRow::Other { outcome } => failure(
-            Certainty::Unknown,
-            format!("invalid result with the outcome {outcome}"),
-        ),
-    };
-    Err(error.into())
-}
-
-/// The argument of `ledger_grant_many`.
-fn request(claims: &[Claim], authority: &Authority, blocked: Duration) -> Decided<String> {
-    let first = claims
-        .first()
-        .ok_or_else(|| failure(Certainty::NotApplied, "the request has no entry"))?;
-    let (mut cost, mut items) = (BTreeMap::new(), BTreeMap::new());
-    for claim in claims {
-        let entries = if claim.is_cost() { &mut cost } else { &mut items };
-        entries.insert(claim.item.as_str(), claim.amount.to_string());
-    }
-    let mut fields = BTreeMap::from([
-        ("player", json!(first.player)),
-        ("event", json!(first.event)),
-        ("items", json!(items)),
-        ("source_key", json!(first.extras.source_key)),
-        ("source_once", json!(first.extras.source_once)),
-        // The request's builder has checked the event id.
-        ("allow_random_look", json!(true)),
-        ("blocked_ms", json!(blocked.as_millis())),
-    ]);
-    if !cost.is_empty() {
-        fields.insert("cost", json!(cost));
-    }
-    if !first.extras.metadata.is_empty() {
-        fields.insert("metadata", json!(first.extras.metadata));
-    }
-    if let Authority::Fenced(fence) = authority {
-        fields.insert("resource", json!(resource_text(&fence.resource)?));
-        fields.insert("token", json!(fence.token.get()));
-    } else {
-        fields.insert("unfenced", json!(true));
-    }
-    Ok(json!([fields]).to_string())
 }
 
 pub(crate) fn resource_text(name: &LeaseName) -> Decided<&str> {
@@ -220,7 +137,7 @@ pub(crate) async fn void<E: From<RewardError>>(
         Subject::Source(key) => (VOID_SOURCE, vec![Some(key)]),
     };
     arguments.extend([Some(reason.as_str()), wait.as_deref()]);
-    let rows = driver.call(function, &arguments).await?;
+    let rows = driver.write(function, &arguments).await?;
     let row: VoidRow = decode(rows.first())?;
     Ok(VoidResult {
         owed: owed(driver, row.delivery, subject).await?,

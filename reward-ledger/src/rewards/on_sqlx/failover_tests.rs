@@ -1,0 +1,177 @@
+//! A primary with a synchronous standby, whose waits are canceled before it fails over.
+
+use std::time::Duration;
+
+use sqlx::PgPool;
+use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
+
+use crate::rewards::wallet_tests::{balance, register_wallet};
+use crate::testing::server::{PostgresPair, execute};
+use crate::{Ledger, PostgresConfig, PostgresStore, RewardError, RewardOutcome, Rewards, SqlxLedger};
+
+const GOLD: [(&str, i64); 1] = [("gold", 500)];
+
+fn primary_url(pair: &PostgresPair) -> String {
+    pair.primary().unwrap().url("postgres")
+}
+
+fn primary_options(pair: &PostgresPair) -> PgConnectOptions {
+    let options = PgConnectOptions::new_without_pgpass().host("127.0.0.1");
+    options.port(pair.ports()[0]).username("postgres")
+}
+
+/// Player 42 has 1,000 gold, half of it from the purchase `pi_1`.
+async fn shop(pair: &PostgresPair, options: PgPoolOptions) -> (PgPool, Rewards<SqlxLedger>) {
+    let pool = options.connect_lazy_with(primary_options(pair));
+    let rewards = Rewards::unfenced(SqlxLedger::new(pool.clone()));
+    rewards.ledger().install_schema().await.unwrap();
+    register_wallet(&primary_url(pair)).await;
+    rewards.grant(42, "welcome", GOLD).await.unwrap();
+    rewards.grant(42, "pack", GOLD).source_key("pi_1").await.unwrap();
+    (pool, rewards)
+}
+
+async fn wait_for_all_while_canceling<T>(pair: &PostgresPair, calls: impl Future<Output = T>) -> T {
+    let cancel = async {
+        loop {
+            pair.cancel_waits().await.unwrap();
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    tokio::select! {
+        results = calls => results,
+        never = cancel => never,
+    }
+}
+
+async fn grant_in_a_transaction(rewards: &Rewards<SqlxLedger>, pool: &PgPool) -> Result<(), RewardError> {
+    let mut tx = pool.begin().await.unwrap();
+    rewards.join(&mut tx).grant(42, "quest", [("gold", 7)]).await?;
+    rewards.commit(tx).await
+}
+
+#[track_caller]
+fn assert_unknown<T: std::fmt::Debug>(result: Result<T, RewardError>) {
+    let error = result.unwrap_err();
+    assert!(error.may_have_applied() && error.is_retryable(), "{error:?}");
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn sqlx_reports_no_success_that_the_standby_has_not_confirmed() {
+    let mut pair = PostgresPair::start().await.unwrap();
+    let (pool, rewards) = shop(&pair, PgPoolOptions::new()).await;
+    pair.stall().await.unwrap();
+    let calls = async {
+        let (grant, spend, void, joined) = tokio::join!(
+            rewards.grant(42, "rank-3", GOLD).into_future(),
+            rewards.spend(42, "shop:1", [("gold", 100)]).into_future(),
+            rewards.void_source("pi_1", "refunded"),
+            grant_in_a_transaction(&rewards, &pool),
+        );
+        let replay = rewards.grant(42, "rank-3", GOLD).await;
+        for result in [
+            grant.map(drop),
+            spend.map(drop),
+            void.map(drop),
+            joined,
+            replay.map(drop),
+        ] {
+            assert_unknown(result);
+        }
+    };
+    wait_for_all_while_canceling(&pair, Box::pin(calls)).await;
+
+    pair.kill().await.unwrap();
+    pair.promote().await.unwrap();
+    pool.set_connect_options(primary_options(&pair));
+    assert_eq!(balance(&primary_url(&pair), "gold").await, 1000);
+    let retry = rewards.grant(42, "rank-3", GOLD).await.unwrap();
+    assert_eq!(retry.outcome, RewardOutcome::Applied);
+    rewards.spend(42, "shop:1", [("gold", 100)]).await.unwrap();
+    rewards.void_source("pi_1", "refunded").await.unwrap();
+    grant_in_a_transaction(&rewards, &pool).await.unwrap();
+    assert_eq!(balance(&primary_url(&pair), "gold").await, 907);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn the_ledgers_own_connections_report_no_such_success_either() {
+    let mut pair = PostgresPair::start().await.unwrap();
+    drop(shop(&pair, PgPoolOptions::new()).await);
+    let hide_warnings = "ALTER ROLE postgres SET client_min_messages = error";
+    execute(&primary_url(&pair), hide_warnings).await.unwrap();
+    let [primary, standby] = pair.ports();
+    let url = format!("postgres://postgres@127.0.0.1:{primary},127.0.0.1:{standby}/postgres");
+    let config = PostgresConfig::builder(url).patience(Duration::from_secs(5));
+    let store = PostgresStore::open_with(config.build().unwrap()).await.unwrap();
+    let rewards = Rewards::unfenced(Ledger::open(store));
+
+    pair.stall().await.unwrap();
+    let grant = rewards.grant(42, "rank-3", GOLD).into_future();
+    assert_unknown(wait_for_all_while_canceling(&pair, grant).await);
+    pair.kill().await.unwrap();
+    pair.promote().await.unwrap();
+    let retry = rewards.grant(42, "rank-3", GOLD).await.unwrap();
+    assert_eq!(retry.outcome, RewardOutcome::Applied);
+    assert_eq!(balance(&primary_url(&pair), "gold").await, 1500);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+#[cfg(feature = "server")]
+async fn unsafe_settings_and_a_missing_privilege_are_named_once_and_fail_no_call() {
+    let log = tempfile::NamedTempFile::new().unwrap();
+    let subscriber = tracing_subscriber::fmt().with_writer(log.reopen().unwrap());
+    let _logging = tracing::subscriber::set_default(subscriber.finish());
+    let pair = PostgresPair::start().await.unwrap();
+    let admin = primary_url(&pair);
+    let role = "CREATE ROLE game LOGIN; GRANT CREATE ON DATABASE postgres TO game; \
+         REVOKE ALL ON pg_replication_slots FROM PUBLIC";
+    execute(&admin, role).await.unwrap();
+
+    let no_change = "SELECT 1";
+    let local = "ALTER ROLE game SET synchronous_commit = local";
+    for (change, warning) in [
+        (no_change, "GRANT pg_read_all_stats TO game"),
+        (local, "synchronous_commit=local for the role game"),
+    ] {
+        execute(&admin, change).await.unwrap();
+        let pool = PgPoolOptions::new()
+            .connect_lazy_with(primary_options(&pair).username("game").database("postgres"));
+        let rewards = Rewards::unfenced(SqlxLedger::new(pool));
+        rewards.ledger().install_schema().await.unwrap();
+        for event in ["first", "second"] {
+            rewards.grant(42, event, GOLD).await.unwrap();
+        }
+        let logged = std::fs::read_to_string(log.path()).unwrap();
+        assert_eq!(logged.matches(warning).count(), 1, "{logged}");
+
+        let config = PostgresConfig::builder(&admin).read_only().build().unwrap();
+        let report = PostgresStore::check_schema(config).await.unwrap();
+        assert!(report.problems.is_empty(), "{report:?}");
+        assert!(report.warnings.concat().contains(warning), "{report:?}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+#[cfg(feature = "server")]
+async fn the_check_names_a_standby_that_is_not_synchronous() {
+    let primary = crate::testing::server::PostgresServer::start(&[]).await.unwrap();
+    let url = primary.url("postgres");
+    drop(Ledger::on_postgres(&url).await.unwrap());
+    let is_named = async || {
+        let config = PostgresConfig::builder(&url).read_only().build().unwrap();
+        let report = PostgresStore::check_schema(config).await.unwrap();
+        report.warnings.concat().contains("synchronous_standby_names")
+    };
+    assert!(!is_named().await);
+    let _standby = primary.standby().await.unwrap();
+    while execute(&url, "SELECT pid FROM pg_stat_replication")
+        .await
+        .unwrap()
+        .is_empty()
+    {}
+    assert!(is_named().await);
+}

@@ -1,0 +1,124 @@
+//! Grants and spends, as the argument and the rows of `ledger_grant_many`.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::{amounts, blocked_error, decode, failure, refusal, resource_text};
+use crate::error::Certainty;
+use crate::store::Decided;
+use crate::types::{
+    Amounts, Authority, Claim, ClaimId, PlayerId, RewardDelivery, RewardOutcome, RewardResult,
+};
+
+pub(crate) const GRANT_MANY: &str = "ledger_grant_many($1::text::jsonb)";
+
+/// One grant or spend.
+#[derive(Debug, Clone)]
+pub(crate) struct GrantRequest {
+    pub(super) player: PlayerId,
+    is_fenced: bool,
+    fields: BTreeMap<&'static str, Value>,
+}
+
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum GrantRow {
+    Refused {
+        error_code: String,
+        error_constraint: Option<String>,
+        error_message: String,
+    },
+    Done {
+        outcome: RewardOutcome,
+        claim_id: Option<ClaimId>,
+        delivery: Option<RewardDelivery>,
+        #[serde(deserialize_with = "amounts")]
+        balances: Amounts,
+    },
+    Other {
+        outcome: String,
+    },
+}
+
+impl GrantRequest {
+    pub(crate) fn new(claims: &[Claim], authority: &Authority) -> Decided<Self> {
+        let first = claims
+            .first()
+            .ok_or_else(|| failure(Certainty::NotApplied, "the request has no entry"))?;
+        let (mut cost, mut items) = (BTreeMap::new(), BTreeMap::new());
+        for claim in claims {
+            let entries = if claim.is_cost() { &mut cost } else { &mut items };
+            entries.insert(claim.item.as_str(), claim.amount.to_string());
+        }
+        let mut fields = BTreeMap::from([
+            ("player", json!(first.player)),
+            ("event", json!(first.event)),
+            ("items", json!(items)),
+            ("source_key", json!(first.extras.source_key)),
+            ("source_once", json!(first.extras.source_once)),
+            // The request's builder has checked the event id.
+            ("allow_random_look", json!(true)),
+        ]);
+        if !cost.is_empty() {
+            fields.insert("cost", json!(cost));
+        }
+        if !first.extras.metadata.is_empty() {
+            fields.insert("metadata", json!(first.extras.metadata));
+        }
+        if let Authority::Fenced(fence) = authority {
+            fields.insert("resource", json!(resource_text(&fence.resource)?));
+            fields.insert("token", json!(fence.token.get()));
+        } else {
+            fields.insert("unfenced", json!(true));
+        }
+        Ok(Self {
+            player: first.player,
+            is_fenced: *authority != Authority::Unfenced,
+            fields,
+        })
+    }
+
+    /// The argument for several requests.
+    pub(super) fn together<'a>(requests: impl Iterator<Item = &'a Self>) -> String {
+        json!(Vec::from_iter(requests.map(|request| &request.fields))).to_string()
+    }
+
+    /// The argument for this request alone. One that has been blocked for long enough ends its lease's earlier holders.
+    pub(crate) fn alone(&self, blocked: Duration) -> String {
+        let mut fields = self.fields.clone();
+        fields.insert("blocked_ms", json!(blocked.as_millis()));
+        json!([fields]).to_string()
+    }
+
+    /// Decodes this request's row.
+    pub(crate) fn result(&self, row: Option<&String>) -> Decided<RewardResult> {
+        match decode(row)? {
+            GrantRow::Done {
+                outcome,
+                claim_id,
+                delivery,
+                balances,
+            } => Ok(RewardResult {
+                outcome,
+                claim_id,
+                delivery,
+                balances,
+                fenced: self.is_fenced,
+            }),
+            GrantRow::Refused {
+                error_code,
+                error_constraint,
+                error_message,
+            } => Err(refusal(&error_code, error_constraint.as_deref(), &error_message)
+                .unwrap_or_else(|| failure(Certainty::NotApplied, error_message))),
+            GrantRow::Other { outcome } if outcome == "blocked" => Err(blocked_error()),
+            GrantRow::Other { outcome } => Err(failure(
+                Certainty::Unknown,
+                format!("invalid result with the outcome {outcome}"),
+            )),
+        }
+    }
+}
