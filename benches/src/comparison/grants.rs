@@ -1,74 +1,162 @@
-//! A whole reward from Rust: `Rewards::grant` on three nodes and sled, against a Redis lock and one SQL statement.
+//! A whole reward from Rust: `Rewards::grant` on three nodes and each kind of ledger, against a Redis lock and one SQL statement.
 
 use std::fmt::Write as _;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use fence_client::FenceClient;
-use reward_ledger::{Ledger, Rewards, SledStore};
+use reward_ledger::testing::server::{PostgresPair, PostgresServer};
+use reward_ledger::{Ledger, RewardReader, SledStore};
 
 use super::generator::{Load, drive};
+use super::granter::{Granter, keep_in_wallet, sqlx_ledger};
 use super::grants_by_hand::ByHand;
 use super::options::Options;
 use super::report::{table, thousands, time};
 use super::results::ratio;
-use super::servers::{Build, Running, Starter, Target};
+use super::servers::{Build, Running, Starter};
 use super::slow::Speed;
 use super::systems::System;
 use super::work::{Turn, Work};
 use crate::progress::say;
-use crate::rewards::{GOLD, Reward};
-use crate::samples::{Samples, median};
-use crate::stopwatch::Stopwatch;
+use crate::samples::median;
 use crate::{Error, database};
 
-/// Measures each number of callers on new servers and an empty database, and returns a Markdown table.
+const COLUMNS: &str = "Ratio | Range of the rounds | Per second | Median | p99";
+/// Makes the ledger of one database skip `ledger_confirm`. Its commits still wait for the standby.
+const SKIP_CONFIRMATION: &str =
+    "CREATE OR REPLACE FUNCTION ledger.ledger_commit_id() RETURNS text LANGUAGE sql AS 'SELECT NULL::text'";
+
+#[derive(Clone, Copy)]
+enum Kind {
+    Sled,
+    OnPostgres,
+    Sqlx,
+}
+
+/// Measures each ledger and number of callers on new servers and empty databases, and returns Markdown tables.
 pub(super) async fn run(starter: &Starter, options: &Options) -> Result<String, Error> {
     let postgres = database::start(&starter.directory).await?;
     let mut out = table(
-        "`grant` on three nodes and sled / Redis lock and one SQL statement",
-        "Callers | Ratio | Range of the rounds | Per second | Median | p99",
+        "`grant` on three nodes / Redis lock and one SQL statement",
+        &format!("Ledger | Callers | {COLUMNS}"),
+    );
+    for (kind, name) in [
+        (Kind::Sled, "sled"),
+        (Kind::OnPostgres, "`Ledger::on_postgres`"),
+        (Kind::Sqlx, "sqlx"),
+    ] {
+        for &callers in &options.grants {
+            say(format_args!("grants on {name}, {callers} at a time"));
+            let turns = Box::pin(against_redis(starter, options, &postgres, kind, callers)).await?;
+            writeln!(out, "| {name} | {callers} | {} |", figures(&turns))?;
+        }
+    }
+    drop(postgres);
+
+    let pair = PostgresPair::start().await?;
+    out += &table(
+        "`grant` on sqlx and a synchronous standby, with / without `ledger_confirm`",
+        &format!("Callers | {COLUMNS}"),
     );
     for &callers in &options.grants {
-        say(format_args!("grants, {callers} at a time"));
-        let url = postgres.database().await;
-        let turns = rounds(starter, options, &url, callers).await?;
+        say(format_args!("confirmed grants, {callers} at a time"));
+        let turns = Box::pin(confirmation(starter, options, pair.primary()?, callers)).await?;
         writeln!(out, "| {callers} | {} |", figures(&turns))?;
     }
     Ok(out)
 }
 
-/// The turns of the ledger and of the hand-written code, after one warm-up round.
-async fn rounds(
+async fn start(starter: &Starter, system: System) -> Result<Running, Error> {
+    starter.start(system, Build::Current, Speed::Native).await
+}
+
+async fn against_redis(
     starter: &Starter,
     options: &Options,
-    url: &str,
+    postgres: &PostgresServer,
+    kind: Kind,
     callers: usize,
 ) -> Result<[Vec<Turn>; 2], Error> {
-    let start = |system| starter.start(system, Build::Current, Speed::Native);
-    let mut nodes = start(System::ThreeNodesClient).await?;
-    let mut redis = start(System::RedisReplicated).await?;
-    let granter = Granter::open(&nodes).await?;
-    let by_hand = ByHand::open(redis.leader()?, url, callers).await?;
+    let mut nodes = start(starter, System::ThreeNodesClient).await?;
+    let mut redis = start(starter, System::RedisReplicated).await?;
+    let (our_url, their_url) = (postgres.database().await, postgres.database().await);
+    let by_hand = ByHand::open(redis.leader()?, &their_url, callers).await?;
 
-    let (mut ours, mut theirs) = (Vec::new(), Vec::new());
+    let turns = match kind {
+        Kind::Sled => {
+            let ledger = Ledger::open(SledStore::open(nodes.files.child("ledger"))?);
+            ledger.keep_balances().await?;
+            let granter = Granter::open(ledger.clone(), &nodes).await?;
+            let turns = alternate(options, vec![granter.clone(); callers], by_hand).await?;
+            granter.check_kept_balances().await?;
+            ledger.close().await?;
+            turns
+        }
+        Kind::OnPostgres => {
+            let granter = Granter::open(Ledger::on_postgres(&our_url).await?, &nodes).await?;
+            with_wallet(options, &our_url, granter, by_hand).await?
+        }
+        Kind::Sqlx => {
+            let granter = Granter::open(sqlx_ledger(postgres, &our_url).await?, &nodes).await?;
+            with_wallet(options, &our_url, granter, by_hand).await?
+        }
+    };
+    nodes.check()?;
+    redis.check()?;
+    let [_, theirs] = &turns;
+    let paid = theirs.iter().map(|turn| turn.operations).sum::<usize>();
+    ByHand::check_balances(&their_url, u32::try_from(paid)?).await?;
+    Ok(turns)
+}
+
+async fn confirmation(
+    starter: &Starter,
+    options: &Options,
+    primary: &PostgresServer,
+    callers: usize,
+) -> Result<[Vec<Turn>; 2], Error> {
+    let mut nodes = start(starter, System::ThreeNodesClient).await?;
+    let (url, other_url) = (primary.database().await, primary.database().await);
+    let confirming = Granter::open(sqlx_ledger(primary, &url).await?, &nodes).await?;
+    let other = Granter::open(sqlx_ledger(primary, &other_url).await?, &nodes).await?;
+    keep_in_wallet(&other_url).await?;
+    let session = database::connect(&other_url).await?;
+    session.batch_execute(SKIP_CONFIRMATION).await?;
+
+    let turns = with_wallet(options, &url, confirming, vec![other.clone(); callers]).await?;
+    nodes.check()?;
+    other.check_wallet(&other_url).await?;
+    Ok(turns)
+}
+
+/// Runs a ledger with the manual's wallet against as many callers of `theirs`.
+async fn with_wallet(
+    options: &Options,
+    url: &str,
+    granter: Granter<impl RewardReader>,
+    theirs: Vec<impl Load + Clone>,
+) -> Result<[Vec<Turn>; 2], Error> {
+    keep_in_wallet(url).await?;
+    let turns = alternate(options, vec![granter.clone(); theirs.len()], theirs).await?;
+    granter.check_wallet(url).await?;
+    Ok(turns)
+}
+
+/// The turns of both sides. The first of each is the warm-up round.
+async fn alternate(
+    options: &Options,
+    ours: Vec<impl Load + Clone>,
+    theirs: Vec<impl Load + Clone>,
+) -> Result<[Vec<Turn>; 2], Error> {
+    let (mut our_turns, mut their_turns) = (Vec::new(), Vec::new());
     for round in 0..=options.rounds {
         for side in [round % 2, 1 - round % 2] {
             match side {
-                0 => ours.push(turn(vec![granter.clone(); callers], options.time).await?),
-                _ => theirs.push(turn(by_hand.clone(), options.time).await?),
+                0 => our_turns.push(turn(ours.clone(), options.time).await?),
+                _ => their_turns.push(turn(theirs.clone(), options.time).await?),
             }
         }
-        nodes.check()?;
-        redis.check()?;
     }
-
-    let paid = |turns: &[Turn]| u32::try_from(turns.iter().map(|turn| turn.operations).sum::<usize>());
-    granter.check_balances(paid(&ours)?).await?;
-    ByHand::check_balances(url, paid(&theirs)?).await?;
-    granter.rewards.ledger().close().await?;
-    Ok([ours.split_off(1), theirs.split_off(1)])
+    Ok([our_turns, their_turns])
 }
 
 async fn turn(callers: Vec<impl Load>, time: Duration) -> Result<Turn, Error> {
@@ -76,7 +164,7 @@ async fn turn(callers: Vec<impl Load>, time: Duration) -> Result<Turn, Error> {
 }
 
 fn figures(turns: &[Vec<Turn>; 2]) -> String {
-    let [ours, theirs] = turns;
+    let [ours, theirs] = turns.each_ref().map(|turns| turns.get(1..).unwrap_or_default());
     let ratios = ours
         .iter()
         .zip(theirs)
@@ -96,58 +184,4 @@ fn figures(turns: &[Vec<Turn>; 2]) -> String {
         both(|turn| turn.median_us, time),
         both(|turn| turn.p99_us, time),
     )
-}
-
-/// A caller of the ledger. Clones share one client, as the tasks of a service do.
-#[derive(Clone)]
-struct Granter {
-    rewards: Rewards,
-    client: FenceClient,
-    next: Arc<AtomicU32>,
-}
-
-impl Granter {
-    async fn open(nodes: &Running) -> Result<Self, Error> {
-        let Target::Client(endpoints) = &nodes.target else {
-            return Err("the system has no endpoints for a client".into());
-        };
-        let ledger = Ledger::open(SledStore::open(nodes.files.child("ledger"))?);
-        ledger.keep_balances().await?;
-        let client = FenceClient::connect(endpoints).await?;
-        Ok(Self {
-            rewards: Rewards::new(ledger, client.clone()),
-            client,
-            next: Arc::default(),
-        })
-    }
-
-    async fn check_balances(&self, paid: u32) -> Result<(), Error> {
-        for (player, expected) in Reward::balances_after(paid) {
-            let balance = self.rewards.balance(player, "gold").await?;
-            if balance != expected {
-                return Err(format!("player {player} has {balance} gold instead of {expected}").into());
-            }
-        }
-        Ok(())
-    }
-}
-
-impl Load for Granter {
-    async fn step(&mut self, seen: &mut Samples) -> Result<(), Error> {
-        let Reward { player, event, .. } =
-            Reward::of_returning_player(self.next.fetch_add(1, Ordering::Relaxed));
-        let asked = Stopwatch::start();
-        let result = self.rewards.grant(player, event, [("gold", GOLD)]).await?;
-        seen.push(asked.elapsed());
-        if !result.fenced || !result.balances.contains_key("gold") {
-            return Err(format!("unexpected result of a grant: {result:?}").into());
-        }
-        Ok(())
-    }
-
-    /// The last leases are released in the background, which must not take time from the other side's turn.
-    async fn clean_up(self) -> Result<(), Error> {
-        self.client.settle(Duration::from_secs(5)).await;
-        Ok(())
-    }
 }
