@@ -16,6 +16,22 @@ use tokio::task::JoinSet;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
+async fn wait_until_paid(
+    rewards: &Rewards<impl RewardBackend>,
+    player: u32,
+    event: &str,
+) -> Result<(), RewardError> {
+    while let Err(error) = rewards.grant(player, event, [("gold", 1)]).await {
+        if !error.is_retryable() {
+            return Err(error);
+        }
+        println!("failed {player} {event}");
+        tokio::time::sleep(RETRY_PAUSE).await;
+    }
+    println!("paid {player} {event}");
+    Ok(())
+}
+
 async fn pay(
     rewards: Rewards<impl RewardBackend>,
     player: u32,
@@ -24,15 +40,7 @@ async fn pay(
     let mut number = 0_u64;
     while !stops.load(Ordering::Relaxed) {
         number += 1;
-        let event = format!("quest:{number}");
-        while let Err(error) = rewards.grant(player, &event, [("gold", 1)]).await {
-            if !error.is_retryable() {
-                return Err(error);
-            }
-            println!("failed {player} {event}");
-            tokio::time::sleep(RETRY_PAUSE).await;
-        }
-        println!("paid {player} {event}");
+        wait_until_paid(&rewards, player, &format!("quest:{number}")).await?;
     }
     Ok(())
 }
