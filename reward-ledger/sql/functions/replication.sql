@@ -5,7 +5,7 @@
 -- Every role may call these functions, because they read none of the ledger's rows.
 
 -- Identifies this run of the server and the current transaction. It is null if the commit waits for no standby.
--- The Node.js client embeds this body, so ledger_confirm must always accept its format.
+-- The Rust and Node.js clients embed this body, so ledger_confirm must always accept its format.
 CREATE OR REPLACE FUNCTION ledger_commit_id() RETURNS text
 LANGUAGE sql AS $$
     SELECT CASE

@@ -7,12 +7,12 @@ use sqlx::pool::PoolConnection;
 use sqlx::{PgConnection, PgPool, Postgres};
 use tokio::sync::OnceCell;
 
-use super::replication::Replication;
+use super::replication::{Input, Replication};
 use super::statements::{classify, fetch, find_schema, not_applied};
 use crate::error::Certainty;
 use crate::reward_error::RewardError;
 use crate::store::sql_calls::{
-    Arguments, Driver, GRANT_MANY, GroupError, GroupFuture, GroupWriter, RowsFuture, failure,
+    Arguments, Driver, GRANT_MANY, GroupError, GroupFuture, GroupWriter, RowsFuture, failure, slow_after,
 };
 
 /// Bounds the wait for a server that has stopped responding.
@@ -84,10 +84,17 @@ impl Connections {
 }
 
 impl GroupWriter for Connections {
-    fn write(self: Arc<Self>, argument: String, _size: usize) -> GroupFuture {
+    /// The server cancels a slow group, which would otherwise keep the locks of all its players.
+    fn write(self: Arc<Self>, argument: String, size: usize) -> GroupFuture {
         Box::pin(async move {
             let mut pooled = self.connect().await.map_err(group_failed)?;
-            let rows = pooled.write(GRANT_MANY, &[Some(&argument)]).await;
+            let rows = if size == 1 {
+                pooled.write(GRANT_MANY, &[Some(&argument)]).await
+            } else {
+                let text = format!("convert_from(decode('{}', 'hex'), 'UTF8')", hex::encode(argument));
+                let call = GRANT_MANY.replace("$1", &text);
+                pooled.commit(&call, Input::Constant(slow_after(size))).await
+            };
             rows.map_err(|error| match error.may_have_applied() {
                 true => group_failed(error),
                 false => GroupError::RolledBack,
@@ -97,9 +104,27 @@ impl GroupWriter for Connections {
 }
 
 fn group_failed(error: RewardError) -> GroupError {
-    match error {
-        RewardError::Store(error) => GroupError::Failed(error),
-        _ => GroupError::RolledBack,
+    let RewardError::Store(error) = error else {
+        return GroupError::RolledBack;
+    };
+    GroupError::Failed(error)
+}
+
+impl Pooled<'_> {
+    /// Runs a statement that writes, and confirms its commit.
+    async fn commit(&mut self, function: &str, input: Input<'_>) -> Result<Vec<String>, RewardError> {
+        let earlier = std::mem::replace(&mut self.certainty, Certainty::Unknown);
+        let (connections, connection) = (self.connections, &mut self.connection);
+        let statements = Box::pin(async move {
+            let (schema, replication) = (connections.schema(connection).await?, &connections.replication);
+            let written = replication.write(connection, schema, function, input).await;
+            let (rows, commit_id) = written.map_err(|error| classify(error, earlier))?;
+            if let Some(commit_id) = commit_id {
+                replication.confirm(connection, schema, &commit_id).await?;
+            }
+            Ok(rows)
+        });
+        bounded(&mut self.is_reusable, statements).await
     }
 }
 
@@ -123,17 +148,7 @@ impl Driver<RewardError> for Pooled<'_> {
     }
 
     fn write<'a>(&'a mut self, function: &'a str, arguments: Arguments<'a>) -> RowsFuture<'a, RewardError> {
-        let earlier = std::mem::replace(&mut self.certainty, Certainty::Unknown);
-        let (connections, connection) = (self.connections, &mut self.connection);
-        Box::pin(bounded(&mut self.is_reusable, async move {
-            let (schema, replication) = (connections.schema(connection).await?, &connections.replication);
-            let written = replication.write(connection, schema, function, arguments).await;
-            let (rows, commit_id) = written.map_err(|error| classify(error, earlier))?;
-            if let Some(commit_id) = commit_id {
-                replication.confirm(connection, schema, &commit_id).await?;
-            }
-            Ok(rows)
-        }))
+        Box::pin(self.commit(function, Input::Bound(arguments)))
     }
 }
 

@@ -175,3 +175,17 @@ async fn the_check_names_a_standby_that_is_not_synchronous() {
     {}
     assert!(is_named().await);
 }
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_schema_from_before_the_confirmation_still_serves() {
+    let pair = PostgresPair::start().await.unwrap();
+    let (pool, _) = shop(&pair, PgPoolOptions::new()).await;
+    let older =
+        "DROP FUNCTION ledger.ledger_commit_id, ledger.ledger_confirm, ledger.ledger_replication_warnings";
+    execute(&primary_url(&pair), older).await.unwrap();
+    let rewards = Rewards::unfenced(SqlxLedger::new(pool.clone()));
+    grant_in_a_transaction(&rewards, &pool).await.unwrap();
+    rewards.grant(42, "rank-3", GOLD).await.unwrap();
+    assert_eq!(balance(&primary_url(&pair), "gold").await, 1507);
+}

@@ -9,11 +9,13 @@ use crate::testing::server::{connect, execute};
 use crate::{Ledger, RewardBackend, RewardError, RewardOutcome, RewardResult, Rewards, SqlxLedger};
 
 const GOLD: [(&str, i64); 1] = [("gold", 500)];
-/// Records the transaction of each credit. Player 13 is rejected, and the server cancels any statement with player 14.
-const TRACED_WALLET: &str = "CREATE TABLE credits (transaction bigint);
+/// Records the transaction of each credit. Player 13 is rejected, player 14 aborts any statement, and player 15 waits,
+/// whatever the lock timeout, until the table `released` has a row.
+const TRACED_WALLET: &str = "CREATE TABLE credits (transaction bigint); CREATE TABLE released ();
     CREATE FUNCTION trace() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
         IF NEW.player = 13 THEN RAISE 'banned'; END IF;
-        IF NEW.player = 14 THEN RAISE query_canceled; END IF;
+        IF NEW.player = 14 THEN RAISE out_of_memory; END IF;
+        WHILE NEW.player = 15 AND NOT EXISTS (SELECT FROM released) LOOP PERFORM pg_sleep(0.05); END LOOP;
         INSERT INTO credits VALUES (txid_current());
         RETURN NEW;
     END $$;
@@ -128,6 +130,29 @@ async fn a_statement_that_one_request_aborts_fails_only_that_call() {
         check_that_a_failed_statement_fails_one_call(&first, ledger),
         check_that_a_failed_statement_fails_one_call(&second, own_connections),
     );
+}
+
+async fn check_that_a_slow_wallet_delays_one_call(url: &str, ledger: impl RewardBackend + 'static) {
+    let rewards = Rewards::unfenced(ledger);
+    let slow = JoinSet::from_iter([rewards.grant(15, "quest", GOLD).into_future()]);
+    let others = (100..110).map(|player| rewards.grant(player, "quest", GOLD).into_future());
+    let mut results = JoinSet::from_iter(others).join_all().await;
+    execute(url, "INSERT INTO released DEFAULT VALUES").await.unwrap();
+    results.extend(slow.join_all().await);
+    assert_eq!(
+        Vec::from_iter(results.into_iter().map(summary)),
+        ["Applied Some(500)"; 11]
+    );
+    assert_eq!(number(url, "SELECT sum(balance) FROM wallet").await, 5500);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn the_others_of_a_group_do_not_wait_for_a_slow_wallet_write() {
+    let (url, ledger) = shop().await;
+    check_that_a_slow_wallet_delays_one_call(&url, ledger).await;
+    let (url, _) = shop().await;
+    check_that_a_slow_wallet_delays_one_call(&url, Ledger::on_postgres(&url).await.unwrap()).await;
 }
 
 /// Each step of the shared cases arrives together with the grants of 63 other players.

@@ -125,8 +125,7 @@ impl SqlxLedger {
         // After an import, this reads every entry, so it has no time limit.
         let kept = fetch(&mut transaction, schema, KEEP_BALANCES, &[]).await;
         kept.map_err(not_kept)?;
-        let committed = transaction.commit().await;
-        committed.map_err(|error| failure(Certainty::Unknown, error))
+        Box::pin(super::transaction::commit(transaction, &self.connections)).await
     }
 
     pub(super) async fn connect(&self) -> Result<Pooled<'_>, RewardError> {

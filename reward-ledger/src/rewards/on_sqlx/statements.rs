@@ -92,7 +92,7 @@ fn failed(certainty: Certainty, error: sqlx::Error) -> RewardError {
     }
 }
 
-fn has_state(error: &sqlx::Error, states: &[&str]) -> bool {
+pub(super) fn has_state(error: &sqlx::Error, states: &[&str]) -> bool {
     let state = error.as_database_error().and_then(|error| error.code());
     state.is_some_and(|state| states.contains(&&*state))
 }

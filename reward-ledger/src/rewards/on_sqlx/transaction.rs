@@ -7,7 +7,7 @@ use sqlx::{Executor as _, PgConnection, PgTransaction};
 use tokio::sync::Mutex;
 
 use super::connections::Connections;
-use super::replication::commit_id;
+use super::replication::Input;
 use super::statements::{DEADLOCK, classify, fetch, find_schema, not_applied, send_grant};
 use crate::clock::monotonic_now;
 use crate::error::Certainty;
@@ -66,10 +66,10 @@ impl<'a> SqlxTransaction<'a> {
         let rows = match access {
             Access::Read => fetch(connection, &schema, function, arguments).await,
             Access::Write => {
-                let written = self
-                    .ledger
-                    .replication
-                    .write(connection, &schema, function, arguments);
+                let written =
+                    self.ledger
+                        .replication
+                        .write(connection, &schema, function, Input::Bound(arguments));
                 written.await.map(|(rows, _)| rows)
             }
         };
@@ -154,12 +154,11 @@ pub(super) async fn commit(
     mut transaction: PgTransaction<'_>,
     ledger: &Connections,
 ) -> Result<(), RewardError> {
-    let mut pending = None;
-    if ledger.replication.has_standby() {
-        let schema = schema_of(&mut transaction, ledger).await?;
-        let id = commit_id(&mut transaction, &schema).await.map_err(not_applied)?;
-        pending = id.map(|id| (schema, id));
-    }
+    let commit_id = ledger.replication.commit_id(&mut transaction).await;
+    let pending = match commit_id.map_err(not_applied)? {
+        Some(id) => Some((schema_of(&mut transaction, ledger).await?, id)),
+        None => None,
+    };
     let committed = transaction.commit().await;
     committed.map_err(|error| classify(error, Certainty::NotApplied))?;
     match pending {

@@ -17,14 +17,11 @@ use crate::core::ClaimOutcome;
 use crate::error::{Certainty, StoreError};
 use crate::limits::GROUP_REQUESTS_MAX;
 use crate::store::BatchRequest;
+use crate::store::sql_calls::slow_after;
 use crate::types::Receipt;
 
 /// Jobs that wait for one batcher at the most: two full groups. Past that, callers wait.
 pub(super) const MAILBOX_DEPTH: usize = 2 * GROUP_REQUESTS_MAX;
-/// A statement that takes longer than this, plus [`SLOW_PER_CLAIM`] for each claim, is canceled. One slow wallet write then
-/// holds up neither its group nor the pool.
-const SLOW_AFTER: Duration = Duration::from_secs(1);
-const SLOW_PER_CLAIM: Duration = Duration::from_millis(5);
 
 /// Whether the other claims of a batch are recorded if one is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -168,13 +165,7 @@ fn statement_timeout(requests: &[&BatchRequest], tries: &Tries, patience: Durati
         return patience.mul_f64(0.9);
     }
     let claims = requests.iter().map(|request| request.claims.len());
-    slow_after(claims.sum(), patience)
-}
-
-/// The statement timeout of a group's first try.
-pub(super) fn slow_after(claims: usize, patience: Duration) -> Duration {
-    let allowance = SLOW_PER_CLAIM.saturating_mul(u32::try_from(claims).unwrap_or(u32::MAX));
-    (SLOW_AFTER + allowance).min(patience / 2)
+    slow_after(claims.sum()).min(patience / 2)
 }
 
 /// Whether an all-or-nothing batch of the group has a claim that was not accepted.

@@ -8,17 +8,17 @@ use std::time::Duration;
 use tokio_postgres::error::SqlState;
 
 use super::PostgresStore;
-use super::batcher::slow_after;
 use super::decode::{Decoded, column};
 use super::link::BEGIN;
 use super::pool::{Lent, Pool, Uncommitted, note_commit};
 use super::rewards::raised_refusal;
 use super::stage::PostgresStage;
-use super::trouble::{Trouble, is_canceled, sql_state};
+use super::trouble::{Trouble, leaves_session_usable, sql_state};
 use crate::error::StoreError;
 use crate::store::Decided;
 use crate::store::sql_calls::{
     self, ACTION, GRANT_MANY, GrantRequest, GroupError, GroupFuture, GroupWriter, retry_if_blocked,
+    slow_after,
 };
 use crate::types::{Authority, Claim, RewardResult};
 
@@ -70,12 +70,9 @@ impl GroupWriter for GrantWriter {
             let statement = Statement {
                 writer: &self,
                 argument: &argument,
-                timeout: slow_after(size, self.pool.config.options.patience),
+                timeout: slow_after(size).min(self.pool.config.options.patience / 2),
                 first: &self.check_server,
-                answer_to: |trouble| {
-                    let is_rolled_back = !matches!(trouble, Trouble::Lost(failure) if !is_canceled(failure));
-                    is_rolled_back.then_some(GroupError::RolledBack)
-                },
+                answer_to: |trouble| leaves_session_usable(trouble).then_some(GroupError::RolledBack),
             };
             statement.run().await.map_err(GroupError::Failed)?
         })

@@ -2,7 +2,7 @@
 
 use std::error::Error;
 
-use tokio_postgres::error::{DbError, SqlState};
+use tokio_postgres::error::{DbError, Severity, SqlState};
 
 use crate::error::{Cause, StorageFailure};
 use crate::store::corrupt;
@@ -122,6 +122,22 @@ pub(super) fn is_lock_timeout(trouble: &Trouble) -> bool {
 /// Whether the server canceled the statement, as it does at `statement_timeout`.
 pub(super) fn is_canceled(failure: &StorageFailure) -> bool {
     sql_state(failure) == Some(&SqlState::QUERY_CANCELED)
+}
+
+/// Whether only the statement has failed. A cancellation or a lack of resources (classes 57 and 53) can come from one request.
+pub(super) fn leaves_session_usable(trouble: &Trouble) -> bool {
+    let Trouble::Lost(failure) = trouble else {
+        return true;
+    };
+    let error = failure
+        .source()
+        .and_then(|source| source.downcast_ref::<tokio_postgres::Error>());
+    error
+        .and_then(tokio_postgres::Error::as_db_error)
+        .is_some_and(|error| {
+            error.parsed_severity() == Some(Severity::Error)
+                && matches!(error.code().code().get(..2), Some("53" | "57"))
+        })
 }
 
 /// The server's message, if the wallet function rejected an entry.

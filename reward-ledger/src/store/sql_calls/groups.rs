@@ -24,6 +24,15 @@ use crate::types::{PlayerId, RewardResult};
 const GROUP_MAX: usize = 64;
 /// After this time, a lane continues beside its statement, so that a dead connection stalls only its own group.
 const STALLED_AFTER: Duration = Duration::from_secs(1);
+/// A statement that takes longer than this, plus [`SLOW_PER_REQUEST`] for each request, is canceled. One slow wallet write then
+/// holds up neither its group nor the pool.
+const SLOW_AFTER: Duration = Duration::from_secs(1);
+const SLOW_PER_REQUEST: Duration = Duration::from_millis(5);
+
+/// The statement timeout of a group.
+pub(crate) fn slow_after(size: usize) -> Duration {
+    SLOW_AFTER + SLOW_PER_REQUEST.saturating_mul(u32::try_from(size).unwrap_or(u32::MAX))
+}
 
 pub(crate) type GroupFuture = Pin<Box<dyn Future<Output = Result<Vec<String>, GroupError>> + Send>>;
 
@@ -95,7 +104,7 @@ impl Groups {
         if let Some(lane) = self.enqueue(Member { request, reply }) {
             runtime.spawn(lane.run());
         }
-        let ended = "the runtime that sent the statement has shut down";
+        let ended = "the task that sent a shared statement panicked, or its runtime was shut down";
         answer
             .await
             .unwrap_or_else(|_| Some(Err(failure(Certainty::Unknown, ended))))

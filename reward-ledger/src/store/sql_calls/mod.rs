@@ -18,7 +18,7 @@ use serde::{Deserialize, Deserializer};
 use tokio::sync::Semaphore;
 
 pub(crate) use self::grants::{GRANT_MANY, GrantRequest};
-pub(crate) use self::groups::{GroupError, GroupFuture, GroupWriter, Groups};
+pub(crate) use self::groups::{GroupError, GroupFuture, GroupWriter, Groups, slow_after};
 use super::Decided;
 use crate::clock::monotonic_now;
 use crate::core::ConflictSubject;
