@@ -18,6 +18,7 @@ run_tools() {
     need_node "it runs ESLint" && need_python "it runs mypy" || return 0
     benches/whole-job/build --lint
     tests/clients/lint
+    if need_java "it compiles the failover test's worker"; then tests/failover/build --lint; fi
 }
 
 need_programs_of_rust_tests() {
@@ -159,4 +160,11 @@ run_takeovers() {
     benches/whole-job/build
     "${tests[@]}"
     if need_postgres_18; then with_postgres_18 "${tests[@]}"; fi
+}
+
+run_failover() {
+    local why="the failover test needs it"
+    need_node "$why" && need_java "$why" && need_python "$why" && need_postgres "$why" || return 0
+    tests/failover/build
+    python3 -B -u tests/failover/failovers.py
 }
