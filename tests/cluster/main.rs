@@ -23,6 +23,7 @@ mod cuts;
 mod disks;
 mod dns;
 mod elections;
+mod embedded;
 mod firewalls;
 mod formation;
 mod forwarding;

@@ -73,7 +73,7 @@ pub enum CallError {
     /// An unanswered renewal was abandoned, to be repeated at a new leader.
     #[error("the leader changed before the reply arrived")]
     LeaderChanged,
-    /// The embedded store has been shut down or has failed. The request was not sent.
+    /// The embedded store has been shut down or has failed, or its runtime has ended. The request was not sent.
     #[error("the embedded store has stopped")]
     StoreStopped,
 }

@@ -399,10 +399,10 @@ impl<R: Rt> Store<R> {
         self.parts.node.failure()
     }
 
-    /// Whether the store has been shut down or has failed. It then never serves again.
+    /// Whether the store has been shut down, has failed, or has lost its runtime. It then never serves again.
     #[must_use]
     pub fn has_stopped(&self) -> bool {
-        !self.parts.node.is_running()
+        !self.parts.node.is_running() || self.parts.supervisor.has_ended()
     }
 
     pub(crate) fn parts(&self) -> &Parts<R> {

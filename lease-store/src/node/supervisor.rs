@@ -79,6 +79,11 @@ pub(crate) struct Supervisor<R: Rt> {
 }
 
 impl SupervisorHandle {
+    /// Whether the task has returned, or its runtime has dropped it.
+    pub(crate) fn has_ended(&self) -> bool {
+        self.mailbox.is_closed()
+    }
+
     /// Stops the store. When this returns, the store serves no requests and its data directory is unlocked.
     ///
     /// # Errors
@@ -136,6 +141,13 @@ impl<R: Rt> Supervisor<R> {
             // The caller may have gone.
             let _ = reply.send(stopped.clone());
         }
+    }
+}
+
+impl<R: Rt> Drop for Supervisor<R> {
+    /// A runtime that ends drops the task without a shutdown. Callers on other runtimes must not go on waiting.
+    fn drop(&mut self) {
+        self.waiters.close();
     }
 }
 
