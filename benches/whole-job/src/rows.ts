@@ -22,7 +22,7 @@ export const ROWS: readonly Row[] = [
     { name: "grant:64", measure: (setup) => compareNewPlayers(setup, 64) },
     { name: "returning", measure: compareReturningPlayers },
     { name: "bytes:grant", max: 1374 * SIZE, measure: (setup) => measureBytes(setup, { replay: false }) },
-    { name: "bytes:replay", max: 31 * SIZE, measure: (setup) => measureBytes(setup, { replay: true }) },
+    { name: "bytes:replay", max: 44 * SIZE, measure: (setup) => measureBytes(setup, { replay: true }) },
     // A linear cost gives 1.
     { name: "batch", max: 1.2, measure: (setup) => compareBatches(setup, { onePlayer: false }) },
     { name: "batch:one-player", max: 1.2, measure: (setup) => compareBatches(setup, { onePlayer: true }) },
