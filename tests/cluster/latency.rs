@@ -1,6 +1,6 @@
 //! How long a lock takes to get under 64 connections on three nodes: at the leader, through one follower, and spread over all.
 //!
-//! The usual run is short and checks the answers alone, since other tests run beside it. In full, with the bounds judged and a
+//! The usual run is short and checks only the answers. In full, with the bounds judged and a
 //! release build of the server, on a machine to itself:
 //! `LEASE_TEST_ROUNDS=500 cargo test --release -p tests --test cluster -- --nocapture --test-threads 1 sixty_four`
 
@@ -12,9 +12,6 @@ use std::time::Duration;
 use lease_core::wire::Reply;
 use tests::Client;
 use tests::clock::now;
-use tests::cluster::{NODES, Trio, others};
-
-use crate::kills::number;
 
 const CONNECTIONS: usize = 64;
 /// Locks that each connection takes and gives back. `LEASE_TEST_ROUNDS` for more, which are judged then.
@@ -107,40 +104,48 @@ fn measure(addresses: &[SocketAddr], rounds: u64) -> (Times, Times) {
     (acquires, scripts)
 }
 
-#[test]
-fn sixty_four_connections_get_their_locks_within_the_budgets_of_lock_libraries() {
-    let is_judged = std::env::var_os("LEASE_TEST_ROUNDS").is_some();
-    let rounds = number("LEASE_TEST_ROUNDS", ROUNDS);
-    let trio = Trio::form(NODES);
-    let leader = trio.leader();
-    let [follower, _] = others(leader);
-    let ways = [
-        ("at the leader", vec![trio.resp(leader)]),
-        ("through a follower", vec![trio.resp(follower)]),
-        ("over all nodes", trio.addresses()),
-    ];
-    println!(
-        "| {CONNECTIONS} connections | calls | p50 | p99 | p99.9 | longest |\n|---|---|---|---|---|---|"
-    );
-    let mut late = Vec::new();
-    for (way, addresses) in ways {
-        let (acquires, scripts) = measure(&addresses, rounds);
-        for (what, times) in [("acquire", &acquires), ("script", &scripts)] {
-            let [median, most, nearly_all, longest] =
-                [500, 990, 999, 1_000].map(|permille| times.within(permille));
-            println!(
-                "| {way}, {what} | {} | {median:.1?} | {most:.1?} | {nearly_all:.1?} | {longest:.1?} |",
-                times.0.len()
-            );
-            if nearly_all > CLIENT_BUDGET {
-                late.push(format!(
-                    "{way}: 999 of 1,000 calls ({what}) within {nearly_all:?}"
-                ));
+/// A node that the host does not schedule in time refuses writes.
+mod timed {
+    use tests::cluster::{NODES, Trio, others};
+
+    use super::{ACQUIRE_P99_MAX, CLIENT_BUDGET, CONNECTIONS, ROUNDS, measure};
+    use crate::kills::number;
+
+    #[test]
+    fn sixty_four_connections_get_their_locks_within_the_budgets_of_lock_libraries() {
+        let is_judged = std::env::var_os("LEASE_TEST_ROUNDS").is_some();
+        let rounds = number("LEASE_TEST_ROUNDS", ROUNDS);
+        let trio = Trio::form(NODES);
+        let leader = trio.leader();
+        let [follower, _] = others(leader);
+        let ways = [
+            ("at the leader", vec![trio.resp(leader)]),
+            ("through a follower", vec![trio.resp(follower)]),
+            ("over all nodes", trio.addresses()),
+        ];
+        println!(
+            "| {CONNECTIONS} connections | calls | p50 | p99 | p99.9 | longest |\n|---|---|---|---|---|---|"
+        );
+        let mut late = Vec::new();
+        for (way, addresses) in ways {
+            let (acquires, scripts) = measure(&addresses, rounds);
+            for (what, times) in [("acquire", &acquires), ("script", &scripts)] {
+                let [median, most, nearly_all, longest] =
+                    [500, 990, 999, 1_000].map(|permille| times.within(permille));
+                println!(
+                    "| {way}, {what} | {} | {median:.1?} | {most:.1?} | {nearly_all:.1?} | {longest:.1?} |",
+                    times.0.len()
+                );
+                if nearly_all > CLIENT_BUDGET {
+                    late.push(format!(
+                        "{way}: 999 of 1,000 calls ({what}) within {nearly_all:?}"
+                    ));
+                }
+            }
+            if acquires.within(990) > ACQUIRE_P99_MAX {
+                late.push(format!("{way}: acquire p99 {:?}", acquires.within(990)));
             }
         }
-        if acquires.within(990) > ACQUIRE_P99_MAX {
-            late.push(format!("{way}: acquire p99 {:?}", acquires.within(990)));
-        }
+        assert!(!is_judged || late.is_empty(), "{late:#?}");
     }
-    assert!(!is_judged || late.is_empty(), "{late:#?}");
 }
