@@ -143,19 +143,21 @@ fn damage(image: &mut Image, name: &Path, random: &mut impl FnMut() -> u64) -> S
 /// Opens and exports the ledger, and then audits it, which compares its copies. Returns the number of repairs.
 async fn assert_whole(dir: &Path, export: &str, context: &str) -> Result<u64, OpenError> {
     let ledger = try_open(dir)?;
-    let Ok(found) = exported(&ledger).await else {
-        // A large run is verified only when it is read, and the next start rebuilds it.
-        assert!(dir.join("index/suspect").exists(), "{context}");
-        return Box::pin(assert_whole(super::tests::killed(dir).path(), export, context)).await;
+    let read_all = async {
+        let found = exported(&ledger).await?;
+        assert!(found == export, "{context}: the export has changed");
+        assert!(ledger.audit().await?.is_clean(), "{context}");
+        let repairs = ledger.store().repairs();
+        ledger.close().await.map(|()| repairs)
     };
-    assert!(found == export, "{context}: the export has changed");
-    assert!(ledger.audit().await.unwrap().is_clean(), "{context}");
-    let repairs = ledger.store().repairs();
-    ledger
-        .close()
-        .await
-        .unwrap_or_else(|error| panic!("{context}: {error:?}"));
-    Ok(repairs)
+    match Box::pin(read_all).await {
+        Ok(repairs) => Ok(repairs),
+        // A block of a large run is verified only when a call or a merge reads it, and the next start rebuilds the index.
+        Err(error) => {
+            assert!(dir.join("index/suspect").exists(), "{context}: {error:?}");
+            Box::pin(assert_whole(super::tests::killed(dir).path(), export, context)).await
+        }
+    }
 }
 
 /// `LEASE_LEDGER_SEEDS` adds seeds.
