@@ -57,7 +57,7 @@ pub(crate) struct Pong {
     pub(crate) wall_clock: Option<Duration>,
     /// Releases before 0.5.0 do not report it.
     pub(crate) reached: Option<Reached>,
-    /// Releases before 0.6.0 report none.
+    /// A node reports none until it has applied its own start. Releases before 0.6.0 never do.
     pub(crate) incarnations: Incarnations,
 }
 
@@ -147,8 +147,11 @@ pub(crate) trait Forward: Send + Sync + 'static {
     /// See [`crate::peers::PeerTransport::adopt`].
     fn adopt(&self, _peer: u64, _sighting: Sighting) {}
 
-    /// See [`crate::peers::PeerTransport::record_incarnation`].
+    /// Passes the incarnations in this node's log to [`crate::peers::PeerTransport::record_incarnation`].
     fn record_incarnations(&self, _incarnations: &Incarnations) {}
+
+    /// Passes on those that `peer` has reported in a pong.
+    fn record_reported_incarnations(&self, _peer: u64, _pong: &Pong) {}
 
     /// See [`crate::peers::PeerTransport::keep_connected`].
     fn keep_connected(&self, _peer: u64) -> bool {

@@ -1,4 +1,4 @@
-//! Prometheus metrics, documented in `docs/operate/monitoring.md`.
+//! Prometheus metrics, documented in `docs/reference/metrics.md`.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -52,7 +52,7 @@ pub struct Gauges {
     pub connections: u64,
     /// The index of the last entry applied here.
     pub applied_index: u64,
-    /// This node's current Raft term.
+    /// This node's current Raft term, as a count of elections.
     pub term: u64,
     /// 1 if this node is the leader, otherwise 0.
     pub leading: u64,

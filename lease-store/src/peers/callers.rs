@@ -9,12 +9,18 @@
 //! A process loses its admission once the node applies a later incarnation of the member, finds one in its
 //! log at startup (`node/incarnations.rs`), or reads one in a pong.
 //!
+//! After a rollback of the other members, this node's log has later incarnations than their running processes. A
+//! process that only looks replaced must be able to show that, so its appends and snapshots are still served, and
+//! `raft/node/history.rs` compares them with the log. If the process really was replaced, Raft rejects
+//! any leadership that it had before, because the successor's start came from a later leader. A newer leadership of
+//! that process is a second history, like a rollback.
+//!
 //! One member's check is enough for all. Otherwise a stale DNS answer or a one-way firewall between two
 //! followers would leave them without a quorum when the leader stops. A copy cannot report itself or another
 //! copy, because sightings come only in answers to calls that this node has made.
 
 use super::identity::{Process, Start, address_sum};
-use super::transport::{Lane, Sighting};
+use super::transport::{Kind, Lane, Sighting, Source};
 
 /// The random id of a process. Releases before 0.4.0 send none, so their processes cannot be told apart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,13 +42,29 @@ impl Remote {
     }
 }
 
+/// The claim of a caller that serves under the member's address, although this node finds another process there.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum Rival {
+    #[default]
+    Absent,
+    /// The caller has this incarnation, and may be the member's successor.
+    Claims(u64),
+    /// Other members have shown which process is the member, so no claim counts any more.
+    Dismissed,
+}
+
 /// The processes that have called or answered as one member.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Callers {
     /// The process last found at the member's address, by this node or by a member that has reported it.
     confirmed: Option<Remote>,
-    /// The member's latest incarnation in this node's log or in a peer's.
-    latest_incarnation: Option<u64>,
+    /// The member's latest incarnation in this node's log.
+    logged_incarnation: Option<u64>,
+    /// The member's latest incarnation in a peer's log.
+    reported_incarnation: Option<u64>,
+    rival: Rival,
+    /// The process last found at the member's address, if it has been replaced.
+    found_replaced: Option<ProcessId>,
     /// A process that another member has admitted. The report may be outdated, so it counts only once the
     /// process calls.
     reported: Option<ProcessId>,
@@ -66,8 +88,12 @@ impl Callers {
     /// registers an incarnation.
     pub(super) fn admits(&mut self, process: Remote, lane: Lane) -> bool {
         if self.is_replaced(process) {
-            // A probe may come from another cluster, whose incarnations are unrelated.
-            return lane == Lane::Formation;
+            return match lane {
+                // A probe may come from another cluster, whose incarnations are unrelated.
+                Lane::Formation => true,
+                Lane::Append | Lane::Heartbeat | Lane::Snapshot => self.may_show_its_log(process),
+                Lane::Request => false,
+            };
         }
         if self.reported == Some(process.id) {
             self.confirm(process);
@@ -79,6 +105,17 @@ impl Callers {
                 && self.displaced.is_none()
                 && self.self_confirmed == Some(process.id)
                 && (lane != Lane::Request || !self.can_call_out))
+    }
+
+    /// Whether to refuse a call of `kind` from a process that is admitted to its lane. Elections share the lane of
+    /// heartbeats.
+    pub(super) fn refuses_call(&self, process: Remote, kind: Kind) -> bool {
+        matches!(kind, Kind::Vote | Kind::PreVote | Kind::TransferLeader) && self.is_replaced(process)
+    }
+
+    /// Whether `process` is at the member's address, and this node's own log has a later start of the member.
+    fn may_show_its_log(&self, process: Remote) -> bool {
+        self.found_replaced == Some(process.id) && self.precedes(process, self.logged_incarnation)
     }
 
     /// Whether the answers of `process` count. They are the member's votes, so the process's own check of its address
@@ -95,17 +132,33 @@ impl Callers {
     /// A new process on a rolled-back directory has an old incarnation too. It is admitted, so that it learns of the
     /// rollback from the leader and quarantines the directory.
     pub(super) fn is_replaced(&self, process: Remote) -> bool {
+        self.precedes(process, self.latest_incarnation())
+    }
+
+    fn precedes(&self, process: Remote, incarnation: Option<u64>) -> bool {
         process.start.is_some_and(|start| {
             let was_member = start.is_registered || self.displaced == Some(process.id);
-            was_member && Some(start.incarnation) < self.latest_incarnation
+            was_member && Some(start.incarnation) < incarnation
         })
+    }
+
+    fn latest_incarnation(&self) -> Option<u64> {
+        let claimed = match self.rival {
+            Rival::Claims(incarnation) => Some(incarnation),
+            Rival::Absent | Rival::Dismissed => None,
+        };
+        claimed
+            .max(self.logged_incarnation)
+            .max(self.reported_incarnation)
     }
 
     /// Admits the process that has answered at the member's address, unless it has been replaced.
     pub(super) fn confirm(&mut self, process: Remote) {
         if self.is_replaced(process) {
+            self.found_replaced = self.confirmed.is_none().then_some(process.id);
             return;
         }
+        self.found_replaced = None;
         if !self.is_confirmed(process.id) {
             self.displace();
         }
@@ -125,27 +178,53 @@ impl Callers {
     /// Records that this node found a process other than `caller` at the member's `address`.
     ///
     /// If this node (`own`) is still starting, it may have missed a replacement and have a stale DNS answer.
-    /// It therefore accepts the incarnation of a caller that has served at that address. This does not admit
-    /// the caller, but can rule out the other process. A serving node ignores the claim, because copies that
-    /// form a cluster of their own must not disturb it.
+    /// It therefore accepts the incarnation of a caller that has served at that address, until the claim is
+    /// dismissed. This does not admit the caller, but can rule out the other process. A serving node ignores the
+    /// claim, because copies that form a cluster of their own must not disturb it.
     pub(super) fn record_rival(&mut self, own: Process, caller: Process, address: &str) {
         let is_starting = own.start.is_some_and(|start| !start.is_registered);
         let has_address = caller.has_found_itself && caller.address_sum == address_sum(address);
-        if let Some(start) = caller
+        let Some(start) = caller
             .start
             .filter(|start| start.is_registered && has_address && is_starting)
-        {
-            self.record_incarnation(start.incarnation);
+        else {
+            return;
+        };
+        if self.rival != Rival::Dismissed && Some(start.incarnation) > self.latest_incarnation() {
+            self.update_incarnations(|callers| callers.rival = Rival::Claims(start.incarnation));
         }
     }
 
-    /// Records that a log has this incarnation of the member.
-    pub(super) fn record_incarnation(&mut self, incarnation: u64) {
-        // A process usually registers after its handshakes.
-        if let Some(start) = self.confirmed.as_mut().and_then(|process| process.start.as_mut()) {
-            start.is_registered |= self.latest_incarnation == Some(start.incarnation);
+    /// Whether a rival's claim counts; see [`are_clones`].
+    pub(super) const fn has_rival(&self) -> bool {
+        matches!(self.rival, Rival::Claims(_))
+    }
+
+    pub(super) const fn dismiss_rival(&mut self) {
+        self.rival = Rival::Dismissed;
+    }
+
+    /// Records the member's latest incarnation in one log.
+    pub(super) fn record_incarnation(&mut self, incarnation: u64, source: Source) {
+        if source == Source::Witness {
+            self.dismiss_rival();
         }
-        self.latest_incarnation = self.latest_incarnation.max(Some(incarnation));
+        self.update_incarnations(|callers| match source {
+            // It falls if the leader discards the entry, or replaces the state with a snapshot.
+            Source::OwnLog => callers.logged_incarnation = Some(incarnation),
+            Source::Peer | Source::Witness => {
+                callers.reported_incarnation = callers.reported_incarnation.max(Some(incarnation));
+            }
+        });
+    }
+
+    fn update_incarnations(&mut self, update: impl FnOnce(&mut Self)) {
+        // A process usually registers after its handshakes.
+        let latest = self.latest_incarnation();
+        if let Some(start) = self.confirmed.as_mut().and_then(|process| process.start.as_mut()) {
+            start.is_registered |= latest == Some(start.incarnation);
+        }
+        update(self);
         if self.confirmed.is_some_and(|process| self.is_replaced(process)) {
             self.displace();
         }
@@ -177,6 +256,15 @@ impl Callers {
             self.displaced = Some(former.id);
         }
     }
+}
+
+/// Whether rivals contest a majority of the members, of which `peers` are not this node. They are then a cluster of
+/// clones, and their claims must be dismissed.
+///
+/// A third member's pong normally decides about a rival. If that member has a rival too, its pongs do not count, and
+/// this node would ignore both members for good.
+pub(super) const fn are_clones(contested: usize, peers: usize) -> bool {
+    contested.saturating_mul(2) > peers.saturating_add(1)
 }
 
 /// Whether to serve a caller that has no recorded address, without calling the address that it states.

@@ -53,8 +53,8 @@ pub trait PeerTransport: Clone + Send + Sync + 'static {
     /// Uses another member's sighting of a peer that this node does not reach.
     fn adopt(&self, _peer: u64, _sighting: Sighting) {}
 
-    /// Records that a log has this incarnation of `member`. Its earlier processes are no longer admitted.
-    fn record_incarnation(&self, _member: u64, _incarnation: u64) {}
+    /// Records the latest incarnation of `member` in one log. Its earlier processes are no longer admitted.
+    fn record_incarnation(&self, _member: u64, _incarnation: u64, _source: Source) {}
 
     /// Keeps every lane to a responsive peer connected, if it is called regularly. Returns `false` while a lane cannot
     /// connect.
@@ -64,6 +64,17 @@ pub trait PeerTransport: Clone + Send + Sync + 'static {
 
     /// Opens connections on which `peer` can call this node, because it cannot open its own.
     fn open_reverse(&self, _peer: u64) {}
+}
+
+/// The log in which a member's incarnation was found.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Source {
+    /// This node's.
+    OwnLog,
+    /// A peer's, according to its pong.
+    Peer,
+    /// That of a peer which is ready, and is not the member itself. It knows which process is the member.
+    Witness,
 }
 
 /// What a node knows about a member that it reaches.

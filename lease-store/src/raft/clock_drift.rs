@@ -132,11 +132,15 @@ impl<I: Instant> Watched<I> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::raft::term::Term;
     use crate::runtime::{AsyncRuntime, Rt as _, Tokio};
 
     type Now = <Tokio as AsyncRuntime>::Instant;
 
-    const LEADER: LeaderId = LeaderId { term: 3, node_id: 2 };
+    const LEADER: LeaderId = LeaderId {
+        term: Term(3),
+        node_id: 2,
+    };
     const MINUTE: u64 = 60_000;
 
     /// Returns the drift reported over ten minutes of timestamps, one every 200 ms, from a clock with
@@ -192,7 +196,7 @@ mod tests {
             // Each new leader's clock starts slightly further ahead, but runs at the correct rate.
             let term = second / 70;
             let leader = LeaderId {
-                term,
+                term: Term(term),
                 node_id: term % 3,
             };
             let stamp = Timestamp::from_millis(second * 1_000 + term * 200);

@@ -25,6 +25,7 @@ mod records;
 mod retention;
 mod snapshot;
 mod state_machine;
+mod term;
 #[cfg(any(test, feature = "test-util"))]
 pub mod testing;
 #[cfg(test)]

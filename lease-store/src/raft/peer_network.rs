@@ -28,7 +28,7 @@ use super::commit_notices::CommitNotices;
 use super::node::Timings;
 use super::peer_rpc::{
     AppendAnswer, SnapshotAnswer, SnapshotBegin, SnapshotChunk, SnapshotEnd, decode, decode_transfer_answer,
-    decode_vote_answer, encode, encode_append, encode_transfer, encode_vote,
+    decode_vote_answer, encode, encode_append, encode_transfer, encode_vote, vote_to_adopt,
 };
 use super::records::SnapshotRecord;
 use super::snapshot::{SnapshotData, SnapshotError};
@@ -266,6 +266,7 @@ impl<R: Rt, O: Send + Sync + 'static, T: PeerTransport> RaftNetworkV2<Types<R, O
         let path = (self.lane, Kind::Append);
         let answer = self.call(path, RPCTypes::AppendEntries, Ok(body), within).await?;
         let answer: AppendAnswer = decode(&answer).map_err(|error| unreachable(&error))?;
+        let answer = answer.for_leader(request.vote, self.target);
         // Entries beyond `count` follow in the next call.
         let last_sent = request.entries.get(..count).and_then(<[_]>::last);
         let last = last_sent.map(|entry| entry.log_id).or(request.prev_log_id);
@@ -299,7 +300,9 @@ impl<R: Rt, O: Send + Sync + 'static, T: PeerTransport> RaftNetworkV2<Types<R, O
         let answer = self
             .call(path, RPCTypes::Vote, body, self.timings.call_timeout())
             .await?;
-        decode_vote_answer(&answer).map_err(|error| unreachable(&error))
+        let mut response = decode_vote_answer(&answer).map_err(|error| unreachable(&error))?;
+        response.vote = vote_to_adopt(request.vote, self.target, response.vote);
+        Ok(response)
     }
 
     async fn pre_vote(
@@ -322,10 +325,11 @@ impl<R: Rt, O: Send + Sync + 'static, T: PeerTransport> RaftNetworkV2<Types<R, O
         _option: RPCOption,
     ) -> Result<SnapshotResponse<Types<R, O>>, StreamingError<Types<R, O>>> {
         let cancel = pin!(cancel);
+        let target = self.target;
         let sending = pin!(self.send_snapshot(&vote, snapshot));
         match R::select2(cancel, sending).await {
             Select2::First(closed) => Err(StreamingError::Closed(closed)),
-            Select2::Second(sent) => sent.map(SnapshotResponse::new),
+            Select2::Second(sent) => Ok(SnapshotResponse::new(vote_to_adopt(vote, target, sent?))),
         }
     }
 

@@ -194,7 +194,30 @@ pub(super) fn decode_append<R: Rt, O: Send + Sync + 'static>(
     })
 }
 
+/// The vote that a leader or a candidate may adopt from the answer of `peer` to its `own` vote.
+///
+/// After a rollback or a copy, the peer can have a later term of that very node. Raft would resume that leadership
+/// without its log, and write other entries under its ids. The node is therefore told that the peer is a candidate in
+/// that term, which only makes it step down. Both sides apply this, because either may run an older release.
+pub(super) fn vote_to_adopt(own: Vote, peer: u64, answered: Vote) -> Vote {
+    let (own, other) = (own.leader_id, answered.leader_id);
+    if other.node_id == own.node_id && other.term > own.term {
+        return Vote::new(other.term, peer);
+    }
+    answered
+}
+
 impl AppendAnswer {
+    /// Applies [`vote_to_adopt`] to the answer of `peer`.
+    pub(super) fn for_leader(self, leader: Vote, peer: u64) -> Self {
+        match self {
+            Self::HigherVote(higher) => {
+                Self::HigherVote((&vote_to_adopt(leader, peer, higher.into())).into())
+            }
+            Self::Success | Self::Conflict | Self::PartialSuccess(_) => self,
+        }
+    }
+
     /// A follower accepts a request whole or not at all. The protocol has no field for openraft's conflict hint.
     pub(super) fn of<R: Rt, O: Send + Sync + 'static>(result: &AppendResult<Types<R, O>>) -> Self {
         match result {

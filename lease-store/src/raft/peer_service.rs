@@ -162,8 +162,10 @@ async fn append<R: Rt, A: Applier>(
         node.quarantine(Quarantine::Diverged).await;
         return Err(Refusal::Stopped);
     }
+    let leader = request.vote;
     let result = node.core().append_entries(request).await;
-    Ok(AppendAnswer::of(&result.map_err(|_| Refusal::Stopped)?))
+    let answer = AppendAnswer::of(&result.map_err(|_| Refusal::Stopped)?);
+    Ok(answer.for_leader(leader, node.node()))
 }
 
 pub(super) fn nonsense(from: u64, kind: Kind, error: &Nonsense) -> Refusal {

@@ -19,7 +19,7 @@ use tokio::sync::oneshot;
 use super::applier::Applier;
 use super::data_dir::Quarantine;
 use super::node::RaftNode;
-use super::peer_rpc::{Nonsense, SnapshotAnswer, SnapshotBegin, SnapshotChunk, SnapshotEnd};
+use super::peer_rpc::{Nonsense, SnapshotAnswer, SnapshotBegin, SnapshotChunk, SnapshotEnd, vote_to_adopt};
 use super::peer_service::nonsense;
 use super::snapshot::{Incoming, IncomingError};
 use super::types::{SnapshotMeta, Vote};
@@ -68,7 +68,7 @@ impl<R: Rt, A: Applier> PeerSnapshots<R, A> {
                 self.node.quarantine(Quarantine::Diverged).await;
                 return Err(Refusal::Stopped);
             }
-            let vote = (&known).into();
+            let vote = (&vote_to_adopt(vote, self.node.node(), known)).into();
             return Ok(SnapshotAnswer::Over { vote });
         }
         // A leader's snapshot cannot contain a later leader's entries. Raft would treat that as a fatal
@@ -230,20 +230,10 @@ async fn install<R: Rt, A: Applier>(
         Err(error) => return Ok(failed(&error.to_string())),
     };
     let last = meta.last_log_id;
-    let committed = node
-        .core()
-        .with_raft_state(|state| state.local_committed().copied());
-    let committed = committed.await.map_err(|_| Refusal::Stopped)?;
-    // The snapshot and the committed log are two histories of one cluster id. Raft would treat that as a
-    // fatal error.
-    if last > committed && last.map(|id| id.index) <= committed.map(|id| id.index) {
-        tracing::error!(
-            peer = from,
-            ?last,
-            ?committed,
-            "snapshot conflicts with this node's committed log"
-        );
-        return Ok(failed("it conflicts with the committed log"));
+    // Raft would panic on a conflicting snapshot, or claim to have its entries already.
+    if node.conflicts_with(vote, last).await {
+        node.quarantine(Quarantine::Diverged).await;
+        return Err(Refusal::Stopped);
     }
     let snapshot = Snapshot {
         meta,
@@ -264,7 +254,7 @@ async fn install<R: Rt, A: Applier>(
         "installed snapshot from peer"
     );
     Ok(SnapshotAnswer::Over {
-        vote: (&answer.vote).into(),
+        vote: (&vote_to_adopt(vote, node.node(), answer.vote)).into(),
     })
 }
 

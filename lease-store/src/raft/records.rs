@@ -11,6 +11,7 @@ use openraft::EntryPayload;
 use serde::{Deserialize, Serialize};
 
 use super::codec::CodecError;
+use super::term::Term;
 use super::types::{
     LeaderId, LogId, Member, Membership, Payload, Proposal, SnapshotMeta, StoredMembership, Vote,
 };
@@ -94,7 +95,7 @@ pub(super) struct SnapshotRecord {
 impl From<&LogId> for LogIdRecord {
     fn from(id: &LogId) -> Self {
         Self {
-            term: id.leader_id.term,
+            term: id.leader_id.term.0,
             node: id.leader_id.node_id,
             index: id.index,
         }
@@ -111,7 +112,7 @@ impl From<&LogIdRecord> for LogId {
     fn from(record: &LogIdRecord) -> Self {
         Self {
             leader_id: LeaderId {
-                term: record.term,
+                term: Term(record.term),
                 node_id: record.node,
             },
             index: record.index,
@@ -122,7 +123,7 @@ impl From<&LogIdRecord> for LogId {
 impl From<&Vote> for VoteRecord {
     fn from(vote: &Vote) -> Self {
         Self {
-            term: vote.leader_id.term,
+            term: vote.leader_id.term.0,
             node: vote.leader_id.node_id,
             committed: vote.committed,
         }
@@ -133,7 +134,7 @@ impl From<&VoteRecord> for Vote {
     fn from(record: &VoteRecord) -> Self {
         Self {
             leader_id: LeaderId {
-                term: record.term,
+                term: Term(record.term),
                 node_id: record.node,
             },
             committed: record.committed,

@@ -11,6 +11,7 @@ use openraft::raft::responder::Responder;
 use openraft::{EntryPayload, OptionalSend, RaftTypeConfig};
 use tokio::sync::oneshot;
 
+use super::term::Term;
 use crate::runtime::Rt;
 
 /// A timestamp and the encoded commands of one batch.
@@ -32,7 +33,7 @@ impl fmt::Display for Proposal {
 /// term alone is not unique.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LeadershipId {
-    /// The term.
+    /// The whole term, with its random bits.
     pub term: u64,
     /// The leader's node id.
     pub node: u64,
@@ -40,7 +41,7 @@ pub struct LeadershipId {
 
 impl fmt::Display for LeadershipId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "term {} of node {}", self.term, self.node)
+        write!(f, "term {} of node {}", Term(self.term).count(), self.node)
     }
 }
 
@@ -51,7 +52,7 @@ pub struct Member {
     pub address: String,
 }
 
-pub(super) type LeaderId = leader_id_adv::LeaderId<u64, u64>;
+pub(super) type LeaderId = leader_id_adv::LeaderId<Term, u64>;
 pub(super) type Vote = openraft::Vote<LeaderId>;
 pub(super) type LogId = openraft::LogId<LeaderId>;
 pub(super) type Payload = EntryPayload<Proposal, Membership>;
@@ -80,7 +81,7 @@ pub(super) fn next_index(id: Option<&LogId>) -> u64 {
 impl From<LeaderId> for LeadershipId {
     fn from(id: LeaderId) -> Self {
         Self {
-            term: id.term,
+            term: id.term.0,
             node: id.node_id,
         }
     }
@@ -89,7 +90,7 @@ impl From<LeaderId> for LeadershipId {
 impl From<LeadershipId> for LeaderId {
     fn from(id: LeadershipId) -> Self {
         Self {
-            term: id.term,
+            term: Term(id.term),
             node_id: id.node,
         }
     }
@@ -108,7 +109,7 @@ impl<R: Rt, O: Send + Sync + 'static> RaftTypeConfig for Types<R, O> {
     type Node = Member;
     type Membership = Membership;
     type MembershipEdit = openraft::ChangeMembers<u64, Member>;
-    type Term = u64;
+    type Term = Term;
     type LeaderId = LeaderId;
     type Vote = Vote;
     type Payload = Payload;

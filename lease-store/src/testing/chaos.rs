@@ -1,11 +1,11 @@
 //! How the steps of tasks are disturbed: the executor is strictly first in, first out, and code takes no time there, so
 //! only this makes two runs of the same requests take another course.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
-use rand::SeedableRng as _;
 use rand::rngs::SmallRng;
+use rand::{Rng as _, SeedableRng as _};
 
 use super::executor::Sleep;
 
@@ -17,6 +17,7 @@ thread_local! {
             panics: 0,
         })
     };
+    static IS_SIMULATING: Cell<bool> = const { Cell::new(false) };
 }
 
 struct State {
@@ -66,8 +67,19 @@ impl Drop for CountPanic {
     }
 }
 
+/// Ends the run on this thread.
+pub(super) fn end() {
+    IS_SIMULATING.set(false);
+}
+
+/// The next random number of the run on this thread, if there is one.
+pub(crate) fn seeded_random() -> Option<u64> {
+    IS_SIMULATING.get().then(|| generator().next_u64())
+}
+
 /// Starts a run: from here on steps are disturbed like this, by this seed.
 pub(super) fn begin(seed: u64, chaos: Chaos) {
+    IS_SIMULATING.set(true);
     CHAOS.with(|state| {
         *state.borrow_mut() = State {
             chaos,

@@ -15,6 +15,7 @@ mod runtime;
 mod tests;
 mod watch;
 
+pub(crate) use chaos::seeded_random;
 pub use chaos::{Chaos, panics, set_chaos};
 pub use clock::{ClockRate, NodeInstant, true_time};
 pub use group::{Steps, begin, begin_copy, crash, lives, offset_wall_clock, pause, renumber, resume};

@@ -59,6 +59,7 @@ impl Drop for NodeRt {
     fn drop(&mut self) {
         // Within the runtime: what is dropped may have timers.
         self.executor.block_on(async { group::end_all() });
+        chaos::end();
     }
 }
 

@@ -242,11 +242,11 @@ impl<R: Rt> Store<R> {
     /// Returns the leader known to this node, as a routing hint for clients.
     #[must_use]
     pub fn leader_hint(&self) -> LeaderReply {
-        let status = self.status();
+        let node = &self.parts().node;
         LeaderReply {
-            node: status.node,
+            node: node.node(),
             leader: self.confirmed_leader(),
-            term: status.term,
+            term: node.whole_term(),
         }
     }
 

@@ -13,6 +13,7 @@ use crate::node::events::Events;
 use crate::node::failure_detector::FailureDetector;
 use crate::node::forward::{Forward, NobodyElse};
 use crate::node::health::{Health, Prober, SharedHealth};
+use crate::node::incarnations::UnappliedStarts;
 use crate::node::leadership::Leadership;
 use crate::node::metrics::Metrics;
 use crate::node::orphans::Orphans;
@@ -46,7 +47,8 @@ pub(super) struct Assembly<R: Rt> {
     orphans: Arc<Orphans>,
     waiters: Arc<Waiters>,
     metrics: Arc<Metrics>,
-    pub(super) health: SharedHealth<R::Instant>,
+    health: SharedHealth<R::Instant>,
+    pub(super) unapplied_starts: UnappliedStarts,
     pub(super) forward: Arc<dyn Forward>,
     pub(super) directory: Arc<Directory>,
     pub(super) peers: Option<PeerServing<R>>,
@@ -87,6 +89,7 @@ impl<R: Rt> Assembly<R> {
             orphans,
             waiters,
             metrics: Arc::default(),
+            unapplied_starts: UnappliedStarts::default(),
             forward: Arc::new(NobodyElse),
             directory: Arc::default(),
             peers: None,
@@ -161,6 +164,8 @@ impl<R: Rt> Assembly<R> {
         let prober = Prober {
             node: self.node.clone(),
             replica: self.replica.clone(),
+            incarnation: self.incarnation,
+            unapplied_starts: self.unapplied_starts.clone(),
             forward: Arc::clone(&self.forward),
             health: self.health.clone(),
             detector: Detector {

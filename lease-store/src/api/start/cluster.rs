@@ -17,7 +17,7 @@ use crate::cluster::formation::{
 };
 use crate::cluster::forward::{OverPeers, RequestHandler};
 use crate::config::{Beginning, ClusterConfig, StorageConfig, StoreConfig};
-use crate::node::incarnations;
+use crate::node::incarnations::UnappliedStarts;
 use crate::node::supervisor::PeerServing;
 use crate::peers::{PeerIdentity, PeerTransport, TcpPeers, TcpServer};
 use crate::raft::data_dir::DataDir;
@@ -169,9 +169,10 @@ impl<R: Rt> Bootstrap<R> {
         let mut assembly = Assembly::start(config, Identity { cluster, incarnation }, start_raft).await?;
         assembly.forward = Arc::new(OverPeers(peers));
         // Before Raft is served. A log that cannot be read has failed the node, which `complete` reports.
-        if let Ok(stored) = incarnations::stored(&assembly.node, &assembly.replica).await {
-            assembly.forward.record_incarnations(&stored);
-            assembly.health.send_modify(|health| health.incarnations = stored);
+        if let Ok(starts) = UnappliedStarts::read(&assembly.node).await {
+            let logged = starts.with_applied(&assembly.replica, &assembly.node.status());
+            assembly.forward.record_incarnations(&logged);
+            assembly.unapplied_starts = starts;
         }
         self.handler.replica.get_or_init(|| assembly.replica.clone());
         self.handler.raft.serve(&assembly.node);

@@ -7,7 +7,9 @@ use super::wire_members::decode_attempt;
 use crate::node::error::StoreError;
 use crate::node::forward::{
     Answer, Attempt, Barrier, Change, FORWARD_TIMEOUT, Forward, Forwarded, Incarnations, Outcomes, Pong,
+    Readiness,
 };
+use crate::peers::transport::Source;
 use crate::peers::{Kind, Lane, PeerError, PeerTransport, Refusal, Sighting};
 
 /// The body of a large probe, which exceeds one Ethernet frame. Every release ignores the body of a formation probe.
@@ -87,7 +89,17 @@ impl<T: PeerTransport> Forward for OverPeers<T> {
 
     fn record_incarnations(&self, incarnations: &Incarnations) {
         for (&member, &incarnation) in incarnations {
-            self.0.record_incarnation(member, incarnation);
+            self.0.record_incarnation(member, incarnation, Source::OwnLog);
+        }
+    }
+
+    fn record_reported_incarnations(&self, peer: u64, pong: &Pong) {
+        for (&member, &incarnation) in &pong.incarnations {
+            let source = match member != peer && pong.readiness == Readiness::Ready {
+                true => Source::Witness,
+                false => Source::Peer,
+            };
+            self.0.record_incarnation(member, incarnation, source);
         }
     }
 

@@ -12,13 +12,12 @@ use futures_util::stream::FuturesUnordered;
 use tokio::sync::watch;
 
 use super::{Health, Report, SharedHealth};
-use crate::node::forward::{Forward, PeerRole, Pong};
-use crate::node::incarnations;
+use crate::node::forward::{Forward, Incarnations, PeerRole, Pong};
+use crate::node::incarnations::{self, UnappliedStarts};
 use crate::node::replica::{Node, Replica};
 use crate::node::role::Role;
 use crate::node::stalls::Detector;
 use crate::raft::node::{NodeStatus, Standing};
-use crate::raft::types::LeadershipId;
 use crate::runtime::Rt;
 
 /// Equal to the default interval between rounds. A longer election timeout slows the rounds, but not the pings.
@@ -32,6 +31,9 @@ const ROUNDS_PER_LARGE_PROBE: u64 = 5;
 pub(crate) struct Prober<R: Rt> {
     pub(crate) node: Node<R>,
     pub(crate) replica: Replica,
+    /// This process's incarnation.
+    pub(crate) incarnation: u64,
+    pub(crate) unapplied_starts: UnappliedStarts,
     pub(crate) forward: Arc<dyn Forward>,
     pub(crate) health: SharedHealth<R::Instant>,
     pub(crate) detector: Detector<R>,
@@ -106,13 +108,12 @@ impl<R: Rt> Prober<R> {
         let peers: BTreeMap<_, _> = others
             .map(|member| (member.node, member.standing != Standing::Learner))
             .collect();
-        let term = status.term;
-        let leadership = status.leader.map(|node| LeadershipId { term, node });
-        let incarnations =
-            incarnations::with_applied(&self.health.borrow().incarnations, &self.replica, status);
-        self.forward.record_incarnations(&incarnations);
+        let leadership = self.node.known_leadership();
+        let logged = self.unapplied_starts.with_applied(&self.replica, status);
+        self.forward.record_incarnations(&logged);
+        let reported = self.incarnations_to_report(status);
         self.record(|health| {
-            health.incarnations = incarnations;
+            health.incarnations = reported;
             health.begin_round(&peers, leadership, R::now());
             health.count_one_way_links(status.node);
         });
@@ -127,6 +128,16 @@ impl<R: Rt> Prober<R> {
             .report_dependent_voters(self.health.borrow().dependent_voters());
     }
 
+    /// Until this node has applied its own start, its state may be from a history that the other members have lost in a
+    /// rollback. They would take each other for replaced processes if it reported that state's incarnations.
+    fn incarnations_to_report(&self, status: &NodeStatus) -> Incarnations {
+        let applied = incarnations::applied(&self.replica, status);
+        match applied.get(&status.node) == Some(&self.incarnation) {
+            true => applied,
+            false => Incarnations::new(),
+        }
+    }
+
     /// Pings `peer` and records the result. Returns `true` if `peer` is the known leader but has not answered as one.
     async fn ping(&self, peer: u64, ping: Ping<R::Instant>) -> bool {
         let Ping { sent_at, role, .. } = ping;
@@ -139,7 +150,7 @@ impl<R: Rt> Prober<R> {
         let Some(pong) = answer else {
             return is_leader;
         };
-        self.forward.record_incarnations(&pong.incarnations);
+        self.forward.record_reported_incarnations(peer, &pong);
         self.adopt_sightings(&pong);
         let peer_role = pong.role;
         let report = Report {

@@ -10,8 +10,9 @@ use tokio::sync::watch;
 use super::endpoint::{Endpoint, dial};
 use super::lane::{HANDSHAKE_WITHIN, secure};
 use super::{Peer, TcpPeers};
-use crate::peers::callers::{Callers, ProcessId, Remote, admits_unlisted};
+use crate::peers::callers::{Callers, ProcessId, Remote, admits_unlisted, are_clones};
 use crate::peers::handshake::{self, Caller};
+use crate::peers::transport::Kind;
 use crate::runtime::{AsyncRuntime as _, Tokio};
 
 /// How often a node calls its own address until it has found itself there. Its host name may not resolve at first.
@@ -54,7 +55,29 @@ impl TcpPeers {
             }
             is_admitted
         });
+        self.dismiss_clones();
         verdict == Some(true)
+    }
+
+    /// Whether to refuse one call of an admitted caller.
+    pub(in crate::peers) fn refuses_call(&self, caller: &Caller, kind: Kind) -> bool {
+        let process = Remote::of(caller.process);
+        self.with_peer(caller.from, |peer| peer.callers.refuses_call(process, kind)) == Some(true)
+    }
+
+    fn dismiss_clones(&self) {
+        let (mut contested, mut others) = (Vec::new(), 0_usize);
+        for (&node, peer) in self.peers().iter().flatten() {
+            if node != self.shared.identity.node() && peer.member.is_some() {
+                others = others.saturating_add(1);
+                contested.extend(peer.callers.has_rival().then_some(node));
+            }
+        }
+        if are_clones(contested.len(), others) {
+            for node in contested {
+                self.with_peer(node, |peer| peer.callers.dismiss_rival());
+            }
+        }
     }
 
     /// Checks a caller that this node's membership does not list, at the address in the caller's own membership.
@@ -79,8 +102,8 @@ impl TcpPeers {
             if is_replaced && peer.replaced.replace(process.id) != Some(process.id) {
                 tracing::warn!(
                     peer = node,
-                    "ignoring a process that a later start of the member has replaced; stop it, and never start it \
-                     again on its data directory"
+                    "ignoring a process that a later start of the member has replaced; if the member now runs on \
+                     another host, stop the old process and delete its data directory"
                 );
             }
             is_replaced

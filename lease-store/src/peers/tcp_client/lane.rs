@@ -177,12 +177,12 @@ impl LaneTask {
     /// Applies the [admission rule](crate::peers::callers) to the process that has answered at the peer's address.
     fn admit(&self, process: Remote) -> Result<(), NotSent> {
         let peers = TcpPeers::upgrade(&self.transport).ok_or(NotSent::Stopped)?;
-        if peers.refuses_replaced(self.to, process) {
-            return Err(NotSent::unreachable(REPLACED));
-        }
         // A node of another cluster answers on the formation lane too.
         if self.lane != Lane::Formation {
             peers.confirm(self.to, process);
+        }
+        if peers.refuses_replaced(self.to, process) {
+            return Err(NotSent::unreachable(REPLACED));
         }
         Ok(())
     }

@@ -28,7 +28,7 @@ use self::slow_link::SlowLink;
 use self::ticket::{Call, Ticket};
 use super::callers::{Callers, ProcessId};
 use super::identity::PeerIdentity;
-use super::transport::{Kind, Lane, NotSent, PeerError, PeerTransport, Sighting};
+use super::transport::{Kind, Lane, NotSent, PeerError, PeerTransport, Sighting, Source};
 use crate::runtime::{AsyncRuntime, Rt, Tokio};
 
 /// The most calls that may be queued for one lane. Raft has one or two in flight, and forwarded requests are
@@ -257,10 +257,12 @@ impl PeerTransport for TcpPeers {
         });
     }
 
-    fn record_incarnation(&self, member: u64, incarnation: u64) {
+    fn record_incarnation(&self, member: u64, incarnation: u64, source: Source) {
         if member != self.shared.identity.node() {
             self.add_peer(member);
-            self.with_peer(member, |peer| peer.callers.record_incarnation(incarnation));
+            self.with_peer(member, |peer| {
+                peer.callers.record_incarnation(incarnation, source)
+            });
         }
     }
 

@@ -169,7 +169,8 @@ impl<H: PeerHandler> Service<H> {
                     Ok(call) => {
                         let Some(call) = call? else { return Ok(Closed::Ended) };
                         // The connection may be older than this node's knowledge of the address.
-                        if !self.members.admits(caller).await {
+                        let is_refused = |kind| self.members.refuses_call(caller, kind);
+                        if !self.members.admits(caller).await || Kind::from_code(call.tag).is_some_and(is_refused) {
                             return Ok(Closed::Ended);
                         }
                         served_bytes = served_bytes.saturating_add(call.body.len());

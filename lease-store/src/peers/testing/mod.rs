@@ -311,7 +311,7 @@ impl<R: Rt> MemoryNet<R> {
         drop(R::spawn_on(host, async move {
             let (caller, called) = ends;
             if let Some(called) = called
-                && !net.admits(&called, &caller, lane).await
+                && (!net.admits(&called, &caller, lane).await || called.refuses_call(&caller, kind))
             {
                 return;
             }

@@ -12,9 +12,9 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 
 use super::{Leg, MemoryNet, Passage, Shared, WIRES};
-use crate::peers::callers::{Callers, Remote, admits_unlisted};
+use crate::peers::callers::{Callers, Remote, admits_unlisted, are_clones};
 use crate::peers::identity::PeerIdentity;
-use crate::peers::transport::{Lane, Sighting};
+use crate::peers::transport::{Kind, Lane, Sighting};
 use crate::runtime::{Instant, Rt};
 
 /// The time limit of a handshake over TCP.
@@ -77,6 +77,22 @@ impl NodeProcess {
         self.with_callers(called.identity.node(), |callers| {
             callers.may_answer(called.as_remote(), lane)
         })
+    }
+
+    pub(super) fn refuses_call(&self, caller: &Self, kind: Kind) -> bool {
+        self.with_callers(caller.identity.node(), |callers| {
+            callers.refuses_call(caller.as_remote(), kind)
+        })
+    }
+
+    fn dismiss_clones(&self) {
+        let mut state = self.lock();
+        let peers = state.addresses.len().saturating_sub(1);
+        let contested = state.callers.values_mut().filter(|callers| callers.has_rival());
+        let contested: Vec<&mut Callers> = contested.collect();
+        if are_clones(contested.len(), peers) {
+            contested.into_iter().for_each(Callers::dismiss_rival);
+        }
     }
 
     fn confirm(&self, node: u64, process: Remote) {
@@ -262,6 +278,7 @@ impl<R: Rt> MemoryNet<R> {
                     called.confirm(node, found);
                     let own = called.identity.process();
                     called.with_callers(node, |callers| callers.record_rival(own, process, &address));
+                    called.dismiss_clones();
                 }
                 None => called.with_callers(node, |callers| callers.record_absence(Some(process), &address)),
             }

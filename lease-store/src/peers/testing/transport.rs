@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 
 use super::process::NodeProcess;
 use super::{MemoryNet, WIRES};
-use crate::peers::transport::{Kind, Lane, NotSent, PeerError, PeerTransport, Sighting};
+use crate::peers::transport::{Kind, Lane, NotSent, PeerError, PeerTransport, Sighting, Source};
 use crate::runtime::Rt;
 
 /// The transport of one node on a [`MemoryNet`].
@@ -67,9 +67,9 @@ impl<R: Rt> PeerTransport for MemoryTransport<R> {
         self.process.adopt(peer, sighting);
     }
 
-    fn record_incarnation(&self, member: u64, incarnation: u64) {
+    fn record_incarnation(&self, member: u64, incarnation: u64, source: Source) {
         self.process
-            .with_callers(member, |callers| callers.record_incarnation(incarnation));
+            .with_callers(member, |callers| callers.record_incarnation(incarnation, source));
     }
 
     fn open_reverse(&self, peer: u64) {

@@ -6,6 +6,7 @@ use tokio::net::TcpListener;
 use super::*;
 use crate::peers::Sighting;
 use crate::peers::handshake::{self, Caller, Room};
+use crate::peers::transport::Source;
 
 const ANY_PORT: ([u8; 4], u16) = ([127, 0, 0, 1], 0);
 
@@ -307,12 +308,7 @@ async fn an_unlisted_caller_is_checked_at_the_address_that_it_states() {
 /// Node 2 has a stale address, at which the former process answers.
 #[tokio::test]
 async fn a_successors_call_rules_out_the_former_process_only_on_a_starting_node() {
-    let [former, successor] = [1, 2].map(|incarnation| member(1).with_incarnation(incarnation));
-    let (recorded, _former) = serve(former.clone(), &[]).await;
-    for process in [&former, &successor] {
-        process.set_registered();
-        process.set_found_at(&recorded);
-    }
+    let (former, successor, recorded, _former) = contested(1).await;
     for is_serving in [false, true] {
         let own = member(2).with_incarnation(1);
         if is_serving {
@@ -327,5 +323,78 @@ async fn a_successors_call_rules_out_the_former_process_only_on_a_starting_node(
             served(former.clone(), &recorded, &server).await,
             (is_serving, is_serving)
         );
+    }
+}
+
+/// Returns a registered process of `node` that serves, and a rival with a later incarnation under the same address.
+async fn contested(node: u64) -> (PeerIdentity, PeerIdentity, String, watch::Sender<()>) {
+    let [original, rival] = [1, 2].map(|incarnation| member(node).with_incarnation(incarnation));
+    let (address, stop) = serve(original.clone(), &[]).await;
+    for process in [&original, &rival] {
+        process.set_registered();
+        process.set_found_at(&address);
+    }
+    (original, rival, address, stop)
+}
+
+#[tokio::test]
+async fn only_a_third_members_pong_dismisses_a_rival() {
+    let (original, rival, recorded, _original) = contested(1).await;
+    for (source, is_served) in [
+        (Source::OwnLog, false),
+        (Source::Peer, false),
+        (Source::Witness, true),
+    ] {
+        let own = member(2).with_incarnation(1);
+        let peers = peers_of(&own, &[(1, &recorded)]);
+        let (server, _server) = serve_at(ANY_PORT.into(), own, peers.clone()).await;
+        served(rival.clone(), &recorded, &server).await;
+        peers.record_incarnation(1, 1, source);
+        assert_eq!(served(rival.clone(), &recorded, &server).await, (false, false));
+        let verdict = served(original.clone(), &recorded, &server).await;
+        assert_eq!(verdict, (is_served, is_served), "{source:?}");
+    }
+}
+
+#[tokio::test]
+async fn rivals_of_a_majority_are_dismissed() {
+    let (original, first_rival, first, _first) = contested(1).await;
+    let (_, second_rival, second, _second) = contested(3).await;
+    let (elsewhere, _elsewhere) = serve(member(4), &[]).await;
+    let five = [(1, &*first), (3, &*second), (4, &*elsewhere), (5, &*elsewhere)];
+    for (peers, are_dismissed) in [(&five[..2], true), (&five[..], false)] {
+        let (server, _server) = serve(member(2).with_incarnation(1), peers).await;
+        served(first_rival.clone(), &first, &server).await;
+        let rival = peers_of(&second_rival, &[(2, &server), (3, &second)]);
+        request(&rival, "who", LONG).await.unwrap_err();
+        let verdict = served(original.clone(), &first, &server).await;
+        assert_eq!(verdict, (are_dismissed, are_dismissed));
+    }
+}
+
+#[tokio::test]
+async fn a_replaced_process_may_only_replicate_and_only_to_a_node_whose_own_log_has_its_successor() {
+    let (former, _, recorded, _former) = contested(1).await;
+    let copy = member(1).with_incarnation(1);
+    copy.set_registered();
+    for (source, may_replicate) in [(Source::OwnLog, true), (Source::Witness, false)] {
+        let own = member(2);
+        let peers = peers_of(&own, &[(1, &recorded)]);
+        let (server, _server) = serve_at(ANY_PORT.into(), own, peers.clone()).await;
+        peers.record_incarnation(1, 2, source);
+        // This call finds the process at the address, and its answers do not count.
+        let ping = peers.call(1, Lane::Request, Kind::Request, Bytes::new(), LONG);
+        ping.await.unwrap_err();
+
+        assert_eq!(
+            served(former.clone(), &recorded, &server).await,
+            (may_replicate, false)
+        );
+        assert_eq!(served(copy.clone(), &recorded, &server).await, (false, false));
+        for kind in [Kind::Append, Kind::Vote, Kind::PreVote, Kind::TransferLeader] {
+            let caller = peers_of(&former, &[(2, &server)]);
+            let answer = caller.call(2, Lane::Heartbeat, kind, Bytes::new(), LONG).await;
+            assert_eq!(answer.is_ok(), may_replicate && kind == Kind::Append, "{kind:?}");
+        }
     }
 }

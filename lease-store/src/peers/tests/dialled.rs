@@ -4,15 +4,16 @@ use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
 use crate::peers::callers::{Callers, Remote};
+use crate::peers::transport::Source;
 
 #[tokio::test]
 async fn an_open_connection_ends_when_its_process_is_replaced() {
     let pair = Pair::of(member(1), member(2).with_incarnation(1)).await;
     let replace = async {
         pair.ask("connected").await.unwrap();
-        pair.peers.record_incarnation(2, 1);
+        pair.peers.record_incarnation(2, 1, Source::OwnLog);
         pair.ask("registered").await.unwrap();
-        pair.peers.record_incarnation(2, 2);
+        pair.peers.record_incarnation(2, 2, Source::OwnLog);
         pair.echo.go_on.notify_one();
     };
     let (in_flight, ()) = tokio::join!(pair.ask("wait"), replace);
@@ -37,7 +38,7 @@ async fn only_a_process_that_has_served_under_an_earlier_incarnation_is_refused(
             called.set_registered();
         }
         let pair = Pair::of(member(1), called).await;
-        pair.peers.record_incarnation(2, 2);
+        pair.peers.record_incarnation(2, 2, Source::OwnLog);
         let vote = pair
             .peers
             .call(2, Lane::Heartbeat, Kind::Vote, Bytes::new(), LONG);
@@ -81,7 +82,7 @@ fn a_start_that_no_log_has_does_not_lock_the_member_out() {
         current.set_registered();
         let [current, stray] = [current, stray].map(|identity| Remote::of(Some(identity.process())));
         let mut callers = Callers::default();
-        callers.record_incarnation(2);
+        callers.record_incarnation(2, Source::OwnLog);
         for process in [current, stray, current] {
             callers.confirm(process);
         }

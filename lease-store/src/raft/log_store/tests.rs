@@ -12,12 +12,16 @@ use super::super::tests::counter::Counter;
 use super::super::types::{LeaderId, Payload, Proposal};
 use super::sectors::SECTOR_BYTES;
 use super::*;
+use crate::raft::term::Term;
 use crate::runtime::Tokio;
 
 type T = Types<Tokio, ()>;
 
 fn id(index: u64) -> LogId {
-    let leader_id = LeaderId { term: 1, node_id: 7 };
+    let leader_id = LeaderId {
+        term: Term(1),
+        node_id: 7,
+    };
     LogId { leader_id, index }
 }
 
@@ -33,7 +37,10 @@ fn entry(index: u64, bytes: usize) -> Entry {
 }
 
 fn vote(term: u64) -> Vote {
-    let leader_id = LeaderId { term, node_id: 7 };
+    let leader_id = LeaderId {
+        term: Term(term),
+        node_id: 7,
+    };
     Vote {
         leader_id,
         committed: true,
@@ -295,7 +302,7 @@ async fn a_closed_log_refuses_everything() {
 async fn a_snapshot_supersedes_a_shorter_tail_of_a_higher_term() {
     let in_term = |term, index| {
         let mut entry = entry(index, 20);
-        entry.log_id.leader_id.term = term;
+        entry.log_id.leader_id.term = Term(term);
         entry
     };
     let snapshot = in_term(4, 20).log_id;

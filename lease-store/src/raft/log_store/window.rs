@@ -162,9 +162,13 @@ mod tests {
 
     use super::super::super::types::{LeaderId, Payload, Proposal};
     use super::*;
+    use crate::raft::term::Term;
 
     fn id(index: u64) -> LogId {
-        let leader_id = LeaderId { term: 1, node_id: 1 };
+        let leader_id = LeaderId {
+            term: Term(1),
+            node_id: 1,
+        };
         LogId { leader_id, index }
     }
 

@@ -1,8 +1,11 @@
 //! Detects a leader whose log contradicts what this node has committed.
 //!
-//! That happens only if a quorum has lost entries, as after a rollback of volumes. Raft assumes that it
-//! cannot happen: it skips the leader's entries up to the local commit index, which would leave this node
-//! with a permanently different state.
+//! That happens only if a quorum has lost entries, as after a rollback of volumes, or if two processes have served as
+//! one member. Raft assumes that it cannot happen: it skips the leader's entries up to the local commit index, which
+//! would leave this node with a permanently different state.
+//!
+//! The checks compare only log ids. That is enough because [terms are unique](crate::raft::term), so an id names one
+//! entry in any history.
 //!
 //! If this node's volume is from a later term, Raft would instead depose that leader and elect this node,
 //! which would then contradict the majority. In either case, this node is the one that stops.
@@ -26,17 +29,26 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
             return false;
         }
         // The metrics can lag, so Raft itself is asked until an entry of this leader has been applied.
+        let entries = append.entries.iter().map(|entry| entry.log_id);
+        // Including the commit index lets the first heartbeat reveal a shorter log, before this node serves a
+        // read.
+        let ids = entries.chain(append.prev_log_id).chain(append.leader_commit);
+        self.conflicts_with(append.vote, ids).await
+    }
+
+    /// Whether `leader` is current, and one of its `ids` cannot be in a log with this node's committed entries.
+    pub(in crate::raft) async fn conflicts_with(
+        &self,
+        leader: Vote,
+        ids: impl IntoIterator<Item = LogId>,
+    ) -> bool {
         let state = self
             .core()
             .with_raft_state(|state| (*state.vote_ref(), state.local_committed().copied()));
         let Ok((vote, Some(committed))) = state.await else {
             return false;
         };
-        let entries = append.entries.iter().map(|entry| entry.log_id);
-        // Including the commit index lets the first heartbeat reveal a shorter log, before this node serves a
-        // read.
-        let mut ids = entries.chain(append.prev_log_id).chain(append.leader_commit);
-        append.vote >= vote && ids.any(|id| !fit_one_log(id, committed))
+        leader >= vote && ids.into_iter().any(|id| !fit_one_log(id, committed))
     }
 
     /// Whether this node has no leader, and would win an election although it lacks an entry that `leader` has

@@ -2,9 +2,12 @@
 
 use std::time::Duration;
 
+use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::{Instant as _, RaftMetrics};
 
-use super::super::types::{LogId, Types};
+use super::RaftNode;
+use crate::raft::applier::Applier;
+use crate::raft::types::{LeadershipId, LogId, Types};
 use crate::runtime::Rt;
 
 /// A node's Raft status. The values are recent but are not sampled atomically.
@@ -12,7 +15,7 @@ use crate::runtime::Rt;
 pub struct NodeStatus {
     /// This node.
     pub node: u64,
-    /// The node's current term.
+    /// The node's current term, as a count of elections.
     pub term: u64,
     /// The leader, if known.
     pub leader: Option<u64>,
@@ -69,6 +72,21 @@ pub enum Standing {
     Learner,
 }
 
+impl<R: Rt, A: Applier> RaftNode<R, A> {
+    /// The current term with its random bits. Only this form orders the terms of different nodes.
+    pub(crate) fn whole_term(&self) -> u64 {
+        self.vote().leader_id.term.0
+    }
+
+    /// The leadership that this node follows or holds.
+    pub(crate) fn known_leadership(&self) -> Option<LeadershipId> {
+        let metrics = self.core().metrics();
+        let metrics = metrics.borrow_watched();
+        let term = metrics.current_term.0;
+        metrics.current_leader.map(|node| LeadershipId { term, node })
+    }
+}
+
 impl NodeStatus {
     pub(super) fn new<R: Rt, O: Send + Sync + 'static>(metrics: &RaftMetrics<Types<R, O>>) -> Self {
         let now = R::now();
@@ -90,7 +108,7 @@ impl NodeStatus {
         });
         Self {
             node: metrics.id,
-            term: metrics.current_term,
+            term: metrics.current_term.count(),
             leader: metrics.current_leader,
             last_index: metrics.last_log_index,
             committed_index: index(metrics.local_committed.as_ref()),

@@ -409,7 +409,7 @@ fn stored_at(path: &Path) -> Result<StoredSnapshot, SnapshotError> {
 
 fn name_of(meta: &SnapshotMeta) -> String {
     let (term, node, index) = match &meta.last_log_id {
-        Some(id) => (id.leader_id.term, id.leader_id.node_id, id.index),
+        Some(id) => (id.leader_id.term.0, id.leader_id.node_id, id.index),
         None => (0, 0, 0),
     };
     format!("{index:020}-{term}-{node}.{SUFFIX}")

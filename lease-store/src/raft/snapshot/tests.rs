@@ -3,9 +3,13 @@ use std::io::Write;
 use super::super::tests::counter::{Count, Counter};
 use super::super::types::{LeaderId, LogId, StoredMembership};
 use super::*;
+use crate::raft::term::Term;
 
 fn meta(index: u64) -> SnapshotMeta {
-    let leader_id = LeaderId { term: 2, node_id: 7 };
+    let leader_id = LeaderId {
+        term: Term(2),
+        node_id: 7,
+    };
     SnapshotMeta {
         last_log_id: Some(LogId { leader_id, index }),
         last_membership: StoredMembership::default(),

@@ -18,6 +18,7 @@ use super::super::tests::storage_suite::machine_on;
 use super::super::types::{LeaderId, Payload, Proposal, Types};
 use super::*;
 use crate::raft::failure::FirstFailure;
+use crate::raft::term::Term;
 use crate::runtime::{AsyncRuntime as _, Rt as _};
 use crate::testing::{Chaos, ClockRate, NodeRt, Steps, begin, crash};
 
@@ -45,7 +46,10 @@ fn simulate<F: Future>(test: F) -> F::Output {
 }
 
 fn entry(index: u64) -> Entry {
-    let leader_id = LeaderId { term: 1, node_id: 7 };
+    let leader_id = LeaderId {
+        term: Term(1),
+        node_id: 7,
+    };
     let proposal = Proposal {
         at: Timestamp::from_millis(index),
         body: Bytes::from(vec![7; 10]),
@@ -105,7 +109,10 @@ fn a_vote_that_was_given_outlives_every_crash() {
         let disk = SimulatedDisk::new();
         let mut log = open(&disk);
         let vote = Vote {
-            leader_id: LeaderId { term: 2, node_id: 1 },
+            leader_id: LeaderId {
+                term: Term(2),
+                node_id: 1,
+            },
             committed: false,
         };
         RaftLogStorage::<T>::save_vote(&mut log, &vote).await.unwrap();
@@ -135,7 +142,10 @@ fn the_first_failed_sync_is_the_last_operation_that_is_tried() {
         disk.behave(DiskBehaviour::default());
         assert!(append(&mut log, 2, 3).await.is_err(), "nothing is tried again");
         let vote = Vote {
-            leader_id: LeaderId { term: 2, node_id: 1 },
+            leader_id: LeaderId {
+                term: Term(2),
+                node_id: 1,
+            },
             committed: false,
         };
         assert!(RaftLogStorage::<T>::save_vote(&mut log, &vote).await.is_err());

@@ -14,6 +14,7 @@ use super::super::peer_rpc::{
 use super::super::records::{SnapshotRecord, VoteRecord};
 use super::super::types::{Entry, LogId, Payload, Types, Vote, next_index};
 use super::bent_records::{id, payload, vote};
+use crate::raft::term::Term;
 use crate::runtime::Tokio;
 use crate::tests::bent::{Random, cases, recorded, settles, try_readers};
 
@@ -77,7 +78,7 @@ fn any_message_comes_back() {
         let request = VoteRequest::<T>::new(stands(random), random.maybe(log_id));
         let bytes = encode_vote(&request).unwrap();
         assert_eq!(
-            decode_vote::<Tokio, u64>(SENDER, &bytes, Vote::new(0, 0)).unwrap(),
+            decode_vote::<Tokio, u64>(SENDER, &bytes, Vote::new(Term(0), 0)).unwrap(),
             request
         );
 
@@ -114,7 +115,7 @@ const READERS: [fn(&[u8]) -> bool; 10] = [
         settles(bytes, read, write)
     },
     |bytes| {
-        let read = |bytes: &[u8]| decode_vote::<Tokio, u64>(SENDER, bytes, Vote::new(0, 0)).ok();
+        let read = |bytes: &[u8]| decode_vote::<Tokio, u64>(SENDER, bytes, Vote::new(Term(0), 0)).ok();
         settles(bytes, read, |request| encode_vote(request).unwrap().to_vec())
     },
     |bytes| {

@@ -13,6 +13,8 @@ use super::super::data_dir::DataDir;
 use super::super::error::ProposeError;
 use super::super::leadership::{Leading, Role};
 use super::super::node::{NodeConfig, RaftNode, Storage};
+use crate::raft::term::Term;
+use crate::raft::types::LogId;
 use crate::runtime::{Rt, Tokio};
 
 pub(super) const NODE: u64 = 7;
@@ -155,4 +157,9 @@ pub(super) async fn snapshot_everything(node: &Node) {
         node.core_for_tests().trigger().snapshot().await.unwrap();
         tokio::task::yield_now().await;
     }
+}
+
+/// The id of an entry whose term can be compared with those that a running node chooses.
+pub(super) fn id(election: u64, node: u64, index: u64) -> LogId {
+    super::golden::id(Term::of_election(election).0, node, index)
 }

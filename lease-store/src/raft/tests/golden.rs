@@ -17,6 +17,7 @@ use super::super::snapshot::format::{read_head, write_head};
 use super::super::types::{
     LeaderId, LogId, Member, Membership, Payload, Proposal, SnapshotMeta, StoredMembership, Vote,
 };
+use crate::raft::term::Term;
 
 fn path(name: &str) -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
@@ -40,7 +41,10 @@ pub(super) fn golden(name: &str, bytes: &[u8]) -> Vec<u8> {
 }
 
 pub(super) fn id(term: u64, node_id: u64, index: u64) -> LogId {
-    let leader_id = LeaderId { term, node_id };
+    let leader_id = LeaderId {
+        term: Term(term),
+        node_id,
+    };
     LogId { leader_id, index }
 }
 
@@ -70,7 +74,10 @@ fn every_record_of_the_log() {
         payload: payload.into(),
     };
     let vote = |committed| Vote {
-        leader_id: LeaderId { term: 7, node_id: 2 },
+        leader_id: LeaderId {
+            term: Term(7),
+            node_id: 2,
+        },
         committed,
     };
     let begins = LogEndsRecord {

@@ -2,12 +2,12 @@
 
 use openraft::raft::{AppendEntriesRequest, VoteRequest};
 
-use super::super::peer_rpc::encode_append;
+use super::super::peer_rpc::{AppendAnswer, decode, encode_append};
 use super::super::peer_service::RaftService;
 use super::super::types::{Entry, LogId, Payload, Types, Vote};
-use super::counter::{Node, in_dir, lead};
-use super::golden::id;
+use super::counter::{Node, id, in_dir, lead};
 use crate::peers::{Kind, PeerHandler as _};
+use crate::raft::term::Term;
 use crate::runtime::Tokio;
 
 const LEADER: u64 = 2;
@@ -19,13 +19,13 @@ async fn append(
     prev_log_id: Option<LogId>,
     ids: &[LogId],
     leader_commit: Option<LogId>,
-) {
+) -> Option<AppendAnswer> {
     let blank = |&log_id| Entry {
         log_id,
         payload: Payload::Blank,
     };
     let request = AppendEntriesRequest::<Types<Tokio, u64>> {
-        vote: Vote::new_committed(term, LEADER),
+        vote: Vote::new_committed(Term::of_election(term), LEADER),
         prev_log_id,
         entries: ids.iter().map(blank).collect(),
         leader_commit,
@@ -35,6 +35,7 @@ async fn append(
     service.serve(node);
     let answer = service.handle(LEADER, Kind::Append, body).await;
     assert_eq!(answer.is_err(), node.failure().is_some(), "{answer:?}");
+    answer.ok().map(|answer| decode(&answer).unwrap())
 }
 
 #[tokio::test]
@@ -98,7 +99,7 @@ async fn a_node_without_a_leader_is_quarantined_if_its_later_log_lacks_a_committ
         let at = |term, position: u64| id(term, LEADER, last.index + 1 + position);
         append(&node, 50, Some(last), &[at(40, 0), at(50, 1)], None).await;
         // A new vote ends the contact with the leader, as a restart does.
-        let campaign = VoteRequest::new(Vote::new(60, LEADER), Some(at(50, 1)));
+        let campaign = VoteRequest::new(Vote::new(Term::of_election(60), LEADER), Some(at(50, 1)));
         assert!(node.core().vote(campaign).await.unwrap().vote_granted);
 
         append(&node, 40, None, &[], Some(at(40, position))).await;
@@ -108,4 +109,17 @@ async fn a_node_without_a_leader_is_quarantined_if_its_later_log_lacks_a_committ
             "position {position}"
         );
     }
+}
+
+#[tokio::test]
+async fn a_leader_is_not_told_of_a_later_term_of_its_own() {
+    let dir = tempfile::tempdir().unwrap();
+    let (node, _) = in_dir(dir.path()).await;
+    lead(&node).await;
+    node.core().runtime_config().elect(false);
+    append(&node, 50, None, &[], None).await;
+    let answer = append(&node, 40, None, &[], None).await;
+    let candidacy = Vote::new(Term::of_election(50), node.node());
+    assert_eq!(answer, Some(AppendAnswer::HigherVote((&candidacy).into())));
+    node.shutdown().await.unwrap();
 }

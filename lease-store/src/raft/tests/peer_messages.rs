@@ -16,6 +16,7 @@ use super::super::peer_rpc::{
 use super::super::records::SnapshotRecord;
 use super::super::types::{Entry, LeaderId, Payload, Proposal, SnapshotMeta, StoredMembership, Types, Vote};
 use super::golden::{golden, id, membership};
+use crate::raft::term::Term;
 use crate::runtime::Tokio;
 
 type T = Types<Tokio, u64>;
@@ -24,7 +25,7 @@ const LEADER: u64 = 2;
 
 const LEADS: Vote = Vote {
     leader_id: LeaderId {
-        term: 7,
+        term: Term(7),
         node_id: LEADER,
     },
     committed: true,

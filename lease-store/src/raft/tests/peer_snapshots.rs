@@ -14,9 +14,10 @@ use super::super::peer_service::RaftService;
 use super::super::records::SnapshotRecord;
 use super::super::snapshot::SnapshotStore;
 use super::super::types::{Entry, LeaderId, Payload, Proposal, SnapshotMeta, StoredMembership, Types, Vote};
-use super::counter::{Count, Counter, Node, adds, in_dir, lead};
-use super::golden::{id, membership};
+use super::counter::{Count, Counter, Node, adds, id, in_dir, lead};
+use super::golden::membership;
 use crate::peers::{Kind, PeerHandler as _, Refusal};
+use crate::raft::term::Term;
 use crate::runtime::Tokio;
 use crate::tests::eventually;
 
@@ -47,7 +48,7 @@ fn sent() -> Sent {
     assert_eq!(outgoing.bytes(), bytes.len() as u64);
     assert!(outgoing.next(10).unwrap().is_empty());
     let leader_id = LeaderId {
-        term: 91,
+        term: Term::of_election(91),
         node_id: SENDER,
     };
     let committed = true;
@@ -262,7 +263,7 @@ async fn a_sender_that_begins_anew_ends_what_it_began_before() {
 async fn a_leader_that_is_over_is_told_so_before_it_sends_anything() {
     let taker = Taker::start().await;
     let mut old = sent();
-    old.vote.leader_id.term = 0;
+    old.vote.leader_id.term = Term::of_election(0);
     old.meta.last_log_id = Some(id(0, SENDER, 1_000));
     let Ok(SnapshotAnswer::Over { vote }) = taker.begin(&old).await else {
         panic!()
@@ -282,7 +283,7 @@ async fn a_snapshot_that_holds_more_than_its_leader_can_have_written_is_refused(
 
 /// The sender has the same cluster id and a different history, as after restoring an old copy of a directory.
 #[tokio::test]
-async fn l22_a_snapshot_that_contradicts_what_is_committed_is_refused_and_the_node_goes_on() {
+async fn l22_a_snapshot_that_contradicts_what_is_committed_quarantines_the_node() {
     let taker = Taker::start().await;
     let committed = taker.node.status().committed_index.unwrap();
     let mut other = sent();
@@ -295,9 +296,14 @@ async fn l22_a_snapshot_that_contradicts_what_is_committed_is_refused_and_the_no
         .write(&other.meta, None, &count)
         .unwrap();
     other.bytes = stored.data.outgoing().unwrap().next(1_000_000).unwrap().to_vec();
-    let answer = taker.whole(&other).await;
-    assert!(failed(&answer).contains("conflicts"), "{answer:?}");
-    taker.expect_untouched().await;
+    assert_eq!(taker.begin(&other).await, Ok(SnapshotAnswer::GoOn));
+    taker.chunk(&other, 0, other.bytes.len()).await;
+    let (session, checksum) = (other.session, crc32fast::hash(&other.bytes));
+    let end = encode(&SnapshotEnd { session, checksum }).unwrap();
+    assert_eq!(taker.ask(Kind::SnapshotEnd, end).await, Err(Refusal::Stopped));
+    assert_eq!(taker.counter.count(), Count::default());
+    taker.node.shutdown().await.unwrap_err();
+    assert!(taker.dir.path().join("quarantine").exists());
 }
 
 #[tokio::test]

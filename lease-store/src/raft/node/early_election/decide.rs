@@ -77,10 +77,11 @@ mod tests {
 
     use super::*;
     use crate::peers::NotSent;
+    use crate::raft::term::Term;
 
     /// Node 1 leads in term 7.
     fn leadership() -> Vote {
-        Vote::new_committed(7, 1)
+        Vote::new_committed(Term(7), 1)
     }
 
     fn agrees(node: u64, last_index: u64) -> Answer {
@@ -132,7 +133,7 @@ mod tests {
     #[test]
     fn an_election_in_progress_is_not_disturbed() {
         let candidate = Answer {
-            vote: Vote::new(8, 4),
+            vote: Vote::new(Term(8), 4),
             ..agrees(4, 10)
         };
         let answers = [agrees(2, 10), agrees(3, 10), candidate];
@@ -145,7 +146,7 @@ mod tests {
         let not_sent = |reason| Err(PeerError::NotSent { to, reason });
         let refused = |refusal| Err(PeerError::Refused { to, refusal });
         let restarted = Answer {
-            vote: Vote::new(7, 1),
+            vote: Vote::new(Term(7), 1),
             ..agrees(1, 10)
         };
         let unreachable = |reason: String| not_sent(NotSent::Unreachable { reason });

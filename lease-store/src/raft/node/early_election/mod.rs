@@ -22,6 +22,7 @@ use futures_util::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::errors::Fatal;
 use openraft::raft::{TransferLeaderRequest, VoteRequest, VoteResponse};
+use openraft::vote::RaftTerm as _;
 use tokio::sync::Notify;
 
 use self::decide::{Answer, Poll, Probe, is_quorum};
@@ -29,6 +30,7 @@ use super::{RaftNode, Timings};
 use crate::peers::{Kind, Lane, PeerError, PeerTransport};
 use crate::raft::applier::Applier;
 use crate::raft::peer_rpc::{decode_vote_answer, encode_vote};
+use crate::raft::term::Term;
 use crate::raft::types::{LeadershipId, Types, Vote};
 use crate::runtime::Rt;
 
@@ -72,7 +74,7 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
 
     /// Reports which leadership is too slow to serve, if any.
     pub(crate) fn report_sick_leader(&self, leadership: Option<LeadershipId>) {
-        *self.shared.suspicion.sick() = leadership.map(|id| Vote::new_committed(id.term, id.node));
+        *self.shared.suspicion.sick() = leadership.map(|id| Vote::new_committed(Term(id.term), id.node));
         if leadership.is_some() {
             self.shared.suspicion.raised.notify_one();
         }
@@ -163,7 +165,7 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
         let mut pause = FIRST_PAUSE;
         loop {
             let request = VoteRequest {
-                vote: Vote::new(leadership.leader_id.term.saturating_add(1), own),
+                vote: Vote::new(leadership.leader_id.term.next(), own),
                 last_log_id: self.core().data_metrics().borrow_watched().last_log,
                 leadership_transfer_from: Some(leadership),
             };

@@ -143,7 +143,7 @@ impl Monitor {
             master: self.tracker.master().cloned(),
             own: status.node,
             others: nodes,
-            term: status.term,
+            term: self.store.parts().node.whole_term(),
             quorum,
             reaches_quorum: known_voters.filter(|node| node.is_reachable).count() >= quorum,
         };
