@@ -1,7 +1,7 @@
 //! Which process counts as a member, when each node has a DNS cache of its own.
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use rustix::process::Signal;
@@ -34,17 +34,14 @@ fn spawn(trio: &mut Trio, id: u64) {
     );
 }
 
-/// Pauses a node, and starts it at another IP address on a copy of its volume. Only `informed` resolves that address.
-fn replace_host(trio: &Trio, id: u64, informed: u64) -> Node {
-    trio.pause(id);
+/// Copies a node's volume, and runs it on 127.0.0.2 with the DNS cache in the file `cache`.
+fn launch_copy(trio: &Trio, id: u64, cache: &Path) -> Launch {
     let copy = trio.directory(id).with_extension("copy");
     let copied = Command::new("cp")
         .arg("-a")
         .args([&trio.directory(id), &copy])
         .status();
     assert!(copied.unwrap().success());
-    let cache = cache(trio, informed);
-    fs::write(&cache, format!("dns node-{id}.test 127.0.0.2\n{UNCHANGED}")).unwrap();
     Launch::in_directory(&copy)
         .listen(&free_address().to_string())
         .args(member_arguments(
@@ -52,8 +49,15 @@ fn replace_host(trio: &Trio, id: u64, informed: u64) -> Node {
             ([127, 0, 0, 2], trio.peer_listener(id).port()).into(),
         ))
         .args(["--cluster", &members(trio)])
-        .faults(&cache, &cache)
-        .start()
+        .faults(cache, cache)
+}
+
+/// Pauses a node, and starts it at another IP address on a copy of its volume. Only `informed` resolves that address.
+fn replace_host(trio: &Trio, id: u64, informed: u64) -> Node {
+    trio.pause(id);
+    let cache = cache(trio, informed);
+    fs::write(&cache, format!("dns node-{id}.test 127.0.0.2\n{UNCHANGED}")).unwrap();
+    launch_copy(trio, id, &cache).start()
 }
 
 fn expect_reply(node: &Node, command: &str, expected: &str) {
@@ -99,6 +103,95 @@ fn a_replaced_process_makes_no_quorum_with_a_member_that_has_its_address() {
     spawn(&mut trio, informed);
     trio.wait_until_ready(stale);
     expect_reply(trio.node(stale), "GET job", "\"first\"");
+}
+
+#[test]
+fn a_member_that_has_served_with_a_replaced_process_stops() {
+    let mut trio = Trio::form_by(NODES, spawn);
+    let informed = trio.leader();
+    let [replaced, stale] = others(informed);
+    trio.kill(stale);
+    // With the longer log, the old process wins the same election as its successor.
+    expect_reply(trio.node(replaced), "SET before 1", "+OK");
+    let successor = replace_host(&trio, replaced, informed);
+    wait_until("the successor leads", || {
+        let exit = trio.cluster_command(informed, &["transfer", &replaced.to_string()]);
+        (exit.code == Some(0)).then_some(())
+    });
+    for _ in 0..10 {
+        expect_reply(&successor, "SET job first PX 600000", "+OK");
+    }
+
+    trio.kill(informed);
+    successor.signal(Signal::STOP);
+    trio.resume(replaced);
+    spawn(&mut trio, stale);
+    trio.wait_until_ready(stale);
+    // A commit is recorded on disk with the entries that follow it.
+    for _ in 0..3 {
+        expect_reply(trio.node(stale), "SET job second PX 600000", "+OK");
+    }
+    trio.kill(replaced);
+    trio.kill(stale);
+
+    successor.signal(Signal::CONT);
+    spawn(&mut trio, informed);
+    trio.wait_until_ready(informed);
+    fs::copy(cache(&trio, informed), cache(&trio, stale)).unwrap();
+    spawn(&mut trio, stale);
+    let exit = trio.take(stale).wait();
+    exit.expect_failure(&["has run twice on copies of its volume"]);
+    expect_reply(trio.node(informed), "GET job", "\"first\"");
+}
+
+/// Two clones form a quorum under production's names. Some of them reach the third node while it starts.
+fn expect_to_rejoin_despite(calling_clones: usize) {
+    let mut trio = Trio::form_by(NODES, spawn);
+    let records = |address: &str| format!("dns node-1.test {address}\ndns node-2.test {address}\n");
+    // Node 3 cannot finish its start until the others resolve its name again.
+    NODES.into_iter().for_each(|id| trio.kill(id));
+    for id in [1, 2] {
+        fs::write(cache(&trio, id), records("127.0.0.1")).unwrap();
+        spawn(&mut trio, id);
+    }
+    [1, 2].into_iter().for_each(|id| trio.wait_until_ready(id));
+    let leader = trio.leader();
+    expect_reply(trio.node(leader), "SET job production", "+OK");
+
+    let cloned = [leader, 3 - leader];
+    let caches = cloned.map(|id| cache(&trio, id).with_extension("staging"));
+    let launch = |(id, cache): (u64, &PathBuf)| {
+        fs::write(cache, records("127.0.0.2")).unwrap();
+        launch_copy(&trio, id, cache).spawn()
+    };
+    let mut clones: Vec<Node> = cloned.into_iter().zip(&caches).map(launch).collect();
+    clones.iter_mut().for_each(Node::wait_until_ready);
+    for cache in caches.iter().take(calling_clones) {
+        fs::write(cache, records("127.0.0.2") + UNCHANGED).unwrap();
+    }
+    spawn(&mut trio, 3);
+    wait_until("the clones have called", || {
+        let refused = trio.node(3).stderr().text().matches("refusing a caller").count();
+        (refused >= calling_clones).then_some(())
+    });
+
+    for id in [1, 2] {
+        fs::write(cache(&trio, id), UNCHANGED).unwrap();
+    }
+    trio.wait_until_ready(3);
+    expect_reply(trio.node(3), "GET job", "\"production\"");
+    trio.kill(3 - leader);
+    trio.wait_for_write(3);
+}
+
+#[test]
+fn a_starting_member_rejoins_although_a_clone_of_the_leader_calls_it() {
+    expect_to_rejoin_despite(1);
+}
+
+#[test]
+fn a_starting_member_rejoins_although_clones_of_both_other_members_call_it() {
+    expect_to_rejoin_despite(2);
 }
 
 /// Node 4 cannot resolve its own name. It is added and made the leader while the returned node is down.

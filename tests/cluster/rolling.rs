@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use fence_client::{FenceClient, Lease};
+use lease_core::machine::MachineVersion;
 use tests::Launch;
 use tests::artifact::{old_server_binary, server_binary};
 use tests::clock::{SOON, now, wait_until};
@@ -18,6 +19,15 @@ use crate::client::runtime;
 const WORKERS: usize = 8;
 const HELD: usize = 50;
 const TTL: Duration = Duration::from_secs(10);
+
+/// The latest state machine version that the old server supports.
+fn old_version() -> u16 {
+    match std::env::var("LEASE_TEST_OLD_VERSION") {
+        Ok(version) => version.parse().unwrap(),
+        Err(_) if old_server_binary() == server_binary() => u16::MAX,
+        Err(_) => 1,
+    }
+}
 
 /// Takes a lease of its own, looks who holds it, and gives it back, again and again. Nothing of it may fail.
 async fn work(client: FenceClient, name: String, stop: Arc<AtomicBool>) -> (u64, Duration) {
@@ -44,7 +54,7 @@ async fn work(client: FenceClient, name: String, stop: Arc<AtomicBool>) -> (u64,
 #[test]
 fn a_rolling_restart_under_load_shows_clients_no_error_and_costs_no_lease() {
     let runtime = runtime();
-    // `scripts/compat` makes this an upgrade from each release.
+    // `scripts/compat` makes this an upgrade from each release, and a downgrade to it.
     let mut trio = Trio::form_by(NODES, |trio, id| trio.spawn_as(id, trio.launch(id).old_server()));
     let endpoints: Vec<String> = trio.addresses().iter().map(ToString::to_string).collect();
     let endpoints = endpoints.join(",");
@@ -67,11 +77,20 @@ fn a_rolling_restart_under_load_shows_clients_no_error_and_costs_no_lease() {
         trio.start(id);
         trio.leader();
     }
+    // Once a newer state machine version is active, an older release refuses the data.
+    if old_version() >= MachineVersion::LATEST.get() {
+        for id in NODES {
+            trio.take(id).stop();
+            trio.spawn_as(id, trio.launch(id).old_server());
+            trio.wait_until_ready(id);
+            trio.leader();
+        }
+    }
     stop.store(true, Ordering::Relaxed);
     let worked = runtime.block_on(workers.join_all());
     let rounds: u64 = worked.iter().map(|(rounds, _)| rounds).sum();
     let slowest = worked.iter().map(|(_, slowest)| *slowest).max();
-    println!("three restarts: {rounds} leases taken and given back, the slowest in {slowest:?}");
+    println!("rolling restarts: {rounds} leases taken and given back, the slowest in {slowest:?}");
     assert!(worked.iter().all(|(rounds, _)| *rounds > 0), "{worked:?}");
     for lease in &held {
         assert!(lease.is_valid(), "lost: {:?}", lease.renewal_failure());
@@ -93,11 +112,7 @@ fn newer_commands_are_refused_among_older_nodes_and_served_after_their_upgrade()
         let launch = trio.launch(id);
         trio.spawn_as(id, if id == 1 { launch.old_server() } else { launch });
     });
-    let old_version = match std::env::var("LEASE_TEST_OLD_VERSION") {
-        Ok(version) => version.parse().unwrap(),
-        Err(_) if old_server_binary() == server_binary() => u16::MAX,
-        Err(_) => 1,
-    };
+    let old_version = old_version();
     for (command, since) in NEWER.into_iter().filter(|(_, since)| *since > old_version) {
         let refused = trio.client(3).say(command);
         assert!(

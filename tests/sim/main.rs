@@ -1,5 +1,6 @@
 //! The simulation of the whole system on a few seeds. Thousands: `cargo run --release -p tests -F harness --bin sim -- --seeds 0..2000`.
 
+mod forks;
 mod model;
 
 use std::ops::Range;
@@ -35,13 +36,18 @@ fn seeds() -> Range<u64> {
 #[track_caller]
 fn expect_played(scene: Scene) {
     for seed in TIMINGS {
-        let ended = play(seed, scene);
-        assert!(
-            ended.wrong.is_empty(),
-            "{scene:?}, seed {seed}: {:#?}",
-            ended.wrong
-        );
+        expect_played_with(seed, scene);
     }
+}
+
+#[track_caller]
+fn expect_played_with(seed: u64, scene: Scene) {
+    let ended = play(seed, scene);
+    assert!(
+        ended.wrong.is_empty(),
+        "{scene:?}, seed {seed}: {:#?}",
+        ended.wrong
+    );
 }
 
 /// C20: time stands in the log alone.

@@ -3,6 +3,7 @@
 mod cluster_id;
 mod data_dir;
 mod emptied;
+mod histories;
 mod member_list;
 mod old_copy;
 mod rollback;

@@ -23,6 +23,7 @@ mod failover;
 mod faults;
 mod final_phase;
 mod follower_links;
+mod forks;
 mod hash_locks;
 mod judge;
 mod keys;
@@ -51,6 +52,7 @@ mod wire;
 
 pub use coverage::{Coverage, missing};
 pub use faults::Fault;
+pub use forks::{History, Rollback, Silenced, Takeover};
 pub use plan::{Length, Plan, Safeguard};
 pub use run::{Run, play, run, run_recorded};
 pub use scenes::Scene;

@@ -12,6 +12,7 @@ use lease_store::simulation::{self, NodeJoinHandle, NodeRt};
 use lease_store::{ClusterConfig, MemberChange};
 
 use super::client::{lease_name, millis, owner_id, ttl_of};
+use super::forks::{self, Rollback, Takeover};
 use super::note::{now, wait_until};
 use super::sick_node::{self, Sickness};
 use super::stage::{NODES, SimStore, Stage, address};
@@ -82,6 +83,10 @@ pub enum Scene {
     LateVoter,
     /// One follower is down, the other is rolled back, and the leader dies.
     FollowerRolledBack,
+    /// Two nodes are restored while the third is down, and the third returns.
+    RestoredMajority(Rollback),
+    /// A member serves with a replaced process, and the other members return.
+    TwoProcesses(Takeover),
     /// Two nodes hold elections while one of their wall clocks is wrong.
     WrongClock,
     /// One follower has an outdated address for the other, and the leader stops.
@@ -116,6 +121,8 @@ pub(super) async fn act(scene: Scene, stage: &Stage) {
         Scene::AllRolledBack => complete(stage, rollback::all_disks(stage)).await,
         Scene::LateVoter => complete(stage, rollback::late_voter(stage)).await,
         Scene::FollowerRolledBack => complete(stage, rollback::one_follower(stage)).await,
+        Scene::RestoredMajority(rollback) => complete(stage, forks::restored_majority(stage, rollback)).await,
+        Scene::TwoProcesses(takeover) => complete(stage, forks::two_processes(stage, takeover)).await,
         Scene::StaleAddress => complete(stage, follower_links::stale_address(stage)).await,
         Scene::OneWayLink => complete(stage, follower_links::one_way(stage)).await,
         Scene::WrongClock => complete(stage, wall_clock::elections(stage)).await,
@@ -330,7 +337,7 @@ async fn cut_off_change(stage: &Stage) {
 /// Who holds a lease, as a node shows it; `None` if it does not answer.
 type Shown = Option<Option<u64>>;
 
-fn read(stage: &Stage, node: u64, name: &str) -> NodeJoinHandle<Shown> {
+pub(super) fn read(stage: &Stage, node: u64, name: &str) -> NodeJoinHandle<Shown> {
     let (store, lease) = (stage.store(node), lease_name(name));
     NodeRt::spawn_on(node, async move {
         let seen = store?.get(Database::ZERO, lease).await.ok()?;

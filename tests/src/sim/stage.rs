@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -15,6 +15,7 @@ use lease_store::simulation::{self, ClockRate, NodeRt, Steps};
 use lease_store::{ClusterConfig, Store, StoreConfig};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
+use super::forks;
 use super::keys::quota;
 use super::note::Notes;
 use super::plan::Plan;
@@ -38,6 +39,7 @@ struct Shared {
     notes: Notes,
     rewards: Rewards,
     last_id: AtomicU64,
+    is_forked: AtomicBool,
     operator: Semaphore,
     skew_ppm: u32,
     nodes: Mutex<BTreeMap<u64, Node>>,
@@ -91,6 +93,7 @@ impl Stage {
                 rewards: Rewards::new(plan.without),
                 nodes: Mutex::default(),
                 last_id: AtomicU64::new(0),
+                is_forked: AtomicBool::new(false),
                 operator: Semaphore::new(1),
                 phase: Mutex::new(Phase::Safety),
                 skew_ppm: plan.skew_ppm,
@@ -253,6 +256,9 @@ impl Stage {
     fn did_not_start(&self, id: u64, life: u64, error: &lease_store::StartError) {
         let text = lease_core::error_chain(error);
         self.notes().say(&format!("node {id} did not start: {text}"));
+        if self.stops_for_fork(id, &text) {
+            return;
+        }
         // Only a failed disk or its own removal may keep a node from starting.
         let is_leaving = self.nodes().get(&id).is_some_and(|node| node.is_leaving);
         let is_removed = is_leaving && text.contains("has removed the node");
@@ -304,6 +310,25 @@ impl Stage {
         self.nodes().entry(id).and_modify(|node| node.disk = image);
         self.notes().say(&format!("node {id} is rolled back"));
         self.notes().forget_fingerprints();
+    }
+
+    /// Announces a second history. From now on, states may differ at one index, and a node may stop because of that.
+    pub(super) fn fork(&self) {
+        self.shared.is_forked.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn is_forked(&self) -> bool {
+        self.shared.is_forked.load(Ordering::Relaxed)
+    }
+
+    /// Leaves a node down if its `failure` names an announced fork, and returns whether it does.
+    pub(super) fn stops_for_fork(&self, id: u64, failure: &str) -> bool {
+        let names_fork = self.is_forked() && failure.contains("was rolled back");
+        if names_fork {
+            self.notes().count(forks::STOPPED);
+            self.crash(id);
+        }
+        names_fork
     }
 
     /// Pauses a serving node and leaves it at `site`. The node is then down, with an image of its disk.

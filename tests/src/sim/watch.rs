@@ -25,7 +25,7 @@ pub(super) async fn run(stage: Stage) {
     for look in 0_u64.. {
         NodeRt::sleep(LOOK_EVERY).await;
         for (node, store) in stage.stores() {
-            if seen.insert(node, store.applied_next()) != Some(store.applied_next()) {
+            if !stage.is_forked() && seen.insert(node, store.applied_next()) != Some(store.applied_next()) {
                 let print = store.fingerprint();
                 stage.notes().fingerprint(node, print.applied_next, print.state);
             }
@@ -49,6 +49,9 @@ pub(super) async fn run(stage: Stage) {
 fn end_stopped(stage: &Stage, node: u64, failure: &lease_store::NodeFailure) {
     let text = format!("{failure:?}");
     stage.notes().say(&format!("node {node} has stopped: {text}"));
+    if stage.stops_for_fork(node, &text) {
+        return;
+    }
     if text.contains("simulated disk failed") {
         stage.notes().count("node stopped by its disk");
     } else {

@@ -1,0 +1,104 @@
+//! Two nodes are restored from snapshots while the third is down, and the third returns with the lost history.
+
+use tests::clock::{Deadline, SOON, wait_until};
+use tests::cluster::{NODES, Trio, others};
+
+use super::{REJOIN, VolumeSnapshot, acquire, expect_held, expect_refused};
+
+struct Restored {
+    trio: Trio,
+    pair: [u64; 2],
+    third: u64,
+    /// The token under which the restored nodes have granted `job`.
+    token: u64,
+}
+
+impl Restored {
+    /// One node wins the first election after the snapshots in both histories. In the lost one, the two nodes also
+    /// restart this often.
+    fn after(restarts: [usize; 2]) -> Self {
+        let mut trio = Trio::form(NODES);
+        let third = trio.leader();
+        let pair @ [winner, other] = others(third);
+        let shorter = VolumeSnapshot::of(trio.directory(other));
+        // The longer log decides the election after the rollback.
+        expect_held(trio.node(winner), "before", acquire(trio.node(winner), "before"));
+        let longer = VolumeSnapshot::of(trio.directory(winner));
+
+        wait_until("leadership is transferred", || {
+            let exit = trio.cluster_command(third, &["transfer", &winner.to_string()]);
+            (exit.code == Some(0)).then_some(())
+        });
+        for (id, restarts) in pair.into_iter().zip(restarts) {
+            for _ in 0..restarts {
+                trio.take(id).stop();
+                trio.start(id);
+            }
+        }
+        // A commit is recorded on disk with the entries that follow it.
+        for name in ["lost", "second", "third"] {
+            expect_held(trio.node(third), name, acquire(trio.node(third), name));
+        }
+
+        NODES.into_iter().for_each(|id| trio.kill(id));
+        [shorter, longer].into_iter().for_each(VolumeSnapshot::roll_back);
+        pair.into_iter().for_each(|id| trio.spawn(id));
+        pair.into_iter().for_each(|id| trio.wait_until_ready(id));
+        let token = acquire(trio.node(winner), "job");
+        Self {
+            trio,
+            pair,
+            third,
+            token,
+        }
+    }
+
+    fn expect_third_to_stop(&self) {
+        let exit = self.trio.launch(self.third).run_to_end();
+        exit.expect_failure(&["was rolled back"]);
+        expect_refused(self.trio.launch(self.third).spawn(), "is quarantined", REJOIN);
+        self.expect_pair_to_serve();
+    }
+
+    fn expect_pair_to_serve(&self) {
+        for id in self.pair {
+            self.trio.wait_for_write(id);
+            expect_held(self.trio.node(id), "job", self.token);
+        }
+    }
+}
+
+#[test]
+fn the_third_node_stops_although_one_node_has_won_the_next_election_in_both_histories() {
+    Restored::after([0, 0]).expect_third_to_stop();
+}
+
+#[test]
+fn it_stops_although_the_snapshots_are_two_restarts_old() {
+    Restored::after([2, 2]).expect_third_to_stop();
+}
+
+#[test]
+fn it_does_not_turn_one_restored_node_against_the_other() {
+    for restarts in [[2, 0], [0, 2]] {
+        Restored::after(restarts).expect_third_to_stop();
+    }
+}
+
+#[test]
+fn the_restored_nodes_can_restart_after_its_return() {
+    let mut restored = Restored::after([2, 2]);
+    let third = restored.trio.launch(restored.third).spawn();
+    let has_met_them = |text: &str| {
+        (text.contains("was rolled back") || text.contains("waiting for a leader")).then_some(())
+    };
+    third
+        .stderr()
+        .wait_for(Deadline::after(SOON), has_met_them)
+        .unwrap();
+    for id in restored.pair {
+        restored.trio.take(id).stop();
+        restored.trio.start(id);
+        restored.expect_pair_to_serve();
+    }
+}
