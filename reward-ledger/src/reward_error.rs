@@ -131,7 +131,7 @@ impl From<StoreError> for RewardError {
         if let StoreError::Field(invalid) = error {
             return invalid.into();
         }
-        match error.own_trouble() {
+        match error.public_failure() {
             Some(StorageFailure::SpendNotVoided { problem }) => Self::Rejected {
                 problem: problem.clone(),
             },

@@ -34,7 +34,7 @@ pub(super) fn owed_in_words(owed: &Value) -> String {
 
 /// Whether the ledger, here or in a service, refused to reverse a spend.
 pub(super) fn is_spend_not_voided(error: &Failure) -> bool {
-    let failure = error.downcast_ref().and_then(StoreError::own_trouble);
+    let failure = error.downcast_ref().and_then(StoreError::public_failure);
     matches!(failure, Some(StorageFailure::SpendNotVoided { .. }))
         || error
             .downcast_ref::<Problem>()

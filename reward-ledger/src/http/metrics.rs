@@ -1,4 +1,4 @@
-//! The health check, and the Prometheus metrics that `docs/operate/monitoring.md` documents.
+//! The health check, and the Prometheus metrics that `docs/reference/metrics.md` documents.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;

@@ -111,11 +111,11 @@ impl From<StoreError> for Problem {
             };
             return BadField::new(field, invalid.to_string()).into();
         }
-        let detail = match error.own_trouble() {
+        let detail = match error.public_failure() {
             Some(StorageFailure::SpendNotVoided { problem }) => {
                 return Self::conflict("spend-not-voided", problem);
             }
-            Some(trouble) => format!("{error}: {trouble}"),
+            Some(failure) => format!("{error}: {failure}"),
             None => error.to_string(),
         };
         // A ledger that has ended serves again after a restart.

@@ -41,7 +41,7 @@ pub(super) async fn export(state: State) -> Reply {
 
 fn problem(error: StoreError) -> Problem {
     log(&error);
-    let cause = error.own_trouble().and_then(Error::source);
+    let cause = error.public_failure().and_then(Error::source);
     let cause = cause.map(|cause| serde_json::json!({ "cause": cause.to_string() }));
     Problem::from(error).with(cause.unwrap_or_default())
 }

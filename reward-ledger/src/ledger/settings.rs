@@ -74,7 +74,7 @@ impl Ledger {
 }
 
 pub(super) fn setting_error(error: StoreError) -> SettingError {
-    match error.own_trouble() {
+    match error.public_failure() {
         Some(StorageFailure::SettingRefused { problem }) => SettingError::Refused {
             problem: problem.clone(),
         },
@@ -83,7 +83,7 @@ pub(super) fn setting_error(error: StoreError) -> SettingError {
 }
 
 fn has_type_changed(error: &StoreError) -> bool {
-    matches!(error.own_trouble(), Some(StorageFailure::PlayerIdTypeChanged)) && !error.may_have_applied()
+    matches!(error.public_failure(), Some(StorageFailure::PlayerIdTypeChanged)) && !error.may_have_applied()
 }
 
 pub(super) fn typed(claim: &Claim, id_type: PlayerIdType) -> Result<Claim, InvalidField> {

@@ -14,7 +14,7 @@ use lease_store::simulation::{NodeInstant, NodeRt};
 use super::coverage::STEPS;
 use super::note::now;
 use super::stage::{Phase, Stage};
-use super::wire::{self, Answer, Ask, NoAnswer};
+use super::wire::{self, Answer, ClientRequest, NoAnswer};
 use crate::history::{Micros, Op, Outcome, Record};
 use crate::random::Random;
 
@@ -98,7 +98,7 @@ impl Client {
         Duration::from_millis(20 + self.random.below(most))
     }
 
-    pub(super) async fn ask(&mut self, asked: Ask, within: Duration) -> Result<Answer, NoAnswer> {
+    pub(super) async fn ask(&mut self, asked: ClientRequest, within: Duration) -> Result<Answer, NoAnswer> {
         let node = self.node();
         let stage = self.stage.clone();
         let answer = wire::ask(&stage, &mut self.random, node, asked, within).await;
@@ -172,7 +172,7 @@ impl Client {
             }
             let within = self.patience() + Duration::from_millis(self.random.below(wait_ms + 1));
             let (call, sent) = (now(), self.local());
-            let answer = self.ask(Ask::Acquire(command.clone()), within).await;
+            let answer = self.ask(ClientRequest::Acquire(command.clone()), within).await;
             let record = Record {
                 request_id: has_request.then(|| owner.clone()),
                 ttl_ms: Some(millis(ttl)),
@@ -253,7 +253,7 @@ impl Client {
 
     /// Gives a request up. A lease that it was granted unseen is over then.
     async fn cancel(&mut self, name: &str, owner: &str) {
-        let asked = Ask::Cancel(lease_name(name), owner_id(owner), request_id(owner));
+        let asked = ClientRequest::Cancel(lease_name(name), owner_id(owner), request_id(owner));
         let within = self.patience();
         let call = now();
         match self.ask(asked, within).await {
@@ -289,7 +289,7 @@ impl Client {
         };
         let within = self.patience();
         let (call, sent) = (now(), self.local());
-        let answer = self.ask(Ask::Set(set), within).await;
+        let answer = self.ask(ClientRequest::Set(set), within).await;
         let record = Record {
             ttl_ms: Some(millis(ttl)),
             ..self.record(Op::Acquire, &name, call)
@@ -326,7 +326,7 @@ impl Client {
         let name = self.some_name();
         let within = self.patience();
         let call = now();
-        match self.ask(Ask::Get(lease_name(&name)), within).await {
+        match self.ask(ClientRequest::Get(lease_name(&name)), within).await {
             Ok(Answer::Get(reply)) => {
                 let lease = reply.lease;
                 if let Some(lease) = &lease {
@@ -347,7 +347,7 @@ impl Client {
     async fn force(&mut self) {
         let within = self.patience();
         let call = now();
-        let answer = self.ask(Ask::Force(lease_name(FORCED)), within).await;
+        let answer = self.ask(ClientRequest::Force(lease_name(FORCED)), within).await;
         let record = self.record(Op::Force, FORCED, call);
         match answer {
             Ok(Answer::Force(ForceReply::Released { token })) => self.stage.notes().record(Record {

@@ -11,7 +11,7 @@ use lease_store::simulation::NodeRt;
 use super::client::{lease_name, millis, owner_id, ttl_of};
 use super::locks;
 use super::note::{now, wait_until};
-use super::stage::{Stage, Standing};
+use super::stage::{NodeState, Stage};
 use super::wall_clock::check_not_ahead;
 use super::wire::at_node;
 use crate::history::{Op, Outcome, Record};
@@ -42,8 +42,8 @@ pub(super) async fn run(stage: &Stage, names: &[String]) {
     }
     if !wait_until(SERVE_WITHIN, || all_up(stage)).await {
         for node in stage.ids() {
-            let standing = stage.standing(node);
-            stage.notes().say(&format!("node {node} is {standing:?}"));
+            let state = stage.state(node);
+            stage.notes().say(&format!("node {node} is {state:?}"));
         }
         stage.notes().wrong(format!(
             "not all nodes serve within {SERVE_WITHIN:?} after the last fault"
@@ -74,7 +74,7 @@ fn all_up(stage: &Stage) -> bool {
     let up = stage
         .ids()
         .into_iter()
-        .all(|node| stage.standing(node) == Standing::Up);
+        .all(|node| stage.state(node) == NodeState::Up);
     up && stage.notes().is_back()
 }
 

@@ -59,7 +59,7 @@ pub(super) enum Phase {
 struct Node {
     disk: SimulatedDisk,
     cluster: ClusterConfig,
-    standing: Standing,
+    state: NodeState,
     store: Option<SimStore>,
     life: u64,
     ppm: i32,
@@ -73,7 +73,7 @@ struct Node {
 
 /// What a node is doing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Standing {
+pub(super) enum NodeState {
     Down,
     Starting,
     Up,
@@ -121,7 +121,7 @@ impl Stage {
         let node = Node {
             disk,
             cluster,
-            standing: Standing::Down,
+            state: NodeState::Down,
             store: None,
             life: 0,
             ppm: skew(random, self.shared.skew_ppm),
@@ -198,10 +198,8 @@ impl Stage {
         up.collect()
     }
 
-    pub(super) fn standing(&self, node: u64) -> Standing {
-        self.nodes()
-            .get(&node)
-            .map_or(Standing::Down, |node| node.standing)
+    pub(super) fn state(&self, node: u64) -> NodeState {
+        self.nodes().get(&node).map_or(NodeState::Down, |node| node.state)
     }
 
     pub(super) fn disk(&self, node: u64) -> Option<SimulatedDisk> {
@@ -234,10 +232,8 @@ impl Stage {
 
     fn begin_life(&self, id: u64) -> Option<(SimulatedDisk, ClusterConfig, u64, ClockRate)> {
         let mut nodes = self.nodes();
-        let node = nodes
-            .get_mut(&id)
-            .filter(|node| node.standing == Standing::Down)?;
-        node.standing = Standing::Starting;
+        let node = nodes.get_mut(&id).filter(|node| node.state == NodeState::Down)?;
+        node.state = NodeState::Starting;
         node.life += 1;
         let ahead = Duration::from_millis(node.random.below(1_000_000_000));
         let rate = ClockRate { ppm: node.ppm, ahead };
@@ -248,7 +244,7 @@ impl Stage {
         self.notes().say(&format!("node {id} serves"));
         let mut nodes = self.nodes();
         if let Some(node) = nodes.get_mut(&id).filter(|node| node.life == life) {
-            node.standing = Standing::Up;
+            node.state = NodeState::Up;
             node.store = Some(store);
         }
     }
@@ -280,13 +276,13 @@ impl Stage {
     pub(super) fn crash(&self, id: u64) {
         let (store, disk, kept) = {
             let mut nodes = self.nodes();
-            let Some(node) = nodes.get_mut(&id).filter(|node| node.standing != Standing::Down) else {
+            let Some(node) = nodes.get_mut(&id).filter(|node| node.state != NodeState::Down) else {
                 return;
             };
-            if node.standing == Standing::Starting {
+            if node.state == NodeState::Starting {
                 self.notes().count("crash while starting");
             }
-            node.standing = Standing::Down;
+            node.state = NodeState::Down;
             node.life += 1;
             let unsynced = node.disk.unsynced() as u64;
             let kept = node.random.below(unsynced + 1);
@@ -336,7 +332,7 @@ impl Stage {
         let mut nodes = self.nodes();
         let node = nodes.get_mut(&id)?;
         let store = node.store.take()?;
-        node.standing = Standing::Down;
+        node.state = NodeState::Down;
         node.disk = node.disk.image();
         drop(nodes);
         self.notes().say(&format!("the host of node {id} is silent"));

@@ -7,7 +7,7 @@ use lease_core::wire::{ReleaseReply, RenewCommand, RenewReply};
 
 use super::client::{ATTEMPTS_MAX, Client, Granted, lease_name, millis};
 use super::note::now;
-use super::wire::{Answer, Ask, NoAnswer};
+use super::wire::{Answer, ClientRequest, NoAnswer};
 use crate::history::{Op, Outcome, Record};
 
 /// How long a client that comes too late waits for its answer.
@@ -33,11 +33,11 @@ impl Client {
         let call = now();
         let many = self.random.percent(50);
         let asked = if many {
-            Ask::RenewMany(lease_core::wire::RenewManyCommand {
+            ClientRequest::RenewMany(lease_core::wire::RenewManyCommand {
                 leases: vec![(lease_name(name), token)],
             })
         } else {
-            Ask::Renew(RenewCommand {
+            ClientRequest::Renew(RenewCommand {
                 name: lease_name(name),
                 token,
                 ttl: None,
@@ -93,8 +93,8 @@ impl Client {
     pub(super) async fn release(&mut self, granted: &Granted) {
         let (name, token) = (&granted.name, granted.token);
         let asked = match &granted.value {
-            Some(value) => Ask::DeleteOwn(lease_name(name), value.clone()),
-            None => Ask::Release(lease_name(name), token),
+            Some(value) => ClientRequest::DeleteOwn(lease_name(name), value.clone()),
+            None => ClientRequest::Release(lease_name(name), token),
         };
         for _ in 0..ATTEMPTS_MAX {
             let within = self.patience();

@@ -25,7 +25,7 @@ use crate::random::Random;
 
 /// What a client asks.
 #[derive(Debug, Clone)]
-pub(super) enum Ask {
+pub(super) enum ClientRequest {
     Acquire(AcquireCommand),
     Set(Set),
     Renew(RenewCommand),
@@ -116,7 +116,7 @@ pub(super) async fn ask(
     stage: &Stage,
     random: &mut Random,
     node: u64,
-    asked: Ask,
+    asked: ClientRequest,
     within: Duration,
 ) -> Result<Answer, NoAnswer> {
     call_node(stage, random, node, within, |store| async move {
@@ -221,25 +221,25 @@ pub(super) async fn at_node<T: Send + 'static>(
     answered.await.ok()
 }
 
-async fn serve(store: &SimStore, asked: Ask) -> Result<Answer, CallError> {
+async fn serve(store: &SimStore, asked: ClientRequest) -> Result<Answer, CallError> {
     let zero = Database::ZERO;
     match asked {
-        Ask::Acquire(command) => store.acquire(zero, command).await.map(Answer::Acquire),
-        Ask::Set(set) => store.set(set).await.map(Answer::Set),
-        Ask::Renew(command) => store.renew(zero, command).await.map(Answer::Renew),
-        Ask::RenewMany(command) => store.renew_many(zero, command).await.map(Answer::RenewMany),
-        Ask::Release(name, token) => store.release(zero, name, token).await.map(Answer::Release),
-        Ask::DeleteOwn(name, owner) => scripts::delete_own(store, &name, &owner)
+        ClientRequest::Acquire(command) => store.acquire(zero, command).await.map(Answer::Acquire),
+        ClientRequest::Set(set) => store.set(set).await.map(Answer::Set),
+        ClientRequest::Renew(command) => store.renew(zero, command).await.map(Answer::Renew),
+        ClientRequest::RenewMany(command) => store.renew_many(zero, command).await.map(Answer::RenewMany),
+        ClientRequest::Release(name, token) => store.release(zero, name, token).await.map(Answer::Release),
+        ClientRequest::DeleteOwn(name, owner) => scripts::delete_own(store, &name, &owner)
             .await
             .map(Answer::Release),
-        Ask::Cancel(name, owner, request) => {
+        ClientRequest::Cancel(name, owner, request) => {
             store.cancel(zero, name, owner, request).await.map(Answer::Cancel)
         }
-        Ask::Force(name) => store
+        ClientRequest::Force(name) => store
             .force(zero, name, None, SharedBytes::from(b"simulated".to_vec()))
             .await
             .map(Answer::Force),
-        Ask::Get(name) => store.get(zero, name).await.map(Answer::Get),
+        ClientRequest::Get(name) => store.get(zero, name).await.map(Answer::Get),
     }
 }
 

@@ -13,7 +13,7 @@ fn two_in_line() -> Lab {
     lab
 }
 
-fn b_asks(attachment: crate::types::Attachment) -> Ask {
+fn b_asks(attachment: crate::types::Attachment) -> AcquireBuilder {
     ask("L", "b", 20).waiting(60_000, attachment).requested("r")
 }
 

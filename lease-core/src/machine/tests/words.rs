@@ -43,11 +43,11 @@ pub(super) fn parked_at(node: u64, incarnation: u64, number: u64) -> Attachment 
 
 /// A request for a lease in the making.
 #[derive(Debug, Clone)]
-pub(super) struct Ask(Acquire);
+pub(super) struct AcquireBuilder(Acquire);
 
 /// `owner` asks for `name` for so many milliseconds.
-pub(super) fn ask(name: &str, owner_name: &str, ttl_ms: u64) -> Ask {
-    Ask(Acquire {
+pub(super) fn ask(name: &str, owner_name: &str, ttl_ms: u64) -> AcquireBuilder {
+    AcquireBuilder(Acquire {
         key: key(name),
         owner: owner(owner_name),
         ttl: ttl(ttl_ms),
@@ -57,7 +57,7 @@ pub(super) fn ask(name: &str, owner_name: &str, ttl_ms: u64) -> Ask {
     })
 }
 
-impl Ask {
+impl AcquireBuilder {
     pub(super) fn waiting(mut self, for_ms: u64, attachment: Attachment) -> Self {
         self.0.wait = Some(Wait { for_ms, attachment });
         self
@@ -79,8 +79,8 @@ impl Ask {
     }
 }
 
-impl From<Ask> for Command {
-    fn from(ask: Ask) -> Self {
+impl From<AcquireBuilder> for Command {
+    fn from(ask: AcquireBuilder) -> Self {
         Self::Acquire(ask.0)
     }
 }

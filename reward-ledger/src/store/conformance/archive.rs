@@ -297,7 +297,7 @@ pub(super) async fn an_import_that_broke_off_serves_nobody_until_it_is_finished(
     };
     let refused = into.claim(again.clone()).await;
     let is_unfinished =
-        |error: &StoreError| matches!(error.own_trouble(), Some(StorageFailure::ImportUnfinished));
+        |error: &StoreError| matches!(error.public_failure(), Some(StorageFailure::ImportUnfinished));
     assert!(
         matches!(&refused, Err(ClaimError::Store(error)) if is_unfinished(error) && !error.may_have_applied()),
         "{refused:?}"

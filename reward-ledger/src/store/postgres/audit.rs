@@ -6,7 +6,7 @@ use super::decode::{Decoded, Fields, columns, part_of};
 use super::lookup::Found;
 use super::pool::Pool;
 use super::scan::{Pages, Scan, Source, logged};
-use super::trouble::describe;
+use super::transaction_error::describe;
 use super::{origin, payments, sequence, settings};
 use crate::error::StoreError;
 use crate::event_id::RewardEventId;

@@ -7,7 +7,7 @@ use super::decode::column;
 use super::link::{BEGIN, Link};
 use super::pool::{Mode, Pool};
 use super::rewards::raised_refusal;
-use super::trouble::{Trouble, is_lock_timeout};
+use super::transaction_error::{TransactionError, is_lock_timeout};
 use super::{PostgresStore, settings};
 use crate::clock::monotonic_now;
 use crate::error::{Certainty, StoreError};
@@ -19,22 +19,29 @@ const SELECT: &str = "SELECT item, balance::bigint FROM reward_balances($1, $2)"
 const KEEP: &str = "SELECT FROM ledger_keep_balances()";
 const REBUILD: &str = "SELECT reward_begin(true); SELECT reward_rebuild_balances()";
 
-pub(super) async fn one(link: &Link, (player, item): &(PlayerId, Item)) -> Result<Decided<i64>, Trouble> {
+pub(super) async fn one(
+    link: &Link,
+    (player, item): &(PlayerId, Item),
+) -> Result<Decided<i64>, TransactionError> {
     let found = select(link, *player, Some(item.as_str())).await?;
     Ok(found.map(|balances| balances.into_values().next().unwrap_or(0)))
 }
 
-pub(super) async fn all(link: &Link, player: &PlayerId) -> Result<Decided<Amounts>, Trouble> {
+pub(super) async fn all(link: &Link, player: &PlayerId) -> Result<Decided<Amounts>, TransactionError> {
     select(link, *player, None).await
 }
 
-async fn select(link: &Link, player: PlayerId, item: Option<&str>) -> Result<Decided<Amounts>, Trouble> {
+async fn select(
+    link: &Link,
+    player: PlayerId,
+    item: Option<&str>,
+) -> Result<Decided<Amounts>, TransactionError> {
     let rows = match link
         .rows("read balances", SELECT, &[&player.to_string(), &item])
         .await
     {
         Ok(rows) => rows,
-        Err(trouble) => return raised_refusal(&trouble).map(Err).ok_or(trouble),
+        Err(error) => return raised_refusal(&error).map(Err).ok_or(error),
     };
     let mut balances = Amounts::new();
     for row in &rows {
@@ -82,22 +89,22 @@ async fn sum_entries(pool: Arc<Pool>, statements: &'static str) -> Result<(), St
         match result {
             Ok(()) => break,
             // Another process may be making the same call.
-            Err(trouble) if is_lock_timeout(&trouble) && monotonic_now() - since < patience => {
+            Err(error) if is_lock_timeout(&error) && monotonic_now() - since < patience => {
                 link.roll_back().await.map_err(not_applied)?;
             }
-            Err(trouble) => return Err(not_applied(trouble)),
+            Err(error) => return Err(not_applied(error)),
         }
     }
     link.commit()
         .await
-        .map_err(|trouble| unavailable(Certainty::Unknown, trouble))
+        .map_err(|error| unavailable(Certainty::Unknown, error))
 }
 
-fn not_applied(trouble: Trouble) -> StoreError {
-    unavailable(Certainty::NotApplied, trouble)
+fn not_applied(error: TransactionError) -> StoreError {
+    unavailable(Certainty::NotApplied, error)
 }
 
-fn unavailable(certainty: Certainty, trouble: Trouble) -> StoreError {
-    let failure = Arc::new(trouble.into_failure());
+fn unavailable(certainty: Certainty, error: TransactionError) -> StoreError {
+    let failure = Arc::new(error.into_failure());
     StoreError::Unavailable { certainty, failure }
 }

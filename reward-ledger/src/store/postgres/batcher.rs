@@ -12,7 +12,7 @@ use super::isolation::serve_alone;
 use super::link::BEGIN;
 use super::pool::{Delay, Lent, Pool, Tries};
 use super::stage::PostgresStage;
-use super::trouble::{Trouble, is_canceled, is_of_one_request};
+use super::transaction_error::{TransactionError, is_canceled, is_of_one_request};
 use crate::core::ClaimOutcome;
 use crate::error::{Certainty, StoreError};
 use crate::limits::GROUP_REQUESTS_MAX;
@@ -38,7 +38,7 @@ pub(super) struct Job {
 }
 
 /// Whether a failure splits a group instead of retrying it.
-pub(super) type Splits<'a> = &'a (dyn Fn(&Trouble) -> bool + Sync);
+pub(super) type Splits<'a> = &'a (dyn Fn(&TransactionError) -> bool + Sync);
 
 /// Serves a mailbox until it is closed. If one job holds up its group, each is retried by itself, while the next group goes
 /// ahead.
@@ -67,8 +67,8 @@ pub(super) async fn run(mut mailbox: mpsc::Receiver<Job>, pool: Arc<Pool>) {
     alone.join_all().await;
 }
 
-fn is_held_up(trouble: &Trouble) -> bool {
-    is_of_one_request(trouble.failure()) || Delay::of(trouble).is_some()
+fn is_held_up(error: &TransactionError) -> bool {
+    is_of_one_request(error.failure()) || Delay::of(error).is_some()
 }
 
 /// Answers a group, or returns its jobs if it must be split.
@@ -82,8 +82,8 @@ pub(super) async fn serve(pool: &Pool, group: Vec<Job>, tries: &mut Tries, split
         match pool.give_back(lent, result).await {
             Ok(decided) if group.len() > 1 && is_refused(&group, &decided) => return group,
             Ok(decided) => break Ok(decided),
-            Err(trouble) if splits(&trouble) => return group,
-            Err(trouble) => match tries.next(trouble).await {
+            Err(error) if splits(&error) => return group,
+            Err(error) => match tries.next(error).await {
                 Ok(()) => {}
                 Err(error) => break Err(error),
             },
@@ -116,7 +116,12 @@ pub(super) async fn serve(pool: &Pool, group: Vec<Job>, tries: &mut Tries, split
 }
 
 /// Runs a group's transaction. `COMMIT` is sent with the claims, unless their outcomes decide whether to commit.
-async fn send(pool: &Pool, lent: &Lent<'_>, group: &[Job], tries: &mut Tries) -> Result<Decided, Trouble> {
+async fn send(
+    pool: &Pool,
+    lent: &Lent<'_>,
+    group: &[Job],
+    tries: &mut Tries,
+) -> Result<Decided, TransactionError> {
     let link = &lent.link;
     pool.at(PostgresStage::BeforeTransaction)?;
     if tries.certainty == Certainty::Unknown {
@@ -134,7 +139,9 @@ async fn send(pool: &Pool, lent: &Lent<'_>, group: &[Job], tries: &mut Tries) ->
         pool.at(PostgresStage::BeforeWrites)?;
         match claims::record(link, &requests, &pool.config).await {
             // The server has aborted the transaction, and the connection is intact.
-            Err(Trouble::Lost(failure)) if is_canceled(&failure) => Err(Trouble::Overtaken(failure)),
+            Err(TransactionError::Lost(failure)) if is_canceled(&failure) => {
+                Err(TransactionError::Overtaken(failure))
+            }
             result => result,
         }
     };
@@ -151,9 +158,9 @@ async fn send(pool: &Pool, lent: &Lent<'_>, group: &[Job], tries: &mut Tries) ->
     let before = tries.certainty;
     let (begun, decided, committed) = tokio::join!(biased; begin, record, pool.commit(link, tries));
     tries.certainty = match &decided {
-        Err(Trouble::Overtaken(_) | Trouble::Refused(_)) => before,
+        Err(TransactionError::Overtaken(_) | TransactionError::Refused(_)) => before,
         Ok(_) if begun.is_ok() => tries.certainty,
-        Ok(_) | Err(Trouble::Lost(_)) => Certainty::Unknown,
+        Ok(_) | Err(TransactionError::Lost(_)) => Certainty::Unknown,
     };
     let decided = begun.and(decided)?;
     committed.map(|()| decided)

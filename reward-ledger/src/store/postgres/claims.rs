@@ -7,7 +7,7 @@ use tokio_postgres::Row;
 use super::PostgresConfig;
 use super::decode::{Decoded, Fields, columns, millis, part_of, token_column};
 use super::link::{Link, Params};
-use super::trouble::Trouble;
+use super::transaction_error::TransactionError;
 use crate::core::{ClaimOutcome, ConflictSubject};
 use crate::event_id::RewardEventId;
 use crate::store::BatchRequest;
@@ -35,7 +35,7 @@ pub(super) async fn record(
     link: &Link,
     requests: &[&BatchRequest],
     config: &PostgresConfig,
-) -> Result<Decided, Trouble> {
+) -> Result<Decided, TransactionError> {
     let mut drafts = Vec::new();
     for request in requests {
         drafts.extend(request.claims.iter().map(|claim| draft(claim, request.at)));
@@ -57,7 +57,10 @@ pub(super) async fn record(
 }
 
 /// The outcome that each claim would get by itself, or `None` if it would be granted.
-pub(super) async fn preview(link: &Link, claims: &[Claim]) -> Result<Vec<Option<ClaimOutcome>>, Trouble> {
+pub(super) async fn preview(
+    link: &Link,
+    claims: &[Claim],
+) -> Result<Vec<Option<ClaimOutcome>>, TransactionError> {
     let at = UnixMillis::new(0);
     let drafts = Vec::from_iter(claims.iter().map(|claim| draft(claim, at)));
     let text = format!("SELECT 0::bigint, d.* FROM unnest({REQUESTS}) r, reward_claim_decide(r) d");
@@ -80,7 +83,7 @@ pub(super) async fn query(
     text: &str,
     receipts: &[Receipt],
     more: Params<'_>,
-) -> Result<Vec<Row>, Trouble> {
+) -> Result<Vec<Row>, TransactionError> {
     let columns = columns!(receipts, |it| [
         it.fence().map(|fence| fence.resource.as_bytes()),
         token_column(it.token()),

@@ -4,7 +4,7 @@ use lease_core::FenceToken;
 use tokio_postgres::Row;
 use tokio_postgres::types::FromSql;
 
-use super::trouble::failed;
+use super::transaction_error::failed;
 use crate::error::{Cause, StorageFailure};
 use crate::store::records::{AnswerRow, AttemptRow, ReceiptShown};
 use crate::store::{ArchivedAttempt, corrupt};

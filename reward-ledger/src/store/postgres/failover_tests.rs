@@ -2,7 +2,7 @@
 
 use super::connection::Role::{Any, ReadWrite};
 use super::tests::{failing, gold, is_sound, ledger};
-use super::trouble::Trouble;
+use super::transaction_error::TransactionError;
 use super::{PostgresConfig, PostgresStage, PostgresStore};
 use crate::core::ReversalOutcome;
 use crate::event_id::RewardEventId;
@@ -41,8 +41,8 @@ async fn a_write_that_a_standby_refuses_is_tried_over_a_new_connection() {
     let freeze = "SET default_transaction_read_only = on";
     session.batch_execute(freeze).await.unwrap();
     let refused = session.batch_execute("CREATE TABLE later ()").await;
-    let trouble = Trouble::of("write", refused.unwrap_err());
-    assert!(matches!(trouble, Trouble::Lost(_)), "{trouble:?}");
+    let error = TransactionError::of("write", refused.unwrap_err());
+    assert!(matches!(error, TransactionError::Lost(_)), "{error:?}");
 }
 
 #[tokio::test]

@@ -4,7 +4,7 @@ use lease_core::{Fence, FenceToken, LeaseName};
 
 use super::decode::{columns, millis, token_column};
 use super::link::{Link, Params};
-use super::trouble::Trouble;
+use super::transaction_error::TransactionError;
 use crate::store::ResetRequest;
 use crate::types::FenceState;
 
@@ -16,7 +16,7 @@ const RAISE: &str = "SELECT reward_fence_raise($1, $2)";
 const RESET: &str = "UPDATE resource_fence SET token = $2, reset_from = token, reset_at_ms = $3, reset_reason = $4 \
      WHERE resource = $1";
 
-pub(super) async fn read(link: &Link, resource: &LeaseName) -> Result<Option<FenceState>, Trouble> {
+pub(super) async fn read(link: &Link, resource: &LeaseName) -> Result<Option<FenceState>, TransactionError> {
     Ok(link
         .select(READ, &[&resource.as_bytes()], |row| row.fence())
         .await?
@@ -29,7 +29,7 @@ pub(super) async fn raise(
     link: &Link,
     resource: &LeaseName,
     token: Option<FenceToken>,
-) -> Result<Option<FenceToken>, Trouble> {
+) -> Result<Option<FenceToken>, TransactionError> {
     let params: Params<'_> = &[&resource.as_bytes(), &token_column(token)];
     Ok(link
         .select(RAISE, params, |row| row.token())
@@ -38,7 +38,7 @@ pub(super) async fn raise(
         .flatten())
 }
 
-pub(super) async fn reset(link: &Link, request: &ResetRequest) -> Result<FenceState, Trouble> {
+pub(super) async fn reset(link: &Link, request: &ResetRequest) -> Result<FenceState, TransactionError> {
     let (name, token) = (request.resource.as_bytes(), token_column(request.to));
     let from = raise(link, &request.resource, None).await?;
     let params: Params<'_> = &[&name, &token, &millis(request.at), &&*request.reason];
@@ -48,7 +48,10 @@ pub(super) async fn reset(link: &Link, request: &ResetRequest) -> Result<FenceSt
 
 /// Whether each of a publisher's leases is the newest that the ledger knows. Only a new token is written, so that an idle
 /// publisher commits nothing.
-pub(super) async fn pass_guards(link: &Link, guards: &[Option<&Fence>]) -> Result<Vec<bool>, Trouble> {
+pub(super) async fn pass_guards(
+    link: &Link,
+    guards: &[Option<&Fence>],
+) -> Result<Vec<bool>, TransactionError> {
     let names = columns!(guards, |guard| [guard.map(|guard| guard.resource.as_bytes())]);
     let mut passed = Vec::new();
     for (guard, mut seen) in guards

@@ -13,7 +13,7 @@ use super::link::BEGIN;
 use super::pool::{Lent, Pool, Uncommitted, note_commit};
 use super::rewards::raised_refusal;
 use super::stage::PostgresStage;
-use super::trouble::{Trouble, leaves_session_usable, sql_state};
+use super::transaction_error::{TransactionError, leaves_session_usable, sql_state};
 use crate::error::StoreError;
 use crate::store::Decided;
 use crate::store::sql_calls::{
@@ -43,7 +43,7 @@ struct Statement<'a, E> {
     /// Sent with `BEGIN`.
     first: &'a str,
     /// Returns the answer to an error that the pool should not retry or report.
-    answer_to: fn(&Trouble) -> Option<E>,
+    answer_to: fn(&TransactionError) -> Option<E>,
 }
 
 impl PostgresStore {
@@ -72,7 +72,7 @@ impl GroupWriter for GrantWriter {
                 argument: &argument,
                 timeout: slow_after(size).min(self.pool.config.options.patience / 2),
                 first: &self.check_server,
-                answer_to: |trouble| leaves_session_usable(trouble).then_some(GroupError::RolledBack),
+                answer_to: |error| leaves_session_usable(error).then_some(GroupError::RolledBack),
             };
             statement.run().await.map_err(GroupError::Failed)?
         })
@@ -138,10 +138,10 @@ impl<E: Send> Statement<'_, E> {
         );
         let rows = match rows {
             Ok(rows) => rows,
-            Err(trouble) => {
-                let is_aborted = sql_state(trouble.failure()) == Some(&SqlState::IN_FAILED_SQL_TRANSACTION);
-                let trouble = begun.err().filter(|_| is_aborted).unwrap_or(trouble);
-                let answer = (self.answer_to)(&trouble).ok_or(trouble)?;
+            Err(error) => {
+                let is_aborted = sql_state(error.failure()) == Some(&SqlState::IN_FAILED_SQL_TRANSACTION);
+                let error = begun.err().filter(|_| is_aborted).unwrap_or(error);
+                let answer = (self.answer_to)(&error).ok_or(error)?;
                 return link.roll_back().await.map(|()| (Err(answer), None));
             }
         };

@@ -4,7 +4,7 @@ use super::decode::column;
 use super::link::{Link, Params};
 use super::migrations::MIGRATIONS;
 use super::objects::{self, RELATIONS};
-use super::trouble::Trouble;
+use super::transaction_error::TransactionError;
 use super::{Access, OpenPostgresError, PostgresConfig};
 
 /// Returns one GRANT statement for each object in schema `$1` on which a privilege is missing.
@@ -88,7 +88,7 @@ pub(super) async fn check(
 }
 
 /// Describes the problem and its remedy if `PUBLIC` can call the ledger's public functions.
-pub(super) async fn exposure(link: &Link, schema: &str) -> Result<Option<String>, Trouble> {
+pub(super) async fn exposure(link: &Link, schema: &str) -> Result<Option<String>, TransactionError> {
     let functions = Vec::from_iter(objects::functions());
     let exposed = link
         .select(EXPOSED, &[&schema, &functions], |row| row.get::<String>())

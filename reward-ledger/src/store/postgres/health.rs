@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use super::link::{BEGIN_READING, Link};
-use super::trouble::{Trouble, describe, failed};
+use super::transaction_error::{TransactionError, describe, failed};
 use super::{Access, OpenPostgresError, PostgresConfig, grants, sequence};
 use crate::clock::monotonic_now;
 use crate::mutex::lock;
@@ -96,7 +96,7 @@ async fn probe(open: Option<Link>, config: &PostgresConfig, schema: &str) -> Res
     };
     link.patience = PROBE_TIMEOUT;
     let suitable = tokio::time::timeout(PROBE_TIMEOUT, link.connection.check_role()).await;
-    suitable.map_err(|_| Trouble::timed_out(action))??;
+    suitable.map_err(|_| TransactionError::timed_out(action))??;
     link.begin(BEGIN_READING).await?;
     grants::check(&link, config, schema).await?;
     if config.access() == Access::ReadWrite {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::decode::{Fields, columns, millis, signed, token_column};
 use super::link::Link;
 use super::lookup::Found;
-use super::trouble::Trouble;
+use super::transaction_error::TransactionError;
 use super::{LOCK_LEDGER, claims, export, outbox, payments, reversals};
 use crate::core::delivery;
 use crate::store::records::{AnswerRow, AttemptRow, ImportRow, ReceiptShown, VoidRow};
@@ -23,7 +23,7 @@ const HOLD_OPEN_ROWS: &str = "UPDATE reward_outbox SET state = 'dead', due_ms = 
 /// The position in the batch of a row that cannot be imported, and the reason.
 type Problem = Option<(usize, String)>;
 
-pub(super) async fn begin(link: &Link, exported_at: &UnixMillis) -> Result<ImportStart, Trouble> {
+pub(super) async fn begin(link: &Link, exported_at: &UnixMillis) -> Result<ImportStart, TransactionError> {
     // Waits for the claims in flight. Later ones see the import.
     link.run(ACTION, LOCK_LEDGER).await?;
     let read = |row: &mut Fields<'_>| {
@@ -44,7 +44,7 @@ pub(super) async fn begin(link: &Link, exported_at: &UnixMillis) -> Result<Impor
     Ok(start.unwrap_or(ImportStart::NotEmpty))
 }
 
-pub(super) async fn finish(link: &Link) -> Result<(), Trouble> {
+pub(super) async fn finish(link: &Link) -> Result<(), TransactionError> {
     link.run(ACTION, HOLD_OPEN_ROWS).await?;
     link.run(ACTION, "UPDATE reward_import SET is_finished = true")
         .await
@@ -53,7 +53,7 @@ pub(super) async fn finish(link: &Link) -> Result<(), Trouble> {
 pub(super) async fn restore(
     link: &Link,
     (rows, exported_at): &(Vec<Archived>, UnixMillis),
-) -> Result<Restored, Trouble> {
+) -> Result<Restored, TransactionError> {
     let (mut fences, mut grants, mut voids, mut attempts, mut charges) =
         (vec![], vec![], vec![], vec![], vec![]);
     for (index, row) in rows.iter().enumerate() {
@@ -96,7 +96,7 @@ async fn restore_grants(
     link: &Link,
     grants: &[(usize, &ArchivedGrant)],
     exported_at: UnixMillis,
-) -> Result<Problem, Trouble> {
+) -> Result<Problem, TransactionError> {
     let receipts = Vec::from_iter(grants.iter().map(|(_, grant)| grant.receipt.clone()));
     let insert = include_str!("sql/import_claims.sql").replace("{requests}", claims::REQUESTS);
     claims::query(link, ACTION, &insert, &receipts, &[]).await?;
@@ -147,7 +147,10 @@ async fn restore_grants(
     outbox::put(link, &new).await.map(|()| None)
 }
 
-async fn restore_attempts(link: &Link, attempts: &[(usize, &ArchivedAttempt)]) -> Result<Problem, Trouble> {
+async fn restore_attempts(
+    link: &Link,
+    attempts: &[(usize, &ArchivedAttempt)],
+) -> Result<Problem, TransactionError> {
     let rows = Vec::from_iter(attempts.iter().map(|(_, it)| AttemptRow::of_archived(it)));
     let answers = Vec::from_iter(rows.iter().map(|row| match row.answer {
         AnswerRow::Accepted => (None, None, None),
@@ -182,7 +185,10 @@ async fn restore_attempts(link: &Link, attempts: &[(usize, &ArchivedAttempt)]) -
     }))
 }
 
-async fn restore_payments(link: &Link, given: &[(usize, &PaymentAttempt)]) -> Result<Problem, Trouble> {
+async fn restore_payments(
+    link: &Link,
+    given: &[(usize, &PaymentAttempt)],
+) -> Result<Problem, TransactionError> {
     let rivals = "attempt_id = ANY ($1::text[] || ARRAY(SELECT attempt_id FROM payment_attempt WHERE order_id = ANY ($2)))";
     let params = columns!(given, |(_, it)| [it.attempt.as_str(), it.order.as_str()]);
     let stored = payments::select(link, rivals, &params).await?;

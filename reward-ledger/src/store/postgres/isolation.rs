@@ -7,7 +7,7 @@ use tokio::sync::oneshot;
 
 use super::batcher::{Batch, Job, Splits, serve};
 use super::pool::{Delay, Pool, Tries};
-use super::trouble::{Trouble, wallet_rejection};
+use super::transaction_error::{TransactionError, wallet_rejection};
 use crate::clock::monotonic_now;
 use crate::core::ClaimOutcome;
 use crate::error::{Certainty, StoreError};
@@ -52,9 +52,9 @@ impl Parts<'_> {
     /// The claims that are blocked or slow by themselves wait last.
     async fn serve_all(&mut self) -> Result<(), StoreError> {
         let split_at = monotonic_now() + SPLIT_AFTER;
-        let is_blocked = |trouble: &Trouble| {
-            Delay::of(trouble) == Some(Delay::Slow)
-                || (matches!(trouble, Trouble::Overtaken(_)) && monotonic_now() >= split_at)
+        let is_blocked = |error: &TransactionError| {
+            Delay::of(error) == Some(Delay::Slow)
+                || (matches!(error, TransactionError::Overtaken(_)) && monotonic_now() >= split_at)
         };
         let whole = 0..self.outcomes.len();
         let (mut parts, mut blocked) = (vec![whole], Vec::new());

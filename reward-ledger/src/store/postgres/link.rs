@@ -12,7 +12,7 @@ use tokio_postgres::{Row, SimpleQueryRow, Statement};
 use super::connection::Connection;
 use super::decode::{Decoded, Fields};
 use super::pooler::Pooler;
-use super::trouble::{Trouble, failed};
+use super::transaction_error::{TransactionError, failed};
 use super::{PostgresConfig, schema};
 use crate::mutex::lock;
 
@@ -68,7 +68,7 @@ fn settings(config: &PostgresConfig) -> String {
 }
 
 impl Link {
-    pub(super) async fn open(config: &PostgresConfig) -> Result<Self, Trouble> {
+    pub(super) async fn open(config: &PostgresConfig) -> Result<Self, TransactionError> {
         Ok(Self {
             connection: Box::pin(config.servers.connect()).await?,
             patience: config.options.patience,
@@ -92,30 +92,30 @@ impl Link {
     }
 
     /// Starts a transaction with [`BEGIN`] or [`BEGIN_READING`], in which rows are found by their indexes.
-    pub(super) async fn begin(&self, begin: &str) -> Result<(), Trouble> {
+    pub(super) async fn begin(&self, begin: &str) -> Result<(), TransactionError> {
         self.begin_with(begin, PLANNING).await
     }
 
     /// Starts a transaction, and runs `first` in the same message.
-    pub(super) async fn begin_with(&self, begin: &str, first: &str) -> Result<(), Trouble> {
+    pub(super) async fn begin_with(&self, begin: &str, first: &str) -> Result<(), TransactionError> {
         let text = format!("{begin}; {}; {first}", self.settings);
         self.run("begin a transaction", &text).await
     }
 
-    pub(super) async fn roll_back(&self) -> Result<(), Trouble> {
+    pub(super) async fn roll_back(&self) -> Result<(), TransactionError> {
         self.run("end a transaction", "ROLLBACK").await
     }
 
-    /// Commits. After any error but [`Trouble::Overtaken`], the outcome is unknown.
-    pub(super) async fn commit(&self) -> Result<(), Trouble> {
+    /// Commits. After any error but [`TransactionError::Overtaken`], the outcome is unknown.
+    pub(super) async fn commit(&self) -> Result<(), TransactionError> {
         let commit = self.connection.client.batch_execute("COMMIT");
         match tokio::time::timeout(self.patience, commit).await {
-            Ok(Ok(())) if self.connection.skipped_replication() => Err(Trouble::Lost(failed(
+            Ok(Ok(())) if self.connection.skipped_replication() => Err(TransactionError::Lost(failed(
                 "commit",
                 "the wait for the synchronous standby was canceled, so a failover may lose the transaction",
             ))),
-            Ok(committed) => committed.map_err(Trouble::of_commit),
-            Err(_) => Err(Trouble::timed_out("commit")),
+            Ok(committed) => committed.map_err(TransactionError::of_commit),
+            Err(_) => Err(TransactionError::timed_out("commit")),
         }
     }
 
@@ -125,7 +125,7 @@ impl Link {
         action: &'static str,
         text: &str,
         params: Params<'_>,
-    ) -> Result<Vec<Row>, Trouble> {
+    ) -> Result<Vec<Row>, TransactionError> {
         self.begin(BEGIN).await?;
         let rows = self.rows(action, text, params).await?;
         self.commit().await?;
@@ -133,7 +133,7 @@ impl Link {
     }
 
     /// Prepares a statement between transactions, so that [`Link::rows`] sends it when it is first polled.
-    pub(super) async fn prepare(&self, text: &str) -> Result<(), Trouble> {
+    pub(super) async fn prepare(&self, text: &str) -> Result<(), TransactionError> {
         if lock(&self.prepared).contains_key(text) {
             return Ok(());
         }
@@ -143,12 +143,16 @@ impl Link {
     }
 
     /// The statement stays in the session until it is dropped.
-    pub(super) async fn parse(&self, action: &'static str, text: &str) -> Result<Statement, Trouble> {
+    pub(super) async fn parse(
+        &self,
+        action: &'static str,
+        text: &str,
+    ) -> Result<Statement, TransactionError> {
         self.timed(action, Box::pin(self.connection.client.prepare(text)))
             .await
     }
 
-    async fn statement(&self, action: &'static str, text: &str) -> Result<Prepared, Trouble> {
+    async fn statement(&self, action: &'static str, text: &str) -> Result<Prepared, TransactionError> {
         // The columns of a cursor are not known for longer than its transaction.
         if text.starts_with("FETCH") {
             return Ok(Prepared::Unnamed(Vec::new()));
@@ -170,13 +174,17 @@ impl Link {
     }
 
     /// Runs statements without parameters and without rows.
-    pub(super) async fn run(&self, action: &'static str, text: &str) -> Result<(), Trouble> {
+    pub(super) async fn run(&self, action: &'static str, text: &str) -> Result<(), TransactionError> {
         self.timed(action, self.connection.client.batch_execute(text))
             .await
     }
 
     /// Sends statements as one message and returns the last row, as text.
-    pub(super) async fn last_row(&self, action: &'static str, text: &str) -> Result<SimpleQueryRow, Trouble> {
+    pub(super) async fn last_row(
+        &self,
+        action: &'static str,
+        text: &str,
+    ) -> Result<SimpleQueryRow, TransactionError> {
         let row = self
             .timed(action, Box::pin(self.connection.last_row(text)))
             .await?;
@@ -189,7 +197,7 @@ impl Link {
         action: &'static str,
         text: &str,
         params: Params<'_>,
-    ) -> Result<Vec<Row>, Trouble> {
+    ) -> Result<Vec<Row>, TransactionError> {
         let client = &self.connection.client;
         match self.statement(action, text).await? {
             Prepared::Named(statement) => {
@@ -210,7 +218,7 @@ impl Link {
         text: &str,
         params: Params<'_>,
         read: impl Fn(&mut Fields<'_>) -> Decoded<T>,
-    ) -> Result<Vec<T>, Trouble> {
+    ) -> Result<Vec<T>, TransactionError> {
         let rows = self.rows("read the ledger", text, params).await?;
         let values = rows.iter().map(|row| read(&mut Fields::of(row)));
         Ok(values.collect::<Decoded<_>>()?)
@@ -221,10 +229,10 @@ impl Link {
         &self,
         action: &'static str,
         asked: impl Future<Output = Result<T, tokio_postgres::Error>>,
-    ) -> Result<T, Trouble> {
+    ) -> Result<T, TransactionError> {
         match tokio::time::timeout(self.patience, asked).await {
             Ok(answered) => answered.map_err(|error| self.pooler.classify(action, error)),
-            Err(_) => Err(Trouble::timed_out(action)),
+            Err(_) => Err(TransactionError::timed_out(action)),
         }
     }
 }

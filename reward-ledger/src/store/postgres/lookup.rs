@@ -2,7 +2,7 @@
 
 use super::decode::{Decoded, Fields, INCONSISTENT, columns, id_column, millis, signed, token_column};
 use super::link::{Link, Params};
-use super::trouble::Trouble;
+use super::transaction_error::TransactionError;
 use crate::core::delivery;
 use crate::event_id::RewardEventId;
 use crate::store::schema::{Index, Key};
@@ -45,7 +45,11 @@ impl Found {
         include_str!("sql/lookup.sql").replace("{ids}", ids)
     }
 
-    pub(super) async fn all(link: &Link, ids: &str, params: Params<'_>) -> Result<Vec<Self>, Trouble> {
+    pub(super) async fn all(
+        link: &Link,
+        ids: &str,
+        params: Params<'_>,
+    ) -> Result<Vec<Self>, TransactionError> {
         link.select(&Self::query(ids), params, Self::read).await
     }
 
@@ -54,7 +58,7 @@ impl Found {
     pub(super) async fn by_event(
         link: &Link,
         wanted: &[(PlayerId, RewardEventId)],
-    ) -> Result<Vec<Self>, Trouble> {
+    ) -> Result<Vec<Self>, TransactionError> {
         Ok(Self::each_by_event(link, wanted)
             .await?
             .into_iter()
@@ -64,7 +68,7 @@ impl Found {
     async fn each_by_event(
         link: &Link,
         wanted: &[(PlayerId, RewardEventId)],
-    ) -> Result<Vec<Decoded<Self>>, Trouble> {
+    ) -> Result<Vec<Decoded<Self>>, TransactionError> {
         let wanted = Vec::from_iter(
             wanted
                 .iter()
@@ -179,7 +183,7 @@ fn progress(row: &mut Fields<'_>, claim: u64) -> Decoded<Option<DeliveryProgress
 pub(super) async fn record(
     link: &Link,
     wanted: &(PlayerId, RewardEventId),
-) -> Result<Option<ClaimRecord>, Trouble> {
+) -> Result<Option<ClaimRecord>, TransactionError> {
     let found = Found::by_event(link, std::slice::from_ref(wanted)).await?.pop();
     Ok(found
         .filter(|found| found.is_of(wanted.0))
@@ -190,7 +194,7 @@ pub(super) async fn record(
 pub(super) async fn history(
     link: &Link,
     (player, before, rows_max): &(PlayerId, ClaimId, usize),
-) -> Result<Vec<(PlayerId, HistoryEntry)>, Trouble> {
+) -> Result<Vec<(PlayerId, HistoryEntry)>, TransactionError> {
     let params: Params<'_> = &[&signed(before.get()), &signed(*rows_max), &player.key()];
     let mut entries = Vec::new();
     for Found {
@@ -210,7 +214,7 @@ pub(super) async fn history(
 pub(super) async fn lacking(
     link: &Link,
     receipts: &[Receipt],
-) -> Result<Vec<(Receipt, Option<Receipt>)>, Trouble> {
+) -> Result<Vec<(Receipt, Option<Receipt>)>, TransactionError> {
     let wanted = Vec::from_iter(receipts.iter().map(|it| (it.player(), it.event().clone())));
     let found = Found::each_by_event(link, &wanted).await?;
     Ok(Vec::from_iter(receipts.iter().zip(found).filter_map(
@@ -228,7 +232,7 @@ pub(super) async fn lacking(
 pub(super) async fn find(
     link: &Link,
     (query, after, rows_max): &(Query, Option<Cursor>, usize),
-) -> Result<Records, Trouble> {
+) -> Result<Records, TransactionError> {
     let (range, after) = query.position(after.as_ref());
     let (id, limit) = (
         id_column(after.as_ref().and_then(Key::last_id)),

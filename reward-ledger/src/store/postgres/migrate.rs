@@ -4,7 +4,7 @@ use super::config::check_schema_name;
 use super::link::{BEGIN_READING, Link};
 use super::migrations::{self, MIGRATIONS, Migration};
 use super::objects::{self, RELATIONS};
-use super::trouble::Trouble;
+use super::transaction_error::TransactionError;
 use super::{OpenPostgresError, PostgresConfig, PostgresStore, grants, origin, schema};
 use crate::error::{Cause, InvalidConfig};
 use crate::store::installer::{FUNCTIONS, LEDGER_OBJECTS};
@@ -57,7 +57,7 @@ impl PostgresStore {
         };
         let remaining = repair(&mut link, config, &schema)
             .await
-            .map_err(Trouble::into_failure)?;
+            .map_err(TransactionError::into_failure)?;
         match remaining.is_empty() {
             true => Ok(()),
             false => Err(remaining.join("\n").into()),
@@ -88,7 +88,11 @@ async fn connect_if_defective(config: &PostgresConfig) -> Result<Option<(Link, S
 }
 
 /// Returns the defects that this role could not repair.
-async fn repair(link: &mut Link, config: &PostgresConfig, schema: &str) -> Result<Vec<String>, Trouble> {
+async fn repair(
+    link: &mut Link,
+    config: &PostgresConfig,
+    schema: &str,
+) -> Result<Vec<String>, TransactionError> {
     migrations::run_installer(link, config, MIGRATIONS).await?;
     let remaining = privilege_defects(link, schema).await?;
     link.commit().await?;
@@ -96,7 +100,7 @@ async fn repair(link: &mut Link, config: &PostgresConfig, schema: &str) -> Resul
 }
 
 /// Describes the objects that have the wrong owner, and the functions that every role can call.
-async fn privilege_defects(link: &Link, schema: &str) -> Result<Vec<String>, Trouble> {
+async fn privilege_defects(link: &Link, schema: &str) -> Result<Vec<String>, TransactionError> {
     let misowned = format!(
         "SELECT format('%s owns %s of the ledger''s objects, such as %s, but the ledger''s owner is %s; \
            run `reward-ledger migrate` as a superuser or a member of both roles', owner, count(*), min(identity), ledger_owner) \

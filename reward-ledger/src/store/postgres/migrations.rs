@@ -7,7 +7,7 @@ use tokio_postgres::error::SqlState;
 
 use super::link::{BEGIN, BEGIN_READING, Link};
 use super::open_error::OpenPostgresError;
-use super::trouble::{Trouble, describe, sql_state};
+use super::transaction_error::{TransactionError, describe, sql_state};
 use super::{PostgresConfig, schema};
 use crate::error::{Cause, StorageFailure};
 pub(super) use crate::store::installer::{MIGRATIONS, Migration};
@@ -37,12 +37,12 @@ pub(super) async fn apply(
     let Some(first) = missing.first() else {
         return Ok(());
     };
-    if let Err(trouble) = run_installer(link, config, migrations).await {
-        let version = failed_version(trouble.failure());
+    if let Err(error) = run_installer(link, config, migrations).await {
+        let version = failed_version(error.failure());
         let failed = missing
             .iter()
             .find(|migration| Some(migration.version) == version);
-        return Err(failed.unwrap_or(first).failed(trouble));
+        return Err(failed.unwrap_or(first).failed(error));
     }
     link.commit().await?;
     // Fails if a newer version migrated the ledger during the wait.
@@ -58,7 +58,7 @@ pub(super) async fn run_installer(
     link: &mut Link,
     config: &PostgresConfig,
     migrations: &[Migration],
-) -> Result<(), Trouble> {
+) -> Result<(), TransactionError> {
     link.begin_with(BEGIN, "SET LOCAL statement_timeout = 0").await?;
     link.patience = Duration::MAX;
     let result = link
@@ -96,7 +96,7 @@ pub(super) async fn pending(
     Ok(missing.copied().collect())
 }
 
-pub(super) async fn last_applied(link: &Link, schema: &str) -> Result<Option<i32>, Trouble> {
+pub(super) async fn last_applied(link: &Link, schema: &str) -> Result<Option<i32>, TransactionError> {
     let query = format!(
         "SELECT max(version) FROM {}.reward_migration",
         schema::quoted(schema)
@@ -109,14 +109,14 @@ pub(super) async fn last_applied(link: &Link, schema: &str) -> Result<Option<i32
 }
 
 impl Migration {
-    fn failed(&self, trouble: Trouble) -> OpenPostgresError {
+    fn failed(&self, error: TransactionError) -> OpenPostgresError {
         // A standby refuses BEGIN READ WRITE as unsupported. A role that may use no schema has none to create in.
         let not_allowed = [
             SqlState::INSUFFICIENT_PRIVILEGE,
             SqlState::FEATURE_NOT_SUPPORTED,
             SqlState::INVALID_SCHEMA_NAME,
         ];
-        let failure = trouble.into_failure();
+        let failure = error.into_failure();
         match sql_state(&failure).is_some_and(|code| not_allowed.contains(code)) {
             true => self.not_allowed(&describe(&failure)),
             false => self.error(failure),

@@ -103,7 +103,7 @@ mod testing;
 mod tests;
 #[cfg(test)]
 mod tls_tests;
-mod trouble;
+mod transaction_error;
 mod turns;
 #[cfg(test)]
 mod wait_tests;

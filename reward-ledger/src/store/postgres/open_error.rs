@@ -2,7 +2,7 @@
 
 use thiserror::Error;
 
-use super::trouble::Trouble;
+use super::transaction_error::TransactionError;
 use crate::error::{Cause, InvalidConfig, StorageFailure};
 
 /// Why a database could not be opened as a ledger. No claim was applied.
@@ -146,8 +146,8 @@ impl From<StorageFailure> for OpenPostgresError {
     }
 }
 
-impl From<Trouble> for OpenPostgresError {
-    fn from(trouble: Trouble) -> Self {
-        trouble.into_failure().into()
+impl From<TransactionError> for OpenPostgresError {
+    fn from(error: TransactionError) -> Self {
+        error.into_failure().into()
     }
 }

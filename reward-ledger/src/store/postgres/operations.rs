@@ -10,7 +10,7 @@ use super::export::PostgresSnapshot;
 use super::link::Link;
 use super::pool::Mode::{Exclusive, Import, Inspect, Read, Write};
 use super::scan::Scan;
-use super::trouble::{Trouble, failed};
+use super::transaction_error::{TransactionError, failed};
 use super::{
     Access, LOCK_LEDGER, PostgresStore, audit, balances, claims, fences, import, lookup, origin, outbox,
     payment_events, payments, reversals, rewards, settings,
@@ -233,7 +233,7 @@ async fn only<T>(results: StoreFuture<'_, Vec<T>>) -> Result<T, StoreError> {
     results.await?.pop().ok_or_else(none)
 }
 
-async fn standing(link: &Link) -> Result<Vec<Standing>, Trouble> {
+async fn standing(link: &Link) -> Result<Vec<Standing>, TransactionError> {
     let query = payments::on_any_schema(link, include_str!("sql/status.sql"));
     let counters = link.select(&query, &[], |row| {
         Ok(Standing {
@@ -251,7 +251,7 @@ async fn standing(link: &Link) -> Result<Vec<Standing>, Trouble> {
     counters.await
 }
 
-async fn complete_upto(link: &Link) -> Result<Vec<ClaimId>, Trouble> {
+async fn complete_upto(link: &Link) -> Result<Vec<ClaimId>, TransactionError> {
     link.run("wait for claims", LOCK_LEDGER).await?;
     link.select(LAST_ID, &[], |row| row.id()).await
 }

@@ -6,7 +6,7 @@
 
 use super::decode::{column, millis};
 use super::link::{BEGIN, Link};
-use super::trouble::Trouble;
+use super::transaction_error::TransactionError;
 use crate::types::UnixMillis;
 
 const ACTION: &str = "check for a restore";
@@ -47,7 +47,7 @@ enum Origin {
     Changed,
 }
 
-async fn read(link: &Link) -> Result<Origin, Trouble> {
+async fn read(link: &Link) -> Result<Origin, TransactionError> {
     let mut current = link.select(CURRENT, &[], |row| row.get::<Option<i64>>()).await?;
     Ok(match current.pop() {
         Some(None) => Origin::Trusted,
@@ -56,7 +56,7 @@ async fn read(link: &Link) -> Result<Origin, Trouble> {
     })
 }
 
-async fn detect(link: &Link) -> Result<Origin, Trouble> {
+async fn detect(link: &Link) -> Result<Origin, TransactionError> {
     let origin = read(link).await?;
     if origin == Origin::Changed
         && let Some(row) = link.rows(ACTION, RECORD, &[]).await?.first()
@@ -67,7 +67,7 @@ async fn detect(link: &Link) -> Result<Origin, Trouble> {
 }
 
 /// Records a restore in a transaction of its own, so that later claims are not doubted.
-pub(super) async fn detect_at_open(link: &Link) -> Result<(), Trouble> {
+pub(super) async fn detect_at_open(link: &Link) -> Result<(), TransactionError> {
     // A promoted server may have no standby yet. If this commit is lost, the restore is detected again.
     link.begin_with(BEGIN, "SET LOCAL synchronous_commit = local")
         .await?;
@@ -76,13 +76,13 @@ pub(super) async fn detect_at_open(link: &Link) -> Result<(), Trouble> {
 }
 
 /// Records a restore that cannot be detected.
-pub(super) async fn declare_restored(link: &Link) -> Result<(), Trouble> {
+pub(super) async fn declare_restored(link: &Link) -> Result<(), TransactionError> {
     link.run(ACTION, FORGET).await?;
     detect(link).await.map(drop)
 }
 
 /// Returns whether rows may be leased. If not, marks the next ones.
-pub(super) async fn prepare_lease(link: &Link) -> Result<bool, Trouble> {
+pub(super) async fn prepare_lease(link: &Link) -> Result<bool, TransactionError> {
     let origin = detect(link).await?;
     if let Origin::Restored(_) = origin
         && let Some(rows) = mark_next(link).await?
@@ -96,7 +96,7 @@ pub(super) async fn prepare_lease(link: &Link) -> Result<bool, Trouble> {
 }
 
 /// Marks the next rows and returns their number, or `None` if none remain.
-pub(super) async fn mark_next(link: &Link) -> Result<Option<usize>, Trouble> {
+pub(super) async fn mark_next(link: &Link) -> Result<Option<usize>, TransactionError> {
     let Some(upto) = link.select(LOCK, &[], |row| row.get::<i64>()).await?.pop() else {
         return Ok(None);
     };
@@ -112,12 +112,12 @@ pub(super) async fn mark_next(link: &Link) -> Result<Option<usize>, Trouble> {
 }
 
 /// Records that the outbox is complete at this time, so that a failover does not turn an old backlog into dead letters.
-pub(super) async fn confirm(link: &Link, at: UnixMillis) -> Result<(), Trouble> {
+pub(super) async fn confirm(link: &Link, at: UnixMillis) -> Result<(), TransactionError> {
     link.rows(ACTION, CONFIRM, &[&millis(at)]).await.map(drop)
 }
 
 /// A warning if this role cannot detect a recovery.
-pub(super) async fn detection_warning(link: &Link) -> Result<Option<&'static str>, Trouble> {
+pub(super) async fn detection_warning(link: &Link) -> Result<Option<&'static str>, TransactionError> {
     let is_off = !link.rows(ACTION, LACKS_TIMELINE, &[]).await?.is_empty();
     Ok(is_off.then_some(
         "restore detection is off for point-in-time recovery and failover, because the server refuses pg_control_system, \
@@ -127,7 +127,7 @@ pub(super) async fn detection_warning(link: &Link) -> Result<Option<&'static str
 }
 
 /// A warning for readers, while rows that are in doubt do not show it yet.
-pub(super) async fn warning(link: &Link) -> Result<Option<String>, Trouble> {
+pub(super) async fn warning(link: &Link) -> Result<Option<String>, TransactionError> {
     if !link.has_migration(MIGRATION) {
         return Ok(None);
     }

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use super::decode::columns;
 use super::link::{BEGIN_READING, Link};
 use super::pooler::Pooler;
-use super::trouble::{Trouble, describe, failed};
+use super::transaction_error::{TransactionError, describe, failed};
 use super::{OpenPostgresError, PostgresConfig, schema};
 use crate::event_id::RewardEventId;
 use crate::types::PlayerId;
@@ -59,8 +59,8 @@ impl OtherLedgers {
             link.roll_back().await?;
             let mut found = match found {
                 Ok(found) => found,
-                Err(trouble) => {
-                    result.unreadable.push((other, describe(trouble.failure())));
+                Err(error) => {
+                    result.unreadable.push((other, describe(error.failure())));
                     continue;
                 }
             };
@@ -86,7 +86,7 @@ enum Match {
 
 impl Grants<'_> {
     /// Returns those that the ledger in `schema` has, in the given or the canonical spelling.
-    async fn find(&self, link: &Link, schema: &str) -> Result<BTreeSet<Match>, Trouble> {
+    async fn find(&self, link: &Link, schema: &str) -> Result<BTreeSet<Match>, TransactionError> {
         let table = format!("{}.reward_claim", schema::quoted(schema));
         if link.rows(ACTION, IS_TABLE, &[&table]).await?.is_empty() {
             return Err(failed(ACTION, "reward_claim is not a table").into());

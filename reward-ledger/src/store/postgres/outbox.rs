@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::decode::{Decoded, Fields, column, columns, id_column, millis, part_of, signed};
 use super::link::{Link, Params};
 use super::lookup::Found;
-use super::trouble::{Trouble, failed};
+use super::transaction_error::{TransactionError, failed};
 use super::{fences, origin};
 use crate::core::delivery;
 use crate::limits::{LEASED_ROWS_OF_PLAYER_MAX, QUERY_ROWS_MAX};
@@ -35,7 +35,7 @@ const DEAD: &str =
 const UNPRUNED: &str = "SELECT claim_id FROM reward_outbox WHERE claim_id > $1 ORDER BY 1 LIMIT $2";
 
 /// Leases an equal share of the batch to each partition, then the remainder to partitions that have more rows.
-pub(super) async fn lease(link: &Link, request: &LeaseRequest) -> Result<LeasedRows, Trouble> {
+pub(super) async fn lease(link: &Link, request: &LeaseRequest) -> Result<LeasedRows, TransactionError> {
     let (mut leased, mut parts) = (LeasedRows::default(), Vec::new());
     let guards = Vec::from_iter(request.shares.iter().map(|share| share.guard.as_ref()));
     for (share, is_current) in request
@@ -93,7 +93,7 @@ pub(super) async fn lease(link: &Link, request: &LeaseRequest) -> Result<LeasedR
     Ok(leased)
 }
 
-pub(super) async fn settle(link: &Link, request: &SettleRequest) -> Result<Vec<Settled>, Trouble> {
+pub(super) async fn settle(link: &Link, request: &SettleRequest) -> Result<Vec<Settled>, TransactionError> {
     let ids = columns!(request.settlements, |it| [id_column(it.id)]);
     link.rows("lock the outbox heads", LOCK_HEADS, &ids).await?;
     record(link, request).await
@@ -103,7 +103,7 @@ pub(super) async fn settle(link: &Link, request: &SettleRequest) -> Result<Vec<S
 pub(super) async fn try_settle(
     link: &Link,
     request: &SettleRequest,
-) -> Result<Vec<Option<Settled>>, Trouble> {
+) -> Result<Vec<Option<Settled>>, TransactionError> {
     let ids = columns!(request.settlements, |it| [id_column(it.id)]);
     let skipped = link
         .select(include_str!("sql/lock_free_heads.sql"), &ids, |row| row.id())
@@ -120,7 +120,7 @@ pub(super) async fn try_settle(
 }
 
 /// Requires the locks of the rows' heads.
-async fn record(link: &Link, request: &SettleRequest) -> Result<Vec<Settled>, Trouble> {
+async fn record(link: &Link, request: &SettleRequest) -> Result<Vec<Settled>, TransactionError> {
     let ids = columns!(request.settlements, |it| [id_column(it.id)]);
     let found = Found::all(link, "SELECT unnest($1::bigint[])", &ids).await?;
     let (mut answers, mut changed) = (Vec::new(), BTreeMap::new());
@@ -144,7 +144,7 @@ async fn record(link: &Link, request: &SettleRequest) -> Result<Vec<Settled>, Tr
     Ok(answers)
 }
 
-pub(super) async fn amend(link: &Link, request: &AmendRequest) -> Result<Amended, Trouble> {
+pub(super) async fn amend(link: &Link, request: &AmendRequest) -> Result<Amended, TransactionError> {
     // An application may be taking the row.
     link.rows(
         "lock the outbox heads",
@@ -182,7 +182,7 @@ pub(super) async fn amend(link: &Link, request: &AmendRequest) -> Result<Amended
 
 /// Passes the open ones among `rows` to the wallet function, and returns all of them as they are then. Without a wallet, it
 /// returns none. It fails unless each spend among them is reversed whole.
-pub(super) async fn credit(link: &Link, rows: &[Delivery]) -> Result<Vec<Found>, Trouble> {
+pub(super) async fn credit(link: &Link, rows: &[Delivery]) -> Result<Vec<Found>, TransactionError> {
     let ids = columns!(rows, |it| [id_column(it.id)]);
     let result = link.rows(CREDIT_WALLET, CREDIT, &ids).await?;
     let has_wallet = result.first().map_or(Ok(false), |row| column(row, 0))?;
@@ -200,7 +200,7 @@ pub(super) async fn credit(link: &Link, rows: &[Delivery]) -> Result<Vec<Found>,
 }
 
 /// Prunes the delivered grants among the next rows. One that is corrupt or disagrees with its claim stays, for the audit.
-pub(super) async fn prune(link: &Link, request: &PruneRequest) -> Result<Pruned, Trouble> {
+pub(super) async fn prune(link: &Link, request: &PruneRequest) -> Result<Pruned, TransactionError> {
     let params: Params<'_> = &[&id_column(request.after), &signed(QUERY_ROWS_MAX)];
     let rows = link.rows(PRUNE, &Found::query(UNPRUNED), params).await?;
     let old = Vec::from_iter(rows.iter().filter_map(|row| {
@@ -228,7 +228,7 @@ pub(super) async fn prune(link: &Link, request: &PruneRequest) -> Result<Pruned,
 pub(super) async fn list(
     link: &Link,
     (query, after, rows_max): &(OutboxQuery, Option<ClaimId>, usize),
-) -> Result<Deliveries, Trouble> {
+) -> Result<Deliveries, TransactionError> {
     let (after, limit) = (id_column(*after), signed(*rows_max));
     let (ids, params): (_, Params<'_>) = match query {
         OutboxQuery::All => (ALL, &[&after, &limit]),
@@ -254,7 +254,7 @@ pub(super) async fn list(
 }
 
 /// Inserts or updates outbox rows.
-pub(super) async fn put(link: &Link, rows: &[Delivery]) -> Result<(), Trouble> {
+pub(super) async fn put(link: &Link, rows: &[Delivery]) -> Result<(), TransactionError> {
     if rows.is_empty() {
         return Ok(());
     }
@@ -289,7 +289,7 @@ pub(super) async fn put(link: &Link, rows: &[Delivery]) -> Result<(), Trouble> {
 }
 
 /// Records rows as pruned, each with the time by which it was delivered.
-pub(super) async fn put_pruned(link: &Link, rows: &[(ClaimId, UnixMillis)]) -> Result<(), Trouble> {
+pub(super) async fn put_pruned(link: &Link, rows: &[(ClaimId, UnixMillis)]) -> Result<(), TransactionError> {
     let params = columns!(rows, |it| [id_column(it.0), millis(it.1)]);
     link.rows(PRUNE, include_str!("sql/put_pruned.sql"), &params)
         .await

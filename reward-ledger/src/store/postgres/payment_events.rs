@@ -4,7 +4,7 @@ use lease_core::{FenceToken, LeaseName};
 
 use super::decode::{column, columns, millis, signed, token_column};
 use super::link::Link;
-use super::trouble::{Trouble, failed};
+use super::transaction_error::{TransactionError, failed};
 use super::{fences, payments};
 use crate::core::{PaymentField, PaymentOutcome, PaymentReport, PaymentWitness, ReportOutcome};
 use crate::types::{OrderId, PaymentAttempt, PaymentResult, PaymentStart, Recording, UnixMillis};
@@ -46,7 +46,7 @@ struct Decision {
 pub(super) async fn start(
     link: &Link,
     (start, at): &(PaymentStart, UnixMillis),
-) -> Result<PaymentOutcome, Trouble> {
+) -> Result<PaymentOutcome, TransactionError> {
     let (gateway, key_lifetime) = start.gateway.clone().unzip();
     let presented = start.fence.token;
     let event = Event {
@@ -92,7 +92,7 @@ pub(super) async fn start(
 pub(super) async fn report(
     link: &Link,
     (report, at): &(PaymentReport, UnixMillis),
-) -> Result<ReportOutcome, Trouble> {
+) -> Result<ReportOutcome, TransactionError> {
     let Some(stored) = payments::by_id(link, &report.attempt).await? else {
         return Ok(ReportOutcome::NotFound);
     };
@@ -148,7 +148,12 @@ pub(super) async fn report(
 
 impl Event<'_> {
     /// Locks the fence and then the order, and runs [`START`] or [`REPORT`].
-    async fn send(mut self, link: &Link, statement: &str, at: UnixMillis) -> Result<Decision, Trouble> {
+    async fn send(
+        mut self,
+        link: &Link,
+        statement: &str,
+        at: UnixMillis,
+    ) -> Result<Decision, TransactionError> {
         let key = self.order.canonical();
         let seen = fences::raise(link, self.resource, None).await?;
         link.rows("lock an order", LOCK_ORDER, &[&key]).await?;
@@ -188,6 +193,6 @@ fn text(value: impl ToString) -> Option<String> {
     Some(value.to_string())
 }
 
-fn unexpected(outcome: &str) -> Trouble {
+fn unexpected(outcome: &str) -> TransactionError {
     failed(ACTION, format!("unexpected outcome: {outcome}")).into()
 }

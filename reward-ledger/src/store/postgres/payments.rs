@@ -3,7 +3,7 @@
 use super::WRITERS_LOCK;
 use super::decode::{Decoded, Fields, INCONSISTENT, columns, millis, signed, token_column};
 use super::link::{BEGIN, Link, Params};
-use super::trouble::{Trouble, failed};
+use super::transaction_error::{TransactionError, failed};
 use crate::store::payment_records::{ContradictionRow, FindingRow, FoundByRow, PaymentRow, PaymentStatusRow};
 use crate::store::{PaymentQuery, Payments, corrupt};
 use crate::types::{AttemptId, Finding, FoundBy, OrderId, PaymentAttempt, PaymentDetails, Recording};
@@ -32,17 +32,20 @@ pub(super) async fn select(
     link: &Link,
     rest: &str,
     params: Params<'_>,
-) -> Result<Vec<PaymentAttempt>, Trouble> {
+) -> Result<Vec<PaymentAttempt>, TransactionError> {
     let text = format!("SELECT {COLUMNS} FROM payment_attempt p WHERE {rest}");
     link.select(&on_any_schema(link, &text), params, read).await
 }
 
-pub(super) async fn by_id(link: &Link, attempt: &AttemptId) -> Result<Option<PaymentAttempt>, Trouble> {
+pub(super) async fn by_id(
+    link: &Link,
+    attempt: &AttemptId,
+) -> Result<Option<PaymentAttempt>, TransactionError> {
     Ok(select(link, "attempt_id = $1", &[&attempt.as_str()]).await?.pop())
 }
 
 /// Oldest first. Rows that 0.1.0 has written since a store last opened have no key, so they are all read.
-pub(super) async fn of_order(link: &Link, order: &OrderId) -> Result<Vec<PaymentAttempt>, Trouble> {
+pub(super) async fn of_order(link: &Link, order: &OrderId) -> Result<Vec<PaymentAttempt>, TransactionError> {
     let rest =
         format!("order_key = $1 UNION ALL SELECT {COLUMNS} FROM payment_attempt p WHERE order_key IS NULL");
     let key = order.canonical();
@@ -55,7 +58,7 @@ pub(super) async fn of_order(link: &Link, order: &OrderId) -> Result<Vec<Payment
 pub(super) async fn find(
     link: &Link,
     (query, after, rows_max): &(PaymentQuery, Option<AttemptId>, usize),
-) -> Result<Payments, Trouble> {
+) -> Result<Payments, TransactionError> {
     let indexed = match query {
         PaymentQuery::Ready | PaymentQuery::Unknown | PaymentQuery::Unresolved => {
             "status IN ('READY', 'unknown') AND"
@@ -72,7 +75,7 @@ pub(super) async fn find(
 }
 
 /// Stores the canonical order id in rows written by 0.1.0. Lookups are correct without it, but read all such rows.
-pub(super) async fn fill_order_keys(link: &Link) -> Result<(), Trouble> {
+pub(super) async fn fill_order_keys(link: &Link) -> Result<(), TransactionError> {
     let action = "index order ids";
     loop {
         link.begin(BEGIN).await?;
@@ -93,7 +96,7 @@ pub(super) async fn fill_order_keys(link: &Link) -> Result<(), Trouble> {
 }
 
 /// The same for one order, because the SQL functions find its attempts only by their key.
-pub(super) async fn fill_order_key(link: &Link, key: &str) -> Result<(), Trouble> {
+pub(super) async fn fill_order_key(link: &Link, key: &str) -> Result<(), TransactionError> {
     let mut keys = missing_keys(link, i64::MAX).await?;
     keys.retain(|it| it.1 == key);
     if !keys.is_empty() {
@@ -104,7 +107,7 @@ pub(super) async fn fill_order_key(link: &Link, key: &str) -> Result<(), Trouble
 }
 
 /// Attempt ids with their orders' keys.
-async fn missing_keys(link: &Link, rows_max: i64) -> Result<Vec<(String, String)>, Trouble> {
+async fn missing_keys(link: &Link, rows_max: i64) -> Result<Vec<(String, String)>, TransactionError> {
     let read = |row: &mut Fields<'_>| Ok((row.get()?, OrderId::canonical_of(row.get()?)));
     link.select(UNKEYED, &[&rows_max], read).await
 }
@@ -187,7 +190,7 @@ fn columns_of(finding: Option<&Finding>) -> (Option<i64>, Option<i64>, Option<&s
     )
 }
 
-pub(super) async fn put(link: &Link, attempts: &[PaymentAttempt]) -> Result<(), Trouble> {
+pub(super) async fn put(link: &Link, attempts: &[PaymentAttempt]) -> Result<(), TransactionError> {
     let rows = Vec::from_iter(attempts.iter().map(|it| {
         let found = it.status.finding();
         let status = found.map_or("READY", |_| it.status.name());
@@ -241,7 +244,7 @@ pub(super) async fn put(link: &Link, attempts: &[PaymentAttempt]) -> Result<(), 
     let (action, text) = ("write payments", include_str!("sql/put_payments.sql"));
     if link.rows(action, text, &params).await?.len() != attempts.len() {
         let problem = "another order took the attempt id meanwhile";
-        return Err(Trouble::Overtaken(failed(action, problem)));
+        return Err(TransactionError::Overtaken(failed(action, problem)));
     }
     Ok(())
 }

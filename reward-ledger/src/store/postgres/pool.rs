@@ -15,7 +15,9 @@ use super::decode::column;
 use super::health::{Monitor, Source};
 use super::link::{BEGIN, BEGIN_READING, Link, PLANNING};
 use super::stage::PostgresStage;
-use super::trouble::{Trouble, describe, failed, is_canceled, is_lock_timeout, is_of_one_request};
+use super::transaction_error::{
+    TransactionError, describe, failed, is_canceled, is_lock_timeout, is_of_one_request,
+};
 use super::turns::{Turn, Turns};
 use super::{PostgresConfig, WRITERS_LOCK};
 use crate::clock::monotonic_now;
@@ -45,10 +47,10 @@ const FORGET_COMMITS: &str =
 
 /// The statements of a transaction for a request. They may be run again.
 pub(super) type Work<R, T> =
-    for<'a> fn(&'a Link, &'a R) -> Pin<Box<dyn Future<Output = Result<T, Trouble>> + Send + 'a>>;
+    for<'a> fn(&'a Link, &'a R) -> Pin<Box<dyn Future<Output = Result<T, TransactionError>> + Send + 'a>>;
 
 /// An answer, and the transaction's id if it remains to be committed.
-pub(super) type Uncommitted<T> = Result<(T, Option<i64>), Trouble>;
+pub(super) type Uncommitted<T> = Result<(T, Option<i64>), TransactionError>;
 
 /// One try of a transaction, up to its commit.
 pub(super) type Try<R, T> =
@@ -158,16 +160,16 @@ impl Pool {
             let result = match attempt(self, &lent, request).await {
                 Ok((answer, Some(transaction))) => match self.commit(&lent.link, &mut tries).await {
                     Ok(()) => Ok(answer),
-                    Err(trouble) => {
+                    Err(error) => {
                         unconfirmed = Some((answer, lent.name.clone(), transaction));
-                        Err(trouble)
+                        Err(error)
                     }
                 },
                 result => result.map(|(answer, _)| answer),
             };
             match self.give_back(lent, result).await {
                 Ok(answer) => return Ok(answer),
-                Err(trouble) => tries.next(trouble).await?,
+                Err(error) => tries.next(error).await?,
             }
             if let (Certainty::Unknown, Some((answer, name, transaction))) = (tries.certainty, unconfirmed) {
                 if self.last_commit(&name, &mut tries).await? == Some(transaction) {
@@ -182,7 +184,7 @@ impl Pool {
         &self,
         lent: &Lent<'_>,
         mode: Mode,
-        work: impl Future<Output = Result<T, Trouble>>,
+        work: impl Future<Output = Result<T, TransactionError>>,
     ) -> Uncommitted<T> {
         let (link, lock_timeout) = (&lent.link, lent.lock_timeout);
         self.at(PostgresStage::BeforeTransaction)?;
@@ -221,10 +223,10 @@ impl Pool {
     }
 
     /// Commits, and notes in `tries` if the outcome is unknown.
-    pub(super) async fn commit(&self, link: &Link, tries: &mut Tries) -> Result<(), Trouble> {
+    pub(super) async fn commit(&self, link: &Link, tries: &mut Tries) -> Result<(), TransactionError> {
         self.at(PostgresStage::BeforeCommit)?;
         let committed = link.commit().await.and(self.at(PostgresStage::AfterCommit));
-        if matches!(committed, Err(Trouble::Lost(_))) {
+        if matches!(committed, Err(TransactionError::Lost(_))) {
             tries.certainty = Certainty::Unknown;
         }
         committed
@@ -244,7 +246,7 @@ impl Pool {
             let found = found.await;
             match self.give_back(lent, found).await {
                 Ok(transaction) => return Ok(transaction),
-                Err(trouble) => tries.next(trouble).await?,
+                Err(error) => tries.next(error).await?,
             }
         }
     }
@@ -260,7 +262,9 @@ impl Pool {
             let turn = match turns.take(&mut tries.until).await {
                 Some(Ok(turn)) => turn,
                 Some(Err(_)) if tries.certainty == Certainty::NotApplied => return Err(StoreError::Closed),
-                Some(Err(_)) | None => return Err(tries.give_up(Trouble::timed_out("get a connection"))),
+                Some(Err(_)) | None => {
+                    return Err(tries.give_up(TransactionError::timed_out("get a connection")));
+                }
             };
             let idle = lock(&self.idle).pop().filter(|(link, _)| !link.is_closed());
             let opened = match (idle, AttemptId::fresh()) {
@@ -281,10 +285,10 @@ impl Pool {
                         turn,
                     });
                 }
-                Err(trouble) => {
+                Err(error) => {
                     drop(turn);
-                    self.report(&trouble);
-                    tries.next(trouble).await?;
+                    self.report(&error);
+                    tries.next(error).await?;
                 }
             }
         }
@@ -294,44 +298,46 @@ impl Pool {
     pub(super) async fn give_back<T>(
         &self,
         lent: Lent<'_>,
-        result: Result<T, Trouble>,
-    ) -> Result<T, Trouble> {
+        result: Result<T, TransactionError>,
+    ) -> Result<T, TransactionError> {
         match &result {
             Ok(_) => {
                 self.monitor.succeeded(self.source);
                 lent.turn.note_success();
             }
-            Err(trouble) => self.report(trouble),
+            Err(error) => self.report(error),
         }
         if lent.lock_timeout == LOCK_TIMEOUT && result.as_ref().is_err_and(is_lock_timeout) {
             *lock(&self.short_until) = monotonic_now() + SHORT_FOR;
         }
-        let is_lost = matches!(result, Err(Trouble::Lost(_)));
+        let is_lost = matches!(result, Err(TransactionError::Lost(_)));
         if result.is_ok() || (!is_lost && lent.link.roll_back().await.is_ok()) {
             lock(&self.idle).push((lent.link, lent.name));
         }
         result
     }
 
-    fn report(&self, trouble: &Trouble) {
-        match trouble {
-            Trouble::Overtaken(_)
-            | Trouble::Refused(
+    fn report(&self, error: &TransactionError) {
+        match error {
+            TransactionError::Overtaken(_)
+            | TransactionError::Refused(
                 StorageFailure::ImportUnfinished
                 | StorageFailure::PlayerIdTypeChanged
                 | StorageFailure::SettingRefused { .. },
             ) => {}
-            Trouble::Refused(failure) if is_of_one_request(failure) => {
+            TransactionError::Refused(failure) if is_of_one_request(failure) => {
                 tracing::warn!(cause = describe(failure), "the database refused a request");
             }
-            Trouble::Lost(failure) | Trouble::Refused(failure) => self.monitor.failed(self.source, failure),
+            TransactionError::Lost(failure) | TransactionError::Refused(failure) => {
+                self.monitor.failed(self.source, failure)
+            }
         }
     }
 
     /// A test's hook that fails stands for a connection that is cut.
-    pub(super) fn at(&self, stage: PostgresStage) -> Result<(), Trouble> {
+    pub(super) fn at(&self, stage: PostgresStage) -> Result<(), TransactionError> {
         let passed = self.config.options.hook.at(stage);
-        passed.map_err(|error| Trouble::Lost(failed("pass a stage", error)))
+        passed.map_err(|error| TransactionError::Lost(failed("pass a stage", error)))
     }
 
     /// Waits for the transactions in flight, and closes the connections.
@@ -341,11 +347,11 @@ impl Pool {
         }
         let idle = std::mem::take(&mut *lock(&self.idle));
         for (link, name) in idle.into_iter().filter(|_| self.source != Source::Reads) {
-            if let Err(trouble) = link
+            if let Err(error) = link
                 .transact("close a connection", FORGET_COMMITS, &[&name.as_str()])
                 .await
             {
-                tracing::debug!(?trouble, "could not delete the connection's row from reward_lane");
+                tracing::debug!(?error, "could not delete the connection's row from reward_lane");
             }
         }
     }
@@ -361,11 +367,11 @@ pub(super) enum Delay {
 }
 
 impl Delay {
-    pub(super) fn of(trouble: &Trouble) -> Option<Self> {
-        if matches!(trouble, Trouble::Overtaken(failure) if is_canceled(failure)) {
+    pub(super) fn of(error: &TransactionError) -> Option<Self> {
+        if matches!(error, TransactionError::Overtaken(failure) if is_canceled(failure)) {
             return Some(Self::Slow);
         }
-        is_lock_timeout(trouble).then_some(Self::Blocked)
+        is_lock_timeout(error).then_some(Self::Blocked)
     }
 }
 
@@ -398,11 +404,11 @@ impl Tries {
     }
 
     /// Waits before another try, or gives up.
-    pub(super) async fn next(&mut self, trouble: Trouble) -> Result<(), StoreError> {
-        self.delay = Delay::of(&trouble);
+    pub(super) async fn next(&mut self, error: TransactionError) -> Result<(), StoreError> {
+        self.delay = Delay::of(&error);
         self.backoff = (2 * self.backoff).min(BACKOFF_MAX);
-        if matches!(trouble, Trouble::Refused(_)) || monotonic_now() + self.backoff > self.until {
-            return Err(self.give_up(trouble));
+        if matches!(error, TransactionError::Refused(_)) || monotonic_now() + self.backoff > self.until {
+            return Err(self.give_up(error));
         }
         // Jitter, so that those who met do not meet again.
         let share = getrandom::u32().map_or(1.0, |bits| f64::from(bits) / f64::from(u32::MAX));
@@ -410,13 +416,13 @@ impl Tries {
         Ok(())
     }
 
-    fn give_up(&self, trouble: Trouble) -> StoreError {
-        if let Trouble::Overtaken(failure) | Trouble::Lost(failure) = &trouble {
+    fn give_up(&self, error: TransactionError) -> StoreError {
+        if let TransactionError::Overtaken(failure) | TransactionError::Lost(failure) = &error {
             tracing::warn!(cause = describe(failure), outcome = %self.certainty, "gave up retrying a transaction");
         }
         StoreError::Unavailable {
             certainty: self.certainty,
-            failure: Arc::new(trouble.into_failure()),
+            failure: Arc::new(error.into_failure()),
         }
     }
 }

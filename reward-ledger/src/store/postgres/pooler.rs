@@ -7,7 +7,7 @@ use tokio_postgres::error::SqlState;
 
 use super::PostgresConfig;
 use super::link::{BEGIN_READING, Link};
-use super::trouble::{Trouble, failed};
+use super::transaction_error::{TransactionError, failed};
 
 const ACTION: &str = "detect a connection pooler";
 const SESSION: &str = "SELECT pg_backend_pid() || ' ' || pg_postmaster_start_time()";
@@ -34,7 +34,7 @@ impl Pooler {
     }
 
     /// Sessions are pooled if two connections share one, or if one connection moves between two.
-    pub(super) async fn detect(&self, link: &Link, config: &PostgresConfig) -> Result<(), Trouble> {
+    pub(super) async fn detect(&self, link: &Link, config: &PostgresConfig) -> Result<(), TransactionError> {
         let other = Link::open(config).await?;
         let first = session(link).await?;
         if session(link).await? == first && session(&other).await? != first && session(link).await? == first {
@@ -49,14 +49,14 @@ impl Pooler {
         link.roll_back().await
     }
 
-    /// As [`Trouble::of`], and catches a pooler that [`Pooler::detect`] missed or that was reconfigured since.
-    pub(super) fn classify(&self, action: &'static str, error: tokio_postgres::Error) -> Trouble {
+    /// As [`TransactionError::of`], and catches a pooler that [`Pooler::detect`] missed or that was reconfigured since.
+    pub(super) fn classify(&self, action: &'static str, error: tokio_postgres::Error) -> TransactionError {
         let symptoms = [SqlState::UNDEFINED_PSTATEMENT, SqlState::DUPLICATE_PSTATEMENT];
         if !error.code().is_some_and(|code| symptoms.contains(code)) {
-            return Trouble::of(action, error);
+            return TransactionError::of(action, error);
         }
         self.use_unnamed_statements();
-        Trouble::Lost(failed(action, error))
+        TransactionError::Lost(failed(action, error))
     }
 
     fn use_unnamed_statements(&self) {
@@ -69,6 +69,6 @@ impl Pooler {
     }
 }
 
-async fn session(link: &Link) -> Result<Option<String>, Trouble> {
+async fn session(link: &Link) -> Result<Option<String>, TransactionError> {
     Ok(link.last_row(ACTION, SESSION).await?.get(0).map(str::to_owned))
 }

@@ -6,7 +6,7 @@ use super::decode::{Decoded, Fields, columns, id_column, millis, signed};
 use super::link::Link;
 use super::lookup::Found;
 use super::outbox;
-use super::trouble::Trouble;
+use super::transaction_error::TransactionError;
 use crate::core::{NextClaim, ReversalOutcome, SourceVoidOutcome, VoidOutcome, delivery, reversal};
 use crate::store::records::{SOURCE_VOID_PLAYER, VoidRow, source_void_key};
 use crate::store::rules::bundle_events;
@@ -26,7 +26,7 @@ const LOCK_SUBJECTS: &str = "SELECT reward_lock_subject(subject)::text FROM unne
 pub(super) async fn reverse_each(
     link: &Link,
     requests: &[ReversalRequest],
-) -> Result<Vec<ReversalOutcome>, Trouble> {
+) -> Result<Vec<ReversalOutcome>, TransactionError> {
     lock(
         link,
         requests.iter().map(|it| it.player.key().to_string()).collect(),
@@ -47,7 +47,7 @@ pub(super) async fn reverse_each(
 async fn reverse(
     link: &Link,
     wanted: Vec<(Option<Found>, &Reason, UnixMillis)>,
-) -> Result<Vec<ReversalOutcome>, Trouble> {
+) -> Result<Vec<ReversalOutcome>, TransactionError> {
     let claims = wanted.iter().filter_map(|it| it.0.as_ref());
     let count = BTreeSet::from_iter(claims.filter(|it| it.reversal.is_none()).map(|it| it.id)).len();
     link.rows(
@@ -98,7 +98,7 @@ async fn reverse(
 }
 
 /// Inserts the ledger rows and reversals that these outbox rows announce. Returns the position of one that conflicts.
-pub(super) async fn put_ledger(link: &Link, rows: &[Delivery]) -> Result<Option<usize>, Trouble> {
+pub(super) async fn put_ledger(link: &Link, rows: &[Delivery]) -> Result<Option<usize>, TransactionError> {
     let params = columns!(rows, |it| [
         id_column(it.id),
         id_column(it.receipt.claim_id()),
@@ -125,7 +125,7 @@ async fn reverse_all(
     grants: Vec<Found>,
     reason: &Reason,
     at: UnixMillis,
-) -> Result<Vec<Reversal>, Trouble> {
+) -> Result<Vec<Reversal>, TransactionError> {
     let wanted = Vec::from_iter(grants.into_iter().map(|found| (Some(found), reason, at)));
     let outcomes = reverse(link, wanted).await?;
     Ok(outcomes
@@ -134,7 +134,7 @@ async fn reverse_all(
         .collect())
 }
 
-pub(super) async fn void(link: &Link, void: &Void) -> Result<VoidOutcome, Trouble> {
+pub(super) async fn void(link: &Link, void: &Void) -> Result<VoidOutcome, TransactionError> {
     let key = void.player.key();
     let earlier = match lock_void(link, &key.to_string(), key, void.event.canonical()).await? {
         Some(ArchivedClaim::Voided(earlier)) => Some(earlier),
@@ -160,7 +160,10 @@ pub(super) async fn void(link: &Link, void: &Void) -> Result<VoidOutcome, Troubl
     })
 }
 
-pub(super) async fn void_source(link: &Link, void: &SourceVoid) -> Result<SourceVoidOutcome, Trouble> {
+pub(super) async fn void_source(
+    link: &Link,
+    void: &SourceVoid,
+) -> Result<SourceVoidOutcome, TransactionError> {
     let key = &void.source_key;
     let earlier = match lock_void(link, key, SOURCE_VOID_PLAYER, &source_void_key(key)).await? {
         Some(ArchivedClaim::SourceVoided(earlier)) => Some(earlier),
@@ -179,7 +182,7 @@ pub(super) async fn void_source(link: &Link, void: &SourceVoid) -> Result<Source
 }
 
 /// Waits for the writes in flight for these players or source keys, and holds back new ones.
-async fn lock(link: &Link, subjects: Vec<String>) -> Result<(), Trouble> {
+async fn lock(link: &Link, subjects: Vec<String>) -> Result<(), TransactionError> {
     link.rows("wait for claims", LOCK_SUBJECTS, &[&subjects])
         .await
         .map(drop)
@@ -191,7 +194,7 @@ async fn lock_void(
     subject: &str,
     player: i64,
     key: &str,
-) -> Result<Option<ArchivedClaim>, Trouble> {
+) -> Result<Option<ArchivedClaim>, TransactionError> {
     lock(link, vec![subject.to_owned()]).await?;
     let select = format!("{VOIDS} WHERE player_id = $1 AND event_key = $2");
     Ok(link.select(&select, &[&player, &key], read_void).await?.pop())
@@ -211,7 +214,7 @@ pub(super) fn read_void(row: &mut Fields<'_>) -> Decoded<ArchivedClaim> {
 }
 
 /// Stores the voids that are not stored yet.
-pub(super) async fn put_voids(link: &Link, rows: &[(i64, String, VoidRow)]) -> Result<(), Trouble> {
+pub(super) async fn put_voids(link: &Link, rows: &[(i64, String, VoidRow)]) -> Result<(), TransactionError> {
     let params = columns!(rows, |it| [
         it.0,
         &it.1,
@@ -224,7 +227,7 @@ pub(super) async fn put_voids(link: &Link, rows: &[(i64, String, VoidRow)]) -> R
 }
 
 /// All items of a claim's bundle, or the claim alone.
-async fn bundle(link: &Link, receipt: &Receipt) -> Result<Vec<Found>, Trouble> {
+async fn bundle(link: &Link, receipt: &Receipt) -> Result<Vec<Found>, TransactionError> {
     let events = bundle_events(receipt).map_err(|error| corrupt("claim", receipt.claim_id(), error))?;
     let wanted = Vec::from_iter(events.iter().map(|(event, _)| (receipt.player(), event.clone())));
     let found = Found::by_event(link, &wanted).await?.into_iter().zip(events);
@@ -234,7 +237,10 @@ async fn bundle(link: &Link, receipt: &Receipt) -> Result<Vec<Found>, Trouble> {
     })))
 }
 
-pub(super) async fn rest_of_bundles(link: &Link, receipts: &[Receipt]) -> Result<Vec<Vec<Receipt>>, Trouble> {
+pub(super) async fn rest_of_bundles(
+    link: &Link,
+    receipts: &[Receipt],
+) -> Result<Vec<Vec<Receipt>>, TransactionError> {
     let mut rests = Vec::new();
     for receipt in receipts {
         let items = match receipt.bundle() {
@@ -249,7 +255,7 @@ pub(super) async fn rest_of_bundles(link: &Link, receipts: &[Receipt]) -> Result
     Ok(rests)
 }
 
-pub(super) async fn redeemer(link: &Link, source_key: &str) -> Result<Option<PlayerId>, Trouble> {
+pub(super) async fn redeemer(link: &Link, source_key: &str) -> Result<Option<PlayerId>, TransactionError> {
     let players = link
         .select(REDEEMER, &[&source_key], |row| {
             let key = row.get()?;

@@ -6,7 +6,7 @@ use tokio_postgres::types::ToSql;
 
 use super::decode::{Decoded, column};
 use super::link::Link;
-use super::trouble::{Trouble, failed};
+use super::transaction_error::{TransactionError, failed};
 use crate::event_id::RewardEventId;
 use crate::reward_error::RewardError;
 use crate::store::Decided;
@@ -26,16 +26,19 @@ struct Caller<'a>(&'a Link);
 enum CallError {
     Refused(RewardError),
     /// The pool decides whether to try again, as it does for a void's lock timeout.
-    Failed(Trouble),
+    Failed(TransactionError),
 }
 
-pub(super) async fn refund_event(link: &Link, void: &Void) -> Result<Decided<VoidResult>, Trouble> {
+pub(super) async fn refund_event(link: &Link, void: &Void) -> Result<Decided<VoidResult>, TransactionError> {
     let player = void.player.to_string();
     let subject = Subject::Event(&player, void.event.as_str());
     split(sql_calls::void(&mut Caller(link), subject, &void.reason, None).await)
 }
 
-pub(super) async fn refund_source(link: &Link, void: &SourceVoid) -> Result<Decided<VoidResult>, Trouble> {
+pub(super) async fn refund_source(
+    link: &Link,
+    void: &SourceVoid,
+) -> Result<Decided<VoidResult>, TransactionError> {
     let subject = Subject::Source(&void.source_key);
     split(sql_calls::void(&mut Caller(link), subject, &void.reason, None).await)
 }
@@ -43,7 +46,7 @@ pub(super) async fn refund_source(link: &Link, void: &SourceVoid) -> Result<Deci
 pub(super) async fn get(
     link: &Link,
     (player, event): &(PlayerId, RewardEventId),
-) -> Result<Decided<Option<RewardRecord>>, Trouble> {
+) -> Result<Decided<Option<RewardRecord>>, TransactionError> {
     split(sql_calls::get(&mut Caller(link), &player.to_string(), event.as_str()).await)
 }
 
@@ -62,11 +65,11 @@ impl From<RewardError> for CallError {
     }
 }
 
-fn split<T>(result: Result<T, CallError>) -> Result<Decided<T>, Trouble> {
+fn split<T>(result: Result<T, CallError>) -> Result<Decided<T>, TransactionError> {
     match result {
         Ok(value) => Ok(Ok(value)),
         Err(CallError::Refused(refusal)) => Ok(Err(refusal)),
-        Err(CallError::Failed(trouble)) => Err(trouble),
+        Err(CallError::Failed(error)) => Err(error),
     }
 }
 
@@ -74,7 +77,7 @@ async fn call(
     link: &Link,
     function: &str,
     arguments: Arguments<'_>,
-) -> Result<Decided<Vec<String>>, Trouble> {
+) -> Result<Decided<Vec<String>>, TransactionError> {
     let entered = link.last_row(ACTION, ENTER).await?;
     let found = entered.get(0).zip(entered.get(1));
     let (schema, path) = found.ok_or_else(|| failed(ACTION, "the server returned no schema"))?;
@@ -88,16 +91,16 @@ async fn call(
             let texts: Decoded<Vec<String>> = rows.iter().map(|row| column(row, 0)).collect();
             Ok(Ok(texts?))
         }
-        Err(trouble) => {
-            let refusal = raised_refusal(&trouble).ok_or(trouble)?;
+        Err(error) => {
+            let refusal = raised_refusal(&error).ok_or(error)?;
             link.run(ACTION, "ROLLBACK TO reward_call").await?;
             Ok(Err(refusal))
         }
     }
 }
 
-pub(super) fn raised_refusal(trouble: &Trouble) -> Option<RewardError> {
-    let source = trouble.failure().source()?;
+pub(super) fn raised_refusal(error: &TransactionError) -> Option<RewardError> {
+    let source = error.failure().source()?;
     let error = source.downcast_ref::<tokio_postgres::Error>()?.as_db_error()?;
     refusal(error.code().code(), error.constraint(), error.message())
 }

@@ -12,7 +12,7 @@ use super::connection::hosts::ConnectError;
 use super::decode::{Decoded, Fields};
 use super::link::{BEGIN_READING, Link};
 use super::pool::{Mode, Pool};
-use super::trouble::{Trouble, describe, failed};
+use super::transaction_error::{TransactionError, describe, failed};
 use crate::error::StoreError;
 use crate::limits::DATABASE_PAGE_ROWS_MAX;
 use crate::store::Cursor;
@@ -36,7 +36,7 @@ const FAILED_CHECKS_MAX: u32 = 2;
 pub(super) type Source<T> = (String, fn(&mut Fields<'_>) -> Decoded<T>);
 
 /// `None` follows the last page.
-type Fetched<T> = Result<Option<Vec<T>>, Trouble>;
+type Fetched<T> = Result<Option<Vec<T>>, TransactionError>;
 
 #[derive(Debug)]
 pub(super) struct Scan {
@@ -68,12 +68,12 @@ impl Session {
     /// Waits for a response until other connections show that none will come.
     pub(super) async fn watch<T>(
         &self,
-        response: impl Future<Output = Result<T, Trouble>>,
-    ) -> Result<T, Trouble> {
+        response: impl Future<Output = Result<T, TransactionError>>,
+    ) -> Result<T, TransactionError> {
         tokio::select! {
             biased;
             response = response => response,
-            trouble = Box::pin(silence(self.reads.config.options.patience, || self.check())) => Err(trouble),
+            error = Box::pin(silence(self.reads.config.options.patience, || self.check())) => Err(error),
         }
     }
 
@@ -104,7 +104,7 @@ impl Session {
 pub(super) async fn silence<F: Future<Output = Check>>(
     pause: Duration,
     mut check: impl FnMut() -> F,
-) -> Trouble {
+) -> TransactionError {
     let mut failed_checks = 0;
     loop {
         tokio::time::sleep(pause).await;
@@ -114,7 +114,7 @@ pub(super) async fn silence<F: Future<Output = Check>>(
             Check::Failed(_) if failed_checks + 1 < FAILED_CHECKS_MAX => failed_checks += 1,
             Check::Failed(cause) => {
                 let cause = format!("the server did not respond in time; last check: {cause}");
-                return Trouble::Lost(failed("read the ledger", cause));
+                return TransactionError::Lost(failed("read the ledger", cause));
             }
         }
     }
@@ -166,7 +166,7 @@ async fn read_all<T>(
     cursor: &str,
     sources: Vec<Source<T>>,
     pages: &mpsc::Sender<Fetched<T>>,
-) -> Result<(), Trouble> {
+) -> Result<(), TransactionError> {
     let (link, action) = (&session.link, "read the ledger");
     let fetch = format!("FETCH {DATABASE_PAGE_ROWS_MAX} FROM {cursor}");
     for (query, read) in sources {
@@ -218,7 +218,7 @@ fn position(after: Option<&Cursor>) -> u64 {
     bytes.map_or(0, u64::from_be_bytes)
 }
 
-pub(super) fn logged(trouble: Trouble) -> StoreError {
-    tracing::warn!(cause = describe(trouble.failure()), "an audit or export failed");
-    StoreError::of_one_request(trouble.into_failure())
+pub(super) fn logged(error: TransactionError) -> StoreError {
+    tracing::warn!(cause = describe(error.failure()), "an audit or export failed");
+    StoreError::of_one_request(error.into_failure())
 }

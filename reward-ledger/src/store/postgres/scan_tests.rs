@@ -10,7 +10,7 @@ use super::hazard_tests::until_somebody_waits;
 use super::pool::Tries;
 use super::scan::{Check, Scan, silence};
 use super::tests::ledger;
-use super::trouble::describe;
+use super::transaction_error::describe;
 use super::{PostgresConfig, PostgresStore};
 use crate::ledger::Ledger;
 use crate::store::{ArchiveTable, Store as _};
@@ -134,8 +134,8 @@ async fn only_two_failed_checks_without_a_success_between_them_end_the_wait() {
         failed("third"),
     ]
     .into_iter();
-    let trouble = silence(PATIENCE, || std::future::ready(checks.next().unwrap())).await;
-    let error = describe(trouble.failure());
+    let error = silence(PATIENCE, || std::future::ready(checks.next().unwrap())).await;
+    let error = describe(error.failure());
     assert!(
         error.ends_with("did not respond in time; last check: third"),
         "{error}"

@@ -2,7 +2,7 @@
 
 use super::decode::column;
 use super::link::Link;
-use super::trouble::{Trouble, failed};
+use super::transaction_error::{TransactionError, failed};
 use super::{OpenPostgresError, PostgresConfig};
 use crate::store::sql_calls::DEFAULT_SCHEMA;
 pub(super) use crate::store::sql_calls::{FIND_LEDGER, quoted};
@@ -64,7 +64,7 @@ pub(super) async fn select(
     link: &mut Link,
     config: &mut PostgresConfig,
     schema: &str,
-) -> Result<(), Trouble> {
+) -> Result<(), TransactionError> {
     if link
         .rows("read the search path", IS_ON_PATH, &[&schema])
         .await?

@@ -3,7 +3,7 @@
 use super::OpenPostgresError;
 use super::decode::column;
 use super::link::Link;
-use super::trouble::Trouble;
+use super::transaction_error::TransactionError;
 
 /// The sequence is read after the snapshot is taken, so concurrent claims cannot make it appear to be behind.
 const SEQUENCE: &str = "SELECT last_value - (NOT is_called)::int, \
@@ -19,7 +19,7 @@ pub(super) async fn check(link: &Link) -> Result<(), OpenPostgresError> {
 }
 
 /// Returns what is wrong with the sequence, with its repair.
-pub(super) async fn fault(link: &Link) -> Result<Option<OpenPostgresError>, Trouble> {
+pub(super) async fn fault(link: &Link) -> Result<Option<OpenPostgresError>, TransactionError> {
     for row in link.rows("check the claim sequence", SEQUENCE, &[]).await? {
         let (last, highest): (i64, i64) = (column(&row, 0)?, column(&row, 1)?);
         let (name, literal): (&str, &str) = (column(&row, 3)?, column(&row, 4)?);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::link::Link;
-use super::trouble::Trouble;
+use super::transaction_error::TransactionError;
 use crate::store::corrupt;
 use crate::types::{PlayerIdType, Settings};
 
@@ -20,7 +20,7 @@ const WALLET: [&str; 2] = ["wallet", "wallet_spends"];
 /// As `reward_kept_wallet`.
 const KEPT_WALLET: &str = "reward_credit_kept_balances";
 
-async fn stored(link: &Link) -> Result<BTreeMap<String, String>, Trouble> {
+async fn stored(link: &Link) -> Result<BTreeMap<String, String>, TransactionError> {
     if !link.has_migration(MIGRATION) {
         return Ok(BTreeMap::new());
     }
@@ -29,7 +29,7 @@ async fn stored(link: &Link) -> Result<BTreeMap<String, String>, Trouble> {
 }
 
 /// Whether the ledger keeps balances now. [`Settings::keeps_balances`] is also true while they await a wallet.
-pub(super) async fn has_kept_wallet(link: &Link) -> Result<bool, Trouble> {
+pub(super) async fn has_kept_wallet(link: &Link) -> Result<bool, TransactionError> {
     Ok(stored(link)
         .await?
         .get("wallet")
@@ -37,7 +37,7 @@ pub(super) async fn has_kept_wallet(link: &Link) -> Result<bool, Trouble> {
 }
 
 /// Kept balances have the same setting as in the other stores, so an export moves them in any direction.
-pub(super) async fn read(link: &Link) -> Result<Settings, Trouble> {
+pub(super) async fn read(link: &Link) -> Result<Settings, TransactionError> {
     let mut values = stored(link).await?;
     let is_kept = values.get("wallet").is_some_and(|name| name == KEPT_WALLET);
     values.retain(|name, _| !(is_kept && WALLET.contains(&name.as_str())));
@@ -49,7 +49,7 @@ pub(super) async fn read(link: &Link) -> Result<Settings, Trouble> {
     Ok(settings)
 }
 
-pub(super) async fn set_player_id_type(link: &Link, id_type: &PlayerIdType) -> Result<(), Trouble> {
+pub(super) async fn set_player_id_type(link: &Link, id_type: &PlayerIdType) -> Result<(), TransactionError> {
     link.rows(ACTION, SET_TYPE, &[&id_type.to_string()])
         .await
         .map(drop)
@@ -59,7 +59,7 @@ pub(super) async fn set_player_id_type(link: &Link, id_type: &PlayerIdType) -> R
 ///
 /// With the setting `balances`, the ledger awaits `ledger_keep_balances` or `ledger_fill_wallet`. A ledger that keeps balances
 /// already goes on doing so.
-pub(super) async fn restore(link: &Link, settings: &Settings) -> Result<(), Trouble> {
+pub(super) async fn restore(link: &Link, settings: &Settings) -> Result<(), TransactionError> {
     let stored = read(link).await?.values();
     let is_kept = has_kept_wallet(link).await?;
     for (name, value) in BTreeMap::from(settings.clone()) {

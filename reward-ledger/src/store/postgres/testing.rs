@@ -2,7 +2,7 @@
 
 use super::PostgresConfig;
 use super::link::Link;
-use super::trouble::Trouble;
+use super::transaction_error::TransactionError;
 use crate::core::Protection;
 
 /// A second grant takes the place of the first, as it does in the embedded stores.
@@ -12,7 +12,10 @@ const REPLACE_CLAIMS: &str = "DROP INDEX IF EXISTS reward_ledger_once; \
      DROP TRIGGER IF EXISTS replace_claim ON reward_claim; \
      CREATE TRIGGER replace_claim BEFORE INSERT ON reward_claim FOR EACH ROW EXECUTE FUNCTION replace_claim();";
 
-pub(super) async fn disable_protections(link: &Link, config: &PostgresConfig) -> Result<(), Trouble> {
+pub(super) async fn disable_protections(
+    link: &Link,
+    config: &PostgresConfig,
+) -> Result<(), TransactionError> {
     let (check, more) = if !config.options.protections.are_with(Protection::Fencing) {
         ("f.token > r.token", "")
     } else if !config.options.protections.are_with(Protection::UniqueEvent) {

@@ -6,7 +6,7 @@ use tokio_postgres::error::SqlState;
 
 use super::link::Link;
 use super::pool::Mode;
-use super::trouble::{Trouble, sql_state, wallet_rejection};
+use super::transaction_error::{TransactionError, sql_state, wallet_rejection};
 use super::{PostgresConfig, PostgresStore, claims, settings};
 use crate::error::StoreError;
 use crate::store::{BatchRequest, WalletCheck};
@@ -40,7 +40,7 @@ fn cannot_write() -> WalletCheck {
     WalletCheck::NotAsked("this role or server cannot write to the ledger".to_owned())
 }
 
-async fn obstacle(link: &Link) -> Result<Option<WalletCheck>, Trouble> {
+async fn obstacle(link: &Link) -> Result<Option<WalletCheck>, TransactionError> {
     if !settings::read(link).await?.values().contains_key("wallet") {
         return Ok(Some(WalletCheck::no_wallet()));
     }
@@ -56,7 +56,7 @@ async fn ask(
     link: &Link,
     request: &BatchRequest,
     config: &PostgresConfig,
-) -> Result<Vec<Option<String>>, Trouble> {
+) -> Result<Vec<Option<String>>, TransactionError> {
     if request.claims.is_empty() || rejection(link, request, config).await?.is_none() {
         return Ok(vec![None; request.claims.len()]);
     }
@@ -72,14 +72,14 @@ async fn rejection(
     link: &Link,
     request: &BatchRequest,
     config: &PostgresConfig,
-) -> Result<Option<String>, Trouble> {
+) -> Result<Option<String>, TransactionError> {
     link.run(ACTION, "SAVEPOINT claims").await?;
-    let Err(trouble) = claims::record(link, &[request], config).await else {
+    let Err(error) = claims::record(link, &[request], config).await else {
         return Ok(None);
     };
-    let reason = wallet_rejection(trouble.failure())
+    let reason = wallet_rejection(error.failure())
         .map(str::to_owned)
-        .ok_or(trouble)?;
+        .ok_or(error)?;
     link.run(ACTION, "ROLLBACK TO claims; RELEASE claims").await?;
     Ok(Some(reason))
 }

@@ -9,7 +9,7 @@ use super::decode::columns;
 use super::link::Link;
 use super::pool::{Mode, Pool};
 use super::settings;
-use super::trouble::Trouble;
+use super::transaction_error::TransactionError;
 use crate::types::{PlayerId, PlayerIdType};
 
 /// For each player, the given spelling if a claim has it, and otherwise those of all claims, oldest first. It calls no
@@ -21,7 +21,7 @@ const KNOWN: &str = "SELECT coalesce( \
      FROM unnest($1::bigint[], $2::text[]) WITH ORDINALITY AS players (key, given) ORDER BY ordinality";
 
 /// A spreadsheet's spelling says nothing about the wallet, so a payout prefers the canonical one.
-pub(super) async fn of_payout(link: &Link, players: &[PlayerId]) -> Result<Vec<PlayerId>, Trouble> {
+pub(super) async fn of_payout(link: &Link, players: &[PlayerId]) -> Result<Vec<PlayerId>, TransactionError> {
     let canonical = Vec::from_iter(players.iter().map(|player| player.canonical()));
     Ok(choose(link, &canonical)
         .await?
@@ -56,7 +56,7 @@ pub(super) async fn respell(pool: &Pool, group: &mut Vec<Job>) {
 
 /// Of each player's known spellings: the given one, or else the canonical one, or else the oldest. A new player gets the
 /// first that is given. Returns `None` unless the ledger has the type `uuid` and a wallet.
-async fn choose(link: &Link, players: &[PlayerId]) -> Result<Option<Vec<PlayerId>>, Trouble> {
+async fn choose(link: &Link, players: &[PlayerId]) -> Result<Option<Vec<PlayerId>>, TransactionError> {
     let settings = settings::read(link).await?;
     if settings.player_id_type() != PlayerIdType::Uuid || !settings.values().contains_key("wallet") {
         return Ok(None);

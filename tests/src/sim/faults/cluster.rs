@@ -10,7 +10,7 @@ use lease_store::simulation::{self, NodeRt};
 use super::{One, USUAL_LINK};
 use crate::sim::run::CLIENTS_FROM;
 use crate::sim::sick_node::Sickness;
-use crate::sim::stage::{Phase, Standing};
+use crate::sim::stage::{NodeState, Phase};
 use crate::sim::wall_clock::WRONG_CLOCKS;
 use crate::sim::wire::at_node;
 
@@ -38,7 +38,7 @@ impl One {
         if self.random.percent(20) {
             let early = self.span(1, 400);
             NodeRt::sleep(early).await;
-            if self.stage.standing(node) == Standing::Starting {
+            if self.stage.state(node) == NodeState::Starting {
                 self.stage.crash(node);
                 let again = self.span(5, 500);
                 NodeRt::sleep(again).await;

@@ -13,7 +13,7 @@ use crate::history::Micros;
 use crate::random::Random;
 use crate::sim::client::{Client, lease_name, millis};
 use crate::sim::note::now;
-use crate::sim::wire::{Answer, Ask};
+use crate::sim::wire::{Answer, ClientRequest};
 
 /// How often a holder of several names releases one early and keeps the others.
 const EARLY_RELEASE_PERCENT: u64 = 20;
@@ -106,7 +106,7 @@ impl Client {
             .holds
             .iter()
             .map(|hold| (lease_name(hold.name), hold.tokens.token));
-        let asked = Ask::RenewMany(RenewManyCommand {
+        let asked = ClientRequest::RenewMany(RenewManyCommand {
             leases: leases.collect(),
         });
         let (sent, deadline) = (self.local(), holding.window.deadline());
@@ -148,8 +148,11 @@ impl Client {
         for hold in holds {
             let within = self.patience();
             drop(
-                self.ask(Ask::Release(lease_name(hold.name), hold.tokens.token), within)
-                    .await,
+                self.ask(
+                    ClientRequest::Release(lease_name(hold.name), hold.tokens.token),
+                    within,
+                )
+                .await,
             );
         }
     }

@@ -18,7 +18,7 @@ use self::check::{Hold, Listing, Reply, Request};
 use super::client::{ATTEMPTS_MAX, Client, lease_name, millis, owner_id, request_id, ttl_of};
 use super::note::now;
 use super::stage::{Phase, SimStore, Stage};
-use super::wire::{self, Ask, NoAnswer};
+use super::wire::{self, ClientRequest, NoAnswer};
 use crate::history::Micros;
 use crate::random::Random;
 
@@ -179,7 +179,7 @@ impl Client {
         if self.random.percent(70) {
             order.split(&self.stage);
             let name = lease_name(self.random.choose::<&str>(&order.names));
-            let asked = Ask::Cancel(name, owner_id(&order.owner), request_id(&order.owner));
+            let asked = ClientRequest::Cancel(name, owner_id(&order.owner), request_id(&order.owner));
             let (call, within) = (now(), self.patience());
             let answer = self.ask(asked, within).await;
             self.stage

@@ -83,8 +83,8 @@ async fn a_row_that_does_not_read_back_hurts_whoever_needs_it_and_nobody_else() 
                 let Err(ClaimError::Store(error)) = answer else {
                     panic!("{answer:?}");
                 };
-                let trouble = error.own_trouble().unwrap().to_string();
-                assert!(trouble.contains("is corrupt"), "{trouble}");
+                let failure = error.public_failure().unwrap().to_string();
+                assert!(failure.contains("is corrupt"), "{failure}");
                 assert!(!error.is_retryable() && !error.may_have_applied() && !error.must_stop());
             }
             (_, answer) => assert!(answer.unwrap().is_accepted()),

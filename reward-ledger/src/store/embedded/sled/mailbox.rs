@@ -67,18 +67,18 @@ impl WriterHandle {
         let mut health = self.health.clone();
         tokio::select! {
             biased;
-            error = trouble(&mut health, Certainty::NotApplied) => return Err(error),
+            error = unhealthy_error(&mut health, Certainty::NotApplied) => return Err(error),
             sent = self.mailbox.send(message(reply)) => if sent.is_err() {
-                return Err(trouble(&mut health, Certainty::NotApplied).await);
+                return Err(unhealthy_error(&mut health, Certainty::NotApplied).await);
             },
         }
         tokio::select! {
             biased;
             answered = &mut answer => match answered {
                 Ok(answer) => answer,
-                Err(_) => Err(trouble(&mut health, Certainty::Unknown).await),
+                Err(_) => Err(unhealthy_error(&mut health, Certainty::Unknown).await),
             },
-            error = trouble(&mut health, Certainty::Unknown) => Err(error),
+            error = unhealthy_error(&mut health, Certainty::Unknown) => Err(error),
         }
     }
 
@@ -87,7 +87,7 @@ impl WriterHandle {
         let mut health = self.health.clone();
         tokio::select! {
             biased;
-            error = trouble(&mut health, Certainty::NotApplied) => Err(error),
+            error = unhealthy_error(&mut health, Certainty::NotApplied) => Err(error),
             () = work => Ok(()),
         }
     }
@@ -100,11 +100,11 @@ impl WriterHandle {
     }
 }
 
-/// Waits until the writer does not serve, and says why not.
-async fn trouble(health: &mut watch::Receiver<Health>, certainty: Certainty) -> StoreError {
+/// Waits until the writer stops serving, and returns the reason.
+async fn unhealthy_error(health: &mut watch::Receiver<Health>, certainty: Certainty) -> StoreError {
     let health = match health.wait_for(|health| !matches!(health, Health::Serving)).await {
         Ok(health) => health.clone(),
-        // Both of its writers are gone, and neither left a word: threads that were killed.
+        // Both threads that report health ended without a report.
         Err(_) => Health::Stopped(Arc::new(StorageFailure::WriterDied)),
     };
     match health {

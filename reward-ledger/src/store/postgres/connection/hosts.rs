@@ -18,7 +18,7 @@ use super::tls::Tls;
 use super::{CONNECT, Connection, Role};
 use crate::error::InvalidConfig;
 use crate::store::postgres::Access;
-use crate::store::postgres::trouble::{Trouble, describe, failed, sql_state};
+use crate::store::postgres::transaction_error::{TransactionError, describe, failed, sql_state};
 
 const DEFAULT_PORT: u16 = 5432;
 /// For each value of `target_session_attrs`, the roles to look for, in order.
@@ -90,19 +90,19 @@ impl Servers {
     }
 
     /// Connects to the first suitable server. The error has the cause for each host.
-    pub(in crate::store::postgres) async fn connect(&self) -> Result<Connection, Trouble> {
+    pub(in crate::store::postgres) async fn connect(&self) -> Result<Connection, TransactionError> {
         let (mut causes, mut may_recover, mut is_alive) = (Vec::new(), false, false);
         for role in self.roles {
             causes.clear();
             for host in self.ordered(self.hosts.clone()) {
-                let troubles = match self.connect_host(&host, *role, &mut is_alive).await {
+                let errors = match self.connect_host(&host, *role, &mut is_alive).await {
                     Ok(connection) => return Ok(connection),
-                    Err(troubles) => troubles,
+                    Err(errors) => errors,
                 };
-                for trouble in troubles {
-                    may_recover |= !matches!(trouble, Trouble::Refused(_));
-                    is_alive |= is_refusal(&trouble);
-                    causes.push(format!("{} port {}: {}", host.name, host.port, cause(&trouble)));
+                for error in errors {
+                    may_recover |= !matches!(error, TransactionError::Refused(_));
+                    is_alive |= is_refusal(&error);
+                    causes.push(format!("{} port {}: {}", host.name, host.port, cause(&error)));
                 }
             }
         }
@@ -113,9 +113,9 @@ impl Servers {
         };
         let failure = failed(CONNECT, ConnectError { causes, is_alive });
         Err(if may_recover {
-            Trouble::Lost(failure)
+            TransactionError::Lost(failure)
         } else {
-            Trouble::Refused(failure)
+            TransactionError::Refused(failure)
         })
     }
 
@@ -125,9 +125,9 @@ impl Servers {
         host: &Host,
         role: Role,
         is_queued: &mut bool,
-    ) -> Result<Connection, Vec<Trouble>> {
-        let mut troubles = Vec::new();
-        for address in self.resolve(host).await.map_err(|trouble| vec![trouble])? {
+    ) -> Result<Connection, Vec<TransactionError>> {
+        let mut errors = Vec::new();
+        for address in self.resolve(host).await.map_err(|error| vec![error])? {
             let mut config = self.driver.clone();
             config.host(&host.name).port(host.port);
             if let Some(address) = address {
@@ -147,26 +147,26 @@ impl Servers {
                 let result = timeout(self.timeout, attempt).await;
                 match result {
                     Ok(Ok(connection)) => return Ok(connection),
-                    Ok(Err(trouble)) => troubles.push(trouble),
+                    Ok(Err(error)) => errors.push(error),
                     Err(_) => {
                         *is_queued |= is_logged_in;
-                        troubles.push(Trouble::timed_out(CONNECT));
+                        errors.push(TransactionError::timed_out(CONNECT));
                         break;
                     }
                 }
             }
         }
-        Err(troubles)
+        Err(errors)
     }
 
     /// The addresses of a host; `None` stands for its Unix socket.
-    async fn resolve(&self, host: &Host) -> Result<Vec<Option<IpAddr>>, Trouble> {
+    async fn resolve(&self, host: &Host) -> Result<Vec<Option<IpAddr>>, TransactionError> {
         if host.address.is_some() || host.name.starts_with('/') {
             return Ok(vec![host.address]);
         }
         // Waits as long as it can for a current answer, because a failover may have changed the record.
         let found = host.resolver.resolve(self.timeout / 2, self.timeout).await;
-        let found = found.map_err(|error| Trouble::Lost(failed(CONNECT, error)))?;
+        let found = found.map_err(|error| TransactionError::Lost(failed(CONNECT, error)))?;
         Ok(self.ordered(found.iter().map(|address| Some(address.ip())).collect()))
     }
 
@@ -202,15 +202,15 @@ impl Servers {
     }
 }
 
-fn is_refusal(trouble: &Trouble) -> bool {
-    matches!(trouble, Trouble::Refused(_))
-        || sql_state(trouble.failure()) == Some(&SqlState::TOO_MANY_CONNECTIONS)
-        || POOLER_FULL.iter().any(|text| cause(trouble).contains(text))
+fn is_refusal(error: &TransactionError) -> bool {
+    matches!(error, TransactionError::Refused(_))
+        || sql_state(error.failure()) == Some(&SqlState::TOO_MANY_CONNECTIONS)
+        || POOLER_FULL.iter().any(|text| cause(error).contains(text))
 }
 
 /// Why a host was not connected to, without the driver's own prefix.
-fn cause(trouble: &Trouble) -> String {
-    let text = std::error::Error::source(trouble.failure()).map(describe);
+fn cause(error: &TransactionError) -> String {
+    let text = std::error::Error::source(error.failure()).map(describe);
     let text = text
         .as_deref()
         .unwrap_or_default()

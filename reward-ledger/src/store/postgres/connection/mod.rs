@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 use tokio_postgres::{AsyncMessage, Client, Config, SimpleQueryMessage, SimpleQueryRow};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-use super::trouble::{Trouble, failed};
+use super::transaction_error::{TransactionError, failed};
 
 pub(super) const CONNECT: &str = "open a session";
 /// The SQLSTATE of the warnings in `sql/installer.sql.in`.
@@ -41,7 +41,11 @@ pub(super) struct Connection {
 
 impl Connection {
     /// Logs in. The caller must then call [`Connection::check_role`].
-    pub(super) async fn open(config: &Config, tls: MakeRustlsConnect, wanted: Role) -> Result<Self, Trouble> {
+    pub(super) async fn open(
+        config: &Config,
+        tls: MakeRustlsConnect,
+        wanted: Role,
+    ) -> Result<Self, TransactionError> {
         let (client, mut socket) = config.connect(tls).await.map_err(not_connected)?;
         let skipped_replication = Arc::new(AtomicBool::new(false));
         let skipped = Arc::clone(&skipped_replication);
@@ -71,11 +75,11 @@ impl Connection {
     }
 
     /// Fails unless the server currently has the wanted role.
-    pub(super) async fn check_role(&mut self) -> Result<(), Trouble> {
+    pub(super) async fn check_role(&mut self) -> Result<(), TransactionError> {
         let row = self
             .last_row(ROLE)
             .await
-            .map_err(|error| Trouble::of(CONNECT, error))?;
+            .map_err(|error| TransactionError::of(CONNECT, error))?;
         let [is_standby, is_read_only] =
             [0, 1].map(|at| row.as_ref().is_some_and(|row| row.get(at) == Some("t")));
         self.is_standby = is_standby;
@@ -88,7 +92,7 @@ impl Connection {
             (Role::Standby, false, _) => "the server is not a standby, which target_session_attrs requires",
             _ => return Ok(()),
         };
-        Err(Trouble::Lost(failed(CONNECT, problem)))
+        Err(TransactionError::Lost(failed(CONNECT, problem)))
     }
 
     pub(super) async fn last_row(&self, text: &str) -> Result<Option<SimpleQueryRow>, tokio_postgres::Error> {
@@ -111,9 +115,9 @@ impl Connection {
     }
 }
 
-fn not_connected(error: tokio_postgres::Error) -> Trouble {
+fn not_connected(error: tokio_postgres::Error) -> TransactionError {
     match lease_tls::explain(&error) {
-        Some(cause) => Trouble::Lost(failed(CONNECT, format!("the TLS handshake failed: {cause}"))),
-        None => Trouble::of(CONNECT, error),
+        Some(cause) => TransactionError::Lost(failed(CONNECT, format!("the TLS handshake failed: {cause}"))),
+        None => TransactionError::of(CONNECT, error),
     }
 }

@@ -1,4 +1,4 @@
-//! What can go wrong with one try of a transaction, by what is to be done about it.
+//! The errors of one attempt at a transaction, classified by whether to retry.
 
 use std::error::Error;
 
@@ -7,9 +7,9 @@ use tokio_postgres::error::{DbError, Severity, SqlState};
 use crate::error::{Cause, StorageFailure};
 use crate::store::corrupt;
 
-/// Why one try did not answer.
+/// Why one attempt at a transaction failed.
 #[derive(Debug)]
-pub(super) enum Trouble {
+pub(super) enum TransactionError {
     /// Another session was faster, or both waited for each other. Nothing was applied; try again at once.
     Overtaken(StorageFailure),
     /// The connection or the server is gone; try again over a new connection.
@@ -18,13 +18,13 @@ pub(super) enum Trouble {
     Refused(StorageFailure),
 }
 
-impl From<StorageFailure> for Trouble {
+impl From<StorageFailure> for TransactionError {
     fn from(failure: StorageFailure) -> Self {
         Self::Refused(failure)
     }
 }
 
-impl Trouble {
+impl TransactionError {
     /// Sorts an error of any statement but a commit.
     pub(super) fn of(action: &'static str, error: tokio_postgres::Error) -> Self {
         let code = error.code().cloned();
@@ -115,8 +115,8 @@ pub(super) fn sql_state(failure: &StorageFailure) -> Option<&SqlState> {
     failure.source()?.downcast_ref::<tokio_postgres::Error>()?.code()
 }
 
-pub(super) fn is_lock_timeout(trouble: &Trouble) -> bool {
-    sql_state(trouble.failure()) == Some(&SqlState::LOCK_NOT_AVAILABLE)
+pub(super) fn is_lock_timeout(error: &TransactionError) -> bool {
+    sql_state(error.failure()) == Some(&SqlState::LOCK_NOT_AVAILABLE)
 }
 
 /// Whether the server canceled the statement, as it does at `statement_timeout`.
@@ -125,8 +125,8 @@ pub(super) fn is_canceled(failure: &StorageFailure) -> bool {
 }
 
 /// Whether only the statement has failed. A cancellation or a lack of resources (classes 57 and 53) can come from one request.
-pub(super) fn leaves_session_usable(trouble: &Trouble) -> bool {
-    let Trouble::Lost(failure) = trouble else {
+pub(super) fn leaves_session_usable(error: &TransactionError) -> bool {
+    let TransactionError::Lost(failure) = error else {
         return true;
     };
     let error = failure

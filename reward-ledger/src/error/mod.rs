@@ -1,13 +1,14 @@
 //! One error type per operation. Each reports whether a retry can help and whether the request may have been
 //! applied.
 
+mod open;
+
 use std::error::Error;
-use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 use thiserror::Error;
 
+pub use self::open::{InvalidConfig, OpenError};
 use crate::types::InvalidField;
 
 /// A claim could not be processed. A refusal is not an error; see [`ClaimOutcome`](crate::ClaimOutcome).
@@ -187,7 +188,7 @@ impl StoreError {
         }
     }
 
-    /// The trouble of one request, which applied nothing.
+    /// The failure of one request, which applied nothing.
     pub(crate) fn of_one_request(failure: StorageFailure) -> Self {
         Self::Unavailable {
             certainty: Certainty::NotApplied,
@@ -195,8 +196,8 @@ impl StoreError {
         }
     }
 
-    /// What is wrong, where a client may be told: the request's own trouble, or a sequence that needs repair.
-    pub(crate) fn own_trouble(&self) -> Option<&StorageFailure> {
+    /// The failure, if a client may see it: that of its own request, or a sequence that needs repair.
+    pub(crate) fn public_failure(&self) -> Option<&StorageFailure> {
         let Self::Unavailable { failure, .. } = self else {
             return None;
         };
@@ -359,184 +360,5 @@ impl StorageFailure {
             | Self::SequenceBehind { .. }
             | Self::SchemaUnusable { .. } => false,
         }
-    }
-}
-
-/// An invalid configuration.
-#[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[non_exhaustive]
-pub enum InvalidConfig {
-    /// The cache is too small to hold the pages of one claim.
-    #[error("the cache must have at least {min} bytes, not {value}")]
-    CacheBytes {
-        /// The minimum size in bytes.
-        min: u64,
-        /// Bytes configured.
-        value: u64,
-    },
-    /// The publishing policy is invalid.
-    #[error("{problem}")]
-    Publish {
-        /// The problem, with the values involved.
-        problem: String,
-    },
-    /// The target's URL or connection settings are invalid.
-    #[error("{problem}")]
-    Target {
-        /// The problem.
-        problem: String,
-    },
-    /// The database's URL does not parse.
-    #[error("the database's URL: {problem}")]
-    DatabaseUrl {
-        /// The problem. It omits values, which may be passwords.
-        problem: String,
-    },
-    /// The database's TLS settings or certificates cannot be loaded.
-    #[error("TLS to the database: {problem}")]
-    DatabaseTls {
-        /// The problem.
-        problem: String,
-    },
-    /// The number of writer connections is out of range.
-    #[error("the number of writer connections must be 1 to {max}, not {value}")]
-    DatabaseWriters {
-        /// The maximum.
-        max: usize,
-        /// Number configured.
-        value: usize,
-    },
-    /// The database timeout is out of range.
-    #[error("the database timeout must be {min:?} to {max:?}, not {value:?}")]
-    DatabasePatience {
-        /// Shortest time allowed.
-        min: Duration,
-        /// Longest time allowed.
-        max: Duration,
-        /// Time configured.
-        value: Duration,
-    },
-    /// The writer's stall timeout is out of range.
-    #[error("the writer's stall timeout must be {min:?} to {max:?}, not {value:?}")]
-    StuckAfter {
-        /// Shortest time allowed.
-        min: Duration,
-        /// Longest time allowed.
-        max: Duration,
-        /// Time configured.
-        value: Duration,
-    },
-}
-
-/// Why a directory could not be opened as a ledger.
-#[derive(Debug, Error)]
-#[non_exhaustive]
-pub enum OpenError {
-    /// The directory is already open, in this process or another.
-    #[error("the ledger in {} is open elsewhere; stop the other process first", dir.display())]
-    InUse {
-        /// The ledger's directory.
-        dir: PathBuf,
-    },
-    /// The directory or a file in it could not be created, read or synced.
-    #[error("could not {action} in {}", dir.display())]
-    Files {
-        /// The ledger's directory.
-        dir: PathBuf,
-        /// The operation that failed.
-        action: &'static str,
-        /// The underlying error.
-        source: Cause,
-    },
-    /// The database is damaged or missing, and the index cannot repair it. Put the right files back if you have them.
-    /// Otherwise keep the directory, import the latest export into an empty one, and resend the later
-    /// claims. They are delivered again under the same idempotency keys, so do this within the target's
-    /// deduplication window. Do not restore a copy of the directory instead: it would redeliver rows that were
-    /// pending in it. Without an export, create an empty file named `accept-loss` in the directory to open what remains.
-    #[error(
-        "the ledger in {} is corrupt, and its index cannot repair it: keep it aside and import the newest export, or create \
-         the file accept-loss in it to open what remains; lost claims can then be paid again",
-        dir.display()
-    )]
-    Corrupt {
-        /// The ledger's directory.
-        dir: PathBuf,
-        /// The defect.
-        source: Cause,
-    },
-    /// The log ends before the last acknowledged commit: it was truncated, or the data is older than the `witness`
-    /// file. The index lacks those commits too. Recover as for [`OpenError::Corrupt`].
-    #[error(
-        "the ledger in {} lost acknowledged work: it ends at commit {found} of {acknowledged}; import the newest export",
-        dir.display()
-    )]
-    LostCommits {
-        /// The ledger's directory.
-        dir: PathBuf,
-        /// Last commit found.
-        found: u64,
-        /// Last commit that is known to have been acknowledged.
-        acknowledged: u64,
-    },
-    /// The data has a format that this version does not support.
-    #[error("the ledger in {} has format {found}, and this version uses {known}; open it with the version that wrote it", dir.display())]
-    Format {
-        /// The ledger's directory.
-        dir: PathBuf,
-        /// Format found.
-        found: u32,
-        /// Format that this version reads and writes.
-        known: u32,
-    },
-    /// The ledger was not closed, and its journal is corrupt, missing or from another time than the database. Put the right
-    /// files back, or recover as for [`OpenError::Corrupt`]. To accept the loss instead, create an empty file named
-    /// `accept-loss` in the directory. The lost claims can then be paid again.
-    #[error(
-        "the ledger in {} may have lost acknowledged work: {problem}; put the right files back, or import the newest export",
-        dir.display()
-    )]
-    Journal {
-        /// The ledger's directory.
-        dir: PathBuf,
-        /// What is wrong with the journal.
-        problem: String,
-    },
-    /// An existing ledger is required, and the directory is missing or empty, or nothing was ever stored in it.
-    #[error(
-        "there is no ledger in {}; check the path and that its volume is mounted, restore a backup, or create a new ledger",
-        dir.display()
-    )]
-    NoLedger {
-        /// The directory.
-        dir: PathBuf,
-    },
-    /// An existing ledger is required, and the directory has only part of an export.
-    #[error(
-        "the import into {} was not finished; run it again, or import another export into a new directory",
-        dir.display()
-    )]
-    ImportUnfinished {
-        /// The ledger's directory.
-        dir: PathBuf,
-    },
-    /// A ledger was to be created, and the directory already has one.
-    #[error("there is already a ledger in {}", dir.display())]
-    AlreadyExists {
-        /// The ledger's directory.
-        dir: PathBuf,
-    },
-}
-
-impl OpenError {
-    /// Returns whether a retry can succeed, which it can once the other process closes the ledger.
-    #[must_use]
-    pub const fn is_retryable(&self) -> bool {
-        matches!(self, Self::InUse { .. })
-    }
-
-    /// Always false: opening applies no claim.
-    #[must_use]
-    pub const fn may_have_applied(&self) -> bool {
-        false
     }
 }
