@@ -1,42 +1,44 @@
 # shellcheck shell=bash
-# Runs one job at a time in the background, on the CPU time that the tests leave idle.
+# Runs named jobs in the background, and holds back their output until they end.
 
-background=
-background_log=
+declare -A job_pids=() job_logs=()
 
-# Under Linux's idle policy, any test that wakes up preempts this shell and its children.
-use_idle_time() {
+# on_idle_time COMMAND..: under Linux's idle policy, any test that wakes up preempts this shell and its children.
+on_idle_time() {
     local shell=$BASHPID
     # ionice keeps the policy from starving disk reads as well.
-    { chrt --idle --pid 0 "$shell" && ionice -c 2 -n 7 -p "$shell"; } 2>/dev/null || renice -n 19 -p "$shell" >/dev/null
+    { chrt --idle --pid 0 "$shell" && ionice -c 2 -n 7 -p "$shell"; } 2>/dev/null ||
+        renice -n 19 -p "$shell" >/dev/null || true
+    "$@"
 }
 
-# start_background COMMAND..: runs the command in its own process group, and holds back its output.
-start_background() {
-    background_log=$(mktemp)
+# start_job NAME COMMAND..: runs the command in its own process group.
+start_job() {
+    job_logs[$1]=$(mktemp)
     set -m
-    (
-        use_idle_time || true
-        "$@"
-    ) </dev/null >"$background_log" 2>&1 &
-    background=$!
+    ("${@:2}") </dev/null >"${job_logs[$1]}" 2>&1 &
+    job_pids[$1]=$!
     set +m
 }
 
-background_has_ended() { [[ -n $background ]] && ! kill -0 "$background" 2>/dev/null; }
+has_job() { [[ -n ${job_pids[$1]:-} ]]; }
+
+job_has_ended() { has_job "$1" && ! kill -0 "${job_pids[$1]}" 2>/dev/null; }
 
 # Waits for the job, prints its output and returns its exit code.
-finish_background() {
-    [[ -n $background ]] || return 0
+finish_job() {
     local code=0
-    wait "$background" || code=$?
-    background=
-    cat "$background_log"
-    rm "$background_log"
+    wait "${job_pids[$1]}" || code=$?
+    cat "${job_logs[$1]}"
+    rm "${job_logs[$1]}"
+    unset 'job_pids[$1]' 'job_logs[$1]'
     return "$code"
 }
 
-stop_background() {
-    [[ -z $background ]] || kill -- "-$background" 2>/dev/null || true
-    rm -f "$background_log"
+stop_jobs() {
+    local name
+    for name in "${!job_pids[@]}"; do
+        kill -- "-${job_pids[$name]}" 2>/dev/null || true
+        rm -f "${job_logs[$name]}"
+    done
 }
