@@ -10,7 +10,13 @@ import leasestore.ledger.VoidResult;
 import org.springframework.stereotype.Service;
 
 @Service
-public record Shop(Ledger ledger) {
+public class Shop {
+    private final Ledger ledger;
+
+    public Shop(Ledger ledger) {
+        this.ledger = ledger;
+    }
+
     public GrantResult reward(long player, String event) {
         return ledger.grant(Grant.of(player, event).item("gold", 500));
     }

@@ -11,6 +11,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Phaser;
 import java.util.stream.Stream;
 import leasestore.junit.LeaseStoreExtension;
+import leasestore.ledger.Ledger;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
@@ -100,7 +101,7 @@ class BusyShopTest {
             case "equip" -> equipment.equip(player, "sword");
             case "unequip" -> equipment.unequip(player, "sword");
             case "reward" -> shop.reward(player, event);
-            case "unshared reward" -> new Shop(shop.ledger().shareStatements(false)).reward(player, event);
+            case "unshared reward" -> new Shop(context.getBean(Ledger.class).shareStatements(false)).reward(player, event);
             case "purchase" -> transactions.run(() -> assertTrue(shop.sellSword(player, event).fenced()));
             case "joined equip" -> transactions.run(() -> equipment.equip(player, "sword"));
             case "joined unequip" -> transactions.run(() -> equipment.unequip(player, "sword"));
