@@ -155,7 +155,7 @@ impl Callers {
     /// Admits the process that has answered at the member's address, unless it has been replaced.
     pub(super) fn confirm(&mut self, process: Remote) {
         if self.is_replaced(process) {
-            self.found_replaced = self.confirmed.is_none().then_some(process.id);
+            self.found_replaced = Some(process.id);
             return;
         }
         self.found_replaced = None;

@@ -17,6 +17,11 @@ impl Restored {
     /// One node wins the first election after the snapshots in both histories. In the lost one, the two nodes also
     /// restart this often.
     fn after(restarts: [usize; 2]) -> Self {
+        Self::with_third(restarts, Trio::kill)
+    }
+
+    /// The same, where `take_down` kills or pauses the third node.
+    fn with_third(restarts: [usize; 2], take_down: impl FnOnce(&mut Trio, u64)) -> Self {
         let mut trio = Trio::form(NODES);
         let third = trio.leader();
         let pair @ [winner, other] = others(third);
@@ -40,7 +45,8 @@ impl Restored {
             expect_held(trio.node(third), name, acquire(trio.node(third), name));
         }
 
-        NODES.into_iter().for_each(|id| trio.kill(id));
+        take_down(&mut trio, third);
+        pair.into_iter().for_each(|id| trio.kill(id));
         [shorter, longer].into_iter().for_each(VolumeSnapshot::roll_back);
         pair.into_iter().for_each(|id| trio.spawn(id));
         pair.into_iter().for_each(|id| trio.wait_until_ready(id));
@@ -76,6 +82,20 @@ fn the_third_node_stops_although_one_node_has_won_the_next_election_in_both_hist
 #[test]
 fn it_stops_although_the_snapshots_are_two_restarts_old() {
     Restored::after([2, 2]).expect_third_to_stop();
+}
+
+#[test]
+fn it_stops_although_it_was_only_paused_and_remembers_the_later_processes() {
+    let mut restored = Restored::with_third([2, 2], |trio, third| trio.pause(third));
+    restored.trio.resume(restored.third);
+    let exit = restored.trio.take(restored.third).wait();
+    exit.expect_failure(&["was rolled back"]);
+    for id in restored.pair {
+        restored.expect_pair_to_serve();
+        restored.trio.take(id).stop();
+        restored.trio.start(id);
+    }
+    restored.expect_pair_to_serve();
 }
 
 #[test]

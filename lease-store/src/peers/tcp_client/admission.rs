@@ -65,6 +65,12 @@ impl TcpPeers {
         self.with_peer(caller.from, |peer| peer.callers.refuses_call(process, kind)) == Some(true)
     }
 
+    /// Whether a later start of the member has replaced the caller.
+    pub(in crate::peers) fn is_replaced(&self, caller: &Caller) -> bool {
+        let process = Remote::of(caller.process);
+        self.with_peer(caller.from, |peer| peer.callers.is_replaced(process)) == Some(true)
+    }
+
     fn dismiss_clones(&self) {
         let (mut contested, mut others) = (Vec::new(), 0_usize);
         for (&node, peer) in self.peers().iter().flatten() {

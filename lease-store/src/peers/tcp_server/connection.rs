@@ -105,9 +105,10 @@ impl<H: PeerHandler> Connection<H> {
             return self.service.members.accept_reverse(&caller, stream);
         }
         tracing::debug!(peer = from, %lane, version, "peer connected");
-        // Any process may probe, so a probe replaces only an earlier one of its own process.
-        let prober = caller.process.filter(|_| lane == Lane::Formation);
-        let replaced = self.known.enter((from, lane, prober.map(|process| process.id)));
+        // Any process may probe, and a replaced one may show its log. Neither may end the member's own connection.
+        let is_guest = lane == Lane::Formation || self.service.members.is_replaced(&caller);
+        let guest = caller.process.filter(|_| is_guest);
+        let replaced = self.known.enter((from, lane, guest.map(|process| process.id)));
         let ended = tokio::select! {
             biased;
             _ = stop.changed() => return,

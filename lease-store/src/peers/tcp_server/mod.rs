@@ -143,7 +143,7 @@ fn tell_panic(ended: Result<(), <Tokio as AsyncRuntime>::JoinError>) {
     }
 }
 
-/// A peer, a lane and, on the formation lane, the calling process.
+/// A peer, a lane and, for a probe or a replaced process, the calling process.
 type Route = (u64, Lane, Option<u64>);
 
 /// The current connection of each route. A newer connection ends the older one, which the peer has abandoned

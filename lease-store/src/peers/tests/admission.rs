@@ -398,3 +398,32 @@ async fn a_replaced_process_may_only_replicate_and_only_to_a_node_whose_own_log_
         }
     }
 }
+
+#[tokio::test]
+async fn a_replaced_process_shows_its_log_beside_the_connection_of_its_successor() {
+    let (former, successor, recorded, _former) = contested(1).await;
+    let own = member(2);
+    let peers = peers_of(&own, &[(1, &recorded)]);
+    let server = TcpServer::bind(ANY_PORT.into(), own).await.unwrap();
+    let address = server.local_addr().unwrap().to_string();
+    let echo = Arc::new(Echo::default());
+    let (_stop, stopped) = watch::channel(());
+    let server = server.admitting(peers.clone());
+    drop(Tokio::spawn_on(2, server.run(Arc::clone(&echo), stopped)));
+    peers.record_incarnation(1, 2, Source::OwnLog);
+    peers.adopt(1, sighting_of(&successor));
+
+    let successor = peers_of(&successor, &[(2, &address)]);
+    let append = |body| successor.call(2, Lane::Append, Kind::Append, Bytes::from_static(body), LONG);
+    append(b"").await.unwrap();
+    let (waiting, ()) = tokio::join!(append(b"wait"), async {
+        // The calls of a connection are read in order, so the waiting one is now being served.
+        append(b"").await.unwrap();
+        // This call finds the former process at the address.
+        let ping = peers.call(1, Lane::Request, Kind::Request, Bytes::new(), LONG);
+        ping.await.unwrap_err();
+        assert_eq!(served(former, &recorded, &address).await, (true, false));
+        echo.go_on.notify_one();
+    });
+    waiting.unwrap();
+}

@@ -21,7 +21,7 @@ pub(crate) enum Quarantine {
     )]
     LostEntries,
     #[display(
-        "the cluster has continued without writes that this node committed: another member's volume was rolled back, \
+        "the cluster has continued without writes that this node committed: a member's volume was rolled back, \
          or a member has run twice on copies of its volume"
     )]
     Diverged,
