@@ -2,7 +2,8 @@
 # Keeps the tests' temporary files in memory, where a sync does not wait for a disk.
 
 MEMORY=/dev/shm
-MEMORY_FREE_KIB_MIN=$((8 * 1024 * 1024))
+# The suites use up to 9 GiB, most of it for the databases of the Rust tests.
+MEMORY_FREE_KIB_MIN=$((12 * 1024 * 1024))
 memory_directory=
 
 has_room_in_memory() {
