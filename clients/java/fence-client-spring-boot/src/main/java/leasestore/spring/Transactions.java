@@ -1,7 +1,6 @@
 package leasestore.spring;
 
 import java.sql.Connection;
-import java.sql.SQLException;
 import java.util.Collection;
 import java.util.stream.Stream;
 import leasestore.client.Lease;
@@ -26,9 +25,9 @@ final class Transactions {
         return connections().findAny().isPresent() && !mayHaveSnapshot();
     }
 
-    /** Returns whether a JDBC transaction of this thread is above READ COMMITTED. */
+    /** Returns whether a JDBC transaction of this thread is above READ COMMITTED, and may have run a statement. */
     static boolean mayHaveSnapshot() {
-        return Libraries.JDBC && !connections().allMatch(Transactions::isReadCommitted);
+        return Libraries.JDBC && connections().anyMatch(Snapshots::mayHave);
     }
 
     static boolean runAfterCurrent(Runnable action) {
@@ -61,14 +60,5 @@ final class Transactions {
 
     private static Stream<Connection> connections() {
         return resources().stream().filter(ConnectionHolder.class::isInstance).map(holder -> ((ConnectionHolder) holder).getConnection());
-    }
-
-    /** Asks the connection, because the level can also be a default of the pool or the database. */
-    private static boolean isReadCommitted(Connection connection) {
-        try {
-            return connection.getTransactionIsolation() == Connection.TRANSACTION_READ_COMMITTED;
-        } catch (SQLException unknown) {
-            return false;
-        }
     }
 }

@@ -10,6 +10,7 @@ import com.zaxxer.hikari.HikariDataSource;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
 import java.sql.Connection;
+import java.sql.DriverManager;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.util.List;
@@ -29,6 +30,7 @@ import leasestore.spring.Fixtures;
 import leasestore.spring.Leases;
 import leasestore.spring.WithLease;
 import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
@@ -43,7 +45,11 @@ import org.springframework.boot.builder.SpringApplicationBuilder;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Role;
+import org.springframework.jdbc.core.simple.JdbcClient;
 import org.springframework.orm.jpa.EntityManagerHolder;
+import org.springframework.transaction.ConfigurableTransactionManager;
+import org.springframework.transaction.TransactionExecution;
+import org.springframework.transaction.TransactionExecutionListener;
 import org.springframework.transaction.annotation.Isolation;
 import org.springframework.transaction.annotation.Transactional;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
@@ -62,6 +68,12 @@ class PoolStallTest {
         @Transactional(isolation = Isolation.REPEATABLE_READ)
         public void repeatableRead(String name, List<Long> tokens) {
             tokens.add(Leases.current().token());
+        }
+
+        @WithLease(name = "#{#name}", waitUpTo = "60s")
+        @Transactional(isolation = Isolation.REPEATABLE_READ)
+        public long readGold(String name) {
+            return context.getBean(JdbcClient.class).sql("SELECT gold FROM wallet").query(Long.class).single();
         }
 
         @WithLease(name = "#{#name}", minHold = "1m")
@@ -99,6 +111,8 @@ class PoolStallTest {
     private static ConfigurableApplicationContext context;
     private static HikariDataSource pool;
     private static Ledger ledger;
+    /** Makes a listener run a query in each new transaction, which takes its snapshot. */
+    private static volatile boolean queriesAtBegin;
 
     /** The token of each run of the work. */
     private final List<Long> tokens = new CopyOnWriteArrayList<>();
@@ -113,6 +127,20 @@ class PoolStallTest {
         ledger = context.getBean(Ledger.class);
         ledger.installSchema();
         ledger.withoutLease(tx -> tx.update("CREATE TABLE wallet AS SELECT 1::bigint AS player, 0::bigint AS gold"));
+        context.getBean(ConfigurableTransactionManager.class).addListener(new TransactionExecutionListener() {
+            @Override
+            public void afterBegin(TransactionExecution transaction, Throwable failure) {
+                if (queriesAtBegin) {
+                    context.getBean(JdbcClient.class).sql("SELECT set_config('app.tenant', 'north', true)").query(String.class).single();
+                }
+            }
+        });
+    }
+
+    @AfterEach
+    void resetTransactions() {
+        queriesAtBegin = false;
+        ledger.withoutLease(tx -> tx.update("RESET default_transaction_isolation"));
     }
 
     @AfterAll
@@ -177,22 +205,20 @@ class PoolStallTest {
 
     @Test
     void aRequestWithEntitiesDoesNotRunOnASnapshotThatOnlyTheSessionAsksFor() throws SQLException {
-        var taken = new CompletableFuture<Connection>();
-        CompletableFuture<Void> call = startWithEntities(taken, methods -> methods.plain("request", tokens));
-        try {
-            try (Connection connection = taken.join(); var statement = connection.createStatement()) {
-                statement.execute("SET default_transaction_isolation = 'repeatable read'");
-                acquireWithConnection("request", Duration.ofSeconds(20)).release();
-            }
-            assertInstanceOf(LeaseLostException.class, assertThrows(CompletionException.class, call::join).getCause());
-            assertEquals(List.of(), tokens);
-        } finally {
-            ledger.withoutLease(tx -> tx.update("RESET default_transaction_isolation"));
-        }
+        queriesAtBegin = true;
+        CompletableFuture<Void> call = giveUpTheLeaseInARepeatableReadSession();
+        assertInstanceOf(LeaseLostException.class, assertThrows(CompletionException.class, call::join).getCause());
+        assertEquals(List.of(), tokens);
+    }
+
+    @Test
+    void aRequestWithEntitiesRunsInThatSessionIfItHasNoSnapshotYet() throws SQLException {
+        giveUpTheLeaseInARepeatableReadSession().join();
+        assertEquals(1, tokens.size());
     }
 
     @ParameterizedTest
-    @ValueSource(strings = {"transaction", "plain", "inView"})
+    @ValueSource(strings = {"transaction", "plain", "inView", "repeatableRead"})
     void aCallThatHasRestartedTwiceUsesItsNextTurnInThePool(String form) throws Exception {
         Connection taken = pool.getConnection();
         CompletableFuture<Void> call = startWaiting(form);
@@ -210,7 +236,24 @@ class PoolStallTest {
     }
 
     @Test
+    void aCallThatWaitsWithItsConnectionSeesTheLastHoldersCommit() throws SQLException {
+        Connection taken = pool.getConnection();
+        var gold = CompletableFuture.supplyAsync(() -> context.getBean(Methods.class).readGold("gold"), task -> new Thread(task).start());
+        awaitWaiters(1);
+        taken = restart("gold", restart("gold", taken));
+        Lease rival = acquireWithConnection("gold", Duration.ofSeconds(20));
+        try (rival; Connection other = DriverManager.getConnection(pool.getJdbcUrl()); var statement = other.createStatement()) {
+            taken.close();
+            awaitWaiters(0);
+            Fixtures.await(() -> pool.getHikariPoolMXBean().getActiveConnections() == 1);
+            statement.execute("UPDATE wallet SET gold = 500");
+        }
+        assertEquals(500, gold.join());
+    }
+
+    @Test
     void aCallWithASnapshotKeepsItsLeaseInstead() throws SQLException {
+        queriesAtBegin = true;
         String form = "repeatableRead";
         Connection taken = pool.getConnection();
         CompletableFuture<Void> call = startWaiting(form);
@@ -231,6 +274,16 @@ class PoolStallTest {
         rival.release();
         awaitWaiters(1);
         return again;
+    }
+
+    private CompletableFuture<Void> giveUpTheLeaseInARepeatableReadSession() throws SQLException {
+        var taken = new CompletableFuture<Connection>();
+        CompletableFuture<Void> call = startWithEntities(taken, methods -> methods.plain("request", tokens));
+        try (Connection connection = taken.join(); var statement = connection.createStatement()) {
+            statement.execute("SET default_transaction_isolation = 'repeatable read'");
+            acquireWithConnection("request", Duration.ofSeconds(20)).release();
+        }
+        return call;
     }
 
     /** Starts a request that has an entity but no connection. Its method waits for the pool's connection, which {@code taken} gets. */
