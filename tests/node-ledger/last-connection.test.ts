@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test, type TestContext } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 
 import { FenceClient, Ledger, type LedgerOptions } from "fence-client";
 import pg from "pg";
@@ -111,13 +112,46 @@ for (const size of [2, 4]) {
         assert.equal(await goldOf(game, ...players), size * 500);
     });
 
-    test(`without it, the one that needs the last of ${size} connections fails`, async (t) => {
+    test(`without it, they get the last of ${size} connections after callTimeoutMs`, async (t) => {
         const players = newPlayers(size);
-        const outcomes = await meet(await shopOf(t, size, { callTimeoutMs: 2000 }), players);
+        assert.deepEqual(await meet(await shopOf(t, size, { callTimeoutMs: 2000 }), players), { applied: size });
+        assert.equal(await goldOf(game, ...players), size * 500);
+    });
+
+    test(`with reserveConnection, the one that needs the last of ${size} connections fails`, async (t) => {
+        const players = newPlayers(size);
+        const outcomes = await meet(await shopOf(t, size, { callTimeoutMs: 2000, reserveConnection: true }), players);
         assert.deepEqual(outcomes, { applied: size - 1, BlockedError: 1 });
         assert.equal(await goldOf(game, ...players), (size - 1) * 500);
     });
 }
+
+test("20 transactions on a pool of ten can each take longer than callTimeoutMs", async (t) => {
+    const [{ ledger }, players] = [await shopOf(t, 10, { callTimeoutMs: 2000 }), newPlayers(20)];
+    const calls = players.map((player) =>
+        ledger.playerTransaction(player, async (tx) => {
+            await sleep(2500);
+            return tx.grant(quest(player));
+        }),
+    );
+    assert.deepEqual(await tally(calls), { applied: 20 });
+    assert.equal(await goldOf(game, ...players), 20 * 500);
+});
+
+test("if such transactions then query the pool, only the one with the last connection fails", async (t) => {
+    const [{ ledger, pool }, players] = [await shopOf(t, 3, { callTimeoutMs: 2000 }), newPlayers(3)];
+    let begun = 0;
+    const calls = players.map((player) =>
+        ledger.withoutLease(async (tx) => {
+            begun++;
+            await until(() => begun === players.length);
+            await pool.query("SELECT 1");
+            return tx.grant(quest(player));
+        }),
+    );
+    assert.deepEqual(await tally(calls), { applied: 2, OutcomeUnknownError: 1 });
+    assert.equal(await goldOf(game, ...players), 2 * 500);
+});
 
 test("a queue that moves can take longer than callTimeoutMs", async (t) => {
     const [shop, players] = [await shopOf(t, 2, { callTimeoutMs: 2000 }), newPlayers(12)];

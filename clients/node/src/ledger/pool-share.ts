@@ -1,13 +1,15 @@
 // Decides which of the ledger's transactions may take a connection of their pool.
 //
 // Transactions leave the last connection free, because their work may query the pool, or they may all be waiting for locks.
-// Unless `reserveConnection` is set, there are two exceptions:
+// Unless `reserveConnection` is set, there are three exceptions:
 //
 // - A transaction's work may be awaiting a nested transaction. One of them at a time can take the last connection.
 // - In a pool of two, one slow transaction would stop everything else. Transactions of different kinds run side by side.
+// - A transaction waits for the last connection only until its queue has stood still for `callTimeoutMs`. It then takes that
+//   connection, or with `reserveConnection: true` it fails.
 //
-// The application can still exhaust the pool, or make a running transaction wait for a queued one. Either wait ends with a
-// retryable error at `callTimeoutMs`.
+// The work can therefore exhaust the pool. If the driver reports a waiting query, the transaction that has the last connection
+// ends with a retryable error at `callTimeoutMs`.
 
 import { now, startTimeout } from "../clock.js";
 import { Queue } from "../queue.js";
@@ -55,7 +57,7 @@ interface Member {
 
 const WITHHELD =
     "cannot begin a transaction: no earlier one has ended within callTimeoutMs, and the pool's last connection is " +
-    "reserved; nothing was stored. If the transactions wait for each other, enlarge the pool or set reserveConnection: false";
+    "reserved; nothing was stored. Enlarge the pool, or remove reserveConnection: true";
 
 const shares = new WeakMap<object, PoolShare>();
 
@@ -153,13 +155,15 @@ export class PoolShare {
         };
         return new Promise((admit, reject) => {
             member.queued = { lane, remove, admit };
+            const isStrict = member.request.reserveConnection === true;
+            const fail = (): void => {
+                remove();
+                reject(new BlockedError(WITHHELD));
+            };
             this.#watchStall(member, {
                 movedAt: () => lane.movedAt,
-                isHarmful: () => !this.isFull(),
-                end() {
-                    remove();
-                    reject(new BlockedError(WITHHELD));
-                },
+                isHarmful: () => !this.isFull() && (isStrict || this.#reservations === 0),
+                end: isStrict ? fail : () => this.#dequeue(member),
             });
         });
     }
@@ -176,7 +180,7 @@ export class PoolShare {
         });
     }
 
-    /** Ends the member's transaction once nothing has moved for its timeout. */
+    /** Ends the stall once nothing has moved for the member's timeout. */
     #watchStall(member: Member, stall: { movedAt(): number; isHarmful(): boolean; end(): unknown }): void {
         const { timeoutMs } = member.request.scope;
         const check = (): void => {
@@ -197,13 +201,16 @@ export class PoolShare {
     }
 
     #admit(): void {
-        for (let member = this.#next(); member?.queued; member = this.#next()) {
-            const { lane, remove, admit } = member.queued;
-            if (lane.waiting.first?.value === member) lane.movedAt = now();
-            remove();
-            this.#hold(member);
-            admit();
-        }
+        for (let member = this.#next(); member?.queued; member = this.#next()) this.#dequeue(member);
+    }
+
+    #dequeue(member: Member): void {
+        if (!member.queued) return;
+        const { lane, remove, admit } = member.queued;
+        if (lane.waiting.first?.value === member) lane.movedAt = now();
+        remove();
+        this.#hold(member);
+        admit();
     }
 
     /** The earliest waiting transaction for which there is room. */

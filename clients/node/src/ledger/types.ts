@@ -58,10 +58,10 @@ export interface LedgerOptions extends Pick<LeaseOptions, "ttlMs"> {
     shareStatements?: boolean | undefined;
     /**
      * Whether transactions leave the pool's last connection free for other queries. By default they do, except for a nested
-     * transaction, and for a payment or a wait for a lock on a pool of two.
+     * transaction, one whose queue has stood still for `callTimeoutMs`, and a payment or a wait for a lock on a pool of two.
      *
      * - `true`: no transaction takes it. Use this if the work queries the pool, and awaits no other transaction.
-     * - `false`: any transaction takes it. Use this if transactions wait for each other, and do not query the pool.
+     * - `false`: any transaction takes it. Use this if transactions are slow or wait for each other, and do not query the pool.
      */
     reserveConnection?: boolean | undefined;
     /** Limits a call's wait for the database, after which its outcome is unknown. The default is 30,000. */
