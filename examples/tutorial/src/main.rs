@@ -4,7 +4,7 @@
 
 use std::env;
 use std::error::Error;
-use std::process::Command;
+use std::process::{Command, ExitCode};
 
 use fence_client::{FenceClient, ShortDurations as _};
 use reward_ledger::{RemoteLedger, RewardError, Rewards};
@@ -12,7 +12,15 @@ use reward_ledger::{RemoteLedger, RewardError, Rewards};
 const PLAYER: u64 = 42;
 
 #[tokio::main]
-async fn main() -> Result<(), Box<dyn Error>> {
+async fn main() -> ExitCode {
+    let Err(error) = run().await else {
+        return ExitCode::SUCCESS;
+    };
+    eprintln!("error: {}", reward_ledger::error_chain(&*error));
+    ExitCode::FAILURE
+}
+
+async fn run() -> Result<(), Box<dyn Error>> {
     let client = FenceClient::connect(&env::var("FENCE_SERVERS")?).await?;
     let ledger = RemoteLedger::new(env::var("REWARD_LEDGER_STORE")?)?;
     let rewards = Rewards::new(ledger, client.clone());
