@@ -110,6 +110,9 @@ fn phases(nemesis: Nemesis<'_>, report: &mut Report) -> Result<Vec<(Store, Books
         tell,
         ..
     } = nemesis;
+    if plan.without == Some(Protection::Sync) {
+        system.sled.skip_syncs(pace)?;
+    }
     liveness::wait_until_all_work(system, pace)?;
     tell(&format!(
         "safety phase: {} kinds of faults for {:?}",

@@ -12,6 +12,7 @@ use crate::books::{Audit, Books, OutboxRow, Receipt, Reversal};
 use crate::http::Request;
 use crate::nemesis::control::Protection;
 use crate::nemesis::failure::Result;
+use crate::nemesis::pace::Pace;
 use crate::nemesis::workload::{AMOUNT_MAX, CLAIMS, Store};
 use crate::proxy::Proxy;
 
@@ -44,13 +45,18 @@ impl Ledger {
                 .arg(ledger.target());
         }
         let process = host.process(name, command)?;
-        process.order(
-            Subject::LyingDisk,
-            (without == Some(Protection::Sync)).then_some("sync lies"),
-        )?;
         process.start()?;
         ledger.services.push(Server { endpoint, process });
         Ok(ledger)
+    }
+
+    /// Makes the disk skip syncs once the ledger exists. If a power cut took the creation too, the ledger would refuse to open,
+    /// and the checker would never see the lost receipts.
+    pub(crate) fn skip_syncs(&self, pace: &Pace) -> Result {
+        self.services.iter().try_for_each(|Server { process, .. }| {
+            process.wait_until_ready(pace)?;
+            process.order(Subject::LyingDisk, Some("sync lies"))
+        })
     }
 
     /// Two services on one database, which share the deliveries by leases of the store at `nodes`.
