@@ -1,6 +1,7 @@
 //! The worker of `docs/start/tutorial.md`. That page starts the servers that it needs.
 
 #![expect(clippy::print_stdout, reason = "the example prints its result")]
+#![expect(clippy::print_stderr, reason = "the example prints its error")]
 
 use std::env;
 use std::error::Error;
