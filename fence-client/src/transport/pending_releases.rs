@@ -33,7 +33,8 @@ struct State {
     unsent: Vec<Fence>,
     /// The shortest delay among the unsent releases.
     delay: Option<Duration>,
-    /// When the cleanup worker first saw them. A lease may be dropped on a runtime with another clock.
+    /// When the cleanup worker first saw the unsent releases. The worker sets this time, because a lease may be dropped
+    /// on a runtime with another clock.
     seen_at: Option<Instant>,
     carried: BTreeMap<u64, Fence>,
     last_id: u64,

@@ -24,7 +24,7 @@ use crate::runtime::Rt;
 /// How often the leader checks for unreachable nodes.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// The timeout of one report. A report that fails is repeated at the next check.
-const TELL_WITHIN: Duration = Duration::from_secs(1);
+const REPORT_WITHIN: Duration = Duration::from_secs(1);
 /// How long a node must be silent before it is reported. Its waiters lose their positions, so this is longer than an
 /// election or a slow restart.
 const LOST_AFTER: Duration = Duration::from_secs(5);
@@ -65,7 +65,7 @@ impl<R: Rt> FailureDetector<R> {
         let Some(&node) = lost.difference(reported).next() else {
             return;
         };
-        match R::timeout(TELL_WITHIN, self.tell(&leading, node)).await {
+        match R::timeout(REPORT_WITHIN, self.report_loss(&leading, node)).await {
             Ok(Ok(())) => {
                 reported.insert(node);
             }
@@ -75,7 +75,7 @@ impl<R: Rt> FailureDetector<R> {
     }
 
     /// Commits that `node` is lost. Fails if the leadership `leading` has ended.
-    async fn tell(&self, leading: &Leading<R::Instant>, node: u64) -> Result<(), TellError> {
+    async fn report_loss(&self, leading: &Leading<R::Instant>, node: u64) -> Result<(), ReportError> {
         let Some(incarnation) = self.replica.look(|machine| machine.incarnation(node)) else {
             // A node without a recorded incarnation has no waiters.
             return Ok(());
@@ -101,7 +101,7 @@ fn encode(command: &Command) -> Result<Bytes, codec::CodecError> {
 
 /// Why a report may not have been committed.
 #[derive(Debug, thiserror::Error)]
-enum TellError {
+enum ReportError {
     #[error(transparent)]
     Codec(#[from] codec::CodecError),
     #[error(transparent)]
@@ -173,18 +173,18 @@ mod tests {
             term: id.term - 1,
             ..id
         };
-        let told = absences.tell(&leading(over), known).await;
+        let reported = absences.report_loss(&leading(over), known).await;
         assert!(
             matches!(
-                told,
-                Err(TellError::Propose(ProposeError::NotApplied {
+                reported,
+                Err(ReportError::Propose(ProposeError::NotApplied {
                     reason: Refusal::LeadershipOver { .. }
                 }))
             ),
-            "{told:?}"
+            "{reported:?}"
         );
         assert_eq!(absences.node.status().last_index, before);
-        absences.tell(&leading(id), known).await.unwrap();
+        absences.report_loss(&leading(id), known).await.unwrap();
         assert!(absences.node.status().last_index > before);
         absences.node.shutdown().await.unwrap();
     }

@@ -150,7 +150,7 @@ pub(crate) trait Forward: Send + Sync + 'static {
     /// Passes the incarnations in this node's log to [`crate::peers::PeerTransport::record_incarnation`].
     fn record_incarnations(&self, _incarnations: &Incarnations) {}
 
-    /// Passes on those that `peer` has reported in a pong.
+    /// Passes the incarnations that `peer` reported in a pong to the transport.
     fn record_reported_incarnations(&self, _peer: u64, _pong: &Pong) {}
 
     /// See [`crate::peers::PeerTransport::keep_connected`].

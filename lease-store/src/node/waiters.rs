@@ -112,11 +112,11 @@ impl Waiters {
             let Some(parked) = self.take(attachment.number) else {
                 continue;
             };
-            self.tell(parked, outcome.clone());
+            self.deliver(parked, outcome.clone());
         }
     }
 
-    fn tell(&self, parked: Parked, outcome: Outcome) {
+    fn deliver(&self, parked: Parked, outcome: Outcome) {
         if let Err(outcome) = parked.reply.send(outcome) {
             self.orphans.undelivered(&outcome, &parked.if_undelivered);
         }
@@ -152,7 +152,7 @@ impl Waiters {
         // Wake the callers outside the lock.
         for (parked, granted) in over {
             if let Some(outcome) = granted {
-                self.tell(parked, outcome);
+                self.deliver(parked, outcome);
             }
         }
     }

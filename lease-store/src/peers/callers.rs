@@ -9,11 +9,11 @@
 //! A process loses its admission once the node applies a later incarnation of the member, finds one in its
 //! log at startup (`node/incarnations.rs`), or reads one in a pong.
 //!
-//! After a rollback of the other members, this node's log has later incarnations than their running processes. A
-//! process that only looks replaced must be able to show that, so its appends and snapshots are still served, and
-//! `raft/node/history.rs` compares them with the log. If the process really was replaced, Raft rejects
-//! any leadership that it had before, because the successor's start came from a later leader. A newer leadership of
-//! that process is a second history, like a rollback.
+//! After a rollback of the other members, this node's log has later incarnations than their running processes, so
+//! those processes look replaced. To detect the rollback, the node still serves their appends and snapshots, which
+//! `raft/node/history.rs` compares with the log. This is safe for a process that really was replaced: a later leader
+//! logged its successor's start, so Raft rejects the terms that it led before. If it wins a later term, its log is a
+//! second history, and is handled like a rollback.
 //!
 //! One member's check is enough for all. Otherwise a stale DNS answer or a one-way firewall between two
 //! followers would leave them without a quorum when the leader stops. A copy cannot report itself or another
@@ -210,7 +210,7 @@ impl Callers {
             self.dismiss_rival();
         }
         self.update_incarnations(|callers| match source {
-            // It falls if the leader discards the entry, or replaces the state with a snapshot.
+            // The logged incarnation decreases if the leader discards its entry, or sends a snapshot without it.
             Source::OwnLog => callers.logged_incarnation = Some(incarnation),
             Source::Peer | Source::Witness => {
                 callers.reported_incarnation = callers.reported_incarnation.max(Some(incarnation));
@@ -219,7 +219,7 @@ impl Callers {
     }
 
     fn update_incarnations(&mut self, update: impl FnOnce(&mut Self)) {
-        // A process usually registers after its handshakes.
+        // A process usually registers its incarnation after its handshakes, so check whether a log has it now.
         let latest = self.latest_incarnation();
         if let Some(start) = self.confirmed.as_mut().and_then(|process| process.start.as_mut()) {
             start.is_registered |= latest == Some(start.incarnation);

@@ -69,11 +69,11 @@ pub trait PeerTransport: Clone + Send + Sync + 'static {
 /// The log in which a member's incarnation was found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Source {
-    /// This node's.
+    /// This node's log.
     OwnLog,
-    /// A peer's, according to its pong.
+    /// A peer's log, according to its pong.
     Peer,
-    /// That of a peer which is ready, and is not the member itself. It knows which process is the member.
+    /// The log of a ready peer other than the member itself. Such a peer knows which process is the member.
     Witness,
 }
 

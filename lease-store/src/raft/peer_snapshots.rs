@@ -99,7 +99,7 @@ impl<R: Rt, A: Applier> PeerSnapshots<R, A> {
         });
         let incoming = match opened.await {
             Ok(Ok(incoming)) => incoming,
-            Ok(Err(error)) => return Ok(told(from, &error)),
+            Ok(Err(error)) => return Ok(reply_to_error(from, &error)),
             Err(error) => return Ok(failed(&error.to_string())),
         };
         tracing::info!(peer = from, bytes, "receiving snapshot");
@@ -134,7 +134,7 @@ impl<R: Rt, A: Applier> PeerSnapshots<R, A> {
                 self.put(from, session);
                 SnapshotAnswer::GoOn
             }
-            Ok(Err(error)) => told(from, &error),
+            Ok(Err(error)) => reply_to_error(from, &error),
             Err(error) => failed(&error.to_string()),
         }
     }
@@ -145,13 +145,13 @@ impl<R: Rt, A: Applier> PeerSnapshots<R, A> {
         let Some(session) = self.take(from, end.session) else {
             return Ok(failed("the transfer is unknown or was aborted"));
         };
-        let (tell, told) = oneshot::channel();
+        let (sender, reply) = oneshot::channel();
         let node = self.node.clone();
         drop(R::spawn_on(node.node(), async move {
             // The call may have been dropped.
-            let _ = tell.send(install(&node, from, session, end.checksum).await);
+            let _ = sender.send(install(&node, from, session, end.checksum).await);
         }));
-        told.await.unwrap_or(Err(Refusal::Stopped))
+        reply.await.unwrap_or(Err(Refusal::Stopped))
     }
 
     /// Starts a task that discards the session once it has been idle for [`IDLE_MAX`].
@@ -226,7 +226,7 @@ async fn install<R: Rt, A: Applier>(
     });
     let received = match checked.await {
         Ok(Ok(received)) => received,
-        Ok(Err(error)) => return Ok(told(from, &error)),
+        Ok(Err(error)) => return Ok(reply_to_error(from, &error)),
         Err(error) => return Ok(failed(&error.to_string())),
     };
     let last = meta.last_log_id;
@@ -258,7 +258,7 @@ async fn install<R: Rt, A: Applier>(
     })
 }
 
-fn told(from: u64, error: &IncomingError) -> SnapshotAnswer {
+fn reply_to_error(from: u64, error: &IncomingError) -> SnapshotAnswer {
     tracing::error!(
         peer = from,
         error = error as &dyn std::error::Error,

@@ -138,7 +138,7 @@ impl<S: AsyncRead + AsyncWrite + Send + 'static> Socket<S> {
             }
         };
         inbox.close();
-        self.tell_all(&end);
+        self.fail_unanswered(&end);
         // Requests that are still in the mailbox were never sent.
         while let Some(envelope) = inbox.recv().await {
             let patience = envelope.request.patience;
@@ -215,7 +215,7 @@ impl<S: AsyncRead + AsyncWrite + Send + 'static> Socket<S> {
     }
 
     /// Fails every unanswered request. A request counts as not sent only if none of its bytes were written.
-    fn tell_all(&mut self, end: &End) {
+    fn fail_unanswered(&mut self, end: &End) {
         for waiting in self.waiting.drain(..) {
             let patience = waiting.patience;
             let error = match end {

@@ -99,9 +99,9 @@ impl Failover {
     }
 
     /// Records an endpoint's reply to `LEASE.LEADER`.
-    pub(crate) fn told(&self, index: usize, reply: LeaderReply) {
+    pub(crate) fn record_reply(&self, index: usize, reply: LeaderReply) {
         self.selector.send_if_modified(|selector| {
-            selector.told(index, reply, timer_now());
+            selector.record_reply(index, reply, timer_now());
             false
         });
     }

@@ -69,7 +69,7 @@ async fn probe(dialer: &Dialer, index: usize) {
     match timeout(dialer.connect_timeout, asking).await {
         // Admission may wait for other servers, so it does not count against this one's timeout.
         Ok(Ok((identity, reply))) => match dialer.guard.admit(dialer, index, identity.as_ref()).await {
-            Ok(()) => dialer.failover.told(index, reply),
+            Ok(()) => dialer.failover.record_reply(index, reply),
             Err(_) => dialer.failover.found_silent(index),
         },
         // The server is alive but gives no hint: it is an older version, or wants a password.

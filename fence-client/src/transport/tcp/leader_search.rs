@@ -39,7 +39,7 @@ async fn poll(dialer: &Dialer, index: usize, term: u64) {
         if let Some(connection) = &connection
             && let Ok(reply) = ask_for_leader(connection, dialer.connect_timeout).await
         {
-            dialer.failover.told(index, reply);
+            dialer.failover.record_reply(index, reply);
         }
     }
 }

@@ -101,8 +101,8 @@ impl Selector {
         }
     }
 
-    /// A probe got no answer. One lost SYN is enough for that, so connections that work are kept. Only waits, which
-    /// cannot detect silence themselves, make the client leave.
+    /// Records an unanswered probe. One lost SYN can cause that, so the endpoint normally loses only its claim to lead.
+    /// If acquires are waiting there, it counts as silent, because a waiting acquire cannot detect silence itself.
     pub(crate) fn missed_probe(&mut self, index: usize, now: Instant) {
         match self.places.get_mut(index) {
             Some(place) if place.waiting == 0 => place.leads_in = None,
@@ -119,7 +119,7 @@ impl Selector {
     }
 
     /// Records an endpoint's reply to `LEASE.LEADER`, and moves to the trusted leader with the highest term.
-    pub(crate) fn told(&mut self, index: usize, reply: LeaderReply, now: Instant) {
+    pub(crate) fn record_reply(&mut self, index: usize, reply: LeaderReply, now: Instant) {
         let Some(place) = self.places.get_mut(index) else {
             return;
         };
@@ -203,54 +203,54 @@ mod tests {
     #[test]
     fn whoever_leads_is_preferred_and_of_several_the_one_of_the_highest_term() {
         let (mut selector, now) = (Selector::new(3), timer_now());
-        selector.told(0, follows(Some(7)), now);
+        selector.record_reply(0, follows(Some(7)), now);
         assert_eq!(
             (selector.current(), selector.moves()),
             (0, 0),
             "others are not known by their numbers"
         );
-        selector.told(2, leads(5), now);
+        selector.record_reply(2, leads(5), now);
         assert_eq!(selector.current(), 2);
         // A partitioned node still believes that it leads.
-        selector.told(1, leads(4), now);
+        selector.record_reply(1, leads(4), now);
         assert_eq!((selector.current(), selector.moves()), (2, 1));
-        selector.told(0, leads(6), now);
+        selector.record_reply(0, leads(6), now);
         assert_eq!(selector.current(), 0);
-        selector.told(0, follows(None), now);
+        selector.record_reply(0, follows(None), now);
         assert_eq!(selector.current(), 2, "the next best that says so");
     }
 
     #[test]
     fn a_hint_that_changes_nothing_moves_nothing() {
         let (mut selector, now) = (Selector::new(2), timer_now());
-        selector.told(0, leads(1), now);
-        selector.told(0, leads(2), now);
-        selector.told(7, leads(9), now);
+        selector.record_reply(0, leads(1), now);
+        selector.record_reply(0, leads(2), now);
+        selector.record_reply(7, leads(9), now);
         assert_eq!((selector.current(), selector.moves()), (0, 0));
     }
 
     #[test]
     fn a_leader_that_leaves_requests_unanswered_is_not_preferred_for_a_while() {
         let (mut selector, now) = (Selector::new(2), timer_now());
-        selector.told(0, leads(3), now);
+        selector.record_reply(0, leads(3), now);
         selector.found_silent(0, now);
         assert_eq!((selector.current(), selector.silences(0)), (1, 1));
-        selector.told(0, leads(3), now);
+        selector.record_reply(0, leads(3), now);
         assert_eq!(selector.current(), 1);
-        selector.told(0, leads(3), now + DISTRUST);
+        selector.record_reply(0, leads(3), now + DISTRUST);
         assert_eq!(selector.current(), 0);
     }
 
     #[test]
     fn a_silent_endpoint_is_preferred_once_it_wins_an_election_also_in_a_new_cluster() {
         let (mut selector, now) = (Selector::new(3), timer_now());
-        selector.told(0, leads(3), now);
+        selector.record_reply(0, leads(3), now);
         selector.found_silent(1, now);
         selector.found_silent(2, now);
-        selector.told(1, leads(4), now);
+        selector.record_reply(1, leads(4), now);
         assert_eq!(selector.current(), 1);
         selector.forget_leaders();
-        selector.told(2, leads(1), now);
+        selector.record_reply(2, leads(1), now);
         assert_eq!(selector.current(), 2);
     }
 
@@ -280,7 +280,7 @@ mod tests {
     fn without_endpoints_nothing_happens() {
         let mut selector = Selector::new(0);
         selector.leave(0);
-        selector.told(0, leads(1), timer_now());
+        selector.record_reply(0, leads(1), timer_now());
         selector.found_silent(3, timer_now());
         assert_eq!(selector.current(), 0);
     }

@@ -80,7 +80,7 @@ pub(crate) async fn settle<R: Rt, T: PeerTransport>(
         }
         let unlike = decide::unlike(&ours, &answers);
         if round.is_multiple_of(SAY_EVERY_ROUNDS) || named != unlike {
-            say_who_is_waited_for(&unlike, &answers);
+            log_missing_peers(&unlike, &answers);
         }
         named = unlike;
         R::sleep(PROBE_EVERY).await;
@@ -109,7 +109,7 @@ pub(crate) async fn await_agreement<R: Rt, T: PeerTransport>(
         }
         // Peers usually need only one more round, so the first is not logged.
         if round > 0 && round.is_multiple_of(SAY_EVERY_ROUNDS) {
-            say_who_is_waited_for(&decide::unlike(&ours, &answers), &answers);
+            log_missing_peers(&decide::unlike(&ours, &answers), &answers);
         }
         R::sleep(PROBE_EVERY).await;
     }
@@ -130,7 +130,7 @@ async fn probe_all<T: PeerTransport>(
     answers
 }
 
-fn say_who_is_waited_for(unlike: &[u64], answers: &BTreeMap<u64, Option<FormationState>>) {
+fn log_missing_peers(unlike: &[u64], answers: &BTreeMap<u64, Option<FormationState>>) {
     if !unlike.is_empty() {
         tracing::error!(
             nodes = ?unlike,

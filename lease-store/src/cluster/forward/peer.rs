@@ -37,7 +37,7 @@ impl<T: PeerTransport> Forward for OverPeers<T> {
             let asked = commands.len();
             let answer = match self.call(leader, Request::Submit(commands)).await {
                 Ok(answer) => answer,
-                Err(error) => return std::iter::repeat_n(Err(told(&error)), asked).collect(),
+                Err(error) => return std::iter::repeat_n(Err(store_error(&error)), asked).collect(),
             };
             decode_outcomes(answer, asked).unwrap_or_else(|error| {
                 tracing::error!(leader, %error, "cannot decode the leader's response");
@@ -67,7 +67,7 @@ impl<T: PeerTransport> Forward for OverPeers<T> {
             let answer = self
                 .call(leader, Request::Barrier)
                 .await
-                .map_err(|error| told(&error))?;
+                .map_err(|error| store_error(&error))?;
             decode_barrier(answer).unwrap_or_else(|error| {
                 tracing::error!(leader, %error, "cannot decode the leader's response");
                 Err(StoreError::Unavailable { leader: None })
@@ -127,7 +127,7 @@ impl<T: PeerTransport> Forward for OverPeers<T> {
     }
 }
 
-fn told(error: &PeerError) -> StoreError {
+fn store_error(error: &PeerError) -> StoreError {
     tracing::debug!(%error, "forwarded request failed or received no response");
     if error.may_have_applied() {
         StoreError::Unknown
@@ -154,12 +154,12 @@ mod tests {
                 refusal: Refusal::Stopped,
             },
         ] {
-            assert!(matches!(told(&sent), StoreError::Unknown), "{sent}");
+            assert!(matches!(store_error(&sent), StoreError::Unknown), "{sent}");
         }
         let never_sent = PeerError::NotSent {
             to: 2,
             reason: NotSent::NoCluster,
         };
-        assert!(matches!(told(&never_sent), StoreError::Unavailable { .. }));
+        assert!(matches!(store_error(&never_sent), StoreError::Unavailable { .. }));
     }
 }

@@ -185,7 +185,7 @@ impl<R: Rt> Controller<R> {
             Command::Activate { version }
         });
         for command in left.into_iter().chain(rules) {
-            self.tell(&leading, &command).await;
+            self.commit(&leading, &command).await;
         }
     }
 
@@ -249,18 +249,18 @@ impl<R: Rt> Controller<R> {
     }
 
     /// Commits a command under the leadership that decided on it. After a failure, the next check repeats it.
-    async fn tell(&self, leading: &Leading<R::Instant>, command: &Command) {
+    async fn commit(&self, leading: &Leading<R::Instant>, command: &Command) {
         let Ok(body) = EncodedCommand::new(command).and_then(|command| codec::join(&[command])) else {
             return;
         };
-        let told = async {
+        let proposal = async {
             let pending = self
                 .node
                 .propose(leading.time(R::now()), body, leading.id)
                 .await?;
             pending.await
         };
-        if !matches!(R::timeout(STEP_WITHIN, told).await, Ok(Ok(_))) {
+        if !matches!(R::timeout(STEP_WITHIN, proposal).await, Ok(Ok(_))) {
             tracing::debug!(?command, "state machine update will be retried");
         }
     }

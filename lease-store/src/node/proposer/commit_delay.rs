@@ -11,12 +11,12 @@ use tokio::sync::mpsc;
 
 use crate::runtime::{Instant, Rt};
 
-/// Fewer concurrent callers are never delayed.
+/// The fewest concurrent callers for which a commit is delayed.
 const CALLERS_MIN: usize = 8;
-/// Timers are too coarse to pay off for a faster commit.
+/// The shortest commit that is followed by a delay. Timers are too coarse for a shorter one.
 const COMMIT_MIN: Duration = Duration::from_micros(500);
-/// A standalone node otherwise keeps two entries in flight, which is faster unless its disk is slow. Only its
-/// fastest commit shows that, because the others include the time spent serving clients.
+/// A standalone node delays commits only if even its fastest commit took this long. On a faster disk, it is better to
+/// keep two entries in flight. The fastest commit is used because the others include time spent serving clients.
 pub(super) const SLOW_DISK: Duration = Duration::from_micros(1_500);
 /// About the CPU time to serve one caller. If all of them take longer than a commit, two groups that take turns are
 /// faster, because one is served while the other is synced.

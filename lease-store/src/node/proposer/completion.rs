@@ -74,9 +74,9 @@ impl<R: Rt> Proposer<R> {
                 if error.is_retryable() {
                     state.refused = Some((id, R::now() + PROPOSE_AGAIN_AFTER));
                 }
-                let told = self.store_error(&error);
+                let failure = self.store_error(&error);
                 for requester in requesters {
-                    self.deliver_or_put_aside(requester, Err(told.clone()), state);
+                    self.deliver_or_put_aside(requester, Err(failure.clone()), state);
                 }
             }
             Completion::Forwarded(outcomes) => {

@@ -107,7 +107,7 @@ impl<I: Instant> Stalls<I> {
         self.clock.is_some() && self.pinged_at > at
     }
 
-    /// Whether the leader has not been near for longer than the stall limit.
+    /// Whether every round trip to the leader has been too slow, by `NEAR_ROUND_TRIPS`, for longer than the stall limit.
     pub(crate) fn is_distant(&self) -> bool {
         self.pinged_at > self.near_at + self.limit
     }

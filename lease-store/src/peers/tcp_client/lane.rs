@@ -52,7 +52,7 @@ pub(super) struct LaneTask {
     pub(super) slow_link: SlowLink,
     pub(super) failed_in_a_row: u32,
     /// The failure that was last logged, so that repeats of it are not.
-    pub(super) told: Option<NotSent>,
+    pub(super) logged_reason: Option<NotSent>,
 }
 
 impl LaneTask {
@@ -69,7 +69,7 @@ impl LaneTask {
                 break;
             };
             self.is_down.store(false, Ordering::Relaxed);
-            if self.told.take().is_some() {
+            if self.logged_reason.take().is_some() {
                 tracing::info!(peer = self.to, lane = %self.lane, "peer is reachable again");
             }
             let session = Session::new(self.to, self.lane, Arc::clone(&self.overdue), callers);
@@ -101,7 +101,7 @@ impl LaneTask {
             match self.connect().await {
                 Ok(connection) => return Some(connection),
                 Err(reason) => {
-                    self.tell_failed(&reason);
+                    self.log_failure(&reason);
                     self.fail(first.take()?, &reason);
                     self.pause(inbox, &reason).await;
                 }
@@ -212,8 +212,8 @@ impl LaneTask {
         }
     }
 
-    fn tell_failed(&mut self, reason: &NotSent) {
-        if self.told.as_ref() == Some(reason) {
+    fn log_failure(&mut self, reason: &NotSent) {
+        if self.logged_reason.as_ref() == Some(reason) {
             return;
         }
         match reason {
@@ -236,7 +236,7 @@ impl LaneTask {
                 tracing::warn!(peer = self.to, lane = %self.lane, %reason, "peer is unreachable");
             }
         }
-        self.told = Some(reason.clone());
+        self.logged_reason = Some(reason.clone());
     }
 }
 

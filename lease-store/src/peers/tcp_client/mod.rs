@@ -164,7 +164,7 @@ impl TcpPeers {
             is_down: Arc::clone(&handle.is_down),
             slow_link: SlowLink::new(to, limit),
             failed_in_a_row: 0,
-            told: None,
+            logged_reason: None,
         };
         // The task is detached. It ends when its mailbox closes, and discards the calls that it has not sent.
         drop(Tokio::spawn_on(

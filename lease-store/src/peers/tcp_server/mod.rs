@@ -95,7 +95,7 @@ impl TcpServer {
                 biased;
                 _ = stop.changed() => break,
                 Some(ended) = open.next(), if !open.is_empty() => {
-                    tell_panic(ended);
+                    log_panic(ended);
                     continue;
                 }
                 accepted = self.socket.accept() => accepted,
@@ -130,14 +130,14 @@ impl TcpServer {
             open.push(Tokio::spawn_on(node, served));
         }
         drop(self.socket);
-        tell_panic(reverse.await);
+        log_panic(reverse.await);
         while let Some(ended) = open.next().await {
-            tell_panic(ended);
+            log_panic(ended);
         }
     }
 }
 
-fn tell_panic(ended: Result<(), <Tokio as AsyncRuntime>::JoinError>) {
+fn log_panic(ended: Result<(), <Tokio as AsyncRuntime>::JoinError>) {
     if let Err(error) = ended {
         tracing::error!(%error, "peer connection task panicked");
     }

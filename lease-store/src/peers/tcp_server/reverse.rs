@@ -14,7 +14,7 @@ use lease_process::panics;
 use tokio::sync::{oneshot, watch};
 
 use super::connection::{Closed, Service};
-use super::tell_panic;
+use super::log_panic;
 use crate::peers::transport::{Lane, PeerHandler};
 use crate::runtime::{AsyncRuntime as _, Rt as _, Tokio};
 
@@ -34,7 +34,7 @@ pub(super) async fn serve<H: PeerHandler>(node: u64, service: Service<H>, mut st
             biased;
             _ = stop.changed() => break,
             Some(ended) = tasks.next() => {
-                tell_panic(ended);
+                log_panic(ended);
                 continue;
             }
             peer = service.members.next_blocked_peer() => peer,
@@ -50,7 +50,7 @@ pub(super) async fn serve<H: PeerHandler>(node: u64, service: Service<H>, mut st
     }
     drop(peers);
     while let Some(ended) = tasks.next().await {
-        tell_panic(ended);
+        log_panic(ended);
     }
 }
 

@@ -21,10 +21,11 @@ type Instant = <Tokio as AsyncRuntime>::Instant;
 /// How long a busy connection goes without checking that its socket is empty.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Awaits `input`. If it had to wait, there was no older input, and the handle's `received_at` advances.
+/// Awaits `input`. If it had to wait, the socket was empty, so `store.received_at` advances.
 ///
-/// A short wait proves nothing on a new socket, which Tokio has not polled yet, or within a request, whose rest may be
-/// held back by TCP's flow control. In those cases, `waiting_since` must be the current time. Cancel safe if `input` is.
+/// A short wait does not prove that on a new socket, which Tokio has not polled yet, or within a request, whose rest
+/// may be held back by TCP's flow control. In those cases, pass the current time as `waiting_since`, so that only a
+/// wait through a tick of the stall detector counts. Cancel safe if `input` is.
 pub(super) async fn timed<T>(
     store: &mut LeaseStore,
     waiting_since: Option<Instant>,

@@ -112,7 +112,7 @@ enum Signal {
 impl Connection {
     /// Serves the client until it leaves or `stop` is closed or set.
     pub(super) async fn run(mut self, mut stop: watch::Receiver<()>) {
-        // In this set the future stays registered, and is polled only when it is woken.
+        // `FuturesUnordered` keeps the signal future registered between iterations, and polls it only when it is woken.
         let mut signals = FuturesUnordered::from_iter([self.next_signal(&stop)]);
         let mut waiting_since = Some(Tokio::now());
         let end = loop {
@@ -134,7 +134,7 @@ impl Connection {
                 read = arrival::timed(&mut self.store, waiting_since, input) => if let Ok(0) | Err(_) = read {
                     break End::Gone;
                 },
-                message = heard(self.session.subscriber.as_mut()) => match Box::pin(self.pass_on(message)).await {
+                message = next_message(self.session.subscriber.as_mut()) => match Box::pin(self.pass_on(message)).await {
                     Ok(()) => continue,
                     Err(end) => break end,
                 },
@@ -221,7 +221,7 @@ impl Connection {
                         return Err(End::Closing);
                     }
                 }
-                message = heard(self.session.subscriber.as_mut()) => self.pass_on(message).await?,
+                message = next_message(self.session.subscriber.as_mut()) => self.pass_on(message).await?,
             }
         }
     }
@@ -326,7 +326,7 @@ impl Connection {
 
 /// Returns the next message, or `None` if the subscriber fell behind. Never completes without a subscriber. Cancel
 /// safe.
-async fn heard(subscriber: Option<&mut Subscriber>) -> Option<Message> {
+async fn next_message(subscriber: Option<&mut Subscriber>) -> Option<Message> {
     match subscriber {
         Some(subscriber) => subscriber.next().await,
         None => pending().await,

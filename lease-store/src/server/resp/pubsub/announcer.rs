@@ -42,28 +42,28 @@ impl Announcer {
                     tracing::warn!("disconnecting subscribers: event delivery fell behind on this node");
                     self.pubsub.cut_all();
                 }
-                Some(Ok(batch)) => self.tell_all(&batch).await,
+                Some(Ok(batch)) => self.announce_all(&batch).await,
             }
         }
     }
 
-    async fn tell_all(&self, batch: &[News]) {
+    async fn announce_all(&self, batch: &[News]) {
         for some in batch.chunks(TOLD_AT_ONCE) {
             let mut slice = TimeSlice::<Tokio>::begin();
             for news in some {
-                self.tell(news);
+                self.announce(news);
                 slice.yield_if_over().await;
             }
             tokio::task::yield_now().await;
         }
     }
 
-    fn tell(&self, news: &News) {
+    fn announce(&self, news: &News) {
         match news {
             // Filtered here and not in the state machine, which must replay old logs unchanged.
             News::Said { channel, .. } if is_reserved(channel.as_slice()) => {}
-            News::Said { channel, message } => self.pubsub.tell(channel, message),
-            News::Lease(event) => self.pubsub.tell(&channel_of(event), &payload_of(event)),
+            News::Said { channel, message } => self.pubsub.publish(channel, message),
+            News::Lease(event) => self.pubsub.publish(&channel_of(event), &payload_of(event)),
         }
     }
 }

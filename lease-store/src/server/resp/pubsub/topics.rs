@@ -140,7 +140,7 @@ impl Pubsub {
     }
 
     /// Queues a message for every matching subscription, without waiting.
-    pub(in crate::server::resp) fn tell(&self, channel: &SharedBytes, payload: &SharedBytes) {
+    pub(in crate::server::resp) fn publish(&self, channel: &SharedBytes, payload: &SharedBytes) {
         let topics = self.lock();
         let message = |pattern: Option<&SharedBytes>| Message {
             pattern: pattern.cloned(),

@@ -152,7 +152,7 @@ impl Monitor {
         for (channel, message) in actions.events {
             tracing::info!("Sentinel event: {channel} {message}");
             for pubsub in &self.subscribers {
-                pubsub.tell(&SharedBytes::from(channel), &SharedBytes::from(message.as_str()));
+                pubsub.publish(&SharedBytes::from(channel), &SharedBytes::from(message.as_str()));
             }
         }
         if actions.disconnects {
