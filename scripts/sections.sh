@@ -151,7 +151,7 @@ build_programs() { build_packages lease-store fence-client reward-ledger faults 
 # build_packages [PACKAGE..]: the same for only the launchers and these packages.
 build_packages() {
     [[ -z ${LEASE_TEST_PROGRAMS:-} ]] || return 0
-    (cd "$repository" && cargo build --quiet --locked --profile test --package=test-servers --features=test-servers/harness "${@/#/--package=}")
+    (cd "$repository" && cargo build --quiet --locked --profile test --package=test-servers --features=harness "${@/#/--package=}")
     export LEASE_TEST_PROGRAMS=$(cd "$repository" && cd "${CARGO_TARGET_DIR:-target}/debug" && pwd)
 }
 
