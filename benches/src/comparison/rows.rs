@@ -102,8 +102,8 @@ const fn row(group: Group, key: &'static str, what: &'static str, figure: Figure
     let (unit, limit) = match figure {
         Figure::Ratio(..) => (Unit::Ratio, Limit::Unchecked),
         Figure::Latency(_) => (Unit::Suffix(" us"), Limit::Unchecked),
-        Figure::LeaseMemory => (Unit::Suffix(" bytes"), ceiling(170.0, SIZE)),
-        Figure::ReturnedMemory => (Unit::Suffix("%"), floor(60.0, SIZE)),
+        Figure::LeaseMemory => (Unit::Suffix(" bytes"), ceiling(161.0, SIZE)),
+        Figure::ReturnedMemory => (Unit::Suffix("%"), floor(61.0, SIZE)),
         // The slowest median on record. The limit detects a wait for the election timeout, which no processor causes.
         Figure::Failover => (Unit::Suffix(" ms"), ceiling(47.4, ABSOLUTE)),
     };
