@@ -13,11 +13,11 @@ CORE_TARGETS=(--lib --bins --test={keepalive,panics,recorded})
 # The default run leaves out the tests whose names contain one of these.
 NOT_CORE_MODULES=(
     timed:: archive:: audit:: outbox:: payout:: store::postgres:: tests::{payment_orders,sql_kit}::
-    store::embedded::sled::{crash,growth,power}_tests::
+    store::embedded::sled::tests::{crash,growth,power}::
 )
 # It then runs these: the ledger's main job on PostgreSQL, and the store's tests that `audit::` matches too.
 CORE_ADDITIONS=(
-    store::postgres::{checkout,grant,rewards,spend,takeover,wallet}_tests::
+    store::postgres::tests::{checkout,grant,rewards,spend,takeover,wallet}::
     rewards::wallet_tests:: the_cases_hold_over_http_on_postgres server::access::audit::
 )
 # Most tests spend much of their time waiting for processes, leases or disks.

@@ -39,7 +39,7 @@ pub use self::embedded::memory::MemoryStore;
 #[cfg(all(feature = "sled", any(test, feature = "test-util")))]
 pub use self::embedded::sled::Stage;
 #[cfg(all(test, feature = "sled"))]
-pub(crate) use self::embedded::sled::corrupt_tests::tamper;
+pub(crate) use self::embedded::sled::tests::corrupt::tamper;
 #[cfg(feature = "sled")]
 pub use self::embedded::sled::{SledConfig, SledConfigBuilder, SledStore};
 #[cfg(all(feature = "sled", any(test, feature = "test-util")))]

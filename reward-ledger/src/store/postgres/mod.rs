@@ -18,116 +18,53 @@
 //! A write that Rust decides first takes the same locks as the functions. `sql/functions/transactions.sql` gives their
 //! order.
 
-#[cfg(test)]
-mod application_tests;
 mod audit;
-#[cfg(test)]
-mod audit_tests;
 mod balances;
-#[cfg(test)]
-mod balances_tests;
 mod batcher;
-#[cfg(test)]
-mod checkout_ending_tests;
-#[cfg(test)]
-mod checkout_tests;
 mod claims;
 mod config;
 mod connection;
-#[cfg(test)]
-mod crash_tests;
 mod decode;
-#[cfg(test)]
-#[cfg(feature = "sled")]
-mod differential_tests;
 mod export;
-#[cfg(test)]
-mod failover_tests;
 mod fences;
-#[cfg(test)]
-mod grant_tests;
 mod grant_writer;
 mod grants;
-#[cfg(test)]
-mod guard_key_tests;
-#[cfg(test)]
-mod guard_tests;
-#[cfg(test)]
-mod hazard_tests;
 mod health;
 mod import;
 mod isolation;
-#[cfg(test)]
-mod job_tests;
-#[cfg(test)]
-mod kept_guard_tests;
 mod link;
 mod lookup;
 #[cfg(feature = "server")]
 mod migrate;
-#[cfg(test)]
-mod migration_tests;
 mod migrations;
 mod objects;
 mod open_error;
-#[cfg(test)]
-#[cfg(feature = "server")]
-mod open_tests;
 mod operations;
-#[cfg(test)]
-mod ordered_cost_tests;
 mod origin;
 #[cfg(feature = "server")]
 mod other_ledgers;
 mod outbox;
-#[cfg(test)]
-mod pause_tests;
 mod payment_events;
 mod payments;
 mod pool;
 mod pooler;
 mod preflight;
-#[cfg(test)]
-mod queue_tests;
-#[cfg(test)]
-mod refund_tests;
 mod reversals;
 mod rewards;
-#[cfg(test)]
-mod rewards_tests;
 mod scan;
-#[cfg(test)]
-mod scan_tests;
 mod schema;
 mod sequence;
 mod settings;
-#[cfg(test)]
-mod settings_tests;
-#[cfg(test)]
-#[cfg(feature = "sled")]
-mod spelling_tests;
-#[cfg(test)]
-mod spend_tests;
-#[cfg(test)]
-mod sql_case_tests;
 mod stage;
-#[cfg(test)]
-mod takeover_tests;
 #[cfg(any(test, feature = "test-util"))]
 mod testing;
 #[cfg(test)]
 mod tests;
-#[cfg(test)]
-mod tls_tests;
 mod transaction_error;
 mod turns;
-#[cfg(test)]
-mod wait_tests;
 #[cfg(feature = "service")]
 mod wallet_check;
 mod wallet_players;
-#[cfg(test)]
-mod wallet_tests;
 
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::{Arc, Mutex};

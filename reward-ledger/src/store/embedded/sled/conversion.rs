@@ -101,8 +101,8 @@ fn index_order(rows: &mut Overlay<'_>, row: Row) -> Result<(), StorageFailure> {
 mod tests {
     use std::collections::BTreeMap;
 
-    use super::super::corrupt_tests::tamper;
     use super::super::database::STEP_ROWS;
+    use super::super::tests::corrupt::tamper;
     use super::super::tests::{event, open};
     use super::*;
     use crate::types::Claim;

@@ -16,55 +16,28 @@ mod checkpointer;
 mod completeness;
 mod config;
 mod conversion;
-#[cfg(test)]
-pub(crate) mod corrupt_tests;
-#[cfg(test)]
-mod crash_tests;
 mod damage;
-#[cfg(test)]
-#[cfg(feature = "server")]
-mod damage_tests;
 mod database;
 mod database_files;
 mod descriptors;
 mod directory;
-#[cfg(all(test, feature = "server"))]
-mod export_tests;
 mod grant;
 mod grant_pages;
-#[cfg(test)]
-#[cfg(target_os = "linux")]
-mod growth_tests;
 mod hold;
-#[cfg(test)]
-#[cfg(target_os = "linux")]
-mod host_tests;
 mod index;
 mod index_copy;
 mod journal;
-#[cfg(test)]
-mod journal_tests;
-#[cfg(test)]
-mod layout_tests;
 mod log_check;
 mod mailbox;
 mod permissions;
-#[cfg(test)]
-mod power_tests;
 mod progress;
-#[cfg(test)]
-mod rebuild_tests;
 mod recovery;
-#[cfg(test)]
-mod recovery_tests;
 mod repair;
-#[cfg(test)]
-mod repair_tests;
 mod rows;
 mod scan;
 mod sum;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod tree;
 mod watchdog;
 mod witness;

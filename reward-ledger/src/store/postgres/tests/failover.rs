@@ -1,0 +1,74 @@
+//! Read-only servers, such as a primary that has become a standby.
+
+use super::{failing, gold, is_sound, ledger};
+use crate::core::ReversalOutcome;
+use crate::event_id::RewardEventId;
+use crate::ledger::Ledger;
+use crate::store::postgres::connection::Role::{Any, ReadWrite};
+use crate::store::postgres::transaction_error::TransactionError;
+use crate::store::postgres::{PostgresConfig, PostgresStage, PostgresStore};
+use crate::testing::server::{PostgresServer, connect};
+use crate::types::Reason;
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn of_several_hosts_the_one_that_takes_writes_is_used() {
+    let url = PostgresServer::shared().await.database().await;
+    let (_, name) = url.rsplit_once("dbname=").unwrap();
+    let standby = PostgresServer::start(&[]).await.unwrap();
+    let admin = connect(&standby.url("postgres")).await.unwrap();
+    let make = format!("CREATE DATABASE {name}");
+    admin.batch_execute(&make).await.unwrap();
+    let freeze = format!("ALTER DATABASE {name} SET default_transaction_read_only = on");
+    admin.batch_execute(&freeze).await.unwrap();
+
+    let first = format!("host={},", standby.socket_dir().display());
+    let both = url.replacen("host=", &first, 1);
+    let ledger = Ledger::open(PostgresStore::open(both).await.unwrap());
+    let claim = gold(1, 42, "week-34").build().unwrap();
+    assert!(ledger.claim(claim).await.unwrap().is_accepted());
+    is_sound(&ledger).await;
+    let there = connect(&url).await.unwrap();
+    let claims = there.query("SELECT FROM reward_claim", &[]).await;
+    assert_eq!(claims.unwrap().len(), 1);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_write_that_a_standby_refuses_is_tried_over_a_new_connection() {
+    let url = PostgresServer::shared().await.database().await;
+    let session = connect(&url).await.unwrap();
+    let freeze = "SET default_transaction_read_only = on";
+    session.batch_execute(freeze).await.unwrap();
+    let refused = session.batch_execute("CREATE TABLE later ()").await;
+    let error = TransactionError::of("write", refused.unwrap_err());
+    assert!(matches!(error, TransactionError::Lost(_)), "{error:?}");
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_reversal_whose_connection_is_lost_around_its_commit_is_reported_as_made_once() {
+    for stage in [PostgresStage::BeforeCommit, PostgresStage::AfterCommit] {
+        let url = PostgresServer::shared().await.database().await;
+        let granted = ledger(&url).await.claim(gold(1, 42, "a").build().unwrap()).await;
+        assert!(granted.unwrap().is_accepted());
+        let config = PostgresConfig::builder(&url).on_stage(failing(stage, 1));
+        let ledger = Ledger::open(PostgresStore::open_with(config.build().unwrap()).await.unwrap());
+        let (event, reason) = (RewardEventId::parse("a").unwrap(), Reason::new("refund").unwrap());
+        let told = ledger.reverse(42, &event, reason).await.unwrap();
+        assert!(matches!(told, ReversalOutcome::Reversed(_)), "{stage}: {told:?}");
+        is_sound(&ledger).await;
+    }
+}
+
+#[test]
+fn a_url_may_ask_for_any_host() {
+    for (url, wanted) in [
+        ("postgres://a,b/rewards", ReadWrite),
+        ("postgres://a,b/rewards?target_session_attrs=any", Any),
+        ("host=a,b target_session_attrs = any", Any),
+    ] {
+        let config = PostgresConfig::builder(url).build().unwrap();
+        assert_eq!(config.servers.roles, [wanted], "{url}");
+    }
+}

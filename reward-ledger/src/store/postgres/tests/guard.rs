@@ -1,0 +1,224 @@
+//! What keeps a wallet equal to the ledger: the guard, the wallet audit, and the rules for spellings and test databases.
+
+use super::application::{opened, run};
+use super::job::expect;
+use super::spend::{AUDIT, BALANCES, BUY, shop};
+use super::{applied, gold, is_sound, ledger};
+use crate::testing::server::{PostgresServer, connect};
+
+const GUARD: &str = "SELECT ledger_guard_balance('wallet', 'balance')";
+const STRAY_WRITE: &str = "UPDATE wallet SET balance = 9 WHERE item = 'gold'";
+/// The role has no privilege on the ledger's tables.
+const AS_APPLICATION: &str = "GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA public TO pg_monitor;
+    GRANT ALL ON wallet, wallet_id_seq TO pg_monitor; SET ROLE pg_monitor";
+/// The function names no column. Players 1 and 2 get equal balances, in rows whose generated ids are 1 and 2 as well.
+const DELEGATING: &str = r#"
+    CREATE FUNCTION credit(entry ledger_entry) RETURNS bigint LANGUAGE sql
+        AS 'SELECT add_to_wallet(entry.player_id::bigint, entry.item, entry.amount)';
+    SELECT ledger_set_wallet('credit');
+    SELECT ledger_guard_balance('wallet', 'balance');
+    SELECT outcome FROM generate_series(1, 2) p, ledger_grant(p, 'pack', '{"gold": 500}', unfenced => true)"#;
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn the_guard_refuses_every_other_write_of_the_balance() {
+    let (_, ledger, session) = shop().await;
+    expect(&session, &[(GUARD, "1"), (GUARD, "0")]).await;
+    for write in [
+        STRAY_WRITE,
+        "UPDATE wallet SET balance = balance",
+        "UPDATE wallet SET player = '8'",
+        "INSERT INTO wallet VALUES ('8', 'gold', 1)",
+        "INSERT INTO wallet VALUES ('7', 'gold', 0) ON CONFLICT (player, item) DO UPDATE SET balance = 0",
+        "SELECT credit(ROW(1, '7', 'a', 'gold', 1))",
+        &format!("{BUY}; {STRAY_WRITE}"),
+        "CREATE FUNCTION bonus() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.balance := 9; RETURN NEW; END'; \
+         CREATE TRIGGER bonus BEFORE UPDATE ON wallet FOR EACH ROW EXECUTE FUNCTION bonus(); UPDATE wallet SET note = ''",
+    ] {
+        assert_eq!(run(&session, write).await, "FN011", "{write}");
+    }
+    applied(ledger.claim(gold(1, 7, "a").build().unwrap()).await.unwrap());
+    let steps = [
+        (BUY, "applied"),
+        ("INSERT INTO wallet VALUES ('8', 'gold', 0)", ""),
+        ("UPDATE wallet SET note = 'seen', player = player", ""),
+        ("DELETE FROM wallet WHERE item = 'axe' OR player = '8'", ""),
+        (BALANCES, "gold 900"),
+        (
+            "SELECT relation, column_name FROM ledger_guarded_balances()",
+            "wallet balance",
+        ),
+        (&GUARD.replace("'balance'", "'note'"), "42703"),
+        (&GUARD.replace(')', ", enabled => false)"), "1"),
+        (STRAY_WRITE, ""),
+        ("ALTER TABLE wallet ALTER balance SET DEFAULT 100", ""),
+        (GUARD, "FN011"),
+    ];
+    expect(&session, &steps).await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn the_guard_covers_each_key_by_which_the_wallet_finds_a_balance() {
+    for key in [
+        "ALTER TABLE wallet ADD id serial PRIMARY KEY, ADD UNIQUE (player, item)",
+        "CREATE UNIQUE INDEX ON wallet (item, player)",
+        "CREATE UNIQUE INDEX ON wallet (lower(player), item) WHERE player IS NOT NULL",
+    ] {
+        let (_, _ledger, session) = shop().await;
+        let without_key = "ALTER TABLE wallet DROP CONSTRAINT wallet_pkey, ALTER player DROP NOT NULL";
+        let steps = [
+            (without_key, ""),
+            (GUARD, "1"),
+            (key, ""),
+            (r#"ALTER TABLE wallet ADD "e-mail" text UNIQUE"#, ""),
+            (GUARD, "1"),
+            (GUARD, "0"),
+            ("UPDATE wallet SET player = '43'", "FN011"),
+            ("UPDATE wallet SET player = NULL", "FN011"),
+            ("UPDATE wallet SET item = 'gems'", "FN011"),
+            (r#"UPDATE wallet SET player = player, "e-mail" = 'new'"#, ""),
+            (BUY, "applied"),
+            (BALANCES, "axe 1, gold 400"),
+            (AUDIT, ""),
+        ];
+        expect(&session, &steps).await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_balance_beside_a_generated_id_stays_with_its_player() {
+    for key in ["player, item", "player"] {
+        let (_, _ledger, session) = opened().await;
+        let wallet = format!(
+            "CREATE TABLE wallet (id serial PRIMARY KEY, player bigint, item text, balance bigint, UNIQUE ({key}) DEFERRABLE);
+            CREATE FUNCTION add_to_wallet(bigint, text, bigint) RETURNS bigint LANGUAGE sql AS $$
+                INSERT INTO wallet (player, item, balance) SELECT $1, $2, 0 EXCEPT SELECT player, item, 0 FROM wallet;
+                UPDATE wallet SET balance = balance + $3 WHERE player = $1 RETURNING balance $$; {DELEGATING}"
+        );
+        let grant = r#"SELECT outcome FROM ledger_grant(42, 'pack', '{"gold": 70}', unfenced => true)"#;
+        let steps = [
+            (&*wallet, "applied, applied"),
+            (grant, "applied"),
+            (AS_APPLICATION, ""),
+            ("UPDATE wallet SET player = 43 WHERE player = 1", "FN011"),
+            ("UPDATE wallet SET player = 3 - player WHERE player < 3", "FN011"),
+            ("UPDATE wallet SET player = 43 WHERE player = 42", "FN011"),
+            ("UPDATE wallet SET player = id WHERE player = 42", "FN011"),
+            ("RESET ROLE", ""),
+            (
+                "SELECT player, balance FROM wallet ORDER BY 1",
+                "1 500, 2 500, 42 70",
+            ),
+            (AUDIT, ""),
+        ];
+        expect(&session, &steps).await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn unique_columns_that_name_no_owner_can_change() {
+    let (_, _ledger, session) = opened().await;
+    let members = r#"
+        CREATE TABLE item (name text);
+        CREATE TABLE member (id serial PRIMARY KEY, name text UNIQUE, rank int UNIQUE DEFERRABLE, points bigint);
+        INSERT INTO item VALUES ('points');
+        INSERT INTO member VALUES (1, '2', 1, 0), (2, 'bo', 2, 0), (9, 'unrecorded', 3, 500);
+        CREATE FUNCTION credit(entry ledger_entry) RETURNS bigint LANGUAGE sql AS $$
+            UPDATE member SET points = points + entry.amount FROM item
+            WHERE id = entry.player_id::bigint AND item.name = entry.item AND entry.event_id <> 'rank' RETURNING points $$;
+        SELECT ledger_set_wallet('credit');
+        SELECT ledger_guard_balance('member', 'points');
+        SELECT outcome FROM generate_series(1, 2) p, ledger_grant(p, 'pack', '{"points": 500}', unfenced => true)"#;
+    let without_the_ledger = "GRANT UPDATE ON member TO pg_monitor; SET LOCAL ROLE pg_monitor;
+        UPDATE member SET name = NULL";
+    let rotate = "UPDATE member SET rank = rank % 3 + 1";
+    let steps = [
+        (members, "applied, applied"),
+        ("UPDATE member SET name = 'new ' || name", ""),
+        (without_the_ledger, ""),
+        (rotate, ""),
+        (rotate, ""),
+        (&format!("{rotate}; SELECT ledger_entry_kind()"), "null"),
+        ("ALTER TABLE member ALTER rank TYPE bigint, DROP name", ""),
+        ("UPDATE member SET id = 43 WHERE id = 1", "FN011"),
+        ("SELECT * FROM member ORDER BY id", "1 1 500, 2 2 500, 9 3 500"),
+    ];
+    expect(&session, &steps).await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn the_wallet_audit_names_each_difference() {
+    let (_, _ledger, session) = shop().await;
+    let steps = [
+        (BUY, "applied"),
+        ("INSERT INTO wallet VALUES ('8', 'gold', 0)", ""),
+        (AUDIT, ""),
+        (STRAY_WRITE, ""),
+        ("DELETE FROM wallet WHERE item = 'axe'", ""),
+        ("INSERT INTO wallet VALUES ('no id', 'gold', 3)", ""),
+        (
+            AUDIT,
+            "7 axe 0 1 0, 7 gold 9 400 1, 8 gold 9 0 1, no id gold 3 0 1",
+        ),
+        ("SELECT count(*) FROM ledger_audit_wallet('wallet')", "4"),
+        ("SELECT ledger_audit_wallet('SELECT * FROM wallet')", "42601"),
+    ];
+    expect(&session, &steps).await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_new_spelling_of_a_known_uuid_opens_no_second_wallet() {
+    let (_, ledger, session) = shop().await;
+    assert_eq!(
+        run(&session, "SELECT ledger_set_player_id_type('uuid')").await,
+        "1"
+    );
+    for (player, event, balance) in [
+        ("aaaaaaaa-8a44-4c0e-9a53-0d8f5c9b2a11", "a", "1"),
+        ("AAAAAAAA-8A44-4C0E-9A53-0D8F5C9B2A11", "b", "2"),
+        ("BBBBBBBB-8A44-4C0E-9A53-0D8F5C9B2A11", "a", "1"),
+        ("bbbbbbbb8a444c0e9a530d8f5c9b2a11", "b", "2"),
+    ] {
+        let grant = format!(
+            r#"SELECT balances ->> 'gold' FROM ledger_grant('{player}', '{event}', '{{"gold": 1}}', unfenced => true)"#
+        );
+        assert_eq!(run(&session, &grant).await, balance, "{player}");
+    }
+    assert_eq!(run(&session, AUDIT).await, "");
+    is_sound(&ledger).await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn only_a_named_test_database_is_cleared() {
+    let server = PostgresServer::shared().await;
+    let admin = connect(&server.url("postgres")).await.unwrap();
+    let grant = r#"SELECT outcome FROM ledger_grant(7, 'a', '{"gold": 1}', 'lock:player-7', 5)"#;
+    for (name, cleared, then) in [
+        ("contest", "55000 test_database", "FN001"),
+        ("game_test", "1", "applied"),
+    ] {
+        run(&admin, &format!("CREATE DATABASE {name}")).await;
+        let ledger = ledger(&server.url(name)).await;
+        let steps = [
+            (grant, "applied"),
+            (
+                "SELECT outcome FROM ledger_void_event(7, 'a', 'refund')",
+                "reversed",
+            ),
+            (
+                "SELECT ledger_clear_for_test('other_test')",
+                "55000 test_database",
+            ),
+            (&format!("SELECT ledger_clear_for_test('{name}')"), cleared),
+            (&grant.replace('5', "1"), then),
+        ];
+        expect(&connect(&server.url(name)).await.unwrap(), &steps).await;
+        is_sound(&ledger).await;
+    }
+}
