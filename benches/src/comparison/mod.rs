@@ -10,6 +10,7 @@
 
 mod chart;
 mod client;
+mod disk_use;
 mod embedded;
 mod etcd;
 mod etcd_messages;
