@@ -1,6 +1,7 @@
 # shellcheck shell=bash
 # Defines the suites. The function run_NAME runs the suite NAME, and installs the programs that it needs. A suite that
-# runs in the background installs them in prepare_NAME instead. examples.sh defines run_examples and run_browser.
+# runs in the background installs them in prepare_NAME instead. examples.sh defines run_examples and run_browser,
+# and power-cuts.sh its own suite.
 
 prepare_lint() {
     need shellcheck shellcheck "it checks the shell scripts" || true

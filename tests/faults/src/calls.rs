@@ -4,7 +4,7 @@
 use std::ffi::{CStr, c_int, c_uint, c_void};
 use std::sync::OnceLock;
 
-use crate::orders::{Operation, fault, report_write};
+use crate::orders::{Operation, fault, report_write, skips_sync};
 use crate::unsynced;
 
 type OfDescriptor = unsafe extern "C" fn(c_int) -> c_int;
@@ -37,8 +37,13 @@ fn sync(descriptor: c_int, real: &OnceLock<OfDescriptor>, name: &CStr) -> c_int 
     }
     // SAFETY: libc declares both `fsync` and `fdatasync` as `int (int)`.
     let real = real.get_or_init(|| unsafe { std::mem::transmute::<*mut c_void, OfDescriptor>(next(name)) });
-    // SAFETY: the caller's arguments are passed unchanged.
-    unsynced::syncing(descriptor, || unsafe { real(descriptor) })
+    unsynced::syncing(descriptor, || {
+        if skips_sync(descriptor) {
+            return 0;
+        }
+        // SAFETY: the caller's arguments are passed unchanged.
+        unsafe { real(descriptor) }
+    })
 }
 
 /// `fsync(2)`.

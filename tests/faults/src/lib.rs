@@ -6,12 +6,12 @@
 //! - `FAULTS_ORDER` names a file with the active *directives*, one per line, such as `sync EIO`, `sync hangs`,
 //!   `write ENOSPC` or `clock -3600`. The file is read at every call, so a test starts a fault by writing it, and ends
 //!   the fault by removing it.
-//! - `FAULTS_UNSYNCED` tracks unsynced writes. The directive `power cut` then undoes them and ends the process. Under
-//!   `sync lies`, no write counts as synced.
+//! - `FAULTS_UNSYNCED` tracks unsynced writes. The directive `power cut` then undoes them and ends the process.
 //! - `FAULTS_CONFIRM` logs each fault that takes effect to standard error.
 //!
 //! `power cut at NAME` waits for a crash point ([`points`]). `spare N` exempts the first N calls that a fault would
-//! affect. `report writes` logs the offset and length of each write to the Raft log.
+//! affect. `report writes` logs the offset and length of each write to the Raft log. Under `sync lies`, a sync succeeds
+//! without reaching the disk, and no write counts as synced.
 //!
 //! [`orders`] parses the directives, [`calls`] and [`clock`] wrap libc, and [`unsynced`] undoes writes. On systems
 //! other than Linux, the library is empty.

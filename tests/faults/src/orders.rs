@@ -74,6 +74,11 @@ pub(crate) fn takes_unsynced(descriptor: libc::c_int) -> bool {
     source().is_some_and(|source| source.unsynced) && source_of(descriptor).is_some()
 }
 
+/// Whether a sync of this descriptor must succeed without reaching the disk.
+pub(crate) fn skips_sync(descriptor: libc::c_int) -> bool {
+    stands("sync lies") && source_of(descriptor).is_some()
+}
+
 /// Whether exactly this directive is active.
 pub(crate) fn stands(order: &str) -> bool {
     in_force().lines().any(|line| line.trim() == order)
