@@ -70,9 +70,9 @@ struct Chart {
 impl Chart {
     fn work(&mut self, results: &Results, work: Work) {
         // Handovers are sequential, so show their latency instead of their rate.
-        let figure = |cell| match work {
-            Work::HandOver => results.median_of(cell, |turn| turn.median_us),
-            _ => results.rate(cell),
+        let figure = |cell| match work.is_handover() {
+            true => results.median_of(cell, |turn| turn.median_us),
+            false => results.rate(cell),
         };
         let rows: Vec<(System, Vec<(usize, f64)>)> = systems(results)
             .into_iter()
@@ -96,16 +96,16 @@ impl Chart {
             .or_else(|| longest(rows.iter()))
             .unwrap_or(1.0);
         self.line(32.0, "head", &capital(work.title()));
-        if work == Work::HandOver {
+        if work.is_handover() {
             self.line(LINE, "quiet", "Median latency; lower is better.");
         }
         for (system, bars) in rows {
             self.line(20.0, "", system.title());
             self.y += 4.0;
             for (shade, (connections, figure)) in bars.into_iter().enumerate() {
-                let words = match work {
-                    Work::HandOver => time(figure),
-                    _ => thousands(figure),
+                let words = match work.is_handover() {
+                    true => time(figure),
+                    false => thousands(figure),
                 };
                 self.bar(
                     &connections.to_string(),

@@ -9,6 +9,8 @@ use prost::Message;
 pub(super) struct ResponseHeader {
     #[prost(uint64, tag = "2")]
     pub(super) member_id: u64,
+    #[prost(int64, tag = "3")]
+    pub(super) revision: i64,
 }
 
 #[derive(Message)]
@@ -62,10 +64,13 @@ pub(super) struct PutRequest {
     pub(super) lease: i64,
 }
 
+/// Exactly one field is set.
 #[derive(Message)]
 pub(super) struct RequestOp {
-    #[prost(message, required, tag = "2")]
-    pub(super) request_put: PutRequest,
+    #[prost(message, optional, tag = "2")]
+    pub(super) request_put: Option<PutRequest>,
+    #[prost(message, optional, tag = "3")]
+    pub(super) request_delete_range: Option<Key>,
 }
 
 #[derive(Message)]
@@ -78,11 +83,13 @@ pub(super) struct TxnRequest {
 
 #[derive(Message)]
 pub(super) struct TxnResponse {
+    #[prost(message, required, tag = "1")]
+    pub(super) header: ResponseHeader,
     #[prost(bool, tag = "2")]
     pub(super) succeeded: bool,
 }
 
-/// `RangeRequest` and `UnlockRequest`.
+/// `RangeRequest`, `DeleteRangeRequest` and `UnlockRequest`.
 #[derive(Message)]
 pub(super) struct Key {
     #[prost(string, tag = "1")]

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::task::JoinSet;
 
-use super::work::{Caller, Held, REST, Turn, Work};
+use super::work::{Caller, HOLD, Held, REST, Turn, Work};
 use crate::samples::{Samples, micros};
 use crate::stopwatch::Stopwatch;
 use crate::{Error, host};
@@ -118,14 +118,18 @@ impl<C: Caller> Worker<C> {
     async fn hand_over(&mut self, seen: &mut Samples) -> Result<(), Error> {
         let name = self.contended.clone();
         let held = self.caller.acquire_in_turn(name, &self.own).await?;
-        let now = (Stopwatch::start(), self.number);
-        let last = (self.released.lock().unwrap_or_else(PoisonError::into_inner)).replace(now);
+        let last = *self.released.lock().unwrap_or_else(PoisonError::into_inner);
         // A grant to the client that just released the name is not a handover.
         if let Some((since, by)) = last
             && by != self.number
         {
             seen.push(since.elapsed());
         }
+        if self.work == Work::HandOverHeld {
+            tokio::time::sleep(HOLD).await;
+        }
+        let now = (Stopwatch::start(), self.number);
+        *self.released.lock().unwrap_or_else(PoisonError::into_inner) = Some(now);
         self.caller.release_in_turn(held).await?;
         tokio::time::sleep(REST).await;
         Ok(())
@@ -137,7 +141,7 @@ impl<C: Caller> Load for Worker<C> {
         self.steps += 1;
         let asked = Stopwatch::start();
         match (self.work, self.steps % 10) {
-            (Work::HandOver, _) => return self.hand_over(seen).await,
+            (Work::HandOver | Work::HandOverHeld, _) => return self.hand_over(seen).await,
             (Work::Set | Work::Acquire, _) | (Work::Mixed, 1 | 6) => {
                 let held = self.acquire().await?;
                 self.taken.push(held);

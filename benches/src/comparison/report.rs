@@ -69,7 +69,9 @@ pub(super) fn markdown(report: &Report, options: &Options) -> String {
             continue;
         };
         let mut head = match group {
-            Group::Resources | Group::Sustained => "Quantity | Details | Result | Limit".to_owned(),
+            Group::Resources | Group::Failovers | Group::Sustained => {
+                "Quantity | Details | Result | Limit".to_owned()
+            }
             _ => format!("Workload | {FIGURES} | Result | Limit"),
         };
         if options.baseline.is_some() {
@@ -243,6 +245,25 @@ mod tests {
             (time(12.4), time(2_040.0)),
             ("12 us".to_owned(), "2.0 ms".to_owned())
         );
+    }
+
+    #[test]
+    fn a_handover_is_compared_by_its_latency_and_not_by_its_rate() {
+        let row = ROWS.iter().find(|row| row.key == "etcd-handover").unwrap();
+        let turn = |median_us| Turn {
+            rate: 6.0,
+            median_us,
+            ..Turn::default()
+        };
+        let mut trial = Trial::default();
+        trial.results.add(row.cells()[0], turn(500.0));
+        trial.results.add(row.cells()[1], turn(1_500.0));
+        assert_eq!(row.unit.show(row.judge(&trial).unwrap().measured), "3.00");
+        for (baseline_us, holds) in [(450.0, true), (350.0, false)] {
+            trial.baseline = Results::default();
+            trial.baseline.add(row.cells()[0], turn(baseline_us));
+            assert_eq!(row.judge(&trial).unwrap().holds(), holds);
+        }
     }
 
     #[test]

@@ -34,6 +34,7 @@ impl Cell {
             (work, RedisReplicated) if work.is_batched() => false,
             (Work::Acquire, RedisMemory | RedisSynced | RedisReplicated) => false,
             (Work::HandOver, _) => self.connections > 1,
+            (Work::HandOverHeld, _) => self.connections == 2,
             (_, OneNode | ThreeNodes | Follower | RedisMemory | RedisSynced | RedisReplicated) => true,
             (work, _) => !work.needs_resp(),
         }
@@ -92,8 +93,13 @@ impl Results {
 
 /// The median of the per-round throughput ratios.
 pub(super) fn ratio(above: &[Turn], below: &[Turn]) -> Option<f64> {
+    ratio_of(above, below, |turn| turn.rate)
+}
+
+/// The median of the per-round ratios of `value`.
+pub(super) fn ratio_of(above: &[Turn], below: &[Turn], value: fn(&Turn) -> f64) -> Option<f64> {
     let pairs = above.iter().zip(below);
-    let ratios: Vec<f64> = pairs.map(|(above, below)| above.rate / below.rate).collect();
+    let ratios: Vec<f64> = pairs.map(|(above, below)| value(above) / value(below)).collect();
     (!ratios.is_empty()).then(|| median(&ratios))
 }
 

@@ -1,15 +1,15 @@
 //! The rows of the report: what each one measures, and its regression limit.
 
 use super::report::{Verdict, figures, thousands};
-use super::results::{Cell, ratio};
+use super::results::{Cell, ratio, ratio_of};
 use super::systems::System::{
-    self, EmbeddedMemory, Etcd, Follower, OneNode, OneNodeClient, OneNodeTls, RedisReplicated, RedisSynced,
-    ThreeNodes, ThreeNodesClient,
+    self, EmbeddedMemory, Etcd, EtcdSharedLease, Follower, OneNode, OneNodeClient, OneNodeTls,
+    RedisReplicated, RedisSynced, ThreeNodes, ThreeNodesClient,
 };
 use super::trial::Trial;
 use super::work::Work::{
-    self, Acquire, AcquireRelease, HandOver, PipelinedGet, PipelinedSet, PipelinedToken, Poll, Set,
-    SetRelease,
+    self, Acquire, AcquireRelease, HandOver, HandOverHeld, PipelinedGet, PipelinedSet, PipelinedToken, Poll,
+    Set, SetRelease,
 };
 use crate::limit::{ABSOLUTE, Limit, RATIO, SIZE, ceiling, floor};
 
@@ -20,17 +20,21 @@ pub(super) enum Group {
     Resources,
     Pipelines,
     Native,
+    Etcd,
+    Failovers,
     Slow,
     Sustained,
 }
 
 impl Group {
     /// The groups that `--row` accepts.
-    pub(super) const ALL: [Self; 5] = [
+    pub(super) const ALL: [Self; 7] = [
         Self::Redis,
         Self::Resources,
         Self::Pipelines,
         Self::Native,
+        Self::Etcd,
+        Self::Failovers,
         Self::Slow,
     ];
 
@@ -48,6 +52,8 @@ impl Group {
             Self::Resources => ("resources", "Memory and failover"),
             Self::Pipelines => ("pipelines", "Shared connections"),
             Self::Native => ("native", "Native API, fence-client and TLS"),
+            Self::Etcd => ("etcd", "lease-store / etcd, on three nodes"),
+            Self::Failovers => ("failovers", "First grant after `kill -9` of the leader"),
             Self::Slow => ("slow", "Slow disks and links"),
             Self::Sustained => ("sustained", "Sustained load"),
         }
@@ -59,11 +65,14 @@ impl Group {
 pub(super) enum Figure {
     /// The first cell's throughput divided by the second's.
     Ratio(Cell, Cell),
+    /// The second cell's median latency divided by the first's.
+    LatencyRatio(Cell, Cell),
     /// The median latency in microseconds.
     Latency(Cell),
     LeaseMemory,
     ReturnedMemory,
-    Failover,
+    /// The failover of a system, with this many callers.
+    Failover(System, usize),
 }
 
 /// How a figure is written.
@@ -100,12 +109,13 @@ pub(crate) struct Row {
 
 const fn row(group: Group, key: &'static str, what: &'static str, figure: Figure) -> Row {
     let (unit, limit) = match figure {
-        Figure::Ratio(..) => (Unit::Ratio, Limit::Unchecked),
+        Figure::Ratio(..) | Figure::LatencyRatio(..) => (Unit::Ratio, Limit::Unchecked),
         Figure::Latency(_) => (Unit::Suffix(" us"), Limit::Unchecked),
         Figure::LeaseMemory => (Unit::Suffix(" bytes"), ceiling(161.0, SIZE)),
         Figure::ReturnedMemory => (Unit::Suffix("%"), floor(61.0, SIZE)),
         // The slowest median on record. The limit detects a wait for the election timeout, which no processor causes.
-        Figure::Failover => (Unit::Suffix(" ms"), ceiling(47.4, ABSOLUTE)),
+        Figure::Failover(ThreeNodes, _) => (Unit::Suffix(" ms"), ceiling(47.4, ABSOLUTE)),
+        Figure::Failover(..) => (Unit::Suffix(" ms"), Limit::Unchecked),
     };
     Row {
         group,
@@ -140,10 +150,28 @@ const fn cluster(work: Work, clients: usize) -> Figure {
     systems(work, clients, ThreeNodes, RedisReplicated)
 }
 
+/// Three nodes against etcd with one lease for each caller.
+const fn lease_per_caller(work: Work, clients: usize) -> Figure {
+    systems(work, clients, ThreeNodes, EtcdSharedLease)
+}
+
+/// Three nodes against etcd with a lease for each lock.
+const fn lease_per_lock(work: Work, clients: usize) -> Figure {
+    systems(work, clients, ThreeNodes, Etcd)
+}
+
+/// Three nodes against etcd's lock service.
+const fn lock_service(work: Work, clients: usize) -> Figure {
+    Figure::LatencyRatio(
+        Cell::new(work, clients, ThreeNodes),
+        Cell::new(work, clients, EtcdSharedLease),
+    )
+}
+
 /// All rows, in the order of the report.
 #[rustfmt::skip]
 pub(crate) static ROWS: &[Row] = {
-    use Group::{Native, Pipelines, Redis, Resources, Slow};
+    use Group::{Failovers, Native, Pipelines, Redis, Resources, Slow};
     &[
         row(Redis, "set", "One node, `SET NX PX`", single(Set, 1)),
         row(Redis, "set", "One node, `SET NX PX`", single(Set, 64)),
@@ -157,8 +185,8 @@ pub(crate) static ROWS: &[Row] = {
         row(Redis, "cluster-set", "Three nodes, `SET NX PX`", cluster(Set, 256)),
 
         row(Resources, "lease-memory", "Resident memory per lease, at 1 million", Figure::LeaseMemory),
-        row(Resources, "returned-memory", "Growth returned 30 s after deleting 2 million leases", Figure::ReturnedMemory),
-        row(Resources, "failover", "First grant after `kill -9` of the leader", Figure::Failover),
+        row(Resources, "returned-memory", "Growth returned after deleting 2 million leases", Figure::ReturnedMemory),
+        row(Resources, "failover", "First grant after `kill -9` of the leader", Figure::Failover(ThreeNodes, 2)),
 
         row(Pipelines, "token", "`SET NX` and token, one node / Redis", single(PipelinedToken, 1)),
         row(Pipelines, "leader-reads", "`GET` / `SET`, three nodes, at the leader",
@@ -170,7 +198,6 @@ pub(crate) static ROWS: &[Row] = {
             systems(AcquireRelease, 64, OneNodeClient, RedisSynced)),
         row(Native, "cluster-client", "Acquire and release, `fence-client` on three nodes / Redis",
             systems(AcquireRelease, 64, ThreeNodesClient, RedisReplicated)),
-        row(Native, "etcd", "Acquire, three nodes / etcd", systems(Acquire, 64, ThreeNodes, Etcd)),
         row(Native, "acquire", "`LEASE.ACQUIRE` / `SET`, one node", works(OneNode, 64, Acquire, Set)),
         row(Native, "acquire", "`LEASE.ACQUIRE` / `SET`, one node", works(OneNode, 256, Acquire, Set)),
         row(Native, "cluster-acquire", "`LEASE.ACQUIRE` / `SET`, three nodes", works(ThreeNodes, 64, Acquire, Set)),
@@ -179,12 +206,32 @@ pub(crate) static ROWS: &[Row] = {
         row(Native, "handover", "Handover, one node", Figure::Latency(Cell::new(HandOver, 64, OneNode))),
         row(Native, "embedded", "Acquire, embedded in memory", Figure::Latency(Cell::new(Acquire, 1, EmbeddedMemory))),
 
+        row(Group::Etcd, "etcd-acquire", "Acquire, a lease per caller", lease_per_caller(Acquire, 1)),
+        row(Group::Etcd, "etcd-acquire", "Acquire, a lease per caller", lease_per_caller(Acquire, 64)),
+        row(Group::Etcd, "etcd-release", "Acquire and release, a lease per caller",
+            lease_per_caller(AcquireRelease, 1)),
+        row(Group::Etcd, "etcd-release", "Acquire and release, a lease per caller",
+            lease_per_caller(AcquireRelease, 64)),
+        row(Group::Etcd, "etcd-lease-acquire", "Acquire, a lease per lock", lease_per_lock(Acquire, 1)),
+        row(Group::Etcd, "etcd-lease-acquire", "Acquire, a lease per lock", lease_per_lock(Acquire, 64)),
+        row(Group::Etcd, "etcd-lease-release", "Acquire and release, a lease per lock",
+            lease_per_lock(AcquireRelease, 1)),
+        row(Group::Etcd, "etcd-lease-release", "Acquire and release, a lease per lock",
+            lease_per_lock(AcquireRelease, 64)),
+        row(Group::Etcd, "etcd-handover", "Handover", lock_service(HandOverHeld, 2)),
+        row(Group::Etcd, "etcd-handover", "Handover", lock_service(HandOver, 64)),
+
+        row(Failovers, "cluster-failover", "lease-store", Figure::Failover(ThreeNodes, 1)),
+        row(Failovers, "cluster-failover", "lease-store", Figure::Failover(ThreeNodes, 64)),
+        row(Failovers, "etcd-failover", "etcd", Figure::Failover(EtcdSharedLease, 1)),
+        row(Failovers, "etcd-failover", "etcd", Figure::Failover(EtcdSharedLease, 64)),
+
         row(Slow, "slow-set", "`SET`, one node / Redis", single(Set, 1)),
         row(Slow, "slow-set", "`SET`, one node / Redis", single(Set, 64)),
         row(Slow, "slow-cluster-set", "`SET`, three nodes / Redis", cluster(Set, 1)),
         row(Slow, "slow-cluster-set", "`SET`, three nodes / Redis", cluster(Set, 64)),
-        row(Slow, "slow-etcd", "Acquire, three nodes / etcd", systems(Acquire, 1, ThreeNodes, Etcd)),
-        row(Slow, "slow-etcd", "Acquire, three nodes / etcd", systems(Acquire, 64, ThreeNodes, Etcd)),
+        row(Slow, "slow-etcd", "Acquire, three nodes / etcd", lease_per_lock(Acquire, 1)),
+        row(Slow, "slow-etcd", "Acquire, three nodes / etcd", lease_per_lock(Acquire, 64)),
     ]
 };
 
@@ -192,17 +239,34 @@ impl Row {
     /// The cells that the row measures in rounds.
     pub(super) fn cells(&self) -> Vec<Cell> {
         match self.figure {
-            Figure::Ratio(above, below) => vec![above, below],
+            Figure::Ratio(above, below) | Figure::LatencyRatio(above, below) => vec![above, below],
             Figure::Latency(cell) => vec![cell],
-            Figure::LeaseMemory | Figure::ReturnedMemory | Figure::Failover => Vec::new(),
+            Figure::LeaseMemory | Figure::ReturnedMemory | Figure::Failover(..) => Vec::new(),
         }
+    }
+
+    /// The other programs that the row needs on the `PATH`.
+    pub(super) fn programs(&self) -> Vec<&'static str> {
+        let systems = match self.figure {
+            Figure::Failover(system, _) => vec![system],
+            _ => self.cells().iter().map(|cell| cell.system).collect(),
+        };
+        let programs = systems.into_iter().filter_map(System::program);
+        programs
+            .chain((self.group == Group::Slow).then_some("strace"))
+            .collect()
     }
 
     /// The values of `--row` that select it: its group, its key, and `key:clients` if the key has several rows.
     pub(crate) fn names(&self) -> impl Iterator<Item = String> {
         let is_shared = ROWS.iter().filter(|row| row.key == self.key).count() > 1;
-        let first = self.cells().first().copied().filter(|_| is_shared);
-        let exact = first.map(|cell| format!("{}:{}", self.key, cell.connections));
+        let clients = match self.figure {
+            Figure::Failover(_, clients) => Some(clients),
+            _ => self.cells().first().map(|cell| cell.connections),
+        };
+        let exact = clients
+            .filter(|_| is_shared)
+            .map(|clients| format!("{}:{clients}", self.key));
         [self.group.key(), self.key]
             .map(str::to_owned)
             .into_iter()
@@ -235,11 +299,17 @@ impl Row {
                     speed(above).map(|speed| floor(measured / speed, RATIO)),
                 )
             }
+            Figure::LatencyRatio(ours, theirs) => {
+                let times_longer = |turns| ratio_of(turns, results.turns(ours), |turn| turn.median_us);
+                let measured = times_longer(results.turns(theirs))?;
+                let speed = times_longer(baseline.turns(ours));
+                (ours, measured, speed.map(|speed| floor(measured / speed, RATIO)))
+            }
             Figure::Latency(cell) => {
                 let [new, old] = [results, baseline].map(|it| it.median_of(cell, |turn| turn.median_us));
                 (cell, new?, old.map(|old| ceiling(old, RATIO)))
             }
-            Figure::LeaseMemory | Figure::ReturnedMemory | Figure::Failover => return None,
+            Figure::LeaseMemory | Figure::ReturnedMemory | Figure::Failover(..) => return None,
         };
         let against_baseline = speed(cell).map(|speed| {
             let [new, old] = [results, baseline].map(|it| it.per_operation(cell, |turn| turn.server_cpu_us));

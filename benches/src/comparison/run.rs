@@ -77,16 +77,23 @@ async fn rows(starter: &Starter, options: &Options, report: &mut Report) -> Resu
             row.names().last().unwrap_or_default(),
             row.what
         ));
+        if let Some(missing) = row.programs().into_iter().find(|program| find(program).is_none()) {
+            report.appendix += &format!("\nSkipped \"{}\": `{missing}` is not on the PATH.\n", row.what);
+            continue;
+        }
         match row.figure {
-            Figure::Ratio(..) | Figure::Latency(_) => rounds(starter, options, row, report).await?,
+            Figure::Ratio(..) | Figure::LatencyRatio(..) | Figure::Latency(_) => {
+                rounds(starter, options, row, report).await?
+            }
             // One measurement serves both memory rows.
             Figure::ReturnedMemory if rows.iter().any(|row| row.figure == Figure::LeaseMemory) => {}
             Figure::LeaseMemory | Figure::ReturnedMemory => {
                 report.verdicts.extend(memory::run(starter, &rows).await?)
             }
-            Figure::Failover => report
-                .verdicts
-                .push(failover::run(starter, row, options.rounds).await?),
+            Figure::Failover(system, callers) => {
+                let verdict = failover::run(starter, row, system, callers, options.rounds).await?;
+                report.verdicts.push(verdict);
+            }
         }
         report.loads.push(host::load());
     }
@@ -100,12 +107,6 @@ async fn rounds(starter: &Starter, options: &Options, row: &Row, report: &mut Re
         Speed::Native
     };
     let cells = row.cells();
-    let programs = cells.iter().filter_map(|cell| cell.system.program());
-    let mut programs = programs.chain((speed == Speed::Slow).then_some("strace"));
-    if let Some(missing) = programs.find(|program| find(program).is_none()) {
-        report.appendix += &format!("\nSkipped \"{}\": `{missing}` is not on the PATH.\n", row.what);
-        return Ok(());
-    }
     // Only the first cell has a baseline. The current build runs between the two that it is compared with.
     let mut order = with_builds(starter, &cells);
     order.retain(|(cell, build)| *build == Build::Current || Some(cell) == cells.first());

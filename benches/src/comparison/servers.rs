@@ -13,6 +13,7 @@ use test_servers::launch::server_command;
 use test_servers::redis_server::RedisLaunch;
 use test_servers::{Launch, Node};
 
+use super::etcd::Leases;
 use super::options::Options;
 use super::redis::Replicas;
 use super::slow::{Relay, Speed};
@@ -46,7 +47,7 @@ pub(super) enum Target {
     /// The primary.
     Redis(SocketAddr, Replicas),
     /// The leader.
-    Etcd(SocketAddr),
+    Etcd(SocketAddr, Leases),
 }
 
 /// Which lease-store binary to run.
@@ -124,7 +125,8 @@ impl Starter {
                 Target::Embedded(Box::pin(embedded::start(data.as_deref())).await?)
             }
             System::RedisMemory | System::RedisSynced | System::RedisReplicated => launch.redis()?,
-            System::Etcd => launch.etcd().await?,
+            System::Etcd => Target::Etcd(launch.etcd().await?, Leases::PerLock),
+            System::EtcdSharedLease => Target::Etcd(launch.etcd().await?, Leases::PerCaller),
             _ => launch.lease_store(baseline.unwrap_or(&self.server)).await?,
         };
         let Starting {
@@ -246,7 +248,8 @@ impl Starting {
         Ok(target)
     }
 
-    async fn etcd(&mut self) -> Result<Target, Error> {
+    /// Starts etcd with its default timeouts and durability, and returns the leader.
+    async fn etcd(&mut self) -> Result<SocketAddr, Error> {
         let peers = self.peers()?;
         let members =
             Vec::from_iter(peers.iter().map(|(id, _, dial)| format!("m{id}=http://{dial}"))).join(",");
@@ -264,7 +267,7 @@ impl Starting {
             self.processes.push(Node::spawn(&mut command));
             self.nodes.push(client);
         }
-        Ok(Target::Etcd(self.elect(etcd::leads).await?))
+        self.elect(etcd::leads).await
     }
 }
 

@@ -25,8 +25,10 @@ pub(super) enum System {
     RedisSynced,
     /// Redis and two replicas that all sync each command, with `WAIT 1` after each write.
     RedisReplicated,
-    /// Three members.
+    /// Three members, with a lease for each lock.
     Etcd,
+    /// Three members, with one lease for each caller, which its locks share.
+    EtcdSharedLease,
 }
 
 /// What a system guarantees in the configuration that is measured.
@@ -46,7 +48,7 @@ pub(super) struct Guarantees {
 
 impl System {
     /// All of them, in the order of the report.
-    pub(super) const ALL: [Self; 12] = [
+    pub(super) const ALL: [Self; 13] = [
         Self::EmbeddedMemory,
         Self::EmbeddedDisk,
         Self::OneNode,
@@ -59,6 +61,7 @@ impl System {
         Self::RedisSynced,
         Self::RedisReplicated,
         Self::Etcd,
+        Self::EtcdSharedLease,
     ];
 
     /// Its name on the command line and in JSON.
@@ -77,6 +80,7 @@ impl System {
             Self::RedisSynced => "redis-synced",
             Self::RedisReplicated => "redis-replicated",
             Self::Etcd => "etcd",
+            Self::EtcdSharedLease => "etcd-shared-lease",
         }
     }
 
@@ -95,7 +99,8 @@ impl System {
             Self::RedisMemory => "Redis, no persistence",
             Self::RedisSynced => "Redis, appendfsync always",
             Self::RedisReplicated => "Redis, 2 replicas, appendfsync always, WAIT 1",
-            Self::Etcd => "etcd, three members",
+            Self::Etcd => "etcd, three members, a lease per lock",
+            Self::EtcdSharedLease => "etcd, three members, a lease per caller",
         }
     }
 
@@ -109,9 +114,11 @@ impl System {
             | Self::OneNodeTls
             | Self::OneNodeClient
             | Self::RedisSynced => "on one disk",
-            Self::ThreeNodes | Self::Follower | Self::ThreeNodesClient | Self::Etcd => {
-                "on two of three disks"
-            }
+            Self::ThreeNodes
+            | Self::Follower
+            | Self::ThreeNodesClient
+            | Self::Etcd
+            | Self::EtcdSharedLease => "on two of three disks",
             Self::RedisReplicated => "on one disk and a replica",
         }
     }
@@ -162,7 +169,7 @@ impl System {
                 linearizable: "no",
                 fenced: "no",
             },
-            Self::Etcd => Guarantees {
+            Self::Etcd | Self::EtcdSharedLease => Guarantees {
                 durable: "yes, on a majority; renewals no",
                 replicated: "yes; renewals no",
                 survives_a_node: "yes",
@@ -176,7 +183,7 @@ impl System {
     pub(super) const fn program(self) -> Option<&'static str> {
         match self {
             Self::RedisMemory | Self::RedisSynced | Self::RedisReplicated => Some("redis-server"),
-            Self::Etcd => Some("etcd"),
+            Self::Etcd | Self::EtcdSharedLease => Some("etcd"),
             _ => None,
         }
     }
@@ -194,7 +201,8 @@ impl System {
             | Self::Follower
             | Self::ThreeNodesClient
             | Self::RedisReplicated
-            | Self::Etcd => 3,
+            | Self::Etcd
+            | Self::EtcdSharedLease => 3,
         }
     }
 

@@ -109,8 +109,9 @@ async fn turn(running: &Running, cell: Cell, round: usize, time: Duration) -> Re
             let open = |at| RedisCaller::open(*address, None, *replicas, at);
             work(all(clients.map(open)).await?, plan).await
         }
-        Target::Etcd(address) => {
-            work(all(clients.map(|at| EtcdCaller::open(*address, at))).await?, plan).await
+        Target::Etcd(address, leases) => {
+            let open = |at| EtcdCaller::open(*address, *leases, at);
+            work(all(clients.map(open)).await?, plan).await
         }
         Target::Client(endpoints) => {
             let client = FenceClient::connect(endpoints).await?;

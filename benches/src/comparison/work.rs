@@ -11,6 +11,10 @@ pub(super) const TTL_MS: u64 = 30_000;
 /// How long a caller waits after releasing a contended name, so that others can acquire it.
 pub(super) const REST: Duration = Duration::from_millis(5);
 
+/// How long a caller holds the name in [`Work::HandOverHeld`]. etcd activates a waiter's watch within 100 ms, and a
+/// shorter hold would add the rest of that time to its handover.
+pub(super) const HOLD: Duration = Duration::from_millis(150);
+
 /// A workload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Work {
@@ -25,6 +29,8 @@ pub(super) enum Work {
     /// All callers contend for one name. The latency runs from sending a release until another caller learns that it
     /// holds the name. After a release, a caller waits for [`REST`] before it tries again.
     HandOver,
+    /// The same for two callers. Each holds the name for [`HOLD`], so that the other is waiting when it releases.
+    HandOverHeld,
     /// Of ten commands: five renewals, two acquires, two releases, one read.
     Mixed,
     /// `SET NX PX` and then the compare-and-delete script; both count as one.
@@ -41,12 +47,13 @@ pub(super) enum Work {
 
 impl Work {
     /// All of them, in the order of the report.
-    pub(super) const ALL: [Self; 11] = [
+    pub(super) const ALL: [Self; 12] = [
         Self::Set,
         Self::Acquire,
         Self::AcquireRelease,
         Self::Renew,
         Self::HandOver,
+        Self::HandOverHeld,
         Self::Mixed,
         Self::SetRelease,
         Self::Poll,
@@ -64,6 +71,7 @@ impl Work {
             Self::AcquireRelease => "acquire-release",
             Self::Renew => "renew",
             Self::HandOver => "hand-over",
+            Self::HandOverHeld => "hand-over-held",
             Self::Mixed => "mixed",
             Self::SetRelease => "set-release",
             Self::Poll => "poll",
@@ -82,6 +90,7 @@ impl Work {
             Self::AcquireRelease => "acquire and release (pairs)",
             Self::Renew => "renew",
             Self::HandOver => "contended handover, release to next grant",
+            Self::HandOverHeld => "handover to a single waiter",
             Self::Mixed => "mixed: 5 renewals, 2 acquires, 2 releases, 1 read",
             Self::SetRelease => "SET NX PX and release script (pairs)",
             Self::Poll => "polling one held name",
@@ -97,6 +106,11 @@ impl Work {
             Self::PipelinedSet | Self::PipelinedGet | Self::PipelinedToken => 64,
             _ => 1,
         }
+    }
+
+    /// Whether its callers take turns, so that its latency matters instead of its rate.
+    pub(super) const fn is_handover(self) -> bool {
+        matches!(self, Self::HandOver | Self::HandOverHeld)
     }
 
     /// Whether a `Pipeline` drives it instead of a [`Caller`].
