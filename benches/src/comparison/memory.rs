@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use lease_core::machine::Limits;
 use tokio::time::sleep;
 
 use super::report::{Verdict, mebibytes};
@@ -10,15 +11,17 @@ use super::rows::{Figure, Row};
 use super::servers::{Build, Running, Starter};
 use super::slow::Speed;
 use super::systems::System;
+use crate::limit::Limit;
 use crate::programs::find;
+use crate::stopwatch::Stopwatch;
 use crate::{Error, host};
 
 const MILLION: u64 = 1_000_000;
 /// The pause before each reading of a loaded server. Loading triggers a snapshot, and the server returns that
 /// snapshot's memory up to 3 s after it has been written.
 const SETTLE: Duration = Duration::from_secs(10);
-/// The time that a server has to return memory.
-const GRACE: Duration = Duration::from_secs(30);
+/// How long a server that stays below the limit may take to return memory, once it retains no end reasons.
+const PATIENCE: Duration = Duration::from_secs(120);
 
 /// A server and its resident bytes at each stage.
 struct Subject {
@@ -44,16 +47,25 @@ impl Subject {
         connection.fill(0..MILLION).await?;
         sleep(SETTLE).await;
         self.one_million = self.resident()?;
-        if returning.is_none() {
+        let Some(returning) = returning else {
             return Ok(());
-        }
+        };
         connection.fill(MILLION..2 * MILLION).await?;
         sleep(SETTLE).await;
         self.two_million = self.resident()?;
         connection.delete(0..2 * MILLION).await?;
-        sleep(GRACE).await;
+        // Until then, lease-store must remember why each lease ended.
+        sleep(Duration::from_millis(Limits::default().request_memory_ms)).await;
+        let waiting = Stopwatch::start();
         self.deleted = self.resident()?;
-        Ok(())
+        loop {
+            let before = self.figure(returning);
+            sleep(SETTLE).await;
+            self.deleted = self.resident()?;
+            if is_final(before, self.figure(returning), waiting.elapsed(), returning.limit) {
+                return Ok(());
+            }
+        }
     }
 
     fn figure(&self, row: &Row) -> f64 {
@@ -63,6 +75,11 @@ impl Subject {
             _ => 100.0 * (1.0 - growth(self.deleted) / growth(self.two_million)),
         }
     }
+}
+
+/// Whether the percentage `returned` is the result: it has stopped rising, and it passes or the server has had its time.
+fn is_final(before: f64, returned: f64, waited: Duration, limit: Limit) -> bool {
+    returned < before + 1.0 && (limit.allows(returned) || waited >= PATIENCE)
 }
 
 /// Measures the memory rows among `rows`, beside Redis if it is installed.
@@ -120,4 +137,27 @@ pub(super) async fn run(starter: &Starter, rows: &[&Row]) -> Result<Vec<Verdict>
         .flatten()
         .map(judge)
         .collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The result for a server whose successive readings are `percentages`, and then stay at the last.
+    fn result(percentages: &[f64]) -> f64 {
+        let reading = |at: u32| percentages[(at as usize).min(percentages.len() - 1)];
+        let ends = |at: &u32| is_final(reading(at - 1), reading(*at), SETTLE * *at, Limit::AtLeast(80.0));
+        reading((1..100).find(ends).unwrap())
+    }
+
+    #[test]
+    fn a_slow_host_has_the_result_of_a_fast_one() {
+        assert_eq!(result(&[61.0, 90.0]), 90.0);
+        assert_eq!(result(&[40.0, 40.0, 40.0, 55.0, 70.0, 82.0, 86.0, 90.0]), 90.0);
+    }
+
+    #[test]
+    fn the_wait_ends_for_a_server_that_keeps_its_memory() {
+        assert_eq!(result(&[61.0]), 61.0);
+    }
 }
