@@ -14,6 +14,8 @@ import type { System } from "./systems.js";
 import { ratesOf } from "./throughput.js";
 
 const PLAYERS = 10_000;
+/** The guard costs less than the host's speed varies from one second to the next. */
+const GUARD_TURNS = 40;
 const FORTUNE = 1e9;
 const WALLET = `
     CREATE TABLE balance (player bigint, item text, amount bigint NOT NULL CHECK (amount >= 0), PRIMARY KEY (player, item));
@@ -53,8 +55,8 @@ async function shopSystem(setup: Setup, title: string, call: Call): Promise<Syst
 }
 
 /** Returns the first system's calls per second as a multiple of the second one's. */
-async function compare(setup: Setup, first: System, second: System): Promise<number> {
-    const [rates = [], others = []] = await ratesOf(setup, [first, second], { callers: 64, players: PLAYERS });
+async function compare(setup: Setup, first: System, second: System, turns = 1): Promise<number> {
+    const [rates = [], others = []] = await ratesOf(setup, [first, second], { callers: 64, players: PLAYERS, turns });
     for (const { adminUrl } of [first, second])
         await query(adminUrl, "DO $$ BEGIN ASSERT NOT EXISTS (SELECT ledger.ledger_audit_wallet('balance')); END $$");
     return reportRatio(`${first.title} / ${second.title}`, rates, others);
@@ -76,5 +78,5 @@ export async function compareGuard(setup: Setup): Promise<number> {
     await using guarded = await shopSystem(setup, "guarded", grant);
     await using unguarded = await shopSystem(setup, "unguarded", grant);
     await query(guarded.adminUrl, "SELECT ledger.ledger_guard_balance('balance', 'amount')");
-    return await compare(setup, guarded, unguarded);
+    return await compare(setup, guarded, unguarded, GUARD_TURNS);
 }

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 
 import { treeCpuUs } from "./cpu.js";
 import { rewardNumber } from "./reward.js";
-import { alternate, median, reportRatio } from "./rounds.js";
+import { alternateInTurns, median, reportRatio } from "./rounds.js";
 import { query } from "./servers.js";
 import type { Setup } from "./setup.js";
 import { baselineSystem, grantSystem, releaseSystem, type System, verifyWallets } from "./systems.js";
@@ -16,12 +16,18 @@ interface Workload {
     readonly callers: number;
     /** The number of players that take turns. Without it, every player is new. */
     readonly players?: number;
+    /** The systems alternate this many times in each round, so that a change in the host's speed affects all alike. */
+    readonly turns?: number;
 }
+
+/** The rewards and seconds of a turn, and its CPU times in microseconds. */
+type Turn = Record<"rewards" | "seconds" | "node" | "postgres" | "locks", number>;
 
 /** Rewards per second, and microseconds of CPU time per reward. */
 type Sample = Record<"rate" | "node" | "postgres" | "locks", number>;
 
-async function measure({ postgres, seconds }: Setup, system: System, { callers, players }: Workload): Promise<Sample> {
+async function measure({ postgres, seconds }: Setup, system: System, workload: Workload): Promise<Turn> {
+    const { callers, players, turns = 1 } = workload;
     const before = {
         rewards: system.rewards,
         postgres: treeCpuUs([postgres.pid]),
@@ -32,16 +38,28 @@ async function measure({ postgres, seconds }: Setup, system: System, { callers, 
     const elapsedSeconds = (): number => (performance.now() - before.ms) / 1000;
     await Promise.all(
         Array.from({ length: callers }, async (_, caller) => {
-            while (elapsedSeconds() < seconds) await system.pay(rewardNumber(system.rewards++, players), caller);
+            while (elapsedSeconds() < seconds / turns)
+                await system.pay(rewardNumber(system.rewards++, players), caller);
         }),
     );
-    const rewards = system.rewards - before.rewards;
     const node = process.cpuUsage(before.node);
     return {
-        rate: rewards / elapsedSeconds(),
-        node: (node.user + node.system) / rewards,
-        postgres: (treeCpuUs([postgres.pid]) - before.postgres) / rewards,
-        locks: (treeCpuUs(system.lockPids) - before.locks) / rewards,
+        rewards: system.rewards - before.rewards,
+        seconds: elapsedSeconds(),
+        node: node.user + node.system,
+        postgres: treeCpuUs([postgres.pid]) - before.postgres,
+        locks: treeCpuUs(system.lockPids) - before.locks,
+    };
+}
+
+function sampleOf(round: readonly Turn[]): Sample {
+    const total = (key: keyof Turn): number => round.reduce((sum, turn) => sum + turn[key], 0);
+    const rewards = total("rewards");
+    return {
+        rate: rewards / total("seconds"),
+        node: total("node") / rewards,
+        postgres: total("postgres") / rewards,
+        locks: total("locks") / rewards,
     };
 }
 
@@ -57,7 +75,9 @@ function summarize(samples: readonly Sample[]): Record<string, number> {
 
 /** Prints a summary, and returns each system's rate in each round. */
 export async function ratesOf(setup: Setup, systems: System[], workload: Workload): Promise<number[][]> {
-    const samples = await alternate(setup.rounds, systems, (system) => measure(setup, system, workload));
+    const { turns = 1 } = workload;
+    const series = await alternateInTurns(setup.rounds, turns, systems, (system) => measure(setup, system, workload));
+    const samples = series.map((rounds) => rounds.map(sampleOf));
     console.table(Object.fromEntries(systems.map(({ title }, index) => [title, summarize(samples[index] ?? [])])));
     return samples.map((rounds) => rounds.map(({ rate }) => rate));
 }
