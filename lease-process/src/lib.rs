@@ -1,4 +1,4 @@
-//! Logging, panic handling, DNS fallback and connection limits for `lease-store`, `reward-ledger` and `fence-client`.
+//! Logging, panic and signal handling, file permissions, DNS fallback and connection limits for `lease-store`, `reward-ledger` and `fence-client`.
 
 #[cfg(unix)]
 pub mod connections;
@@ -11,6 +11,10 @@ pub mod metrics;
 pub mod output;
 #[cfg(unix)]
 pub mod panics;
+#[cfg(unix)]
+pub mod replacement;
+#[cfg(unix)]
+pub mod signals;
 
 /// Sets the process up as a server: starts the log writer, makes panics fatal and raises the open file limit.
 ///

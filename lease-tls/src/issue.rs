@@ -134,7 +134,7 @@ impl Issuer {
 }
 
 impl Issued {
-    /// Writes `NAME.pem` and `NAME.key` with mode 0600, replacing each file atomically.
+    /// Writes `NAME.pem` and `NAME.key` with mode 0600. An existing file is replaced atomically, and keeps its permissions.
     ///
     /// # Errors
     /// A file cannot be written.
@@ -161,6 +161,11 @@ fn replace(file: &Path, text: &str) -> io::Result<()> {
     options.write(true).create(true).truncate(true);
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    options.open(&new)?.write_all(text.as_bytes())?;
+    // A file left by an interrupted call may be open to others.
+    let _absent = fs::remove_file(&new);
+    let mut draft = options.open(&new)?;
+    draft.write_all(text.as_bytes())?;
+    #[cfg(unix)]
+    lease_process::replacement::keep_permissions(&draft, file);
     fs::rename(&new, file)
 }

@@ -8,7 +8,7 @@ use crate::finding::{Finding, expect_none};
 use crate::workspace::{Dependency, METADATA, PRODUCTS, Package, must_read};
 
 /// The allowed dependencies between product packages, each with the only feature that may enable it.
-const ARROWS: [(&str, &str, Option<&str>); 12] = [
+const ARROWS: [(&str, &str, Option<&str>); 13] = [
     ("lease-tls", "lease-core", None),
     ("lease-store", "lease-core", None),
     ("fence-client", "lease-core", None),
@@ -19,6 +19,7 @@ const ARROWS: [(&str, &str, Option<&str>); 12] = [
     ("lease-store", "lease-process", None),
     ("fence-client", "lease-process", None),
     ("reward-ledger", "lease-process", None),
+    ("lease-tls", "lease-process", Some("issue")),
     ("fence-client", "lease-store", Some("embedded")),
     ("reward-ledger", "fence-client", Some("leases")),
 ];

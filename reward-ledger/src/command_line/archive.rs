@@ -8,8 +8,9 @@ use std::time::{Duration, UNIX_EPOCH};
 use clap::Args;
 use clap::builder::BoolishValueParser;
 use lease_core::error_chain;
+use lease_process::signals::Signals;
 use serde_json::{Value, json};
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::oneshot;
 
 use super::backend::Backend;
 use super::draft::{Draft, IfExists};
@@ -28,7 +29,7 @@ pub(super) struct ExportArgs {
     /// Output file, which appears only when the export is complete [default: standard output]
     #[arg(long, value_name = "FILE")]
     to: Option<PathBuf>,
-    /// Replace an existing output file, once the new export is complete and verified
+    /// Replace an existing output file, once the new export is complete and verified; it keeps its permissions
     #[arg(long, requires = "to")]
     replace: bool,
 }
@@ -51,11 +52,16 @@ pub(super) struct ImportArgs {
 
 pub(super) async fn export(args: ExportArgs, common: &Common) -> Result<Ended, Failure> {
     match common.open(Intent::Read).await {
-        Ok(ledger) => export_from(ledger, args).await,
+        Ok(ledger) => {
+            let signals = args.to.is_some().then(Signals::listen).transpose()?;
+            export_from(ledger, args, signals).await
+        }
         #[cfg(feature = "sled")]
         Err(error) => {
+            // A signal takes effect once the copy is open, so that nothing writes to it while it is removed.
+            let signals = Signals::listen()?;
             let copy = super::unwritable::TemporaryCopy::after(error).await?;
-            let ended = export_from(&copy.ledger, args).await;
+            let ended = export_from(&copy.ledger, args, Some(signals)).await;
             copy.remove().await;
             ended
         }
@@ -64,15 +70,26 @@ pub(super) async fn export(args: ExportArgs, common: &Common) -> Result<Ended, F
     }
 }
 
-async fn export_from(ledger: &Backend, args: ExportArgs) -> Result<Ended, Failure> {
+/// With `signals`, a stopped export returns, so that its temporary files are removed.
+async fn export_from(ledger: &Backend, args: ExportArgs, signals: Option<Signals>) -> Result<Ended, Failure> {
     let if_exists = if args.replace {
         IfExists::Replace
     } else {
         IfExists::Refuse
     };
-    let rows = match &args.to {
-        Some(path) => unless_stopped(export_to_file(ledger, path, if_exists)).await,
-        None => write_export(ledger, io::stdout()).await,
+    let export = Box::pin(async {
+        match &args.to {
+            Some(path) => export_to_file(ledger, path, if_exists).await,
+            None => write_export(ledger, None).await,
+        }
+    });
+    let rows = match signals {
+        Some(signals) => signals
+            .unless_stopped(export)
+            .await
+            .map_err(Failure::from)
+            .flatten(),
+        None => export.await,
     };
     let target = args.to.as_deref().unwrap_or(Path::new("standard output"));
     let rows =
@@ -81,20 +98,10 @@ async fn export_from(ledger: &Backend, args: ExportArgs) -> Result<Ended, Failur
     Ok(Ended::Done)
 }
 
-/// Drops `export` at SIGINT or SIGTERM, which removes its draft.
-async fn unless_stopped(export: impl Future<Output = Result<u64, Failure>>) -> Result<u64, Failure> {
-    let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
-    tokio::select! {
-        rows = export => rows,
-        _ = interrupt.recv() => Err("stopped by SIGINT".into()),
-        _ = terminate.recv() => Err("stopped by SIGTERM".into()),
-    }
-}
-
 async fn export_to_file(ledger: &Backend, path: &Path, if_exists: IfExists) -> Result<u64, Failure> {
     let draft = Draft::create(path, if_exists)?;
     let mut file = draft.file();
-    let rows = write_export(ledger, file).await?;
+    let rows = write_export(ledger, Some(file)).await?;
     if if_exists == IfExists::Replace {
         file.rewind()?;
         let verified = archive::verify(BufReader::new(file)).await;
@@ -104,18 +111,32 @@ async fn export_to_file(ledger: &Backend, path: &Path, if_exists: IfExists) -> R
     Ok(rows)
 }
 
-async fn write_export(ledger: &Backend, mut out: impl Write) -> Result<u64, Failure> {
-    let mut exporter = match ledger {
-        Backend::Local(ledger) => Exporter::new(ledger.clone()),
-        Backend::Remote(remote) => return download(remote, io::BufWriter::new(out)).await,
+/// Writes to `file`, or else to standard output.
+async fn write_export(ledger: &Backend, file: Option<&File>) -> Result<u64, Failure> {
+    let mut exporter = match (ledger, file) {
+        (Backend::Local(ledger), _) => Exporter::new(ledger.clone()),
+        (Backend::Remote(remote), Some(file)) => return download(remote, io::BufWriter::new(file)).await,
+        (Backend::Remote(remote), None) => return download(remote, io::BufWriter::new(io::stdout())).await,
     };
     let mut progress = progress_every(PROGRESS_ROWS);
     while let Some(text) = exporter.next().await? {
         progress(exporter.rows());
-        out.write_all(text.as_bytes())?;
+        match file {
+            Some(mut file) => file.write_all(text.as_bytes())?,
+            None => print(text).await?,
+        }
     }
-    out.flush()?;
     Ok(exporter.rows())
+}
+
+/// Writes on a thread that the runtime does not wait for, so that a full pipe cannot delay a signal.
+async fn print(text: String) -> Result<(), Failure> {
+    let (done, written) = oneshot::channel();
+    std::thread::Builder::new().spawn(move || {
+        let mut out = io::stdout().lock();
+        done.send(out.write_all(text.as_bytes()).and_then(|()| out.flush()))
+    })?;
+    Ok(written.await??)
 }
 
 async fn download(remote: &Remote, mut out: impl Write) -> Result<u64, Failure> {

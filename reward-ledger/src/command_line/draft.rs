@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use lease_process::replacement::keep_permissions;
 use tempfile::NamedTempFile;
 
 const EXISTS: &str = "the file exists; pass --replace to replace it once the new export is complete";
@@ -44,8 +45,11 @@ impl Draft {
         self.file.as_file()
     }
 
-    /// Syncs the file and gives it its name.
+    /// Syncs the file and gives it its name, and the permissions of the file that it replaces.
     pub(super) fn finish(self) -> io::Result<()> {
+        if self.if_exists == IfExists::Replace {
+            keep_permissions(self.file(), &self.destination);
+        }
         self.file().sync_all()?;
         let destination = &self.destination;
         match self.if_exists {

@@ -1,16 +1,17 @@
 //! A backup's name holds a whole export or nothing, and `verify` tells which files are whole.
 
-use std::fs;
+use std::fs::{self, Permissions};
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{TcpListener, TcpStream};
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-use rustix::process::{Pid, Signal, kill_process};
-use test_servers::launch::without_settings;
+use rustix::process::{Pid, Signal, getegid, geteuid, kill_process};
+use test_servers::launch::{server_command, without_settings};
 
 use crate::archive::{fails, fill, saved_forms, sled};
-use crate::program::{Exit, program, run, run_to_end};
+use crate::program::{Exit, run, run_to_end};
 use crate::{claim, done};
 
 const EXPORT: &str = include_str!("../data/0.6.0/sled.jsonl");
@@ -28,10 +29,26 @@ fn files_in(dir: &Path) -> usize {
     fs::read_dir(dir).unwrap().count()
 }
 
-/// Starts an export from a mock service, which announces `length` bytes and sends `body`.
 fn start_export(file: &Path, flags: &[&str], length: usize, body: &str) -> (Child, TcpStream) {
+    start_export_under(&["env", "--default-signal"], file, flags, length, body)
+}
+
+/// Starts an export from a mock service, which announces `length` bytes and sends `body`.
+fn start_export_under(
+    wrapper: &[&str],
+    file: &Path,
+    flags: &[&str],
+    length: usize,
+    body: &str,
+) -> (Child, TcpStream) {
     let service = TcpListener::bind("127.0.0.1:0").unwrap();
-    let mut command = program(&format!("http://{}", service.local_addr().unwrap()), &["export"]);
+    let wrapper = Vec::from_iter(wrapper.iter().map(ToString::to_string));
+    let mut command = server_command(&wrapper, env!("CARGO_BIN_EXE_reward-ledger"));
+    command.args([
+        "export",
+        "--store",
+        &format!("http://{}", service.local_addr().unwrap()),
+    ]);
     command.arg("--to").arg(file).args(flags).env("NO_PROXY", "*");
     let child = command.stderr(Stdio::null()).spawn().unwrap();
     let (mut socket, _) = service.accept().unwrap();
@@ -47,7 +64,7 @@ fn start_export(file: &Path, flags: &[&str], length: usize, body: &str) -> (Chil
 
 #[test]
 fn a_stopped_export_leaves_no_file_or_the_last_good_one() {
-    for signal in [Signal::TERM, Signal::INT, Signal::KILL] {
+    for signal in [Signal::TERM, Signal::INT, Signal::HUP, Signal::QUIT, Signal::KILL] {
         for (last, flags) in [(None, &[][..]), (Some(EXPORT), &["--replace"])] {
             let dir = tempfile::tempdir().unwrap();
             let file = dir.path().join("backup");
@@ -57,10 +74,111 @@ fn a_stopped_export_leaves_no_file_or_the_last_good_one() {
             assert!(!export.wait().unwrap().success());
             assert_eq!(fs::read_to_string(&file).ok().as_deref(), last, "{signal:?}");
             if signal != Signal::KILL {
-                assert_eq!(files_in(dir.path()), usize::from(last.is_some()));
+                assert_eq!(files_in(dir.path()), usize::from(last.is_some()), "{signal:?}");
             }
         }
     }
+}
+
+#[test]
+fn an_export_under_nohup_survives_a_hangup() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("backup");
+    let (mut export, mut socket) = start_export_under(&["nohup"], &file, &[], EXPORT.len(), "");
+    kill_process(Pid::from_child(&export), Signal::HUP).unwrap();
+    socket.write_all(EXPORT.as_bytes()).unwrap();
+    assert!(export.wait().unwrap().success());
+    assert_eq!(fs::read_to_string(&file).unwrap(), EXPORT);
+}
+
+/// The mode, owner and group.
+fn permissions(file: &Path) -> (u32, u32, u32) {
+    let found = fs::metadata(file).unwrap();
+    (found.mode() & 0o777, found.uid(), found.gid())
+}
+
+#[test]
+fn a_replaced_backup_keeps_its_permissions_and_its_draft_is_private() {
+    let (owner, group) = match geteuid().is_root() {
+        true => (1_234, 5_678),
+        false => (geteuid().as_raw(), getegid().as_raw()),
+    };
+    for mode in [0o640, 0o400, 0o664] {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("backup");
+        fs::write(&file, "previous").unwrap();
+        fs::set_permissions(&file, Permissions::from_mode(mode)).unwrap();
+        chown(&file, Some(owner), Some(group)).unwrap();
+        let (mut export, mut socket) = start_export(&file, &["--replace"], EXPORT.len(), "");
+        let mut paths = fs::read_dir(&dir).unwrap().map(|entry| entry.unwrap().path());
+        assert_eq!(permissions(&paths.find(|path| *path != file).unwrap()).0, 0o600);
+        socket.write_all(EXPORT.as_bytes()).unwrap();
+        assert!(export.wait().unwrap().success());
+        assert_eq!(permissions(&file), (mode, owner, group));
+    }
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_group_that_cannot_be_kept_gives_nobody_more_access() {
+    use crate::repair::{NOBODY, without_root};
+
+    if !geteuid().is_root() {
+        return eprintln!("skipped: only root can make a file of another group");
+    }
+    let dir = tempfile::tempdir_in("/tmp").unwrap();
+    chown(&dir, Some(NOBODY), None).unwrap();
+    let file = dir.path().join("backup");
+    for (before, after) in [(0o640, 0o600), (0o604, 0o600), (0o664, 0o644)] {
+        fs::write(&file, "previous").unwrap();
+        fs::set_permissions(&file, Permissions::from_mode(before)).unwrap();
+        chown(&file, Some(1_234), Some(5_678)).unwrap();
+        let (mut command, _program) = without_root("memory:", &["export", "--replace"]);
+        command.arg("--to").arg(&file);
+        let exit = run_to_end(command);
+        exit.expect_clean();
+        assert!(exit.stderr.contains("cannot keep the file's group"), "{exit:#?}");
+        assert_eq!(permissions(&file), (after, NOBODY, NOBODY));
+    }
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_replaced_backup_keeps_its_acl_and_inherits_none() {
+    use rustix::fs::{XattrFlags, getxattr, setxattr};
+    use rustix::io::Errno;
+
+    const ACCESS: &str = "system.posix_acl_access";
+    // user::rw-, user:1234:r--, group::---, mask::r--, other::---
+    let entries = [
+        (1, 6, u32::MAX),
+        (2, 4, 1_234),
+        (4, 0, u32::MAX),
+        (16, 4, u32::MAX),
+        (32, 0, u32::MAX),
+    ];
+    let entries = entries.map(|(tag, access, id)| [[tag, 0, access, 0], id.to_le_bytes()].concat());
+    let acl = [vec![2, 0, 0, 0], entries.concat()].concat();
+    let dir = tempfile::tempdir().unwrap();
+    let [with, without] = ["with", "without"].map(|name| dir.path().join(name));
+    fs::write(&with, "previous").unwrap();
+    fs::write(&without, "previous").unwrap();
+    match setxattr(&with, ACCESS, &acl, XattrFlags::empty()) {
+        Err(Errno::NOTSUP) => return eprintln!("skipped: this file system has no ACLs"),
+        set => set.unwrap(),
+    }
+    let acl_after_export = |file: &Path| {
+        run(
+            "memory:",
+            &["export", "--replace", "--to", file.to_str().unwrap()],
+        )
+        .expect_clean();
+        let mut found = [0; 100];
+        getxattr(file, ACCESS, &mut found).map(|length| found[..length].to_vec())
+    };
+    assert_eq!(acl_after_export(&with), Ok(acl.clone()));
+    setxattr(dir.path(), "system.posix_acl_default", &acl, XattrFlags::empty()).unwrap();
+    assert_eq!(acl_after_export(&without), Err(Errno::NODATA));
 }
 
 #[test]

@@ -9,7 +9,7 @@ use std::process::Command;
 
 use crate::program::{Serving, program, run, run_to_end};
 
-const NOBODY: u32 = 65_534;
+pub(crate) const NOBODY: u32 = 65_534;
 const CLAIM: &str = r#"{"resource": "lock:42", "fence_token": "7", "player_id": "42", "reward_event_id": "quest-1",
     "item": "gold", "amount": "500", "attempt_id": "first"}"#;
 
@@ -69,23 +69,68 @@ fn change_modes(modes: &str, dir: &Path) {
     );
 }
 
+/// Root may write anywhere. Another user may not be able to reach the program by its path, so keep the file open.
+#[cfg(target_os = "linux")]
+pub(crate) fn without_root(store: &str, words: &[&str]) -> (Command, File) {
+    let ordinary = program(store, words);
+    let file = File::open(ordinary.get_program()).unwrap();
+    let mut command = Command::new(format!("/proc/self/fd/{}", file.as_raw_fd()));
+    command.args(ordinary.get_args()).env_clear();
+    if rustix::process::geteuid().is_root() {
+        command.uid(NOBODY).gid(NOBODY);
+    }
+    (command, file)
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_stopped_export_removes_its_copy_although_nobody_reads_its_output() {
+    use std::io::Read as _;
+    use std::process::Stdio;
+
+    use rustix::process::{Pid, Signal, kill_process};
+
+    let [dir, temporary] = [(); 2].map(|()| tempfile::tempdir_in("/tmp").unwrap());
+    fs::set_permissions(&temporary, Permissions::from_mode(0o777)).unwrap();
+    let (store, payout) = (
+        store_in(&dir.path().join("ledger")),
+        dir.path().join("payout.csv"),
+    );
+    let rows = String::from_iter((1..=500).map(|player| format!("{player},quest,gold,1\n")));
+    fs::write(&payout, format!("player_id,reward_event_id,item,amount\n{rows}")).unwrap();
+    let words = [
+        "payout",
+        payout.to_str().unwrap(),
+        "--resource=lock",
+        "--fence-token=1",
+    ];
+    run(&store, &words).expect_clean();
+    change_modes("a=rX", dir.path());
+
+    let (mut command, _program) = without_root(&store, &["export"]);
+    command.env("TMPDIR", temporary.path());
+    let mut export = command
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null())
+        .spawn()
+        .unwrap();
+    // The rest of the export does not fit into the pipe.
+    let mut output = export.stdout.take().unwrap();
+    output.read_exact(&mut [0; 1_000]).unwrap();
+    kill_process(Pid::from_child(&export), Signal::TERM).unwrap();
+    assert!(!export.wait().unwrap().success());
+    change_modes("u+w", dir.path());
+    assert_eq!(fs::read_dir(&temporary).unwrap().count(), 0);
+}
+
 #[cfg(target_os = "linux")]
 #[test]
 fn a_read_only_snapshot_of_a_killed_ledger_is_exported() {
     let [dir, temporary] = [(); 2].map(|()| tempfile::tempdir_in("/tmp").unwrap());
     fs::set_permissions(&temporary, Permissions::from_mode(0o777)).unwrap();
     let export = || {
-        // Root may write anywhere, and another user may not be able to reach the program by its path.
-        let ordinary = program(&store_in(dir.path()), &["export"]);
-        let file = File::open(ordinary.get_program()).unwrap();
-        let mut command = Command::new(format!("/proc/self/fd/{}", file.as_raw_fd()));
-        command
-            .args(ordinary.get_args())
-            .env_clear()
-            .env("TMPDIR", temporary.path());
-        if rustix::process::geteuid().is_root() {
-            command.uid(NOBODY).gid(NOBODY);
-        }
+        let (mut command, _program) = without_root(&store_in(dir.path()), &["export"]);
+        command.env("TMPDIR", temporary.path());
         run_to_end(command)
     };
     let service = Serving::start(&store_in(dir.path()));

@@ -9,6 +9,8 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use clap::Args;
 use lease_core::limits::ISSUED_TOKEN_MAX;
+use lease_process::replacement::keep_permissions;
+use lease_process::signals::Signals;
 use lease_store::{BackupSummary, DEFAULT_NODE, HoldOff, RestoreConfig, TokenFloor, restore, verify};
 
 use crate::admin_client::{AdminArgs, Answer};
@@ -63,14 +65,20 @@ pub(crate) async fn back_up(args: &BackupArgs) -> Result<Shown> {
     let answer = args.admin.request("/v1/backup", Some("{}"), PIECE_WITHIN).await?;
     // A file left by an interrupted backup would keep its permissions.
     let _ = fs::remove_file(&unfinished);
-    let taken = download(answer, &unfinished, cannot_write).await;
-    let summary = taken.inspect_err(|_| {
+    let save = async {
+        let (file, summary) = download(answer, &unfinished, cannot_write).await?;
+        keep_permissions(&file, &args.file);
+        file.sync_all()
+            .and_then(|()| fs::rename(&unfinished, &args.file))
+            .with_context(cannot_write)?;
+        Ok(summary)
+    };
+    let saved = Signals::listen()?.unless_stopped(save).await;
+    let summary = saved.with_context(cannot_write).flatten().inspect_err(|_| {
         // Ignore a failure here, because the original error is more useful.
         let _ = fs::remove_file(&unfinished);
     })?;
-    fs::rename(&unfinished, &args.file)
-        .and_then(|()| sync_folder_of(&args.file))
-        .with_context(cannot_write)?;
+    sync_folder_of(&args.file).with_context(cannot_write)?;
     Ok(shown(&args.file, &summary))
 }
 
@@ -78,15 +86,14 @@ async fn download(
     mut answer: Answer,
     path: &Path,
     cannot_write: impl Fn() -> String,
-) -> Result<BackupSummary> {
+) -> Result<(File, BackupSummary)> {
     let cut_off =
         "the download of the backup was cut off and nothing was saved (check the node, and try again)";
     let mut file = create_new(path, 0o600).with_context(&cannot_write)?;
     while let Some(piece) = answer.next_piece().await.context(cut_off)? {
         file.write_all(&piece).with_context(&cannot_write)?;
     }
-    file.sync_all().with_context(cannot_write)?;
-    Ok(verify(path)?)
+    Ok((file, verify(path)?))
 }
 
 /// Creates a file with these permissions. Fails if it exists.
@@ -121,7 +128,8 @@ pub(crate) async fn start_anew(args: RestoreArgs) -> Result<Shown> {
     );
     let mut note = format!(
         "start it with: lease-store --data-dir {}{node}\nto rebuild a cluster, also pass --peer-listen HOST:PORT --join, then add \
-         empty nodes with lease-store cluster add. Never restart the old nodes",
+         empty nodes with lease-store cluster add\nif it replaces the old store, the old nodes must never run again; \
+         while the old store serves, keep its clients and resources away from this one",
         directory.display()
     );
     if args.hold_off.is_none() && restored.hold_off.is_zero() {

@@ -6,7 +6,6 @@
 
 mod group;
 mod running;
-mod signals;
 mod terminal;
 
 use std::ffi::OsString;
@@ -20,12 +19,12 @@ use fence_client::{
 };
 use futures_util::future::join_all;
 use lease_core::Ttl;
+use lease_process::signals::Signals;
 use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
 
 use self::group::Group;
-use self::running::supervise;
-use self::signals::Signals;
+use self::running::{exit_code, supervise};
 use crate::acquire::Wanted;
 use crate::connecting::Store;
 use crate::held::say_held;
@@ -145,7 +144,7 @@ async fn run(store: &Store, args: LockArgs) -> Result<ExitCode, Failure> {
         biased;
         signal = signals.next() => {
             client.settle(SETTLE).await;
-            return Ok(ExitCode::from(signals::exit_code(signal.as_raw())));
+            return Ok(ExitCode::from(exit_code(signal.as_raw())));
         }
         acquired = request.acquire_all() => acquired,
     };

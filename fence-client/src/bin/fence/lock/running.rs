@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use fence_client::{Lost, MultiLease};
 use futures_util::future::OptionFuture;
+use lease_process::signals::Signals;
 use rustix::process::{Signal, kill_current_process_group};
 use tokio::signal::unix::Signal as Stream;
 use tokio::time::{Sleep, sleep};
 
 use super::LockArgs;
 use super::group::Group;
-use super::signals::{Signals, exit_code};
 use super::terminal::Terminal;
 
 /// Waits until no process of the command is left, and returns its exit code, or the loss that it was killed for.
@@ -126,4 +126,9 @@ fn code_of(status: ExitStatus) -> u8 {
         (None, Some(signal)) => exit_code(signal),
         (None, None) => u8::MAX,
     }
+}
+
+/// The exit code that a shell reports for a command killed by `signal`.
+pub(super) fn exit_code(signal: i32) -> u8 {
+    u8::try_from(signal).map_or(u8::MAX, |signal| signal.saturating_add(128))
 }

@@ -1,4 +1,4 @@
-//! Termination signals, which are forwarded to the command.
+//! The signals that ask a command to stop.
 
 use std::future::poll_fn;
 use std::io;
@@ -8,14 +8,28 @@ use std::task::Poll;
 use rustix::process::Signal;
 use tokio::signal::unix::{Signal as Stream, SignalKind, signal};
 
+const STOPPING: [(Signal, &str); 4] = [
+    (Signal::INT, "SIGINT"),
+    (Signal::TERM, "SIGTERM"),
+    (Signal::HUP, "SIGHUP"),
+    (Signal::QUIT, "SIGQUIT"),
+];
+
+/// Receives SIGINT, SIGTERM, SIGHUP and SIGQUIT.
 #[derive(Debug)]
-pub(super) struct Signals(Vec<(Signal, Stream)>);
+pub struct Signals(Vec<(Signal, Stream)>);
 
 impl Signals {
-    /// Installs handlers, except for signals that are ignored, as under `nohup`. The command inherits those as ignored.
-    pub(super) fn listen() -> io::Result<Self> {
-        [Signal::INT, Signal::TERM, Signal::HUP, Signal::QUIT]
+    /// Installs handlers, except for signals that are ignored, as under `nohup`. A child inherits those as ignored.
+    ///
+    /// The handlers stay until the process exits, so only a binary should call this.
+    ///
+    /// # Errors
+    /// A handler cannot be installed.
+    pub fn listen() -> io::Result<Self> {
+        STOPPING
             .into_iter()
+            .map(|(kind, _)| kind)
             .filter(|kind| !is_ignored(kind.as_raw()))
             .map(|kind| Ok((kind, signal(SignalKind::from_raw(kind.as_raw()))?)))
             .collect::<io::Result<_>>()
@@ -26,7 +40,7 @@ impl Signals {
     ///
     /// # Cancel safety
     /// Cancel safe.
-    pub(super) async fn next(&mut self) -> Signal {
+    pub async fn next(&mut self) -> Signal {
         poll_fn(|context| {
             let mut streams = self.0.iter_mut();
             let received =
@@ -34,6 +48,21 @@ impl Signals {
             received.map_or(Poll::Pending, Poll::Ready)
         })
         .await
+    }
+
+    /// Awaits `work`, or drops it at the first signal.
+    ///
+    /// # Errors
+    /// A signal came first. The error names it.
+    pub async fn unless_stopped<T>(mut self, work: impl Future<Output = T>) -> io::Result<T> {
+        let signal = tokio::select! {
+            biased;
+            signal = self.next() => signal,
+            done = work => return Ok(done),
+        };
+        let known = STOPPING.into_iter().find(|(kind, _)| *kind == signal);
+        let name = known.map_or("a signal", |(_, name)| name);
+        Err(io::Error::other(format!("stopped by {name}")))
     }
 }
 
@@ -48,9 +77,4 @@ fn is_ignored(signal: i32) -> bool {
     let script = format!("trap 'exit 1' {signal}; kill -{signal} $$ && :");
     let probe = Command::new("/bin/sh").args(["-c", &script]).output();
     probe.is_ok_and(|probe| probe.status.success())
-}
-
-/// The exit code that a shell reports for a command killed by `signal`.
-pub(super) fn exit_code(signal: i32) -> u8 {
-    u8::try_from(signal).map_or(u8::MAX, |signal| signal.saturating_add(128))
 }
