@@ -15,6 +15,7 @@ use fence_client::{FenceClient, ShortDurations as _};
 use lease_store::{LeaseStore, StoreConfig};
 use reward_ledger::{Claim, ClaimOutcome, Ledger, RewardEventId, SledStore};
 use tokio::{sync::Mutex, task::JoinSet, time::sleep};
+use tracing_subscriber::filter::LevelFilter;
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 type Queue = Arc<Mutex<VecDeque<Job>>>;
@@ -52,6 +53,11 @@ struct Job {
 
 #[tokio::main]
 async fn main() -> Result<()> {
+    // The ledger logs repairs and storage errors through `tracing`.
+    let log = tracing_subscriber::fmt()
+        .with_ansi(false)
+        .with_writer(std::io::stderr);
+    log.with_max_level(LevelFilter::WARN).init();
     let arguments = Arguments::parse();
     let client = match &arguments.server {
         Some(address) => FenceClient::connect(address).await?,

@@ -31,6 +31,9 @@ const USAGE: &str = "usage: shop create-ledger DIRECTORY
 
 #[tokio::main]
 async fn main() -> ExitCode {
+    // The ledger logs repairs and storage errors through `tracing`.
+    let log = tracing_subscriber::fmt().with_ansi(false);
+    log.with_writer(std::io::stderr).init();
     let result = match &Vec::from_iter(std::env::args())[..] {
         [_, command, dir] if command == "create-ledger" => create_ledger(dir),
         [_, servers, store, listen, service @ ..] => start(servers, store, listen, service.first()).await,

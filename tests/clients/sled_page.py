@@ -8,6 +8,7 @@ import http.client
 import json
 import os
 import resource
+import shutil
 import signal
 import socket
 import subprocess
@@ -126,6 +127,29 @@ def check_full_disk(store: str) -> None:
         wait_until("the shop has the gold", lambda: gold(EXTRA, 8) == 500)
 
 
+def check_repair(store: str) -> None:
+    """An audit closes the ledger of check_full_disk, which then loses its index. The shop reports the repair."""
+    subprocess.run(["reward-ledger", "audit", "--store", "sled:full-data"], check=True)
+    shutil.rmtree("full-data/index")
+    with running("shop", store, "full-data", str(EXTRA), stderr=subprocess.PIPE) as shop:
+        wait_until("the shop has the gold", lambda: gold(EXTRA, 8) == 500)
+        shop.kill()
+        log = shop.communicate()[1]
+    assert "repairing" in log, log
+
+
+def check_missing_mount(back_up: str) -> None:
+    """Someone creates a ledger in place of the real one. The job fails every night, and changes no backup."""
+    backups = {path: path.read_text() for path in Path().rglob("*.jsonl")}
+    assert backups
+    subprocess.run(["shop", "create-ledger", "empty-data"], check=True)
+    environment = os.environ | {"REWARD_LEDGER_STORE": "sled:empty-data"}
+    for _night in range(2):
+        job = subprocess.run(["sh", "-ec", back_up], env=environment, capture_output=True, check=False)
+        assert {path: path.read_text() for path in Path().rglob("*.jsonl")} == backups, "a backup changed"
+        assert job.returncode == 1 and b"fewer claims" in job.stderr, job
+
+
 def run_into_debt() -> None:
     """Player 9 buys 400 gold and spends 300. One refund leaves a debt, and another precedes its purchase."""
     for path in ("purchases/a", "purchases/b", "orders/1", "orders/2", "orders/3"):
@@ -147,7 +171,7 @@ def check_debtor() -> None:
 
 def check_failed_restores(store: str) -> None:
     """The shop refuses a missing ledger, and what an import of a damaged backup leaves."""
-    backup = Path("backup.jsonl").read_text()
+    backup = Path("backups/latest").read_text()
     for name, damaged in {"empty": "", "headless": backup[1:], "cut": backup[:-200]}.items():
         command = ["reward-ledger", "import", "--store", f"sled:{name}"]
         imported = subprocess.run(command, input=damaged, text=True, capture_output=True, check=False)
@@ -169,6 +193,7 @@ def follow_page(shell: "subprocess.Popen[str]", store: str, traffic: Traffic) ->
         traffic.advance()
         backed_up = len(traffic.finished)
         run_block(shell, back_up, store)
+    check_missing_mount(back_up)
     check_failed_restores(store)
     traffic.advance()
     run_block(shell, restore, store)
@@ -203,6 +228,7 @@ def main() -> None:
         running("bash", "-eu", stdin=subprocess.PIPE) as shell,
     ):
         check_full_disk(str(node.client))
+        check_repair(str(node.client))
         traffic = Traffic()
         playing = pool.submit(traffic.run)
         try:

@@ -31,9 +31,10 @@ async fn play(rewards: &Rewards) -> Result<i64, RewardError> {
     rewards.balance(42, "gold").await
 }
 
-#[expect(dead_code, reason = "the test makes the same calls with its own address")]
 #[tokio::main]
 async fn main() -> ExitCode {
+    let log = tracing_subscriber::fmt().with_ansi(false);
+    log.with_writer(std::io::stderr).init();
     let Err(error) = start(Path::new("ledger")).await else {
         return ExitCode::SUCCESS;
     };
@@ -97,5 +98,32 @@ async fn the_guides_code_grants_a_reward() {
         let rewards = open(&node.resp().to_string(), dir.path()).await.unwrap();
         let game = async { assert_eq!(play(&rewards).await.unwrap(), 400) };
         run(&rewards, game).await.unwrap();
+    }
+}
+
+/// Runs again in a child process, whose first argument and directory are those of the guide's first command.
+#[test]
+fn the_guides_game_reports_a_repair() {
+    if std::env::args().nth(1).as_deref() == Some("create-ledger") {
+        assert_eq!(main(), ExitCode::SUCCESS);
+        return play_and_lose_the_index(&std::env::var("FENCE_SERVERS").unwrap());
+    }
+    let (node, dir) = (tests::Launch::in_memory().start(), tempfile::tempdir().unwrap());
+    let mut game = tests::launch::server_command(&[], std::env::current_exe().unwrap());
+    game.args(["create-ledger", "the_guides_game_reports_a_repair", "--nocapture"]);
+    game.env("FENCE_SERVERS", node.resp().to_string())
+        .current_dir(&dir);
+    let exit = tests::Node::spawn(&mut game).wait();
+    exit.expect_clean();
+    assert!(exit.stderr.contains("repairing"), "{exit:#?}");
+}
+
+#[tokio::main]
+async fn play_and_lose_the_index(servers: &str) {
+    for _ in 0..2 {
+        let rewards = open(servers, Path::new("ledger")).await.unwrap();
+        let game = async { assert_eq!(play(&rewards).await.unwrap(), 400) };
+        run(&rewards, game).await.unwrap();
+        std::fs::remove_dir_all("ledger/index").unwrap();
     }
 }

@@ -102,10 +102,10 @@ fn the_rust_guide_shows_the_dependencies_of_the_readmes_program() {
     let guide = must_read("docs/start/rust.md");
     let (_, rest) = guide.split_once("```toml\n").unwrap();
     let (shown, _) = rest.split_once("```").unwrap();
-    assert_eq!(
-        features(shown),
-        features(&must_read("examples/first_reward/Cargo.toml"))
-    );
+    let mut needed = features(&must_read("examples/first_reward/Cargo.toml"));
+    // Only the guide's game has a log.
+    needed.push(("tracing-subscriber".to_owned(), None));
+    assert_eq!(features(shown), needed);
 }
 
 #[test]

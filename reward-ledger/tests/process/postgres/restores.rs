@@ -55,7 +55,10 @@ pub(super) async fn shell(server: &PostgresServer, database: &str, dir: &Path, s
         .args(["-euc", script])
         .current_dir(dir)
         .env_clear()
-        .env("PATH", format!("{}:{}", ledger.display(), programs[0]))
+        .env(
+            "PATH",
+            format!("{}:{}:/usr/bin:/bin", ledger.display(), programs[0]),
+        )
         .env("REWARD_LEDGER_STORE", server.uri("postgres", database))
         .output()
         .unwrap();
@@ -97,6 +100,8 @@ async fn the_runbook_restores_a_ledger_without_paying_again() {
         tempfile::tempdir().unwrap(),
     );
     shell(server, &name, dir.path(), step("pg_dump")).await;
+    let failing = format!("if {}then exit 1; fi", step("pg_dump"));
+    shell(server, "missing", dir.path(), &failing).await;
     shell(server, &copy, dir.path(), step("pg_restore")).await;
     let marked = shell(server, &copy, dir.path(), step("mark-restored")).await;
     assert!(marked.contains("5 undelivered rows"), "{marked}");
