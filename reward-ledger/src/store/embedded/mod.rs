@@ -17,3 +17,5 @@ pub(super) mod testing;
 #[cfg(test)]
 mod tests;
 mod transaction;
+#[cfg(test)]
+mod void_tests;

@@ -2,6 +2,7 @@
 
 use std::convert::identity;
 use std::fmt;
+use std::ops::ControlFlow;
 use std::pin::Pin;
 
 use lease_core::LeaseName;
@@ -57,9 +58,10 @@ pub(crate) trait RowStore: Sealed + fmt::Debug + Send + Sync + 'static {
     /// The ledger as it is now, to be read at leisure.
     fn snapshot(&self) -> StoreFuture<'_, Box<dyn Snapshot>>;
 
-    /// Reads the files that no request reads, and repairs them or fails if they are corrupt.
-    fn verify_files(&self) -> StoreFuture<'_, ()> {
-        Box::pin(async { Ok(()) })
+    /// Reads the files that no request reads, and repairs them or fails if they are corrupt. Describes a lost file that
+    /// no other can replace.
+    fn verify_files(&self) -> StoreFuture<'_, Option<String>> {
+        Box::pin(async { Ok(None) })
     }
 
     /// See [`Store::repairs`].
@@ -117,7 +119,7 @@ impl<S: RowStore> Store for S {
     }
 
     fn void_source(&self, void: SourceVoid) -> StoreFuture<'_, SourceVoidOutcome> {
-        self.serve(move |transaction| transaction.void_source(&void))
+        with_grants(self, void, |it, void, grants| it.void_source(void, grants))
     }
 
     fn rest_of_bundles(&self, receipts: Vec<Receipt>) -> StoreFuture<'_, Vec<Vec<Receipt>>> {
@@ -240,7 +242,7 @@ impl<S: RowStore> Store for S {
             Table::Payments,
         ];
         Box::pin(async move {
-            self.verify_files().await?;
+            let lost_file = self.verify_files().await?;
             let counts = self.run(1, |it| {
                 Ok((
                     it.last_number(),
@@ -253,6 +255,7 @@ impl<S: RowStore> Store for S {
                 upto,
                 derived_attempts,
                 sequence_fault: None,
+                lost_file,
                 warning: (RowStore::repairs(self) > 0).then(|| REPAIRED.to_owned()),
                 balances: keeps_balances.then(|| read_ahead(BalanceAudit::new(self))),
                 tables: tables.map(|table| read_ahead(Pages(self, table, None))),
@@ -330,7 +333,7 @@ impl<S: RowStore> Store for S {
     }
 
     fn refund_source(&self, void: SourceVoid) -> StoreFuture<'_, Decided<VoidResult>> {
-        self.serve(move |it| it.refund_source(&void))
+        with_grants(self, void, |it, void, grants| it.refund_source(void, grants))
     }
 
     fn refund_part(&self, request: PartialRefundRequest) -> StoreFuture<'_, Decided<PartialRefundResult>> {
@@ -365,6 +368,28 @@ impl<S: RowStore> Store for S {
     fn keep_balances(&self) -> StoreFuture<'_, ()> {
         self.serve(|it| it.keep_balances())
     }
+}
+
+/// Searches for a source key's grants in short transactions, and calls `finish` in the one that completes the search.
+fn with_grants<T: Send + 'static>(
+    store: &impl RowStore,
+    void: SourceVoid,
+    finish: fn(&mut Transaction<'_>, &SourceVoid, &[Receipt]) -> Result<T, StorageFailure>,
+) -> StoreFuture<'_, T> {
+    Box::pin(async move {
+        let mut search = None;
+        loop {
+            let (void, unfinished) = (void.clone(), search.take());
+            let step = store.serve(move |it| match it.search_source(&void.source_key, unfinished)? {
+                ControlFlow::Break(grants) => finish(it, &void, &grants).map(ControlFlow::Break),
+                ControlFlow::Continue(search) => Ok(ControlFlow::Continue(search)),
+            });
+            match step.await? {
+                ControlFlow::Break(answer) => return Ok(answer),
+                ControlFlow::Continue(unfinished) => search = Some(unfinished),
+            }
+        }
+    })
 }
 
 /// A table of a store, and where its next page starts.

@@ -14,6 +14,7 @@ mod refunds;
 mod restore;
 mod rewards;
 mod settings;
+mod source_search;
 mod voids;
 
 pub(crate) use archive::{archive, has_answer};

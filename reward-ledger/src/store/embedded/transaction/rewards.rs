@@ -150,14 +150,14 @@ impl Transaction<'_> {
         })
     }
 
-    pub(crate) fn refund_source(&mut self, void: &SourceVoid) -> Answer<VoidResult> {
+    pub(crate) fn refund_source(&mut self, void: &SourceVoid, grants: &[Receipt]) -> Answer<VoidResult> {
         if let Err(invalid) = check_complete("the source key", &void.source_key)
             && read_redeemer(&self.rows, Some(&void.source_key))?.is_none()
         {
             return Ok(Err(invalid.into()));
         }
         let before = self.last_number();
-        let reversals = self.void_source(void)?.reversals;
+        let reversals = self.void_source(void, grants)?.reversals;
         self.void_result(&reversals, before).map(Ok)
     }
 

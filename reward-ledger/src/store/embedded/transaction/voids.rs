@@ -4,10 +4,9 @@ use super::Transaction;
 use super::read::{read_any_spelling, read_receipt, read_reversal, read_source_void, read_void};
 use crate::core::{SourceVoidOutcome, VoidOutcome, reversal};
 use crate::error::StorageFailure;
-use crate::store::embedded::rows::Rows as _;
 use crate::store::records::VoidRow;
 use crate::store::rules::bundle_events;
-use crate::store::schema::{Key, Range, Row, Tables as _};
+use crate::store::schema::{Key, Row};
 use crate::types::{Reason, Receipt, Reversal, SourceVoid, UnixMillis, Void};
 
 impl Transaction<'_> {
@@ -29,11 +28,15 @@ impl Transaction<'_> {
         })
     }
 
-    pub(crate) fn void_source(&mut self, void: &SourceVoid) -> Result<SourceVoidOutcome, StorageFailure> {
+    /// `grants` are what [`Transaction::search_source`] has just found.
+    pub(crate) fn void_source(
+        &mut self,
+        void: &SourceVoid,
+        grants: &[Receipt],
+    ) -> Result<SourceVoidOutcome, StorageFailure> {
         let earlier = self.put_source_void(void)?;
-        let grants = self.grants_of(&void.source_key)?;
         Ok(SourceVoidOutcome {
-            reversals: self.reverse_all(&grants, &void.reason, void.recorded_at)?,
+            reversals: self.reverse_all(grants, &void.reason, void.recorded_at)?,
             was_voided: earlier.is_some(),
             void: earlier.unwrap_or_else(|| void.clone()),
         })
@@ -59,30 +62,6 @@ impl Transaction<'_> {
             items.extend(item.filter(|item| item.bundle() == place));
         }
         Ok(items)
-    }
-
-    /// All grants with a source key. Only the first is indexed, so the others are found among its player's later claims.
-    fn grants_of(&self, source_key: &str) -> Result<Vec<Receipt>, StorageFailure> {
-        let Some(first) = self.first_grant(source_key)? else {
-            return Ok(Vec::new());
-        };
-        if first.source_once() {
-            return self.bundle(&first);
-        }
-        let player = first.player().key();
-        let after = Key::Ledger(player, first.claim_id());
-        let mut grants = vec![first];
-        for row in self
-            .rows
-            .scan(&Range::Ledger(Some(player)), Some(&after), usize::MAX)?
-        {
-            let Row::Ledger(.., line) = row else {
-                return Err(row.unreadable());
-            };
-            let receipt = self.rows.claim(player, line.event)?;
-            grants.extend(receipt.filter(|it| line.amount > 0 && it.source_key() == Some(source_key)));
-        }
-        Ok(grants)
     }
 
     fn reverse_all(
