@@ -128,7 +128,7 @@ def check_full_disk(store: str) -> None:
 
 
 def check_repair(store: str) -> None:
-    """An audit closes the ledger of check_full_disk, which then loses its index. The shop reports the repair."""
+    """An audit closes the ledger of check_full_disk. It loses its index, and the shop reports the repair."""
     subprocess.run(["reward-ledger", "audit", "--store", "sled:full-data"], check=True)
     shutil.rmtree("full-data/index")
     with running("shop", store, "full-data", str(EXTRA), stderr=subprocess.PIPE) as shop:
