@@ -62,6 +62,9 @@ pub(crate) async fn audit(
     if let Some(problem) = inspection.sequence_fault {
         checker.violated(Violation::UnusableSequence { problem });
     }
+    if let Some(problem) = inspection.lost_file {
+        checker.violated(Violation::LostFile { problem });
+    }
     checker.derived_attempts(inspection.derived_attempts);
     let [mut claims, mut ledger, others @ ..] = inspection.tables.map(|pages| Walk {
         pages,

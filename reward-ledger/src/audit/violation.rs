@@ -412,6 +412,15 @@ pub enum Violation {
         /// What is wrong.
         problem: &'static str,
     },
+    /// A file of an open ledger on sled was deleted, replaced or damaged. The process still has every claim.
+    #[error(
+        "{problem}, so a restart may lose acknowledged claims; do not stop this process before you have stopped its \
+         callers and exported the ledger through it"
+    )]
+    LostFile {
+        /// The file, and what has happened to it.
+        problem: String,
+    },
 }
 
 impl Violation {
@@ -451,6 +460,7 @@ impl Violation {
             | Self::UnexpectedItem { .. } => "amount",
             Self::ImportUnfinished => "import",
             Self::UnusableSequence { .. } => "sequence",
+            Self::LostFile { .. } => "file",
             Self::UnusableInput { .. } => "input",
             Self::PaidTwice { .. }
             | Self::PaymentContradicted { .. }

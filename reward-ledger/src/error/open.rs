@@ -73,6 +73,10 @@ pub enum InvalidConfig {
     },
 }
 
+const RECOVERY: &str = "Put the right files back if you have them. Otherwise copy the directory, create the file accept-loss \
+    in the copy, and export the copy. Use `reward-ledger verify` to compare it with the newest backup, and import the one with \
+    more rows into a new directory. The claims that it lacks can be paid again";
+
 /// Why a directory could not be opened as a ledger.
 #[derive(Debug, Error)]
 #[non_exhaustive]
@@ -94,15 +98,12 @@ pub enum OpenError {
         source: Cause,
     },
     /// The database is damaged or missing, and the index cannot repair it. Put the right files back if you have them.
-    /// Otherwise keep the directory, import the latest export into an empty one, and resend the later
-    /// claims. They are delivered again under the same idempotency keys, so do this within the target's
-    /// deduplication window. Do not restore a copy of the directory instead: it would redeliver rows that were
-    /// pending in it. Without an export, create an empty file named `accept-loss` in the directory to open what remains.
-    #[error(
-        "the ledger in {} is corrupt, and its index cannot repair it: keep it aside and import the newest export, or create \
-         the file accept-loss in it to open what remains; lost claims can then be paid again",
-        dir.display()
-    )]
+    ///
+    /// Otherwise keep the directory. Create an empty file named `accept-loss` in a copy of it, and export that copy, which
+    /// has what remains. Import this export or the newest backup, whichever has more rows, into an empty directory, and
+    /// resend the later claims. They are delivered again under the same idempotency keys, so do this within the target's
+    /// deduplication window.
+    #[error("the ledger in {} is corrupt, and its index cannot repair it. {RECOVERY}", dir.display())]
     Corrupt {
         /// The ledger's directory.
         dir: PathBuf,
@@ -112,7 +113,7 @@ pub enum OpenError {
     /// The log ends before the last acknowledged commit: it was truncated, or the data is older than the `witness`
     /// file. The index lacks those commits too. Recover as for [`OpenError::Corrupt`].
     #[error(
-        "the ledger in {} lost acknowledged work: it ends at commit {found} of {acknowledged}; import the newest export",
+        "the ledger in {} lost acknowledged work: it ends at commit {found} of {acknowledged}. {RECOVERY}",
         dir.display()
     )]
     LostCommits {
@@ -133,13 +134,9 @@ pub enum OpenError {
         /// Format that this version reads and writes.
         known: u32,
     },
-    /// The ledger was not closed, and its journal is corrupt, missing or from another time than the database. Put the right
-    /// files back, or recover as for [`OpenError::Corrupt`]. To accept the loss instead, create an empty file named
-    /// `accept-loss` in the directory. The lost claims can then be paid again.
-    #[error(
-        "the ledger in {} may have lost acknowledged work: {problem}; put the right files back, or import the newest export",
-        dir.display()
-    )]
+    /// The ledger was not closed, and its journal is corrupt, missing or from another time than the database. Recover as for
+    /// [`OpenError::Corrupt`].
+    #[error("the ledger in {} may have lost acknowledged work: {problem}. {RECOVERY}", dir.display())]
     Journal {
         /// The ledger's directory.
         dir: PathBuf,
@@ -169,6 +166,27 @@ pub enum OpenError {
     AlreadyExists {
         /// The ledger's directory.
         dir: PathBuf,
+    },
+    /// The directory has two different copies of the rows, or one that the other files do not know, and nothing proves which
+    /// is this ledger's. No claim was changed.
+    #[error("the files in {} do not belong together: {problem}", dir.display())]
+    MixedFiles {
+        /// The ledger's directory.
+        dir: PathBuf,
+        /// How they differ, and what to do.
+        problem: String,
+    },
+    /// The file `accept-loss` exists, but neither copy of the rows has a readable commit.
+    #[error(
+        "nothing of the ledger in {} can be opened, even with accept-loss; keep the directory, and import the newest backup \
+         into a new one",
+        dir.display()
+    )]
+    NothingRemains {
+        /// The ledger's directory.
+        dir: PathBuf,
+        /// The defect.
+        source: Cause,
     },
 }
 

@@ -43,6 +43,8 @@ pub struct Inspection<'a> {
     pub(crate) derived_attempts: u64,
     /// What is wrong with the sequence of claim ids.
     pub(crate) sequence_fault: Option<String>,
+    /// A file that a restart needs, and what has happened to it.
+    pub(crate) lost_file: Option<String>,
     /// What the rows do not show.
     pub(crate) warning: Option<String>,
     /// In the order of [`Table`].

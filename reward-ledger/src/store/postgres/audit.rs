@@ -92,6 +92,7 @@ pub(super) async fn inspect(reads: Arc<Pool>) -> Result<Inspection<'static>, Sto
         // A snapshot has all rows of a claim or none.
         upto: ClaimId::new(u64::MAX),
         sequence_fault: fault.as_ref().map(describe),
+        lost_file: None,
         warning,
         derived_attempts: 0,
         tables: sources.map(|source| Box::new(scan.pages(vec![source])) as Box<dyn TablePages>),

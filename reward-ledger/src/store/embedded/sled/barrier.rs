@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 use super::directory::DATABASE;
 use super::journal::JOURNAL_FILES;
-use super::{descriptors, failed};
+use super::{descriptors, failed, on_disk};
 use crate::error::StorageFailure;
 
 #[derive(Debug)]
@@ -45,8 +45,7 @@ impl Barrier {
                 opened => opened?,
             };
             file.sync_all()?;
-            #[cfg(target_os = "linux")]
-            rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed)?;
+            on_disk::evict(&file)?;
         }
         Ok(())
     }
@@ -58,6 +57,10 @@ impl Barrier {
             blobs: dir.join("blobs"),
             synced_blobs: BTreeSet::new(),
         })
+    }
+
+    pub(super) const fn file(&self) -> &File {
+        &self.database
     }
 
     /// Makes the files of the database in `dir`, and their names up to the ledger's directory, durable. sled syncs none of

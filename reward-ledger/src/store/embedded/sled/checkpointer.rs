@@ -17,6 +17,7 @@ use super::damage::{is_damage, panic_text};
 use super::database::Database;
 use super::index::{BlockScan, Layers};
 use super::journal::Commit;
+use super::log_scan::LogScan;
 use super::progress::Progress;
 use super::scan::DatabaseScan;
 use super::watchdog::set_health;
@@ -35,6 +36,7 @@ enum Task {
 
 /// The progress of an audit's pass over the files.
 enum Verification {
+    Log(LogScan),
     Rows(DatabaseScan),
     Blocks(BlockScan),
 }
@@ -51,9 +53,9 @@ pub(super) struct Checkpointer {
 pub(super) struct Verifier(mpsc::Sender<Task>);
 
 impl Verifier {
-    /// Reads both copies, between checkpoints. Damage to sled is repaired, and damage to the index stops the ledger.
+    /// Reads both copies from the disk, between checkpoints. Damage to sled is repaired, and damage to the index stops the ledger.
     pub(super) async fn read_all(&self) {
-        let mut unfinished = Some(Verification::Rows(DatabaseScan::of_all()));
+        let mut unfinished = Some(Verification::Log(LogScan::default()));
         while let Some(verification) = unfinished {
             let (reply, next) = oneshot::channel();
             drop(self.0.send(Task::Verify(verification, reply)).await);
@@ -169,24 +171,37 @@ impl Worker {
 
     /// Takes the next step of an audit. Returns `None` after the last.
     fn verify(&mut self, verification: Verification) -> Result<Option<Verification>, StorageFailure> {
-        match verification {
+        let next = match verification {
+            Verification::Log(mut scan) => {
+                let read = self
+                    .database
+                    .guarded(|database| scan.verify_next(database, &self.config));
+                read.map(|has_more| match has_more {
+                    true => Verification::Log(scan),
+                    false => Verification::Rows(DatabaseScan::of_all()),
+                })
+            }
             Verification::Rows(mut scan) => {
                 let index = self.layers.runs();
-                match self
+                let read = self
                     .database
-                    .guarded(|database| scan.compare_next(database, &index))
-                {
-                    Ok(true) => return Ok(Some(Verification::Rows(scan))),
-                    Ok(false) => {}
-                    Err(defect) if is_damage(&defect) => self.repair(&defect)?,
-                    Err(failure) => return Err(failure),
-                }
-                Ok(Some(Verification::Blocks(BlockScan::of(&self.layers))))
+                    .guarded(|database| scan.compare_next(database, &index));
+                read.map(|has_more| match has_more {
+                    true => Verification::Rows(scan),
+                    false => Verification::Blocks(BlockScan::of(&self.layers)),
+                })
             }
             Verification::Blocks(mut scan) => {
-                let has_more = scan.verify_next().map_err(failed("read the index"))?;
-                Ok(has_more.then_some(Verification::Blocks(scan)))
+                let has_more = scan.verify_next(&self.layers).map_err(failed("read the index"))?;
+                return Ok(has_more.then_some(Verification::Blocks(scan)));
             }
+        };
+        match next {
+            Err(defect) if is_damage(&defect) => {
+                self.repair(&defect)?;
+                Ok(Some(Verification::Blocks(BlockScan::of(&self.layers))))
+            }
+            next => next.map(Some),
         }
     }
 

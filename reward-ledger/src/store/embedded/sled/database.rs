@@ -1,6 +1,7 @@
 //! The sled database, which is the ledger's record. Checkpoints write it, and audits and repairs read it.
 
 use std::collections::BTreeMap;
+use std::fs::File;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
@@ -13,6 +14,7 @@ use super::database_files::{self, Content};
 use super::grant_pages::{self, GRANT_COUNT, Grants};
 use super::hold::LogHold;
 use super::journal::{Commit, Position};
+use super::log_scan::FixedFiles;
 use super::progress::Step;
 use super::scan::Totals;
 use super::sum::{SUM_KEY, Sum};
@@ -104,6 +106,7 @@ impl Changes {
 pub(super) struct Database {
     pub(super) tree: Tree,
     pub(super) checkpoint: Checkpoint,
+    pub(super) fixed_files: FixedFiles,
     barrier: Barrier,
     /// Remains set if a hold fails. sled can then no longer be closed.
     is_held: bool,
@@ -156,11 +159,17 @@ impl Database {
         Ok(Self {
             tree,
             checkpoint,
+            fixed_files: FixedFiles::read(path).map_err(failed("read the database"))?,
             barrier,
             is_held: false,
             protections: config.protections,
             hook: config.step_hook.clone(),
         })
+    }
+
+    /// A handle of sled's log.
+    pub(super) const fn file(&self) -> &File {
+        self.barrier.file()
     }
 
     /// Runs `work`, and returns a panic of sled as an error.

@@ -82,6 +82,10 @@ impl Lock {
         Err(OpenError::InUse { dir: dir.to_owned() })
     }
 
+    pub(super) const fn file(&self) -> &File {
+        &self.0
+    }
+
     /// Records that the ledger is in use, and returns how its last use ended.
     fn begin(&self) -> io::Result<Ending> {
         if self.0.metadata()?.len() == 0 {
@@ -111,7 +115,16 @@ pub(super) fn open(config: &SledConfig) -> Result<(Recovery, Lock), OpenError> {
     let ending = lock.begin().map_err(files(dir, "write the lock"))?;
     let recovery = recovery::recover(config, ending);
     permissions::restrict(dir);
-    Ok((recovery?, lock))
+    match recovery {
+        Ok(recovery) => Ok((recovery, lock)),
+        Err(error) => {
+            // The next start checks a closed ledger more strictly. Only a failure can leave unfinished writes.
+            if ending == Ending::Closed && !matches!(error, OpenError::Files { .. }) {
+                lock.release_closed();
+            }
+            Err(error)
+        }
+    }
 }
 
 /// Whether a ledger was ever opened in `dir`, even if its database is gone.

@@ -109,7 +109,7 @@ fn is_unmarked_partial(rows: &SledRows, journal: &Recovered) -> Result<bool, Sto
 ///
 /// A crash can leave the witness behind, and then the journal must show that it continues this index and has lost no file.
 fn is_whole(reached: u64, indexed: u64, journal: &Recovered, acknowledged: u64) -> bool {
-    let journaled = journal.commits.last().map_or(0, |last| last.position.commit);
+    let journaled = journal.last_commit();
     if reached < acknowledged.max(journaled) {
         return false;
     }

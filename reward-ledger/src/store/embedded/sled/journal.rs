@@ -11,17 +11,19 @@
 
 use std::fs::{self, File};
 use std::io::{self, Seek as _, SeekFrom, Write as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_64;
 
 use super::barrier::sync_dir;
 use super::damage::is_bad_block;
+use super::on_disk;
 use super::permissions::create_private_file;
 
 pub(super) const JOURNAL_FILES: [&str; 2] = ["journal-0", "journal-1"];
 const ID_BYTES: u64 = 8;
+const RECORD_HEADER_BYTES: usize = 40;
 const GROWTH_BYTES: usize = if cfg!(test) { 8 * 1_024 } else { 256 * 1_024 };
 
 /// The state of a ledger after a commit.
@@ -53,6 +55,7 @@ pub(super) struct Journal {
 
 #[derive(Debug)]
 struct JournalFile {
+    name: &'static str,
     file: File,
     len: u64,
 }
@@ -64,7 +67,11 @@ impl Journal {
             let mut file = create_private_file(&dir.join(name))?;
             file.write_all(&id.to_be_bytes())?;
             file.sync_all()?;
-            Ok(JournalFile { file, len: ID_BYTES })
+            Ok(JournalFile {
+                name,
+                file,
+                len: ID_BYTES,
+            })
         });
         sync_dir(dir)?;
         Ok(Self {
@@ -84,7 +91,7 @@ impl Journal {
         let digest = XxHash3_64::oneshot(&hashed);
         let record = [[self.id, digest].map(u64::to_be_bytes).as_flattened(), &hashed].concat();
 
-        let JournalFile { file, len } = &mut self.current;
+        let JournalFile { file, len, .. } = &mut self.current;
         file.write_all(&record)?;
         self.offset += record.len() as u64;
         if self.offset > *len {
@@ -105,6 +112,26 @@ impl Journal {
         self.current.file.sync_data()
     }
 
+    pub(super) fn files(&self) -> [(&'static str, &File); 2] {
+        [&self.current, &self.other].map(|own| (own.name, &own.file))
+    }
+
+    /// Reads both files from the disk, and returns one that lacks its id or a commit that no checkpoint has taken.
+    pub(super) fn find_damage(&self, dir: &Path) -> io::Result<Option<PathBuf>> {
+        for (name, commits) in [
+            (self.current.name, self.commits.as_slice()),
+            (self.other.name, &[]),
+        ] {
+            let path = dir.join(name);
+            match on_disk::read(&path) {
+                Ok(bytes) if after_records(&bytes, self.id, commits).is_some() => {}
+                Err(error) if !is_bad_block(&error) => return Err(error),
+                Ok(_) | Err(_) => return Ok(Some(path)),
+            }
+        }
+        Ok(None)
+    }
+
     /// The bytes of the commits in the current file.
     pub(super) const fn size(&self) -> u64 {
         self.offset - ID_BYTES
@@ -116,6 +143,15 @@ impl Journal {
         self.offset = self.current.file.seek(SeekFrom::Start(ID_BYTES))?;
         Ok(std::mem::take(&mut self.commits))
     }
+}
+
+/// The rest of a file, if it starts with `id` and the records of these commits.
+fn after_records<'a>(file: &'a [u8], id: u64, commits: &[Commit]) -> Option<&'a [u8]> {
+    let id = id.to_be_bytes();
+    commits.iter().try_fold(file.strip_prefix(&id)?, |rest, commit| {
+        read_record(rest.strip_prefix(&id)?).filter(|found| found.position == commit.position)?;
+        rest.get(RECORD_HEADER_BYTES + commit.body.len()..)
+    })
 }
 
 /// Whether the last journal in `dir` received a commit.
@@ -186,6 +222,11 @@ impl Recovered {
     /// Whether both files belong to the journal with this id.
     pub(super) fn is_intact(&self, id: u64) -> bool {
         self.id == Some(id) && self.problem.is_none()
+    }
+
+    /// The number of the newest commit, or 0.
+    pub(super) fn last_commit(&self) -> u64 {
+        self.commits.last().map_or(0, |last| last.position.commit)
     }
 
     /// Whether a commit has this digest or follows it.

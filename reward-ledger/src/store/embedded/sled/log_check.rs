@@ -25,28 +25,43 @@ const KIND_MAX: u8 = 11;
 /// Describes the first damage in the database at `path`. A tail that a crash left unfinished is not damage.
 pub(super) fn find_damage(path: &Path, segment_bytes: usize, ending: Ending) -> io::Result<Option<String>> {
     match find_bad_offset(path, segment_bytes, ending) {
-        Ok(offset) => Ok(offset.map(|offset| format!("sled/db has a bad checksum after byte {offset}"))),
+        Ok(offset) => Ok(offset.map(describe)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) if is_bad_block(&error) => Ok(Some(format!("a file in sled/ is unreadable: {error}"))),
         Err(error) => Err(error),
     }
 }
 
+pub(super) fn describe(offset: u64) -> String {
+    format!("sled/db has a bad checksum after byte {offset}")
+}
+
+/// Replaces `bytes` with `len` bytes of the file. Those beyond its end are zeros.
+pub(super) fn read_padded(mut file: &File, offset: u64, len: usize, bytes: &mut Vec<u8>) -> io::Result<()> {
+    bytes.clear();
+    bytes.reserve(len);
+    file.seek(SeekFrom::Start(offset))?;
+    file.take(len as u64).read_to_end(bytes)?;
+    bytes.resize(len, 0);
+    Ok(())
+}
+
+/// How much of a segment is intact, if it should have the position `start`.
+pub(super) fn intact_bytes(segment: &[u8], start: u64) -> usize {
+    match SegmentHeader::read(segment) {
+        Some(header) if header.start == start => first_bad_message(segment, start).unwrap_or(segment.len()),
+        Some(_) | None => 0,
+    }
+}
+
 fn find_bad_offset(path: &Path, segment_bytes: usize, ending: Ending) -> io::Result<Option<u64>> {
-    let mut file = File::open(path.join("db"))?;
+    let file = File::open(path.join("db"))?;
     let offsets = (0..file.metadata()?.len()).step_by(segment_bytes);
-    let mut bytes = Vec::with_capacity(segment_bytes);
-    let mut read = |offset: u64, len: usize, bytes: &mut Vec<u8>| -> io::Result<()> {
-        bytes.clear();
-        file.seek(SeekFrom::Start(offset))?;
-        (&file).take(len as u64).read_to_end(bytes)?;
-        bytes.resize(len, 0);
-        Ok(())
-    };
+    let mut bytes = Vec::new();
 
     let (mut stable, mut starts) = (snapshot_position(path)?, BTreeSet::new());
     for offset in offsets.clone() {
-        read(offset, SEGMENT_HEADER_BYTES, &mut bytes)?;
+        read_padded(&file, offset, SEGMENT_HEADER_BYTES, &mut bytes)?;
         if let Some(header) = SegmentHeader::read(&bytes) {
             stable = stable.max(header.stable);
             if ending == Ending::Closed {
@@ -60,7 +75,7 @@ fn find_bad_offset(path: &Path, segment_bytes: usize, ending: Ending) -> io::Res
 
     let zeros = vec![0; segment_bytes];
     for offset in offsets {
-        read(offset, segment_bytes, &mut bytes)?;
+        read_padded(&file, offset, segment_bytes, &mut bytes)?;
         let bad = match SegmentHeader::read(&bytes) {
             Some(SegmentHeader { start, .. }) => first_bad_message(&bytes, start).filter(|at| {
                 let (number, rest) = (start / segment_bytes as u64, bytes.get(*at..).unwrap_or_default());

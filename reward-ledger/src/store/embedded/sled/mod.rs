@@ -27,8 +27,11 @@ mod hold;
 mod index;
 mod index_copy;
 mod journal;
+mod lineage;
 mod log_check;
+mod log_scan;
 mod mailbox;
+mod on_disk;
 mod permissions;
 mod progress;
 mod recovery;
@@ -195,8 +198,15 @@ impl RowStore for SledStore {
         })
     }
 
-    fn verify_files(&self) -> StoreFuture<'_, ()> {
-        Box::pin(self.writer.while_serving(self.verifier.read_all()))
+    fn verify_files(&self) -> StoreFuture<'_, Option<String>> {
+        Box::pin(async {
+            let lost = self.writer.ask(1, |group| Ok((group.find_lost_file)())).await?;
+            // The directory may then be another ledger's, which a repair must not change.
+            if lost.is_none() {
+                self.writer.while_serving(self.verifier.read_all()).await?;
+            }
+            Ok(lost)
+        })
     }
 
     fn repairs(&self) -> u64 {

@@ -42,7 +42,7 @@ pub(super) fn rebuild_database(
     swap(config).map_err(failed("replace the database"))?;
     let database = Database::reopen(config, &config.dir.join(DATABASE), checkpoint)?;
     permissions::restrict(&config.dir);
-    tracing::warn!(%dir, "repaired the ledger's database; check the disk, and then remove {OLD_DATABASE} if it exists");
+    tracing::warn!(%dir, "repaired the ledger's database; check the disk. Any damaged files are in {OLD_DATABASE}");
     Ok(database)
 }
 

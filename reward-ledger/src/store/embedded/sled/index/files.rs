@@ -121,8 +121,15 @@ impl BlockScan {
     }
 
     /// Verifies the next blocks. Returns `false` after the last.
-    pub(crate) fn verify_next(&mut self) -> io::Result<bool> {
+    pub(crate) fn verify_next(&mut self, layers: &Layers) -> io::Result<bool> {
         if let Some(run) = self.runs.last() {
+            if self.next == 0
+                && let Err(error) = run.verify_file()
+                // Otherwise a merge has removed it.
+                && lock(&layers.stack).runs.iter().any(|used| Arc::ptr_eq(used, run))
+            {
+                return Err(run.corrupt(&error));
+            }
             let end = run.blocks().min(self.next + STEP_BLOCKS);
             (self.next..end).try_for_each(|number| run.block(number).map(drop))?;
             self.next = end;

@@ -15,6 +15,8 @@ use super::files;
 use super::filter::{Filter, Kinds};
 use crate::store::codec::{self, Record};
 use crate::store::embedded::sled::block::decompress;
+use crate::store::embedded::sled::descriptors::when_free;
+use crate::store::embedded::sled::on_disk;
 
 /// An entry of the block list: the block's offset (8 bytes), and where its bound starts (4 bytes) and its length (2 bytes).
 pub(super) const LISTED_BYTES: usize = 14;
@@ -105,15 +107,26 @@ impl Run {
         following.saturating_sub(1)
     }
 
-    /// Reads a block. If that fails, the next start verifies the whole index.
+    /// Checks that a start would find this run, and the frames that stay in memory. Its blocks then come from the disk too.
+    pub(super) fn verify_file(&self) -> io::Result<()> {
+        if !on_disk::is_in_place(&self.file, &self.path)? {
+            return Err(io::Error::other("it was deleted or replaced"));
+        }
+        on_disk::evict(&self.file)?;
+        when_free(|| Self::open(self.path.clone())).map(drop)
+    }
+
     pub(super) fn block(&self, number: usize) -> io::Result<Vec<u8>> {
         self.frame(number)
             .and_then(|frame| decompress(&frame))
-            .map_err(|error| {
-                self.path.parent().into_iter().for_each(files::suspect);
-                let path = self.path.display();
-                io::Error::other(format!("{path} is corrupt ({error}); the next start rebuilds it"))
-            })
+            .map_err(|error| self.corrupt(&error))
+    }
+
+    /// Describes a failed read, and makes the next start verify the whole index.
+    pub(super) fn corrupt(&self, error: &io::Error) -> io::Error {
+        self.path.parent().into_iter().for_each(files::suspect);
+        let path = self.path.display();
+        io::Error::other(format!("{path} is corrupt ({error}); the next start rebuilds it"))
     }
 
     pub(super) fn frame(&self, number: usize) -> io::Result<Vec<u8>> {

@@ -30,7 +30,7 @@ pub(super) fn raw(dir: &Path) -> ::sled::Db {
     }
 }
 
-/// Stores the rows of a closed ledger one by one, as older formats did, and changes them.
+/// Stores the rows of a closed ledger one by one, without an index, as older formats did, and changes them.
 pub(crate) fn tamper(dir: &Path, change: impl FnOnce(&mut BTreeMap<Vec<u8>, Vec<u8>>)) {
     let mut rows = super::layout::unpacked(dir);
     change(&mut rows);
@@ -40,6 +40,7 @@ pub(crate) fn tamper(dir: &Path, change: impl FnOnce(&mut BTreeMap<Vec<u8>, Vec<
         db.insert(key, value).unwrap();
     }
     db.flush().unwrap();
+    std::fs::remove_dir_all(dir.join("index")).unwrap();
 }
 
 /// A row that does not make sense is refused to whoever needs it, and named; the ledger goes on for everybody else. Of claims

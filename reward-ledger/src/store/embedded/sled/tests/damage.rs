@@ -234,3 +234,58 @@ async fn without_the_index_a_damaged_database_is_whole_or_is_refused_unchanged()
     }
     assert!(refused > 0);
 }
+
+fn zero_a_block(image: &mut Image, name: &Path, random: &mut impl FnMut() -> u64) -> String {
+    let blocks = image.get_mut(name).unwrap().chunks_mut(BLOCK_BYTES).enumerate();
+    let mut used = Vec::from_iter(blocks.filter(|(_, block)| block.iter().any(|byte| *byte != 0)));
+    let (number, block) = used.swap_remove(usize::try_from(random()).unwrap() % used.len());
+    block.fill(0);
+    format!("block {number} of {}", name.display())
+}
+
+#[tokio::test]
+async fn after_a_bad_block_in_each_copy_what_remains_opens_or_nothing_changes() {
+    // With a single checkpoint, sled needs most of its blocks. With many, most are obsolete.
+    let dir = tempfile::tempdir().unwrap();
+    let config = SledConfig::builder(dir.path()).segment_bytes(SEGMENT_BYTES);
+    let ledger = super::open_with(config.checkpoint_bytes(1 << 20));
+    purchase(&ledger, 0..CLAIMS / 2).await;
+    ledger.close().await.unwrap();
+    try_open(dir.path()).unwrap().close().await.unwrap();
+    let (_, refused) = accept_losses(&image_of(dir.path())).await;
+    let (opened, _) = accept_losses(&ledger_of(purchase, Ending::Closed).await.0).await;
+    assert!(
+        opened > 0 && refused > 0,
+        "{opened} opened, and {refused} were refused"
+    );
+}
+
+/// Returns how many of the damaged ledgers opened, and how many were refused.
+async fn accept_losses(image: &Image) -> (u32, u32) {
+    let runs = Vec::from_iter(image.keys().filter(|name| name.starts_with("index")));
+    let seeds = std::env::var("LEASE_LEDGER_SEEDS").map_or(1, |seeds| seeds.parse().unwrap());
+    let (mut random, mut opened, mut refused) = (numbers(107), 0, 0);
+    for run in runs.iter().cycle().take(seeds * CASES / 16) {
+        let mut damaged = image.clone();
+        damaged.insert("accept-loss".into(), Vec::new());
+        let blocks = [Path::new("sled/db"), run].map(|name| zero_a_block(&mut damaged, name, &mut random));
+        let dir = dir_of(&damaged);
+        match try_open(dir.path()) {
+            Ok(ledger) => {
+                let remains = exported(&ledger).await.unwrap();
+                assert!(remains.contains("pack-"), "{blocks:?}: {remains}");
+                ledger.close().await.unwrap();
+                let ledger = try_open(dir.path()).unwrap();
+                assert!(exported(&ledger).await.unwrap() == remains, "{blocks:?}");
+                opened += 1;
+            }
+            Err(error) => {
+                let message = error.to_string();
+                assert!(message.contains("nothing of the ledger"), "{blocks:?}: {error:?}");
+                assert!(image_of(dir.path()) == damaged, "{blocks:?}");
+                refused += 1;
+            }
+        }
+    }
+    (opened, refused)
+}

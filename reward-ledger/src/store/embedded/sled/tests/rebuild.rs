@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 
 use super::corrupt::tamper;
 use super::{
-    Gate, Image, assert_paid, continued, dir_of, image_of, killed, open, open_acting, open_with, pay,
+    Gate, Image, assert_paid, continued, dir_of, image_of, killed, mixed, open, open_acting, open_with, pay,
 };
 use crate::store::embedded::sled::progress::Step;
 use crate::store::embedded::sled::{SledConfig, SledConfigBuilder};
@@ -61,16 +61,10 @@ async fn a_missing_or_corrupt_run_is_rebuilt() {
 }
 
 #[tokio::test]
-async fn an_index_from_another_time_or_another_copy_is_rebuilt() {
+async fn an_older_index_is_rebuilt() {
     let earlier = continued(&Image::new(), 0..5).await;
-    let ours = continued(&earlier, 5..8).await;
-    let (later, copy) = (continued(&ours, 8..9).await, continued(&earlier, 20..23).await);
-    for (name, other) in [("earlier", earlier), ("later", later), ("copy", copy)] {
-        let mut mixed = ours.clone();
-        mixed.retain(|name, _| !name.starts_with("index"));
-        mixed.extend(other.into_iter().filter(|(name, _)| name.starts_with("index")));
-        assert_paid(dir_of(&mixed).path(), 8, name).await;
-    }
+    let image = mixed(&continued(&earlier, 5..8).await, "index", &earlier);
+    assert_paid(dir_of(&image).path(), 8, "an older index").await;
 }
 
 /// Overwrites the middle of a file in place.

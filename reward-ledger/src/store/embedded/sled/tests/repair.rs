@@ -7,31 +7,16 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use super::corrupt::raw;
-use super::{Image, assert_paid, continued, dir_of, image_of, killed, open, open_acting, open_with, pay};
+use super::{
+    Image, assert_paid, continued, dir_of, image_of, killed, mixed, open, open_acting, open_with, pay,
+    without,
+};
 use crate::error::OpenError;
 use crate::ledger::Ledger;
 use crate::store::embedded::sled::progress::Step;
 use crate::store::embedded::sled::{SledConfig, SledStore};
 
 const LOG: &str = "sled/db";
-
-fn without(image: &Image, folder: &str) -> Image {
-    let mut image = image.clone();
-    image.retain(|name, _| !name.starts_with(folder));
-    image
-}
-
-/// Takes one folder or file from another image.
-fn mixed(image: &Image, folder: &str, other: &Image) -> Image {
-    let mut image = without(image, folder);
-    image.extend(
-        other
-            .clone()
-            .into_iter()
-            .filter(|(name, _)| name.starts_with(folder)),
-    );
-    image
-}
 
 /// A ledger of 12 quests, with a bad checksum at the start of sled's log.
 async fn with_a_flipped_bit() -> Image {
@@ -64,7 +49,7 @@ async fn assert_repaired(image: &Image, quests: i64, context: &str) {
     assert_database_has(dir.path(), quests, context).await;
 }
 
-async fn assert_database_has(dir: &Path, quests: i64, context: &str) {
+pub(super) async fn assert_database_has(dir: &Path, quests: i64, context: &str) {
     assert_paid(dir_of(&without(&image_of(dir), "index")).path(), quests, context).await;
 }
 
@@ -186,7 +171,7 @@ async fn an_index_that_lacks_commits_replaces_nothing_unless_the_loss_is_accepte
         for _start in 0..2 {
             let error = SledStore::open(dir.path()).unwrap_err();
             assert!(
-                error.to_string().contains("import the newest export"),
+                error.to_string().contains("compare it with the newest backup"),
                 "{error:?}"
             );
             assert!(without(&image_of(dir.path()), "lock") == without(&image, "lock"));
@@ -236,16 +221,6 @@ async fn an_index_that_format_8_rebuilt_in_part_replaces_nothing() {
     drop(lock);
     let refused = SledStore::open(dir_of(&without(&image_of(dir.path()), "sled")).path());
     assert!(matches!(refused, Err(OpenError::Corrupt { .. })), "{refused:?}");
-}
-
-#[tokio::test]
-async fn a_whole_index_is_kept_beside_the_database_of_another_ledger() {
-    let ours = continued(&Image::new(), 0..3).await;
-    let dir = dir_of(&mixed(&ours, "sled", &continued(&Image::new(), 0..5).await));
-    assert_paid(dir.path(), 5, "the other ledger").await;
-    for (name, bytes) in ours.iter().filter(|(name, _)| name.starts_with("index")) {
-        assert!(fs::read(dir.path().join(name).with_extension("old")).unwrap() == *bytes);
-    }
 }
 
 #[tokio::test]

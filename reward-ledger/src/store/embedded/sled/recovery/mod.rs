@@ -1,30 +1,34 @@
 //! Brings the database and the index up to the last commit when a ledger opens. Every step can be repeated after a crash.
 //!
 //! The database is the record, so an index that differs from it is rebuilt. The index replaces the database only if that is
-//! damaged or behind, and the index is whole. If neither is usable, the start fails and leaves both as they are.
+//! damaged or behind, and the index is whole. If neither is usable, or both are intact and may be of different ledgers, the
+//! start fails and leaves both as they are.
 //!
 //! After an unclean end, recovery drops sled's files from the page cache: after a failed sync, Linux serves the
 //! unwritten pages as if they were on the disk.
+
+mod checks;
+mod refusal;
 
 use std::fs;
 use std::io;
 use std::path::Path;
 
 use super::barrier::{Barrier, sync_dir};
-use super::completeness::{check_complete, last_position};
-use super::damage::{damaged, is_damage};
+use super::damage::{damaged, is_bad_block};
 use super::database::{Checkpoint, Database};
 use super::database_files::{self, Content};
-use super::directory::{self, ACCEPT_LOSS, DATABASE, Ending, NEW_DATABASE, WITNESS, files};
-use super::index::{Check, Disposal};
+use super::directory::{self, ACCEPT_LOSS, DATABASE, Ending, NEW_DATABASE, WITNESS};
+use super::index::{self, Check, Disposal, INDEX};
 use super::index_copy::IndexCopy;
-use super::journal::{Journal, Position, Recovered};
+use super::journal::{Journal, Position};
 use super::rows::SledRows;
-use super::scan::{self, Totals};
 use super::sum::SUM_KEY;
 use super::witness::{self, Witness};
-use super::{SledConfig, conversion, failed, log_check, permissions, random_id, repair};
+use super::{SledConfig, failed, log_check, permissions, random_id, repair, scan};
 use crate::error::{OpenError, StorageFailure};
+use checks::Plan;
+use refusal::Refusal;
 
 /// A ledger whose copies agree, with an empty journal.
 #[derive(Debug)]
@@ -35,38 +39,6 @@ pub(super) struct Recovery {
     pub(super) witness: Witness,
     /// The number of copies that were built from the other.
     pub(super) repairs: u64,
-}
-
-/// Why a database is not used.
-#[derive(Debug)]
-enum Refusal {
-    /// The index may replace it.
-    Damaged(StorageFailure),
-    Failed(StorageFailure),
-    Final(OpenError),
-}
-
-impl From<StorageFailure> for Refusal {
-    fn from(failure: StorageFailure) -> Self {
-        match is_damage(&failure) {
-            true => Self::Damaged(failure),
-            false => Self::Failed(failure),
-        }
-    }
-}
-
-impl Refusal {
-    fn into_error(self, dir: &Path) -> OpenError {
-        match self {
-            Self::Damaged(defect) => OpenError::Corrupt {
-                dir: dir.to_owned(),
-                source: defect.into(),
-            },
-            Self::Failed(StorageFailure::Files { action, source }) => files(dir, action)(source),
-            Self::Failed(failure) => files(dir, "recover the ledger")(failure),
-            Self::Final(error) => error,
-        }
-    }
 }
 
 pub(super) fn recover(config: &SledConfig, ending: Ending) -> Result<Recovery, OpenError> {
@@ -81,14 +53,15 @@ fn try_recover(config: &SledConfig, ending: Ending) -> Result<Recovery, Refusal>
     let damage =
         log_check::find_damage(&path, config.segment_bytes, ending).map_err(failed("read the database"))?;
     let acknowledged = witness::read(&config.dir.join(WITNESS)).map_err(failed("read the witness"))?;
-    let check = match damage {
-        Some(_) => Check::AllRuns,
-        None => Check::SmallRuns,
+    let accepts_loss = config.dir.join(ACCEPT_LOSS).exists();
+    let check = match damage.is_some() || accepts_loss {
+        true => Check::AllRuns,
+        false => Check::SmallRuns,
     };
     let mut start = Start {
         config,
         acknowledged,
-        accepts_loss: config.dir.join(ACCEPT_LOSS).exists(),
+        accepts_loss,
         index: IndexCopy::open(config, acknowledged, check).map_err(Refusal::Failed)?,
         repairs: 0,
     };
@@ -108,27 +81,25 @@ struct Start<'a> {
     repairs: u64,
 }
 
-/// What remains to be done for a database that has passed its checks.
-struct Plan {
-    /// The journal that the database names.
-    journal: Recovered,
-    /// The database has no sum, or the operator has accepted that its rows differ from it.
-    needs_sum: bool,
-}
-
 impl Start<'_> {
     /// The position to which the index could restore the database.
     fn restorable(&self) -> Option<Position> {
         self.index
             .position
-            .filter(|_| self.index.is_whole || self.accepts_loss)
+            .filter(|indexed| self.index.is_whole || (self.accepts_loss && indexed.commit > 0))
     }
 
     fn use_database(&mut self, damage: Option<String>) -> Result<Database, Refusal> {
+        let has_runs = index::has_runs(&self.config.dir.join(INDEX)).map_err(failed("read the index"))?;
         match damage {
             Some(damage) if self.index.is_whole => return Err(damaged(damage).into()),
-            Some(damage) if !self.accepts_loss => self.try_a_copy(&damage)?,
-            Some(_) | None => {}
+            Some(damage) => self.try_a_damaged_copy(&damage)?,
+            None if self.accepts_loss || (has_runs && !self.index.is_whole) => match self.try_a_copy() {
+                // A full disk must not prevent the repair of the index.
+                Ok(_) | Err(Refusal::Failed(_)) => {}
+                Err(refusal) => return Err(refusal),
+            },
+            None => {}
         }
         let mut database = self.open_database(&self.config.dir.join(DATABASE))?;
         let completed = database.guarded(|database| {
@@ -150,21 +121,10 @@ impl Start<'_> {
         }
     }
 
-    /// The damage may be in a part that sled no longer needs. Opening erases parts of a damaged database, so a copy is tried.
-    fn try_a_copy(&self, damage: &str) -> Result<(), Refusal> {
-        let [path, copy] = [DATABASE, NEW_DATABASE].map(|name| self.config.dir.join(name));
-        let copied = repair::remove_dir(&copy).and_then(|()| directory::copy_tree(&path, &copy));
-        let tried = copied
-            .map_err(failed("copy the damaged database"))
-            .map_err(Refusal::Failed)
-            .and_then(|()| {
-                let mut database = self.open_database(&copy)?;
-                let checked = database.guarded(|database| self.check(database));
-                let _only_a_copy = database.close();
-                checked
-            });
-        let _removed_by_the_next_start = repair::remove_dir(&copy);
-        match tried {
+    /// The damage may be in a part that sled no longer needs.
+    fn try_a_damaged_copy(&self, damage: &str) -> Result<(), Refusal> {
+        match self.try_a_copy() {
+            Ok(_) if self.accepts_loss => Ok(()),
             // Without a sum, nothing shows that its rows are intact.
             Ok(Plan { needs_sum: true, .. }) | Err(Refusal::Damaged(_)) => Err(damaged(damage).into()),
             Ok(_) => {
@@ -178,12 +138,32 @@ impl Start<'_> {
         }
     }
 
+    /// Opening erases parts of a damaged database, so a start that may be refused first tries a copy.
+    fn try_a_copy(&self) -> Result<Plan, Refusal> {
+        let [path, copy] = [DATABASE, NEW_DATABASE].map(|name| self.config.dir.join(name));
+        let copied = repair::remove_dir(&copy).and_then(|()| directory::copy_tree(&path, &copy));
+        let tried = copied
+            .map_err(|error| match is_bad_block(&error) {
+                true => Refusal::Damaged(damaged(error)),
+                false => Refusal::Failed(failed("copy the damaged database")(error)),
+            })
+            .and_then(|()| {
+                let mut database = self.open_database(&copy)?;
+                let checked = database.guarded(|database| {
+                    let plan = self.check(database)?;
+                    plan.store_journal(database)?;
+                    Ok(plan)
+                });
+                let _only_a_copy = database.close();
+                checked
+            });
+        let _removed_by_the_next_start = repair::remove_dir(&copy);
+        tried
+    }
+
     fn open_database(&self, path: &Path) -> Result<Database, Refusal> {
         let dir = &self.config.dir;
-        let may_be_new = match self.accepts_loss {
-            true => self.index.position.is_none(),
-            false => !directory::has_history(dir).map_err(failed("read the directory"))?,
-        };
+        let may_be_new = !directory::has_history(dir).map_err(failed("read the directory"))?;
         let missing = || damaged("it is missing or empty").into();
         if !may_be_new && !path.join("db").exists() {
             return Err(missing());
@@ -211,63 +191,9 @@ impl Start<'_> {
         Err(refusal)
     }
 
-    /// Checks that the database and its journal have every acknowledged commit, and every row if the index needs them.
-    fn check(&self, database: &mut Database) -> Result<Plan, Refusal> {
-        let checkpoint = database.checkpoint;
-        let journal = match checkpoint.journal {
-            Some(open) if self.index.journal.is_intact(open.id) => self.index.journal.clone(),
-            Some(open) => Recovered::read(&self.config.dir, open.id).map_err(failed("read the journal"))?,
-            None => Recovered::default(),
-        };
-        let found = last_position(&checkpoint, &journal);
-        if let Some(Position { commit, .. }) =
-            self.restorable().filter(|indexed| indexed.commit > found.commit)
-        {
-            return Err(damaged(format_args!("it ends at commit {} of {commit}", found.commit)).into());
-        }
-        if self.acknowledged == 0 && !journal.commits.is_empty() {
-            tracing::warn!(
-                "the witness is missing or empty, so an older copy of the journal cannot be detected"
-            );
-        }
-        match check_complete(&self.config.dir, &checkpoint, &journal, self.acknowledged) {
-            Err(_) if self.index.is_whole && self.index.has_other_journal(journal.id) => {
-                return Err(damaged("it is older than the journal").into());
-            }
-            Err(error) if self.accepts_loss => {
-                tracing::warn!(%error, "opening the ledger because {ACCEPT_LOSS} exists")
-            }
-            checked => checked.map_err(Refusal::Final)?,
-        }
-
-        conversion::finish(database)?;
-        let mut needs_sum = database.tree.get(SUM_KEY)?.is_none();
-        if !self.index.is_at(found) {
-            let totals = Totals::of(database)?;
-            match totals.check(&database.tree) {
-                Err(defect)
-                    if self.accepts_loss
-                        && self
-                            .index
-                            .position
-                            .is_none_or(|indexed| indexed.commit < found.commit) =>
-                {
-                    let error = lease_core::error_chain(&defect);
-                    tracing::warn!(error, "opening the ledger because {ACCEPT_LOSS} exists");
-                    needs_sum = true;
-                }
-                checked => checked?,
-            }
-        }
-        Ok(Plan { journal, needs_sum })
-    }
-
     /// Stores the journal's commits in both copies.
     fn complete(&mut self, database: &mut Database, plan: &Plan) -> Result<(), StorageFailure> {
-        let mut unstored = plan.journal.after(database.checkpoint.position.digest);
-        while !unstored.is_empty() {
-            unstored = database.store(unstored)?;
-        }
+        plan.store_journal(database)?;
         if self.index.is_at(database.checkpoint.position) {
             self.index.make_durable()?;
             if plan.needs_sum {
@@ -278,6 +204,9 @@ impl Start<'_> {
             return Ok(());
         }
 
+        // The old runs go first: beside a new sum, they could look like the index of another ledger.
+        self.index.position = None;
+        self.index.rows.clear(self.disposal())?;
         if plan.needs_sum {
             database.add_sum()?;
         } else {
@@ -286,22 +215,9 @@ impl Start<'_> {
             );
             self.repairs += 1;
         }
-        let commit = database.checkpoint.position.commit;
-        if commit > 0 {
+        if database.checkpoint.position.commit > 0 {
             tracing::info!(dir = %self.config.dir.display(), "building the ledger's index from its database");
         }
-        let is_ahead = self
-            .index
-            .position
-            .take()
-            .is_some_and(|indexed| indexed.commit > commit);
-        // Such an index is of another ledger, or the database is. Only an operator can tell.
-        let disposal = if is_ahead || self.index.is_whole {
-            Disposal::Keep
-        } else {
-            self.disposal()
-        };
-        self.index.rows.clear(disposal)?;
         repair::rebuild_index(database, &mut self.index.rows, self.config)
     }
 
@@ -326,6 +242,13 @@ impl Start<'_> {
         let Some(position) = self.restorable() else {
             return Err(Refusal::Damaged(defect));
         };
+        if !self.index.is_whole {
+            tracing::warn!(
+                position.commit,
+                self.acknowledged,
+                "opening the index, which may lack commits, because {ACCEPT_LOSS} exists"
+            );
+        }
         self.index.make_durable()?;
         let (index, journal) = (self.index.rows.index(), None);
         let mut database =

@@ -1,0 +1,44 @@
+//! Tells what a restart would find on the disk, which neither an open handle nor the page cache shows.
+
+use std::fs::File;
+use std::io;
+use std::path::Path;
+
+/// Whether `path` still names this open file.
+pub(super) fn is_in_place(file: &File, path: &Path) -> io::Result<bool> {
+    match path.metadata() {
+        Err(error)
+            if matches!(
+                error.kind(),
+                io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
+            ) =>
+        {
+            Ok(false)
+        }
+        #[cfg(unix)]
+        named => {
+            use std::os::unix::fs::MetadataExt as _;
+            let (named, open) = (named?, file.metadata()?);
+            Ok((named.dev(), named.ino()) == (open.dev(), open.ino()))
+        }
+        #[cfg(not(unix))]
+        named => named.and_then(|_| file.metadata()).map(|_| true),
+    }
+}
+
+/// Drops the file's synced pages from the page cache, so that the next read goes to the disk.
+#[cfg(target_os = "linux")]
+pub(super) fn evict(file: &File) -> io::Result<()> {
+    Ok(rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed)?)
+}
+
+#[cfg(not(target_os = "linux"))]
+pub(super) fn evict(_file: &File) -> io::Result<()> {
+    Ok(())
+}
+
+/// Reads a whole file from the disk.
+pub(super) fn read(path: &Path) -> io::Result<Vec<u8>> {
+    evict(&File::open(path)?)?;
+    std::fs::read(path)
+}
