@@ -50,24 +50,26 @@ run_doctests() {
 # The part of the suite clients that the default run includes.
 main_job() {
     scripts/fence-clients --only main node java
-    workers --main
+    with_packed_client tests/node-ledger/launch --main
 }
 
 run_clients() {
     scripts/fence-clients --only library node java
-    workers --pg
+    with_packed_client tests/node-ledger/launch --pg
 }
 
 run_drivers() {
     scripts/fence-clients --only tests node java
-    workers
+    with_packed_client tests/node-ledger/launch
+    with_packed_client examples/workers/run
 }
 
-workers() {
+# with_packed_client SCRIPT [OPTION]: runs a script that tests the packed Node.js client, unless its programs are missing.
+with_packed_client() {
     need_node "the guides' programs need it" && need_python "it runs the guides' commands" &&
         need_postgres "they write to it" || return 0
-    printf '\n>>> examples/workers/run %s\n' "$*"
-    examples/workers/run "$@"
+    printf '\n>>> %s\n' "$*"
+    "$@"
 }
 
 run_scenarios() {

@@ -8,7 +8,7 @@ import { FenceClient, type Lease, Ledger, type LedgerTransaction } from "fence-c
 import pg from "pg";
 
 const { DATABASE_URL, LEASE_SERVERS } = process.env;
-assert(DATABASE_URL && LEASE_SERVERS, "start these tests with examples/workers/run");
+assert(DATABASE_URL && LEASE_SERVERS, "start these tests with tests/node-ledger/launch");
 
 export const url = DATABASE_URL;
 export const servers = LEASE_SERVERS;
