@@ -115,7 +115,15 @@ fn a_node_that_starts_without_a_quorum_answers_probes() {
     }
     run_command(["cluster", "health", "--admin", &format!("http://{admin}")]).expect_failure(&["quorum"]);
     run_command(["cluster", "remove", "2", "--admin", &format!("http://{admin}")])
-        .expect_failure(&["lease-store restore"]);
+        .expect_failure(&["Ask the other nodes", "lease-store restore"]);
+    let file = trio.directory(1).with_extension("backup");
+    run_command([
+        "backup",
+        file.to_str().unwrap(),
+        "--admin",
+        &format!("http://{admin}"),
+    ])
+    .expect_failure(&["copy its data directory"]);
     wait_until("the page names the missing peers", || {
         let page = http::get(admin, "/").body;
         (page.contains("<h1>Nothing can be granted") && page.contains("node 2, node 3")).then_some(())

@@ -125,6 +125,7 @@ fn a_flipped_bit_in_a_followers_log_or_snapshot_stops_that_node_alone_which_says
             directory.join(folder).to_str().unwrap(),
             "damaged",
             "In a cluster, remove this node and add it under a new id",
+            "Restore a backup only if the store has no other node",
         ]);
         assert_eq!(exit.code, Some(1));
         let mut client = trio.client(leader);

@@ -27,6 +27,19 @@ kubectl() {
 }
 "#;
 
+/// The test is every user, and starts the unit itself.
+const SUDO: &str = r#"
+sudo() {
+  case "$*" in
+    "systemctl enable --now lease-store" | "systemctl disable --now lease-store") ;;
+    "chown -R lease-store: lib/lease-store") ;;
+    systemctl* | chown*) echo "unexpected: sudo $*" >&2; return 1 ;;
+    *) "$@" ;;
+  esac
+}
+"#;
+const SYSTEMD_HEADING: &str = "## With systemd";
+
 struct Runbook {
     nodes: BTreeMap<u64, Node>,
     directory: tempfile::TempDir,
@@ -66,6 +79,9 @@ impl Runbook {
         let mut text = text
             .replace("10.0.0.", "127.0.0.")
             .replace("localhost", "127.0.0.1")
+            .replace("/var/lib", "lib")
+            .replace("/etc/lease-store/", "")
+            .replace("/usr/local/bin/", "")
             .replace("/certificates/", "certificates/")
             .replace("/secrets/", "secrets/");
         for n in 0..3 {
@@ -97,6 +113,10 @@ impl Runbook {
     fn run(&mut self, landmark: &str) -> String {
         let block = self.blocks.pop_front().unwrap();
         assert!(block.contains(landmark), "expected {landmark:?} in:\n{block}");
+        self.run_lines(&block)
+    }
+
+    fn run_lines(&mut self, block: &str) -> String {
         let mut output = String::new();
         for line in block.lines() {
             let process = self.shell(line);
@@ -126,6 +146,18 @@ impl Runbook {
         let password = fs::read_to_string(self.path("password")).unwrap();
         assert_eq!(client.say(&format!("AUTH {}", password.trim())), "+OK");
         wait_until(command, || client.say(command).starts_with(reply).then_some(()));
+    }
+
+    /// Runs the unit's `ExecStart` with its `Environment`, and these settings for the cluster.
+    fn start_unit(&self, cluster: &str) -> Node {
+        let unit = document("deploy/lease-store.service");
+        let value = |key| unit.lines().find_map(|line| line.strip_prefix(key)).unwrap();
+        let settings = format!("listen = '10.0.0.1:7420'\nadmin = '10.0.0.1:7421'\n[cluster]\n{cluster}");
+        fs::write(self.path("lease-store.toml"), self.localize(&settings)).unwrap();
+        let (variable, command) = (value("Environment="), value("ExecStart="));
+        let mut node = self.shell(&format!("exec env {variable} {command}"));
+        node.wait_until_ready();
+        node
     }
 
     /// Starts a pod with its settings from the applied ConfigMap.
@@ -158,7 +190,8 @@ fn cluster_id(health: &str) -> u64 {
 #[test]
 #[ignore = "needs OpenSSL"]
 fn every_runbook_works_as_written() {
-    let Some(mut book) = Runbook::new(&document("docs/operate/runbooks.md")) else {
+    let page = document("docs/operate/runbooks.md");
+    let Some(mut book) = Runbook::new(page.split_once(SYSTEMD_HEADING).unwrap().0) else {
         return;
     };
     // With `exec`, signals reach the node instead of its shell.
@@ -182,16 +215,28 @@ fn every_runbook_works_as_written() {
 
     assert_eq!(voters(&book.run("cluster add 4")), [1, 2, 3, 4]);
     assert_eq!(voters(&book.run("cluster remove 3")), [1, 2, 4]);
+    // Nobody calls the removed node any more, so it offers connections of its own.
+    let log = book.nodes[&1].stderr();
+    let noticed = wait_until("node 1 is offered connections", || {
+        let text = log.text();
+        let mut offers = text.lines().filter(|line| line.contains("::reverse"));
+        offers.rfind(|line| line.ends_with("peer=3")).map(str::to_owned)
+    });
+    assert!(noticed.contains("was removed"), "{noticed}");
     book.take(3).stop();
 
     book.take(2).kill();
     assert_eq!(voters(&book.run("cluster remove 2")), [1, 4, 5]);
+    // The list still has node 2, at the address where node 5 now shows its certificate.
+    book.take(1).stop();
+    book.run_lines("start_node 1 10.0.0.1 --cluster \"$MEMBERS\"");
 
     book.prelude.push_str("TOKEN=4000000000000000\n");
     book.run("raise-token-floor");
     book.wait_for_reply(5, "SET raised me PX 600000", "+OK");
     book.wait_for_reply(5, "LEASE.TOKEN raised me", ":400000000000000");
 
+    book.prelude.push_str("BACKUP=leases-2027-01-04.backup\n");
     for step in [
         "certs --node 1",
         "cat new-certs",
@@ -209,7 +254,17 @@ fn every_runbook_works_as_written() {
     book.wait_for_reply(20, "SET lock drill NX PX 1000", "+OK");
     book.wait_for_reply(5, "GET lock", "\"me\"");
 
-    book.nodes.clear();
+    for log in [1, 4, 5].map(|id| book.nodes[&id].stderr().text()) {
+        assert!(!log.contains("node-2.lease-store"), "{log}");
+    }
+
+    book.nodes.retain(|id, _| *id == 1);
+    let refused = book.shell("admin 10.0.0.1 backup refused.backup").wait();
+    refused.expect_failure(&["needs a quorum", "copy its data directory with `cp -a`"]);
+    book.take(1).stop();
+    let copy = book.run_lines("cp -a data-1 copy\nlease-store verify copy");
+    assert!(copy.contains("last token 400000000000000"), "{copy}");
+
     book.run("start_node 6 10.0.0.1 --join");
     book.wait_for_reply(6, "SET lock you NX PX 1000", "-HOLDOFF");
     assert_eq!(voters(&book.run("cluster add 8")), [6, 7, 8]);
@@ -218,6 +273,27 @@ fn every_runbook_works_as_written() {
     book.nodes.clear();
     book.run("start_node 9 10.0.0.9 --join");
     book.wait_for_reply(9, "SET lock you NX PX 1000", "-HOLDOFF");
+    assert!(book.blocks.is_empty(), "not run: {:?}", book.blocks);
+}
+
+#[test]
+#[ignore = "needs OpenSSL"]
+fn the_systemd_form_restores_a_survivor_in_place() {
+    let page = document("docs/operate/runbooks.md");
+    let Some(mut book) = Runbook::new(page.split_once(SYSTEMD_HEADING).unwrap().1) else {
+        return;
+    };
+    book.prelude = SUDO.to_owned();
+    book.run("systemctl enable");
+    let survivor = book.start_unit("node-id = 1");
+    assert_eq!(survivor.client().say("SET lock me PX 600000"), "+OK");
+    survivor.stop();
+
+    book.run("systemctl disable");
+    book.run("lease-store restore");
+    let restored = book.start_unit("node-id = 6\npeer-listen = '10.0.0.1:7422'\njoin = true");
+    let reply = restored.client().say("SET lock you NX PX 1000");
+    assert!(reply.starts_with("-HOLDOFF"), "{reply}");
     assert!(book.blocks.is_empty(), "not run: {:?}", book.blocks);
 }
 

@@ -10,6 +10,7 @@ use crate::api::readiness::CONTACT_AGE_MAX;
 use crate::api::store::{MemberStatus, Standing, Store};
 use crate::node::forward::{Attempt, Change};
 use crate::node::proposer::Origin;
+use crate::raft::data_dir::LAST_RESORT;
 use crate::runtime::Rt;
 
 /// The timeout of a change, which allows for an election and two commits.
@@ -17,10 +18,10 @@ const CHANGE_WITHIN: Duration = Duration::from_secs(10);
 /// The delay before a change is retried.
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(100);
 
-/// The remedy for a membership change that has no quorum.
-pub(crate) const REGAIN_QUORUM: &str = "Start a majority of the nodes and retry. If a majority is lost or quarantined, stop \
-     all nodes, and create a new cluster from a survivor with `lease-store restore SURVIVOR_DIR --data-dir NEW_DIR \
-     --node-id UNUSED_ID`; see the runbook \"Recover from quorum loss\"";
+/// The remedy for a membership change that has no quorum. This node may merely be cut off from one.
+pub(crate) fn regain_quorum() -> String {
+    format!("Ask the other nodes, which may have a quorum, or start the missing ones. {LAST_RESORT}")
+}
 
 /// A change to the cluster's membership or leadership. See also [`Store::update_member`].
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -65,7 +66,7 @@ pub enum MemberError {
 fn at(leader: Option<u64>) -> String {
     match leader {
         Some(leader) => format!("retry on the leader, node {leader}"),
-        None => format!("there is no leader. {REGAIN_QUORUM}"),
+        None => format!("this node knows no leader. {}", regain_quorum()),
     }
 }
 

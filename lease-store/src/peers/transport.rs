@@ -45,6 +45,9 @@ pub trait PeerTransport: Clone + Send + Sync + 'static {
     /// Sets a peer's address from the membership. It takes precedence over any earlier address.
     fn introduce(&self, _peer: u64, _address: &str) {}
 
+    /// Records the whole membership, after its addresses. Failing to reach any other node is not a fault.
+    fn record_members(&self, _members: &[u64]) {}
+
     /// Returns where this node last reached a peer, and which process it serves as that peer.
     fn sighting(&self, _peer: u64) -> Sighting {
         Sighting::default()

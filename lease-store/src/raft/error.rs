@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use super::data_dir::DataDirError;
+use super::data_dir::{DataDirError, REPLACE};
 use super::failure::NodeFailure;
 pub use super::log_store::OpenLogError;
 pub use super::snapshot::SnapshotError;
@@ -22,15 +22,14 @@ pub enum StartError {
     Snapshot(#[from] SnapshotError),
     /// This node has voted before, but its log contains no vote.
     #[error("the Raft log in {} is empty, but this node has voted before: the log was lost, and starting \
-         could cast a second vote. In a cluster, remove this node and add it under a new id; restore a \
-         single node from a backup", dir.display())]
+         could cast a second vote. {REPLACE}", dir.display())]
     LogLost {
         /// The log directory.
         dir: PathBuf,
     },
     /// The log was compacted past the last available snapshot.
-    #[error("the Raft log in {} begins after entry {purged}, and no snapshot covers the earlier entries. In a \
-         cluster, remove this node and add it under a new id; restore a single node from a backup", dir.display())]
+    #[error("the Raft log in {} begins after entry {purged}, and no snapshot covers the earlier entries. \
+         {REPLACE}", dir.display())]
     SnapshotLost {
         /// The log directory.
         dir: PathBuf,

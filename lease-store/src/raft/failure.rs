@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 use tokio::sync::Notify;
 
 use super::applier::CannotApply;
-use super::data_dir::REJOIN;
+use super::data_dir::{LAST_RESORT, REJOIN};
 use super::snapshot::SnapshotError;
 
 /// A fatal error that stopped a node.
@@ -63,7 +63,7 @@ pub enum NodeFailure {
         name: &'static str,
     },
     /// The cluster contradicts this node's data directory. The node will not start on it again.
-    #[error("{reason}. {REJOIN}")]
+    #[error("{reason}. {REJOIN}. {LAST_RESORT}")]
     Quarantined {
         /// The contradiction.
         reason: String,

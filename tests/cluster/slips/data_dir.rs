@@ -61,7 +61,11 @@ fn the_services_default_applies_only_if_the_file_names_no_directory() {
 fn the_file_cannot_replace_the_default_store_with_an_empty_one() {
     let host = Host::new();
     let launch = host.configured("empty").env(DEFAULT, host.path("old"));
-    expect_refused(launch.spawn(), "holds a store", &["data-dir"]);
+    expect_refused(
+        launch.spawn(),
+        "holds a store",
+        &["is mounted", "to the selected directory"],
+    );
     assert!(!host.path("empty").exists());
 }
 
@@ -69,7 +73,7 @@ fn the_file_cannot_replace_the_default_store_with_an_empty_one() {
 fn the_environment_cannot_replace_the_files_store_with_an_empty_one() {
     let host = Host::new();
     let launch = host.configured("restored").env(OVERRIDE, host.path("empty"));
-    expect_refused(launch.spawn(), "names the store in", &[OVERRIDE]);
+    expect_refused(launch.spawn(), "names the store in", &[OVERRIDE, "current store"]);
     assert!(!host.path("empty").exists());
 }
 
@@ -88,6 +92,22 @@ fn an_explicit_flag_overrides_the_files_store_with_a_warning() {
         .args(["--data-dir".into(), host.path("empty")]);
     launch.start().stderr().wait_for_text("names the store in");
     assert!(host.path("empty").exists());
+}
+
+#[test]
+fn a_refused_directory_is_not_to_be_exchanged_for_an_empty_one() {
+    let host = Host::new();
+    let remedy = ["--data-dir", "Only a new node may start on an empty directory"];
+    let store = Launch::in_directory(&host.path("old"));
+    expect_refused(
+        store.clone().args(["--node-id", "2"]).spawn(),
+        "belongs to node 1",
+        &remedy,
+    );
+    let parent = Launch::in_directory(host.0.path());
+    expect_refused(parent.spawn(), "not a lease-store data directory", &remedy);
+    let _running = store.clone().start();
+    expect_refused(store.spawn(), "is in use", &["correct the path"]);
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Two nodes are restored from snapshots while the third is down, and the third returns with the lost history.
 
+use tests::Exit;
 use tests::clock::{Deadline, SOON, wait_until};
 use tests::cluster::{NODES, Trio, others};
 
@@ -61,7 +62,7 @@ impl Restored {
 
     fn expect_third_to_stop(&self) {
         let exit = self.trio.launch(self.third).run_to_end();
-        exit.expect_failure(&["was rolled back"]);
+        expect_rollback_reported(&exit);
         expect_refused(self.trio.launch(self.third).spawn(), "is quarantined", REJOIN);
         self.expect_pair_to_serve();
     }
@@ -71,6 +72,15 @@ impl Restored {
             self.trio.wait_for_write(id);
             expect_held(self.trio.node(id), "job", self.token);
         }
+    }
+}
+
+/// The returning node first takes the serving processes for replaced ones, and must not advise discarding them.
+#[track_caller]
+fn expect_rollback_reported(exit: &Exit) {
+    exit.expect_failure(&["was rolled back"]);
+    for advice in ["delete", "stop the"] {
+        assert!(!exit.stderr.contains(advice), "{advice:?} in:\n{}", exit.stderr);
     }
 }
 
@@ -89,7 +99,7 @@ fn it_stops_although_it_was_only_paused_and_remembers_the_later_processes() {
     let mut restored = Restored::with_third([2, 2], |trio, third| trio.pause(third));
     restored.trio.resume(restored.third);
     let exit = restored.trio.take(restored.third).wait();
-    exit.expect_failure(&["was rolled back"]);
+    expect_rollback_reported(&exit);
     for id in restored.pair {
         restored.expect_pair_to_serve();
         restored.trio.take(id).stop();

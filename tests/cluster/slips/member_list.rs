@@ -16,7 +16,13 @@ fn nodes_that_ran_alone_are_refused_until_their_directories_are_empty() {
         run_once(&trio.directory(id), id);
     }
     for node in NODES.map(|id| trio.launch(id).spawn()) {
-        expect_refused(node, "never belonged", &["empty data directory", "--join"]);
+        // The listed cluster may exist and be unreachable, so the advice concerns only this node.
+        let remedy = [
+            "correct --data-dir",
+            "--join",
+            "this node another, empty data directory",
+        ];
+        expect_refused(node, "never belonged", &remedy);
     }
 
     for id in NODES {
@@ -51,7 +57,7 @@ fn another_clusters_directory_is_refused_and_still_works_in_its_own() {
     expect_refused(
         ours.launch(3).spawn(),
         "most nodes in --cluster belong to",
-        REJOIN,
+        &[REJOIN, &["Keep this directory"]].concat(),
     );
     expect_held(ours.node(1), "job", our_token);
 
@@ -98,7 +104,7 @@ fn a_node_restored_under_its_old_id_serves_again_once_the_old_members_are_stoppe
     trio.spawn(2);
     trio.take(1)
         .wait()
-        .expect_failure(&["stop that cluster", "delete the file"]);
+        .expect_failure(&["stop that cluster", "delete the file", "keep the file"]);
     trio.kill(2);
     fs::remove_file(trio.directory(1).join("quarantine")).unwrap();
     start_joining(&mut trio, &[1]);
@@ -118,7 +124,9 @@ fn a_store_that_was_added_by_mistake_keeps_its_leases_through_quarantine() {
         .expect_clean();
     independent.wait().expect_failure(&["lists it as a member"]);
 
-    trio.cluster_command(1, &["remove", "2"]).expect_clean();
+    let removed = trio.cluster_command(1, &["remove", "2"]);
+    removed.expect_clean();
+    assert!(!removed.stderr.contains("delete"), "{removed:?}");
     fs::remove_file(trio.directory(2).join("quarantine")).unwrap();
     expect_held(&alone(&trio, 2).start(), "job", token);
 }

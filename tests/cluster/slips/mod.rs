@@ -24,7 +24,11 @@ use tests::{Client, Launch, Node, run_command};
 /// The growth of the token floor.
 const TOKENS_PER_DAY: u64 = 86_400_000 << 12;
 /// The parts of an error message that tell the operator how to rejoin.
-const REJOIN: &[&str] = &["cluster remove", "--join", "cluster add"];
+const REJOIN: &[&str] = &[
+    "cluster remove`. Only after that has succeeded",
+    "--join",
+    "cluster add",
+];
 
 /// A copy of an idle node's directory.
 struct VolumeSnapshot {

@@ -22,7 +22,7 @@ fn copies_of_running_members_exit_and_the_members_can_restart() {
     let token = acquire(trio.node(1), "job");
     let drill = copy_of(&trio);
     for copy in NODES.map(|id| drill.launch(id).spawn()) {
-        expect_refused(copy, "is a copy", &["lease-store restore"]);
+        expect_refused(copy, "is a copy", &["lease-store restore", "keep real clients"]);
     }
     for id in NODES {
         trio.wait_for_write(id);
@@ -71,5 +71,9 @@ fn a_removal_without_a_quorum_names_the_way_back() {
     trio.kill(lost);
     trio.kill(other);
     let exit = trio.cluster_command(survivor, &["remove", &lost.to_string()]);
-    exit.expect_failure(&["lease-store restore", "Recover from quorum loss"]);
+    exit.expect_failure(&[
+        "Only if a majority is lost for good",
+        "lease-store restore",
+        "Recover from quorum loss",
+    ]);
 }

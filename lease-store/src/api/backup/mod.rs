@@ -92,8 +92,8 @@ pub enum BackupError {
 }
 
 impl<R: Rt> Store<R> {
-    /// Takes a backup that includes every write acknowledged before the call. It works on any node and does not block
-    /// clients.
+    /// Takes a backup that includes every write acknowledged before the call. It works on any node that reaches a
+    /// quorum, and does not block clients.
     ///
     /// # Errors
     /// [`StoreError::Unavailable`] without a leader.

@@ -63,7 +63,7 @@ pub struct Restored {
     pub floor: u64,
 }
 
-/// Why a restore failed. Empty the target directory before retrying.
+/// Why a restore failed. Retry with a new or an empty directory.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum RestoreError {

@@ -238,7 +238,7 @@ impl Action {
                 address = node.address
             )),
             Self::Remove { node, .. } => Some(format!(
-                "node {node} was removed: stop its process and delete its data directory. Its id cannot be reused"
+                "node {node} was removed: stop its process. Its id cannot be reused"
             )),
             Self::Update { node, .. } => Some(format!(
                 "peers now dial node {} at {}; restart it if it does not listen there yet",

@@ -32,7 +32,7 @@ pub(crate) fn choose(
         );
         // A variable in a unit or an image is easily overlooked. A flag is explicit.
         if std::env::var_os(VARIABLE).is_some_and(|value| value == chosen.as_os_str()) {
-            bail!("{VARIABLE} {conflict}; remove one of the two settings");
+            bail!("{VARIABLE} {conflict}; keep only the setting that names this node's current store");
         }
         tracing::warn!("--data-dir {conflict}");
     }
@@ -47,7 +47,9 @@ pub(crate) fn choose(
         );
         if !DataDir::exists(chosen) {
             bail!(
-                "refusing to create an empty store: {conflict}. Remove the setting to use that store, or move the store away"
+                "refusing to create an empty store: {conflict}. Check that the selected directory is mounted. If the \
+                 store in the default is the current one, remove the setting, or move that store to the selected \
+                 directory"
             );
         }
         tracing::warn!("{conflict} too; move it away if it is obsolete");

@@ -132,7 +132,7 @@ pub(crate) struct Resolved {
 /// Settings that conflict or are out of range.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub(crate) enum SettingsError {
-    #[error("--memory and --data-dir cannot be given together: remove one of them")]
+    #[error("--memory and --data-dir cannot be given together: remove --memory to keep leases on disk")]
     MemoryAndDirectory,
     #[error("--cluster needs --peer-listen: set the listen address for peers")]
     ClusterWithoutPeerListen,

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use thiserror::Error;
 
-use crate::raft::data_dir::REJOIN;
+use crate::raft::data_dir::{LAST_RESORT, REJOIN};
 
 /// A node's configured members: their ids and peer addresses.
 pub(crate) type MemberList = BTreeMap<u64, String>;
@@ -87,22 +87,27 @@ pub enum FormationError {
         peer: u64,
     },
     /// This node has no data and would form a cluster alone, but an existing cluster lists it as a member.
-    #[error("the data directory is empty, but cluster {cluster:016x} lists this node as a member. {REJOIN}")]
+    #[error(
+        "the data directory is empty, but cluster {cluster:016x} lists this node as a member; check --data-dir and its \
+         mount first. {REJOIN}. {LAST_RESORT}"
+    )]
     ListedElsewhere {
         /// That cluster's id.
         cluster: u64,
     },
     /// The directory holds a single-node store, which never belonged to the configured cluster.
     #[error(
-        "the data directory holds a single-node store that never belonged to the cluster in --cluster. To form that \
-         cluster, start every node with an empty data directory. To keep this store, replace --cluster with --join \
-         and add the other nodes, empty, with `lease-store cluster add`"
+        "the data directory holds a single-node store that never belonged to the cluster in --cluster. If that \
+         cluster exists, correct --data-dir. To keep this store, replace --cluster with --join and add new, empty \
+         nodes with `lease-store cluster add`. Only if no client relies on this store's leases and tokens, give this \
+         node another, empty data directory to form a new cluster"
     )]
     RanAlone,
     /// Most of the listed nodes belong to a cluster other than this directory's.
     #[error(
         "the data directory belongs to cluster {own:016x}, but most nodes in --cluster belong to cluster \
-         {listed:016x}; check --data-dir and --cluster. {REJOIN}"
+         {listed:016x}; correct --data-dir or --cluster. Keep this directory, which its own cluster may need. Replace \
+         this node only if it is a member of the listed cluster and has lost its own directory. {REJOIN}"
     )]
     ForeignDirectory {
         /// The directory's cluster id.
@@ -113,7 +118,7 @@ pub enum FormationError {
     /// Another process serves as this node.
     #[error(
         "the data directory is a copy: this node is already running at {address}. To try out a copy, make it a \
-         separate cluster with `lease-store restore`"
+         separate cluster with `lease-store restore`, and keep real clients and resources away from that"
     )]
     AlreadyRunning {
         /// The node's address in the membership.

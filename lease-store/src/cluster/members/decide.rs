@@ -10,6 +10,7 @@ use thiserror::Error;
 
 use crate::config::{MEMBERS_MAX, is_address};
 use crate::node::forward::Change;
+use crate::raft::data_dir::LAST_RESORT;
 use crate::raft::node::{MemberStatus, MembershipStep, NodeStatus, PeerProgress, Standing};
 
 /// A member counts as responsive if it has answered within this time, which spans several heartbeats.
@@ -86,7 +87,7 @@ pub(super) enum Objection {
     Last { node: u64 },
     #[error(
         "removing node {node} would lose the quorum: nodes {silent:?} are not responding; start or remove them first. \
-         If a majority is lost or quarantined, use `lease-store restore`; see the runbook \"Recover from quorum loss\""
+         {LAST_RESORT}"
     )]
     NoMajority { node: u64, silent: Vec<u64> },
     #[error(

@@ -44,14 +44,22 @@ impl TcpPeers {
                 peer.callers.record_rival(self.shared.identity.process(), rival, &recorded.address);
             }
             let is_admitted = peer.callers.admits(process, caller.lane);
-            if !is_admitted && peer.refused.replace(process.id) != Some(process.id) {
-                tracing::warn!(
-                    peer = caller.from,
-                    address = recorded.address,
-                    "refusing a caller that does not answer at the member's address; check this node's DNS and \
-                     the firewall, run lease-store cluster update if the member has moved, or stop the caller if it \
-                     is a stray copy"
-                );
+            // A caller that was found at the address and logged as replaced is no stray copy.
+            let is_explained = peer.replaced == Some(process.id);
+            if !is_admitted && !is_explained && peer.refused.replace(process.id) != Some(process.id) {
+                match peer.is_member {
+                    true => tracing::warn!(
+                        peer = caller.from,
+                        address = recorded.address,
+                        "refusing a caller that does not answer at the member's address; check this node's DNS and \
+                         the firewall, run lease-store cluster update if the member has moved, or stop the caller if \
+                         it is a stray copy"
+                    ),
+                    false => tracing::warn!(
+                        peer = caller.from,
+                        "refusing a caller; it or this node is not in the membership"
+                    ),
+                }
             }
             is_admitted
         });
@@ -106,10 +114,12 @@ impl TcpPeers {
         let verdict = self.with_peer(node, |peer| {
             let is_replaced = peer.callers.is_replaced(process);
             if is_replaced && peer.replaced.replace(process.id) != Some(process.id) {
+                // This node cannot tell a replacement from a rollback, after which that process is the one that serves.
                 tracing::warn!(
                     peer = node,
-                    "ignoring a process that a later start of the member has replaced; if the member now runs on \
-                     another host, stop the old process and delete its data directory"
+                    "ignoring a process that a later start of the member has replaced, as far as this node knows. \
+                     After a rollback of volumes, that process can be the real member, so keep its data, and run \
+                     `lease-store cluster health` on every node to see which ones serve"
                 );
             }
             is_replaced

@@ -212,7 +212,19 @@ impl LaneTask {
         }
     }
 
+    /// Whether this node is in a cluster, and does not know the peer to be a member. At its start, a node probes its
+    /// whole `--cluster` list, in which a removed member's address may now be its successor's.
+    fn calls_outsider(&self) -> bool {
+        let is_member = |peers: TcpPeers| peers.with_peer(self.to, |peer| peer.is_member);
+        self.identity.cluster().is_some()
+            && TcpPeers::upgrade(&self.transport).and_then(is_member) == Some(false)
+    }
+
     fn log_failure(&mut self, reason: &NotSent) {
+        if self.calls_outsider() {
+            tracing::debug!(peer = self.to, lane = %self.lane, %reason, "connection to a non-member failed");
+            return;
+        }
         if self.logged_reason.as_ref() == Some(reason) {
             return;
         }

@@ -60,6 +60,8 @@ struct Peer {
     /// The address in `--cluster`. It is used to form the cluster, and to reconnect a cluster that has moved
     /// without a quorum to record the new addresses.
     configured: Option<Arc<Endpoint>>,
+    /// Whether the membership lists both nodes, which affects only what is logged. A removed peer can still call.
+    is_member: bool,
     lanes: BTreeMap<Lane, LaneHandle>,
     callers: Callers,
     /// A copy of `callers`, on which the lanes wait.
@@ -266,6 +268,14 @@ impl PeerTransport for TcpPeers {
         }
     }
 
+    fn record_members(&self, members: &[u64]) {
+        // A new node passes through outdated memberships while it catches up. None of them lists that node.
+        let is_listed = members.contains(&self.shared.identity.node());
+        for (node, peer) in self.peers().iter_mut().flatten() {
+            peer.is_member = is_listed && members.contains(node);
+        }
+    }
+
     fn keep_connected(&self, peer: u64) -> bool {
         self.check_lanes(peer)
     }
@@ -291,6 +301,7 @@ impl PeerTransport for TcpPeers {
                 tracing::info!(peer, address, "peer address changed");
                 *known = Peer {
                     member: endpoint(),
+                    is_member: known.is_member,
                     callers: known.callers,
                     ..Peer::default()
                 };

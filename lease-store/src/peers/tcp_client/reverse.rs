@@ -91,11 +91,19 @@ impl TcpPeers {
                 return;
             }
             lane.spare.put(Connection { stream, process });
-            if peer.reversed_by.replace(process.id).is_none() {
-                tracing::warn!(
+            if peer.reversed_by.replace(process.id).is_some() {
+                return;
+            }
+            // This node calls only members, which a removed or newly added node takes for a blocked link.
+            match peer.is_member {
+                true => tracing::warn!(
                     peer = origin.from,
                     "cannot call the peer, so using connections that it opens; check the firewall"
-                );
+                ),
+                false => tracing::info!(
+                    peer = origin.from,
+                    "the peer has opened connections for this node; one of the two was removed or added recently"
+                ),
             }
         });
     }

@@ -5,19 +5,29 @@ use std::path::PathBuf;
 
 use super::FORMAT;
 
-const REPLACE: &str =
-    "In a cluster, remove this node and join it again under a new id; restore a single node from a backup";
+/// The remedy for lost or damaged data. Restoring one member would create a second cluster.
+pub(crate) const REPLACE: &str = "In a cluster, remove this node and add it under a new id. Restore a backup only if \
+     the store has no other node";
 
-pub(crate) const REJOIN: &str = "To rejoin, remove this node's id with `lease-store cluster remove`, start the node \
-     with --join, an unused --node-id and an empty data directory, and add it with `lease-store cluster add`. If \
-     most members cannot start, use `lease-store restore` instead; see the runbook \"Recover from quorum loss\"";
+/// The remedy for a directory that the cluster contradicts. Until a removal proves that the others have a quorum, a
+/// recovery may need that directory.
+pub(crate) const REJOIN: &str = "To rejoin, remove this node's id with `lease-store cluster remove`. Only after that \
+     has succeeded, start the node with --join, an unused --node-id and an empty data directory, and add it with \
+     `lease-store cluster add`";
+
+/// The remedy for a lost quorum. One node cannot know that it is lost, so every message states the condition.
+pub(crate) const LAST_RESORT: &str = "Only if a majority is lost for good or quarantined, follow the runbook \
+     \"Recover from quorum loss\": its `lease-store restore` ends every lease, and no old node may run again";
+
+/// A member or a single node that starts on an empty directory can grant names that are held.
+const CHECK_PATH: &str = "Only a new node may start on an empty directory";
 
 /// Why a data directory cannot be used.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum DataDirError {
     /// Another process holds its lock.
-    #[error("the data directory {} is in use by {}: stop that process or use another directory",
+    #[error("the data directory {} is in use by {}: stop that process first, or correct the path",
         dir.display(), owner(*process))]
     InUse {
         /// The directory.
@@ -26,7 +36,7 @@ pub enum DataDirError {
         process: Option<u32>,
     },
     /// It contains unrelated files.
-    #[error("{} contains {found:?} and is not a lease-store data directory: use an empty or a new directory",
+    #[error("{} contains {found:?} and is not a lease-store data directory: correct --data-dir. {CHECK_PATH}",
         dir.display())]
     NotOurs {
         /// The directory.
@@ -35,8 +45,8 @@ pub enum DataDirError {
         found: String,
     },
     /// It belongs to another node.
-    #[error("the data directory {} belongs to node {stored}, this is node {asked}: correct --node-id or use an empty \
-             directory", dir.display())]
+    #[error("the data directory {} belongs to node {stored}, this is node {asked}: correct --node-id or \
+             --data-dir. {CHECK_PATH}", dir.display())]
     OtherNode {
         /// The directory.
         dir: PathBuf,
@@ -78,7 +88,7 @@ pub enum DataDirError {
         source: io::Error,
     },
     /// An earlier run found that the cluster contradicts this directory.
-    #[error("{} is quarantined, because {reason}. {REJOIN}", dir.display())]
+    #[error("{} is quarantined, because {reason}. {REJOIN}. {LAST_RESORT}", dir.display())]
     Quarantined {
         /// The directory.
         dir: PathBuf,

@@ -27,7 +27,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 pub use self::error::DataDirError;
-pub(crate) use self::error::REJOIN;
+pub(crate) use self::error::{LAST_RESORT, REJOIN, REPLACE};
 pub(crate) use self::quarantine::Quarantine;
 use crate::disk::crash_point::CrashPoint;
 use crate::disk::{private_files, sync_directory};

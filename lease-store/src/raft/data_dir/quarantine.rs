@@ -34,7 +34,8 @@ pub(crate) enum Quarantine {
     #[display(
         "this node formed a cluster of its own, but cluster {cluster:016x} lists it as a member. If that cluster is \
          obsolete or lists it by mistake, stop that cluster or remove the member there, and delete the file \
-         `{QUARANTINE}` in the data directory"
+         `{QUARANTINE}` in the data directory. If this node was ever a real member of a cluster that still serves, \
+         keep the file, or a lease can have two holders"
     )]
     ListedElsewhere { cluster: u64 },
 }

@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use tokio::sync::{mpsc, oneshot};
 
+use super::super::data_dir::REPLACE;
 use super::super::failure::{FirstFailure, NodeFailure};
 use super::super::records::LogRecord;
 use super::super::types::{Entry, LogId, Vote, size_of_payload};
@@ -105,11 +106,7 @@ pub(in crate::raft) type MarkMember = Arc<dyn Fn() -> io::Result<()> + Send + Sy
 #[non_exhaustive]
 pub enum OpenLogError {
     /// A record in the middle of the log is damaged, or a file is missing.
-    #[error(
-        "the Raft log in {} is damaged; nothing was changed. In a cluster, remove this node and add it \
-         under a new id; restore a single node from a backup",
-        dir.display()
-    )]
+    #[error("the Raft log in {} is damaged; nothing was changed. {REPLACE}", dir.display())]
     Damaged {
         /// The log directory.
         dir: PathBuf,

@@ -14,9 +14,12 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
         let server = changes.clone();
         let update = move || {
             let current = server.borrow_watched().clone();
-            for (node, member) in current.membership_config.membership().nodes() {
+            let membership = current.membership_config.membership();
+            for (node, member) in membership.nodes() {
                 transport.introduce(*node, &member.address);
             }
+            let members: Vec<u64> = membership.nodes().map(|(node, _)| *node).collect();
+            transport.record_members(&members);
         };
         update();
         drop(R::spawn_on(self.node(), async move {

@@ -25,6 +25,7 @@ use self::format::{read_head, write_head};
 pub(super) use self::incoming::{Incoming, IncomingError};
 pub(super) use self::schedule::Schedule;
 use super::applier::{Applier, SnapshotView};
+use super::data_dir::REPLACE;
 use super::records::SnapshotRecord;
 use super::types::SnapshotMeta;
 use crate::disk::blocks::BlockReader;
@@ -50,8 +51,7 @@ pub enum SnapshotError {
     /// The snapshot is corrupt.
     #[error(
         "the snapshot {name} is damaged: {reason}. Move it away so that the node recovers from the \
-         previous snapshot and the log. If those are insufficient, the node refuses to start. In a \
-         cluster, remove this node and add it under a new id; restore a single node from a backup"
+         previous snapshot and the log. If those are insufficient, the node refuses to start. {REPLACE}"
     )]
     Damaged {
         /// The file.

@@ -17,7 +17,13 @@ use tokio::sync::mpsc;
 
 use super::problem::Problem;
 use super::{AdminState, Progress};
+use crate::node::error::StoreError;
 use crate::runtime::{Rt as _, Tokio};
+
+/// How to get a backup when a member has no quorum.
+pub(super) const WITHOUT_QUORUM: &str = "A backup needs a quorum, so ask another node. If none has a quorum, stop one \
+     member and copy its data directory with `cp -a`. `lease-store verify` and `lease-store restore` accept that copy \
+     as a backup; never start a node on it";
 
 /// The size of one chunk.
 const PIECE_BYTES: usize = 64 * 1_024;
@@ -30,8 +36,16 @@ pub(super) async fn backup(
     Extension(progress): Extension<Progress>,
 ) -> Result<Response, Problem> {
     let backup = state.store.backup().await;
-    let backup =
-        backup.map_err(|error| Problem::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", error))?;
+    let backup = backup.map_err(|error| {
+        let has_peers = state.store.status().members.len() > 1;
+        let detail = match error {
+            StoreError::Unavailable { .. } if has_peers => {
+                format!("this node cannot reach a quorum. {WITHOUT_QUORUM}")
+            }
+            error => error.to_string(),
+        };
+        Problem::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", detail)
+    })?;
     let (sender, pieces) = mpsc::channel(PIECES_MAX);
     let gathered = BytesMut::with_capacity(PIECE_BYTES);
     let written = Tokio::run_blocking(move || backup.write(Pieces { sender, gathered }));

@@ -2,7 +2,7 @@
 
 use axum::Router;
 use axum::extract::State;
-use axum::http::{Method, StatusCode, header};
+use axum::http::{Method, StatusCode, Uri, header};
 use axum::response::{Html, IntoResponse};
 use axum::routing::get;
 use lease_process::metrics::{CONTENT_TYPE, Exposition};
@@ -11,9 +11,10 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 
 use super::accept;
+use super::backup::WITHOUT_QUORUM;
 use super::health::READY_HELP;
 use super::problem::Problem;
-use crate::api::members::REGAIN_QUORUM;
+use crate::api::members::regain_quorum;
 use crate::cluster::formation::MissingPeers;
 
 const PAGE: &str = include_str!("dashboard/page/starting.html");
@@ -70,9 +71,10 @@ async fn readyz(State(missing): State<MissingPeers>) -> impl IntoResponse {
     )
 }
 
-async fn unavailable(State(missing): State<MissingPeers>, method: Method) -> Problem {
+async fn unavailable(State(missing): State<MissingPeers>, method: Method, uri: Uri) -> Problem {
     let detail = match method {
-        Method::POST => format!("{}. {REGAIN_QUORUM}", waiting(&missing)),
+        Method::POST if uri.path() == "/v1/backup" => format!("{}. {WITHOUT_QUORUM}", waiting(&missing)),
+        Method::POST => format!("{}. {}", waiting(&missing), regain_quorum()),
         _ => waiting(&missing),
     };
     Problem::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", detail)
