@@ -52,8 +52,10 @@ fn check_row(name: &str, value: f64, regression: f64) {
 
 #[test]
 fn comparison_limits_fit_the_published_figures() {
-    let failover = published("`kill -9`")[0];
-    check_row("failover", failover, SLOW_FAILOVER_MS / failover);
+    let failover = published("The leader's `kill -9`")[1];
+    for row in ["failover", "cluster-failover:1", "cluster-failover:64"] {
+        check_row(row, failover, SLOW_FAILOVER_MS / failover);
+    }
 
     check_row("lease-memory", number_after("set grows by "), LARGER_SIZE);
     let returned = number_after("it has returned ");
