@@ -412,7 +412,7 @@ pub enum Violation {
         /// What is wrong.
         problem: &'static str,
     },
-    /// A file of an open ledger on sled was deleted, replaced or damaged. The process still has every claim.
+    /// The journal or the directory of an open ledger on sled was deleted, replaced or damaged. The process still has every claim.
     #[error(
         "{problem}, so a restart may lose acknowledged claims; do not stop this process before you have stopped its \
          callers and exported the ledger through it"

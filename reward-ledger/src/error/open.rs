@@ -74,8 +74,8 @@ pub enum InvalidConfig {
 }
 
 const RECOVERY: &str = "Put the right files back if you have them. Otherwise copy the directory, create the file accept-loss \
-    in the copy, and export the copy. Use `reward-ledger verify` to compare it with the newest backup, and import the one with \
-    more rows into a new directory. The claims that it lacks can be paid again";
+    in the copy, and export the copy. To compare it with the newest backup, count the lines with \"row\":\"claim\" in each. \
+    Import the one with more into a new directory; the claims that it lacks can be paid again";
 
 /// Why a directory could not be opened as a ledger.
 #[derive(Debug, Error)]
@@ -100,7 +100,7 @@ pub enum OpenError {
     /// The database is damaged or missing, and the index cannot repair it. Put the right files back if you have them.
     ///
     /// Otherwise keep the directory. Create an empty file named `accept-loss` in a copy of it, and export that copy, which
-    /// has what remains. Import this export or the newest backup, whichever has more rows, into an empty directory, and
+    /// has what remains. Import this export or the newest backup, whichever has more claims, into an empty directory, and
     /// resend the later claims. They are delivered again under the same idempotency keys, so do this within the target's
     /// deduplication window.
     #[error("the ledger in {} is corrupt, and its index cannot repair it. {RECOVERY}", dir.display())]

@@ -82,10 +82,6 @@ impl Lock {
         Err(OpenError::InUse { dir: dir.to_owned() })
     }
 
-    pub(super) const fn file(&self) -> &File {
-        &self.0
-    }
-
     /// Records that the ledger is in use, and returns how its last use ended.
     fn begin(&self) -> io::Result<Ending> {
         if self.0.metadata()?.len() == 0 {

@@ -1,14 +1,15 @@
 //! The ledger as the index and the journal hold it. Opening this copy needs no database, and changes no file of either.
 
 use super::SledConfig;
-use super::database::{CHECKPOINT_KEY, Checkpoint, FORMAT, FORMAT_KEY};
+use super::database::{CHECKPOINT_KEY, Checkpoint, FORMAT, FORMAT_KEY, OpenJournal};
 use super::index::Check;
 use super::journal::{Position, Recovered};
 use super::rows::SledRows;
 use super::sum::SUM_KEY;
 use crate::error::StorageFailure;
 use crate::store::codec;
-use crate::store::schema::Tables as _;
+use crate::store::records::HeadRow;
+use crate::store::schema::{Key, Tables as _};
 use crate::store::split_failure;
 
 #[derive(Debug)]
@@ -44,9 +45,22 @@ impl IndexCopy {
         self.position.is_some_and(|own| own.digest == position.digest)
     }
 
-    /// Whether the files hold an intact journal with another id.
-    pub(super) fn has_other_journal(&self, id: Option<u64>) -> bool {
-        self.journal.problem.is_none() && self.journal.id != id
+    /// The newest commit of the runs that damage has cut off from the index, or 0.
+    pub(super) fn last_unused_commit(&self) -> u64 {
+        let heads = self.rows.index().values_in_unused_runs(&Key::Head().encode());
+        let heads = heads
+            .iter()
+            .filter_map(|head| codec::decode::<HeadRow>(head).ok());
+        heads.map(|head| head.commits).max().unwrap_or(0)
+    }
+
+    /// Whether the files hold an intact journal that is not the database's, and is not from before it.
+    pub(super) fn has_later_journal(&self, checkpoint: &Checkpoint) -> bool {
+        let is_named_or_earlier = |named: OpenJournal| {
+            self.journal.id == Some(named.id)
+                || (1..=named.start.commit).contains(&self.journal.last_commit())
+        };
+        self.journal.problem.is_none() && !checkpoint.journal.is_some_and(is_named_or_earlier)
     }
 
     /// Writes the commits that were replayed from the journal as a run.

@@ -11,7 +11,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Seek as _, SeekFrom, Write as _};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_64;
@@ -92,12 +92,12 @@ impl Journal {
         let record = [[self.id, digest].map(u64::to_be_bytes).as_flattened(), &hashed].concat();
 
         let JournalFile { file, len, .. } = &mut self.current;
+        file.seek(SeekFrom::Start(self.offset))?;
         file.write_all(&record)?;
         self.offset += record.len() as u64;
         if self.offset > *len {
             file.write_all(&vec![0; GROWTH_BYTES])?;
             *len = self.offset + GROWTH_BYTES as u64;
-            file.seek(SeekFrom::Start(self.offset))?;
         }
         self.commits.push(Commit {
             position: Position { commit, digest },
@@ -112,21 +112,20 @@ impl Journal {
         self.current.file.sync_data()
     }
 
-    pub(super) fn files(&self) -> [(&'static str, &File); 2] {
-        [&self.current, &self.other].map(|own| (own.name, &own.file))
-    }
-
-    /// Reads both files from the disk, and returns one that lacks its id or a commit that no checkpoint has taken.
-    pub(super) fn find_damage(&self, dir: &Path) -> io::Result<Option<PathBuf>> {
-        for (name, commits) in [
-            (self.current.name, self.commits.as_slice()),
-            (self.other.name, &[]),
+    /// Describes a file in which a start would not find the id, or a commit that no checkpoint has taken.
+    pub(super) fn find_lost_file(&self, dir: &Path) -> io::Result<Option<String>> {
+        for (own, len, commits) in [
+            (&self.current, self.offset, self.commits.as_slice()),
+            (&self.other, ID_BYTES, &[]),
         ] {
-            let path = dir.join(name);
-            match on_disk::read(&path) {
+            let path = dir.join(own.name);
+            if !on_disk::is_in_place(&own.file, &path)? {
+                return Ok(Some(format!("{} was deleted or replaced", path.display())));
+            }
+            match on_disk::read_start(&own.file, len) {
                 Ok(bytes) if after_records(&bytes, self.id, commits).is_some() => {}
                 Err(error) if !is_bad_block(&error) => return Err(error),
-                Ok(_) | Err(_) => return Ok(Some(path)),
+                Ok(_) | Err(_) => return Ok(Some(format!("{} is corrupt", path.display()))),
             }
         }
         Ok(None)
@@ -138,10 +137,10 @@ impl Journal {
     }
 
     /// Continues in the other file, whose checkpoint must have finished. Returns the commits for the next checkpoint.
-    pub(super) fn switch(&mut self) -> io::Result<Vec<Commit>> {
+    pub(super) fn switch(&mut self) -> Vec<Commit> {
         std::mem::swap(&mut self.current, &mut self.other);
-        self.offset = self.current.file.seek(SeekFrom::Start(ID_BYTES))?;
-        Ok(std::mem::take(&mut self.commits))
+        self.offset = ID_BYTES;
+        std::mem::take(&mut self.commits)
     }
 }
 

@@ -39,7 +39,8 @@ impl FixedFiles {
 
     fn verify(&self, database: &Path) -> Result<(), StorageFailure> {
         for (name, hash) in &self.0 {
-            let bytes = when_free(|| on_disk::read(&database.join(name))).map_err(unreadable)?;
+            let file = when_free(|| File::open(database.join(name))).map_err(unreadable)?;
+            let bytes = on_disk::read_start(&file, u64::MAX).map_err(unreadable)?;
             if XxHash3_64::oneshot(&bytes) != *hash {
                 return Err(damaged(format_args!("sled/{} has changed", name.display())));
             }

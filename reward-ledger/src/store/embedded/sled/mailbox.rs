@@ -20,7 +20,7 @@ pub(super) struct Group<'a> {
     pub(super) transaction: Transaction<'a>,
     /// The rows before the group.
     pub(super) rows: &'a SledRows,
-    /// Describes a file of the writer that a restart would not find as it was written.
+    /// Describes a file of the journal that a restart would not find as it was written.
     pub(super) find_lost_file: &'a dyn Fn() -> Result<Option<String>, StorageFailure>,
 }
 

@@ -1,7 +1,7 @@
 //! Tells what a restart would find on the disk, which neither an open handle nor the page cache shows.
 
 use std::fs::File;
-use std::io;
+use std::io::{self, Read as _, Seek as _};
 use std::path::Path;
 
 /// Whether `path` still names this open file.
@@ -37,8 +37,11 @@ pub(super) fn evict(_file: &File) -> io::Result<()> {
     Ok(())
 }
 
-/// Reads a whole file from the disk.
-pub(super) fn read(path: &Path) -> io::Result<Vec<u8>> {
-    evict(&File::open(path)?)?;
-    std::fs::read(path)
+/// Reads up to `len` bytes at the start of the file from the disk. This moves the file's cursor.
+pub(super) fn read_start(mut file: &File, len: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    evict(file)?;
+    file.rewind()?;
+    file.take(len).read_to_end(&mut bytes)?;
+    Ok(bytes)
 }

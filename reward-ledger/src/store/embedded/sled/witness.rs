@@ -53,10 +53,6 @@ impl Witness {
         self.file.write_all(&slot(commit))
     }
 
-    pub(super) const fn file(&self) -> &File {
-        &self.file
-    }
-
     pub(super) fn sync(&self) -> io::Result<()> {
         self.file.sync_all()
     }

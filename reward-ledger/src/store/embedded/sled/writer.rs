@@ -6,7 +6,6 @@
 //!
 //! A row that cannot be decoded is not a storage error: it fails only the requests that need it.
 
-use std::io;
 use std::mem::ManuallyDrop;
 use std::ops::ControlFlow;
 use std::path::PathBuf;
@@ -16,7 +15,7 @@ use std::thread;
 use tokio::sync::{mpsc, watch};
 
 use super::checkpointer::Checkpointer;
-use super::directory::{LOCK, Lock, WITNESS, files};
+use super::directory::{Lock, files};
 use super::journal::Journal;
 use super::mailbox::{Group, Job, MAILBOX_DEPTH, Message, Reply, WriterHandle};
 use super::progress::Progress;
@@ -24,7 +23,7 @@ use super::recovery::Recovery;
 use super::rows::SledRows;
 use super::watchdog::{Leash, set_health};
 use super::witness::Witness;
-use super::{SledConfig, SledStore, Stage, failed, on_disk, permissions, watchdog};
+use super::{SledConfig, SledStore, Stage, failed, permissions, watchdog};
 use crate::core::{Protection, Protections};
 use crate::error::{Certainty, OpenError, StorageFailure, StoreError};
 use crate::limits::GROUP_REQUESTS_MAX;
@@ -152,7 +151,11 @@ impl Writer {
     /// Decides, writes, syncs and answers a group. After an error the answers are dropped, so their outcome is unknown.
     fn commit(&mut self, jobs: Vec<Job>) -> Result<(), StorageFailure> {
         self.enter(Stage::Deciding)?;
-        let find_lost_file = || self.find_lost_file().map_err(failed("verify the ledger's files"));
+        let find_lost_file = || {
+            self.journal
+                .find_lost_file(&self.dir)
+                .map_err(failed("read the journal"))
+        };
         let mut group = Group {
             transaction: Transaction::begin(&self.rows, self.protections)?,
             rows: &self.rows,
@@ -178,23 +181,11 @@ impl Writer {
         Ok(())
     }
 
-    fn find_lost_file(&self) -> io::Result<Option<String>> {
-        let others = [(WITNESS, self.witness.file()), (LOCK, self.lock.file())];
-        for (name, file) in self.journal.files().into_iter().chain(others) {
-            let path = self.dir.join(name);
-            if !on_disk::is_in_place(file, &path)? {
-                return Ok(Some(format!("{} was deleted or replaced", path.display())));
-            }
-        }
-        let damaged = self.journal.find_damage(&self.dir)?;
-        Ok(damaged.map(|path| format!("{} is corrupt", path.display())))
-    }
-
     fn start_checkpoint(&mut self) -> Result<(), StorageFailure> {
         self.progress.enter(Stage::Checkpointing);
         self.checkpointer.wait()?;
         if self.journal.size() > 0 {
-            let commits = self.journal.switch().map_err(failed("write the journal"))?;
+            let commits = self.journal.switch();
             self.rows.freeze()?;
             self.checkpointer.start(commits);
         }

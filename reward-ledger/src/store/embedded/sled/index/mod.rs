@@ -36,6 +36,7 @@ use crate::mutex::lock;
 use crate::store::hook::Hook;
 use cursor::{BlockCache, Cursor, merge};
 use filter::{hash_of_key, hash_of_prefix};
+use run::Run;
 use table::Table;
 
 pub(super) const INDEX: &str = "index";
@@ -86,6 +87,20 @@ impl DiskIndex {
 
     pub(super) fn dispose_of_unused_files(&mut self, disposal: Disposal) -> io::Result<()> {
         files::dispose(&self.layers.dir, std::mem::take(&mut self.unused), disposal)
+    }
+
+    /// The values of a key in the runs that are outside the chain, as far as they can be read.
+    pub(super) fn values_in_unused_runs(&self, key: &[u8]) -> Vec<Value> {
+        let no_cache = BlockCache::new(0);
+        let read = |path: &PathBuf| {
+            let run = Run::open(path.clone()).ok()?;
+            let cursor = Cursor::in_run(&run, &no_cache, key).ok()??;
+            cursor
+                .value()
+                .filter(|_| cursor.key() == key)
+                .map(Value::from_slice)
+        };
+        self.unused.iter().filter_map(read).collect()
     }
 
     /// A copy that later changes do not affect. It shares the runs, whose space is freed only after it is dropped.

@@ -52,7 +52,7 @@ impl Start<'_> {
             );
         }
         match check_complete(&self.config.dir, &checkpoint, &journal, self.acknowledged) {
-            Err(_) if self.index.is_whole && self.index.has_other_journal(journal.id) => {
+            Err(_) if self.index.is_whole && self.index.has_later_journal(&checkpoint) => {
                 return Err(damaged("it is older than the journal").into());
             }
             Err(_) if self.accepts_loss && found.commit == 0 => {
@@ -111,7 +111,7 @@ impl Start<'_> {
         }
         Err(self.mixed(format!(
             "{DATABASE}/ (at commit {}) and {INDEX}/ (at commit {}) are of different ledgers, and the witness has commit {}. \
-             Move the one that is not this ledger's out of the directory, and the next start rebuilds it",
+             Move every file that is not this ledger's out of the directory; a start rebuilds a missing copy",
             found.commit, indexed.commit, self.acknowledged
         )))
     }
@@ -122,36 +122,51 @@ impl Start<'_> {
         if self.accepts_loss {
             return Ok(());
         }
-        let unknown = |folder: &str, commit: u64, known: u64| {
+        let unknown = |copy: &str, commit: u64, known: u64| {
             Err(self.mixed(format!(
-                "{folder}/ has commit {commit}, but the other files end at commit {known}. If {folder}/ came from another \
-                 ledger, such as a staging copy, move it out of the directory. If the other files are outdated, create the \
-                 file {ACCEPT_LOSS} there to open all {commit} commits"
+                "{copy} has commit {commit}, but the other files end at commit {known}. If it came from another ledger, such \
+                 as a staging copy, move it out of the directory. If the other files are outdated, create the file \
+                 {ACCEPT_LOSS} there to open all {commit} commits"
             )))
         };
-        if let Some(indexed) = self
-            .index
-            .position
-            .filter(|indexed| indexed.commit > found.commit)
-        {
-            return unknown(INDEX, indexed.commit, found.commit);
+        let (dir, indexed) = (
+            self.config.dir.clone(),
+            self.index.position.map_or(0, |own| own.commit),
+        );
+        let (journaled, cut_off) = (self.index.journal.last_commit(), self.index.last_unused_commit());
+        if indexed > found.commit {
+            return unknown("index/", indexed, found.commit);
         }
-        let journaled = self.index.journal.last_commit();
+        if cut_off > found.commit {
+            let (found, acknowledged) = (found.commit, cut_off);
+            return Err(Refusal::Final(OpenError::LostCommits {
+                dir,
+                found,
+                acknowledged,
+            }));
+        }
         if journaled > found.commit {
             let problem = format!(
                 "the journal has commit {journaled}, but the database ends at commit {}",
                 found.commit
             );
-            let dir = self.config.dir.clone();
             return Err(Refusal::Final(OpenError::Journal { dir, problem }));
         }
-        // The witness is synced before a journal is created, so the two together have the last commit.
-        let has_both = self.acknowledged > 0 && self.index.journal.id.is_some();
         let recorded = self.acknowledged.max(journaled);
-        if has_both && found.commit > recorded && !self.index.is_at(found) {
-            return unknown(DATABASE, found.commit, recorded);
+        if self.index.is_at(found) {
+            // Beside an empty journal, only the witness would be outdated.
+            return match journaled > 0 && found.commit > recorded {
+                true => unknown("the pair of sled/ and index/", found.commit, recorded),
+                false => Ok(()),
+            };
         }
-        Ok(())
+        // The witness is synced before a journal is created, so the two together have the last commit.
+        let is_last = self.index.is_whole || (self.acknowledged > 0 && self.index.journal.id.is_some());
+        let known = recorded.max(indexed);
+        match is_last && found.commit > known {
+            true => unknown("sled/", found.commit, known),
+            false => Ok(()),
+        }
     }
 
     fn mixed(&self, problem: String) -> Refusal {

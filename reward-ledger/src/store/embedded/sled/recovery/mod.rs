@@ -157,6 +157,9 @@ impl Start<'_> {
                 let _only_a_copy = database.close();
                 checked
             });
+        // After a failed write, sled keeps its file open, which would keep the space in use.
+        let log = fs::File::options().write(true).open(copy.join("db"));
+        let _absent = log.and_then(|log| log.set_len(0));
         let _removed_by_the_next_start = repair::remove_dir(&copy);
         tried
     }
@@ -276,11 +279,12 @@ impl Start<'_> {
         }
         let witness =
             Witness::create(&dir.join(WITNESS), position.commit).map_err(failed("write the witness"))?;
+        let id = random_id().map_err(failed("create the journal"))?;
+        let journal = Journal::create(dir, id, position.digest).map_err(failed("create the journal"))?;
+        // Until now, the old journal could make a start refuse the ledger.
         if self.accepts_loss {
             remove_durably(dir, ACCEPT_LOSS).map_err(failed("remove accept-loss"))?;
         }
-        let id = random_id().map_err(failed("create the journal"))?;
-        let journal = Journal::create(dir, id, position.digest).map_err(failed("create the journal"))?;
         permissions::restrict(dir);
         database.guarded(|database| database.set_journal(Some(id)))?;
         Ok(Recovery {

@@ -12,6 +12,8 @@ use crate::store::embedded::sled::SledConfig;
 
 const BLOCK_BYTES: usize = 4_096;
 
+type Damage = fn(&Path);
+
 /// Changes a file in place, so that open handles see the change.
 fn edit(path: &Path, change: impl FnOnce(&mut Vec<u8>)) {
     let mut bytes = fs::read(path).unwrap();
@@ -56,7 +58,7 @@ async fn audited(image: &Image) -> (tempfile::TempDir, Ledger) {
 #[tokio::test]
 async fn an_audit_repairs_damage_that_sleds_cache_hides() {
     let image = continued(&continued(&Image::new(), 0..30).await, 30..60).await;
-    let cases: [(&str, fn(&Path)); 9] = [
+    let cases: [(&str, Damage); 9] = [
         ("the first block", |sled| {
             edit(&sled.join("db"), |db| zero_block(db, 0))
         }),
@@ -94,7 +96,7 @@ async fn an_audit_repairs_damage_that_sleds_cache_hides() {
 #[tokio::test]
 async fn an_audit_finds_a_lost_run_and_damage_to_the_parts_that_stay_in_memory() {
     let image = continued(&Image::new(), 0..20).await;
-    let cases: [fn(&Path); 3] = [
+    let cases: [Damage; 3] = [
         |run| fs::remove_file(run).unwrap(),
         |run| edit(run, |bytes| *bytes.last_mut().unwrap() ^= 1),
         |run| fs::remove_dir_all(run.parent().unwrap()).unwrap(),
@@ -124,7 +126,7 @@ async fn assert_audit_names(ledger: &Ledger, path: &Path) {
 #[tokio::test]
 async fn an_audit_names_a_file_that_was_lost_under_the_ledger() {
     let image = continued(&Image::new(), 0..3).await;
-    let cases: [(&str, fn(&Path)); 8] = [
+    let cases: [(&str, Damage); 6] = [
         ("journal-0", |path| fs::remove_file(path).unwrap()),
         ("journal-1", |path| fs::remove_file(path).unwrap()),
         ("journal-0", replace),
@@ -133,8 +135,6 @@ async fn an_audit_names_a_file_that_was_lost_under_the_ledger() {
             edit(path, |bytes| bytes.truncate(last_used(bytes)))
         }),
         ("journal-0", |path| edit(path, |bytes| bytes[60] ^= 1)),
-        ("witness", replace),
-        ("lock", |path| fs::remove_file(path).unwrap()),
     ];
     for (name, damage) in cases {
         let (dir, ledger) = audited(&image).await;

@@ -35,6 +35,15 @@ async fn a_newer_index_is_not_discarded_for_an_older_database_and_witness() {
 }
 
 #[tokio::test]
+async fn the_runs_of_a_broken_index_still_show_that_the_database_is_older() {
+    let older = continued(&Image::new(), 0..20).await;
+    let newer = continued(&continued(&older, 20..22).await, 0..0).await;
+    let mut image = mixed(&mixed(&newer, "sled", &older), "witness", &older);
+    image.retain(|name, _| !name.starts_with("index") || !older.contains_key(name));
+    assert!(refused(&image, "it ends at commit 21 of 23") == image);
+}
+
+#[tokio::test]
 async fn a_copy_of_another_ledger_is_refused_until_it_is_moved_out() {
     let earlier = continued(&Image::new(), 0..2).await;
     let ours = continued(&earlier, 2..5).await;
@@ -72,10 +81,14 @@ async fn a_copy_that_was_continued_elsewhere_is_refused_until_the_operator_decid
         assert_paid(dir_of(&without(&left, folder)).path(), 5, folder).await;
         assert_paid(dir_of(&with_accept_loss(&left)).path(), 9, folder).await;
     }
-    refused(
-        &without(&mixed(&ours, "sled", &staging), "index"),
-        "sled/ has commit 10",
-    );
+    let image = mixed(&ours, "sled", &staging);
+    for missing in [&["index"][..], &["witness"], &["journal-0", "journal-1"]] {
+        let image = missing
+            .iter()
+            .fold(image.clone(), |image, name| without(&image, name));
+        refused(&image, "sled/ has commit 10");
+    }
+    refused(&mixed(&image, "index", &staging), "index/ has commit 10");
 }
 
 #[tokio::test]
@@ -83,7 +96,8 @@ async fn a_killed_ledger_is_not_repaired_from_the_index_and_journal_of_another()
     let mut images = Vec::new();
     for quests in [0..3, 10..20] {
         let dir = dir_of(&continued(&Image::new(), quests.clone()).await);
-        pay(&open(dir.path()), quests.end..quests.end + 1).await;
+        let ledger = open(dir.path());
+        pay(&ledger, quests.end..quests.end + 1).await;
         images.push(image_of(dir.path()));
     }
     refused(&mixed(&images[1], "sled", &images[0]), "are of different ledgers");
@@ -100,6 +114,17 @@ async fn older_copies_are_refused_beside_a_newer_journal() {
             "the journal has commit 8, but the database ends at commit 3",
         );
     }
+}
+
+#[tokio::test]
+async fn a_killed_ledger_is_refused_with_the_journal_and_witness_of_its_previous_run() {
+    let previous = continued(&Image::new(), 0..2).await;
+    let dir = dir_of(&previous);
+    let ledger = open(dir.path());
+    pay(&ledger, 2..6).await;
+    let outdated = ["witness", "journal-0", "journal-1"].into_iter();
+    let image = outdated.fold(image_of(dir.path()), |image, name| mixed(&image, name, &previous));
+    refused(&image, "is not from the same time as the database");
 }
 
 #[tokio::test]

@@ -92,7 +92,7 @@ async fn an_old_copy_without_the_index_is_refused_beside_a_newer_witness() {
         "{refused:?}"
     );
 
-    fs::remove_file(dir.path().join("witness")).unwrap();
+    fs::write(dir.path().join("accept-loss"), "").unwrap();
     let accepted = open(dir.path());
     assert!(accepted.get(42, &event("b")).await.unwrap().is_none());
 }
