@@ -27,10 +27,22 @@ impl Signals {
     /// # Errors
     /// A handler cannot be installed.
     pub fn listen() -> io::Result<Self> {
+        Self::install(|kind| !is_ignored(kind.as_raw()))
+    }
+
+    /// Like [`Signals::listen`], but also receives an ignored SIGINT or SIGTERM, as in a script's background job.
+    ///
+    /// # Errors
+    /// A handler cannot be installed.
+    pub fn listen_always_to_interrupts() -> io::Result<Self> {
+        Self::install(|kind| [Signal::INT, Signal::TERM].contains(kind) || !is_ignored(kind.as_raw()))
+    }
+
+    fn install(is_wanted: impl Fn(&Signal) -> bool) -> io::Result<Self> {
         STOPPING
             .into_iter()
             .map(|(kind, _)| kind)
-            .filter(|kind| !is_ignored(kind.as_raw()))
+            .filter(is_wanted)
             .map(|kind| Ok((kind, signal(SignalKind::from_raw(kind.as_raw()))?)))
             .collect::<io::Result<_>>()
             .map(Self)

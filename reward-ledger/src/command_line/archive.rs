@@ -53,13 +53,17 @@ pub(super) struct ImportArgs {
 pub(super) async fn export(args: ExportArgs, common: &Common) -> Result<Ended, Failure> {
     match common.open(Intent::Read).await {
         Ok(ledger) => {
-            let signals = args.to.is_some().then(Signals::listen).transpose()?;
+            let signals = args
+                .to
+                .is_some()
+                .then(Signals::listen_always_to_interrupts)
+                .transpose()?;
             export_from(ledger, args, signals).await
         }
         #[cfg(feature = "sled")]
         Err(error) => {
             // A signal takes effect once the copy is open, so that nothing writes to it while it is removed.
-            let signals = Signals::listen()?;
+            let signals = Signals::listen_always_to_interrupts()?;
             let copy = super::unwritable::TemporaryCopy::after(error).await?;
             let ended = export_from(&copy.ledger, args, Some(signals)).await;
             copy.remove().await;

@@ -91,6 +91,18 @@ fn an_export_under_nohup_survives_a_hangup() {
     assert_eq!(fs::read_to_string(&file).unwrap(), EXPORT);
 }
 
+/// A shell script starts its background jobs with SIGINT ignored.
+#[test]
+fn a_script_can_interrupt_an_export_that_it_runs_in_the_background() {
+    let dir = tempfile::tempdir().unwrap();
+    let ignoring = ["sh", "-c", "trap '' INT; exec \"$0\" \"$@\""];
+    let (mut export, _socket) =
+        start_export_under(&ignoring, &dir.path().join("backup"), &[], EXPORT.len(), "");
+    kill_process(Pid::from_child(&export), Signal::INT).unwrap();
+    assert!(!export.wait().unwrap().success());
+    assert_eq!(fs::read_dir(&dir).unwrap().count(), 0);
+}
+
 /// The mode, owner and group.
 fn permissions(file: &Path) -> (u32, u32, u32) {
     let found = fs::metadata(file).unwrap();
