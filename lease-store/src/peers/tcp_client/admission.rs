@@ -9,7 +9,7 @@ use tokio::sync::watch;
 
 use super::endpoint::{Endpoint, dial};
 use super::lane::{HANDSHAKE_WITHIN, secure};
-use super::{Peer, TcpPeers};
+use super::{Peer, Relation, TcpPeers};
 use crate::peers::callers::{Callers, ProcessId, Remote, admits_unlisted, are_clones};
 use crate::peers::handshake::{self, Caller};
 use crate::peers::transport::Kind;
@@ -47,15 +47,15 @@ impl TcpPeers {
             // A caller that was found at the address and logged as replaced is no stray copy.
             let is_explained = peer.replaced == Some(process.id);
             if !is_admitted && !is_explained && peer.refused.replace(process.id) != Some(process.id) {
-                match peer.is_member {
-                    true => tracing::warn!(
+                match peer.relation {
+                    Relation::Member => tracing::warn!(
                         peer = caller.from,
                         address = recorded.address,
                         "refusing a caller that does not answer at the member's address; check this node's DNS and \
                          the firewall, run lease-store cluster update if the member has moved, or stop the caller if \
                          it is a stray copy"
                     ),
-                    false => tracing::warn!(
+                    Relation::Outsider => tracing::warn!(
                         peer = caller.from,
                         "refusing a caller; it or this node is not in the membership"
                     ),

@@ -18,7 +18,7 @@ use super::reverse::Spare;
 use super::session::{Connection, Ended, Session};
 use super::slow_link::SlowLink;
 use super::ticket::Call;
-use super::{Shared, TcpPeers};
+use super::{Relation, Shared, TcpPeers};
 use crate::peers::callers::Remote;
 use crate::peers::handshake::{self, HandshakeError, HandshakeRefusal};
 use crate::peers::identity::PeerIdentity;
@@ -215,9 +215,9 @@ impl LaneTask {
     /// Whether this node is in a cluster, and does not know the peer to be a member. At its start, a node probes its
     /// whole `--cluster` list, in which a removed member's address may now be its successor's.
     fn calls_outsider(&self) -> bool {
-        let is_member = |peers: TcpPeers| peers.with_peer(self.to, |peer| peer.is_member);
+        let relation = |peers: TcpPeers| peers.with_peer(self.to, |peer| peer.relation);
         self.identity.cluster().is_some()
-            && TcpPeers::upgrade(&self.transport).and_then(is_member) == Some(false)
+            && TcpPeers::upgrade(&self.transport).and_then(relation) == Some(Relation::Outsider)
     }
 
     fn log_failure(&mut self, reason: &NotSent) {

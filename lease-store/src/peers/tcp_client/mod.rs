@@ -60,8 +60,8 @@ struct Peer {
     /// The address in `--cluster`. It is used to form the cluster, and to reconnect a cluster that has moved
     /// without a quorum to record the new addresses.
     configured: Option<Arc<Endpoint>>,
-    /// Whether the membership lists both nodes, which affects only what is logged. A removed peer can still call.
-    is_member: bool,
+    /// Affects only what is logged. A removed peer can still call.
+    relation: Relation,
     lanes: BTreeMap<Lane, LaneHandle>,
     callers: Callers,
     /// A copy of `callers`, on which the lanes wait.
@@ -77,6 +77,14 @@ struct Peer {
     is_blocked: bool,
     /// The admitted process, if it has opened reverse connections.
     reversed_by: Option<ProcessId>,
+}
+
+/// Whether the membership lists both this node and a peer.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum Relation {
+    #[default]
+    Outsider,
+    Member,
 }
 
 /// A handle to the task of one lane.
@@ -272,7 +280,10 @@ impl PeerTransport for TcpPeers {
         // A new node passes through outdated memberships while it catches up. None of them lists that node.
         let is_listed = members.contains(&self.shared.identity.node());
         for (node, peer) in self.peers().iter_mut().flatten() {
-            peer.is_member = is_listed && members.contains(node);
+            peer.relation = match is_listed && members.contains(node) {
+                true => Relation::Member,
+                false => Relation::Outsider,
+            };
         }
     }
 
@@ -301,7 +312,7 @@ impl PeerTransport for TcpPeers {
                 tracing::info!(peer, address, "peer address changed");
                 *known = Peer {
                     member: endpoint(),
-                    is_member: known.is_member,
+                    relation: known.relation,
                     callers: known.callers,
                     ..Peer::default()
                 };

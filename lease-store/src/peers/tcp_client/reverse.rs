@@ -6,10 +6,10 @@ use lease_tls::Stream;
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
 
-use super::TcpPeers;
 use super::endpoint::dial;
 use super::lane::{HANDSHAKE_WITHIN, secure};
 use super::session::Connection;
+use super::{Relation, TcpPeers};
 use crate::peers::callers::Remote;
 use crate::peers::handshake::{self, Caller};
 use crate::peers::transport::Lane;
@@ -95,12 +95,12 @@ impl TcpPeers {
                 return;
             }
             // This node calls only members, which a removed or newly added node takes for a blocked link.
-            match peer.is_member {
-                true => tracing::warn!(
+            match peer.relation {
+                Relation::Member => tracing::warn!(
                     peer = origin.from,
                     "cannot call the peer, so using connections that it opens; check the firewall"
                 ),
-                false => tracing::info!(
+                Relation::Outsider => tracing::info!(
                     peer = origin.from,
                     "the peer has opened connections for this node; one of the two was removed or added recently"
                 ),

@@ -38,11 +38,9 @@ pub(super) async fn backup(
     let backup = state.store.backup().await;
     let backup = backup.map_err(|error| {
         let has_peers = state.store.status().members.len() > 1;
-        let detail = match error {
-            StoreError::Unavailable { .. } if has_peers => {
-                format!("this node cannot reach a quorum. {WITHOUT_QUORUM}")
-            }
-            error => error.to_string(),
+        let detail = match has_peers && matches!(error, StoreError::Unavailable { .. }) {
+            true => format!("this node cannot reach a quorum. {WITHOUT_QUORUM}"),
+            false => error.to_string(),
         };
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", detail)
     })?;
