@@ -1,6 +1,7 @@
 //! Describes and measures the host of a run.
 
 use std::fs;
+use std::process::Command;
 use std::time::Duration;
 
 /// The processor, its number of cores, the kernel, and the load of the last minute.
@@ -21,6 +22,19 @@ pub fn describe() -> String {
 pub fn load() -> String {
     let load = read("/proc/loadavg");
     load.split(' ').next().unwrap_or_default().to_owned()
+}
+
+/// Waits until other programs' files are on disk. Linux would write those of the preceding build up to 30 s later, and
+/// every sync on that disk would wait for them.
+///
+/// # Errors
+/// The `sync` program is missing or fails.
+pub fn finish_writes() -> std::io::Result<()> {
+    let status = Command::new("sync").status();
+    match status.map_err(|error| std::io::Error::other(format!("cannot run sync: {error}")))? {
+        status if status.success() => Ok(()),
+        status => Err(std::io::Error::other(format!("sync failed with {status}"))),
+    }
 }
 
 /// The total resident memory of these processes, in bytes.

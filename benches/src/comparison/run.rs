@@ -27,6 +27,7 @@ pub fn main(options: &Options, files: &Path) -> Result<ExitCode, Error> {
     }
     let data = options.dir.as_deref().unwrap_or(files);
     let starter = Starter::new(options, data)?;
+    host::finish_writes()?;
     let mut report = Report {
         machine: host::describe(),
         versions: [("Redis", "redis-server"), ("etcd", "etcd")]
