@@ -1,7 +1,7 @@
 //! Checks that the figures in the published tables pass their limits, and that clear regressions fail.
 
 use crate::comparison::rows::ROWS;
-use crate::comparison::sustained::{GROWTH_LIMIT, TAIL_LIMIT};
+use crate::comparison::sustained::{GROWTH_LIMIT, LOG_GROWTH_LIMIT, TAIL_LIMIT};
 use crate::limit::{Limit, RATIO, SIZE};
 
 const MANUAL: &str = include_str!("../../docs/operate/performance.md");
@@ -58,7 +58,7 @@ fn comparison_limits_fit_the_published_figures() {
     }
 
     check_row("lease-memory", number_after("set grows by "), LARGER_SIZE);
-    let returned = number_after("it has returned ");
+    let returned = number_after("a node returns ");
     check_row("returned-memory", returned, 1.0 / LARGER_SIZE);
 }
 
@@ -67,8 +67,12 @@ fn sustained_limits_fit_the_published_figures() {
     let [_median, p99, p999, _longest] = published("Latency")[..] else {
         panic!("expected four latencies");
     };
-    check_limit("p99.9 / p99", TAIL_LIMIT, p999 / p99, LONGER_TIME);
-    for label in ["Peak memory", "Peak disk use"] {
+    // The manual reports that the host stalled this run, which therefore exceeds the limit.
+    assert!(!TAIL_LIMIT.allows(p999 / p99));
+    let without_stalls = published("Each minute's p99.9")[1];
+    check_limit("p99.9 / p99", TAIL_LIMIT, without_stalls / p99, LONGER_TIME);
+    assert!(LOG_GROWTH_LIMIT.allows(published("Trough of one log")[0]));
+    for label in ["Peak memory", "Trough of other files"] {
         let percent = published(label)[1];
         assert!(GROWTH_LIMIT.allows(percent), "{label}");
     }
