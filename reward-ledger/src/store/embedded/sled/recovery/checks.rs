@@ -44,6 +44,9 @@ impl Start<'_> {
         if let Some(Position { commit, .. }) =
             self.restorable().filter(|indexed| indexed.commit > found.commit)
         {
+            if journal.id != self.index.journal.id && !self.is_witnessed(commit, found) {
+                return Err(self.unknown("the journal", commit, self.acknowledged.max(found.commit)));
+            }
             return Err(damaged(format_args!("it ends at commit {} of {commit}", found.commit)).into());
         }
         if self.acknowledged == 0 && !journal.commits.is_empty() {
@@ -122,20 +125,13 @@ impl Start<'_> {
         if self.accepts_loss {
             return Ok(());
         }
-        let unknown = |copy: &str, commit: u64, known: u64| {
-            Err(self.mixed(format!(
-                "{copy} has commit {commit}, but the other files end at commit {known}. If it came from another ledger, such \
-                 as a staging copy, move it out of the directory. If the other files are outdated, create the file \
-                 {ACCEPT_LOSS} there to open all {commit} commits"
-            )))
-        };
         let (dir, indexed) = (
             self.config.dir.clone(),
             self.index.position.map_or(0, |own| own.commit),
         );
         let (journaled, cut_off) = (self.index.journal.last_commit(), self.index.last_unused_commit());
         if indexed > found.commit {
-            return unknown("index/", indexed, found.commit);
+            return Err(self.unknown("index/", indexed, found.commit));
         }
         if cut_off > found.commit {
             let (found, acknowledged) = (found.commit, cut_off);
@@ -156,7 +152,7 @@ impl Start<'_> {
         if self.index.is_at(found) {
             // Beside an empty journal, only the witness would be outdated.
             return match journaled > 0 && found.commit > recorded {
-                true => unknown("the pair of sled/ and index/", found.commit, recorded),
+                true => Err(self.unknown("the pair of sled/ and index/", found.commit, recorded)),
                 false => Ok(()),
             };
         }
@@ -164,9 +160,23 @@ impl Start<'_> {
         let is_last = self.index.is_whole || (self.acknowledged > 0 && self.index.journal.id.is_some());
         let known = recorded.max(indexed);
         match is_last && found.commit > known {
-            true => unknown("sled/", found.commit, known),
+            true => Err(self.unknown("sled/", found.commit, known)),
             false => Ok(()),
         }
+    }
+
+    /// Whether the witness allows the index to take a database from `found` to `commit`. A kill can leave it one commit behind.
+    const fn is_witnessed(&self, commit: u64, found: Position) -> bool {
+        let is_exempt = self.accepts_loss || self.acknowledged == 0;
+        is_exempt || (self.acknowledged > found.commit && commit <= self.acknowledged + 1)
+    }
+
+    fn unknown(&self, part: &str, commit: u64, known: u64) -> Refusal {
+        self.mixed(format!(
+            "{part} has commit {commit}, but the other files end at commit {known}. If it came from another ledger, such \
+             as a staging copy, move it out of the directory. If the other files are outdated, create the file \
+             {ACCEPT_LOSS} there to open all {commit} commits"
+        ))
     }
 
     fn mixed(&self, problem: String) -> Refusal {

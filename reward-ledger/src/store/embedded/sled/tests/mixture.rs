@@ -128,6 +128,19 @@ async fn a_killed_ledger_is_refused_with_the_journal_and_witness_of_its_previous
 }
 
 #[tokio::test]
+async fn the_journal_of_a_copy_that_was_continued_elsewhere_repairs_nothing() {
+    let closed = continued(&Image::new(), 0..2).await;
+    let staging = continued(&closed, 10..20).await;
+    let dir = dir_of(&closed);
+    let ledger = open(dir.path());
+    pay(&ledger, 2..5).await;
+    for ours in [closed, image_of(dir.path())] {
+        let image = mixed(&mixed(&ours, "journal-0", &staging), "journal-1", &staging);
+        refused(&image, "the journal has commit 13, but the other files end");
+    }
+}
+
+#[tokio::test]
 async fn an_older_witness_alone_refuses_nothing() {
     let older = continued(&Image::new(), 0..2).await;
     let newer = continued(&older, 2..7).await;
