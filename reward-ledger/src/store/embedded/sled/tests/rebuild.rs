@@ -63,7 +63,9 @@ async fn a_missing_or_corrupt_run_is_rebuilt() {
 #[tokio::test]
 async fn an_older_index_is_rebuilt() {
     let earlier = continued(&Image::new(), 0..5).await;
-    let image = mixed(&continued(&earlier, 5..8).await, "index", &earlier);
+    // The journal of a single later run would bring the index up to date.
+    let later = continued(&continued(&earlier, 5..7).await, 7..8).await;
+    let image = mixed(&later, "index", &earlier);
     assert_paid(dir_of(&image).path(), 8, "an older index").await;
 }
 
