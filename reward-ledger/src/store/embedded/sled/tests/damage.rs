@@ -235,57 +235,59 @@ async fn without_the_index_a_damaged_database_is_whole_or_is_refused_unchanged()
     assert!(refused > 0);
 }
 
-fn zero_a_block(image: &mut Image, name: &Path, random: &mut impl FnMut() -> u64) -> String {
-    let blocks = image.get_mut(name).unwrap().chunks_mut(BLOCK_BYTES).enumerate();
-    let mut used = Vec::from_iter(blocks.filter(|(_, block)| block.iter().any(|byte| *byte != 0)));
-    let (number, block) = used.swap_remove(usize::try_from(random()).unwrap() % used.len());
-    block.fill(0);
-    format!("block {number} of {}", name.display())
+/// Returns a ledger with `accept-loss` for each block of sled's log, in which that block and the run's first are zeroed.
+fn with_two_bad_blocks(image: &Image, run: &Path) -> impl Iterator<Item = Image> {
+    let log = Path::new("sled/db");
+    let last_block = image[log].iter().rposition(|byte| *byte != 0).unwrap() / BLOCK_BYTES;
+    (0..=last_block).map(move |block| {
+        let mut damaged = image.clone();
+        for (name, number) in [(log, block), (run, 0)] {
+            let mut blocks = damaged.get_mut(name).unwrap().chunks_mut(BLOCK_BYTES);
+            blocks.nth(number).unwrap().fill(0);
+        }
+        damaged.insert("accept-loss".into(), Vec::new());
+        damaged
+    })
 }
 
 #[tokio::test]
 async fn after_a_bad_block_in_each_copy_what_remains_opens_or_nothing_changes() {
-    // With a single checkpoint, sled needs most of its blocks. With many, most are obsolete.
-    let dir = tempfile::tempdir().unwrap();
-    let config = SledConfig::builder(dir.path()).segment_bytes(SEGMENT_BYTES);
-    let ledger = super::open_with(config.checkpoint_bytes(1 << 20));
-    purchase(&ledger, 0..CLAIMS / 2).await;
-    ledger.close().await.unwrap();
-    try_open(dir.path()).unwrap().close().await.unwrap();
-    let (_, refused) = accept_losses(&image_of(dir.path())).await;
-    let (opened, _) = accept_losses(&ledger_of(purchase, Ending::Closed).await.0).await;
-    assert!(
-        opened > 0 && refused > 0,
-        "{opened} opened, and {refused} were refused"
-    );
-}
+    let (dir, mut exports) = (tempfile::tempdir().unwrap(), Vec::new());
+    // Each start that writes adds one run to the index. After the last start, sled's snapshot refers to every page.
+    for numbers in [0..20, 20..22, 0..0] {
+        let config = SledConfig::builder(dir.path()).segment_bytes(SEGMENT_BYTES);
+        let ledger = super::open_with(config.checkpoint_bytes(1 << 20));
+        purchase(&ledger, numbers).await;
+        exports.push(exported(&ledger).await.unwrap());
+        ledger.close().await.unwrap();
+    }
+    let image = image_of(dir.path());
+    let mut runs = Vec::from_iter(image.keys().filter(|name| name.starts_with("index")));
+    runs.sort_by_key(|run| image[*run].len());
+    let [newer, older] = runs[..] else {
+        panic!("{runs:?}");
+    };
 
-/// Returns how many of the damaged ledgers opened, and how many were refused.
-async fn accept_losses(image: &Image) -> (u32, u32) {
-    let runs = Vec::from_iter(image.keys().filter(|name| name.starts_with("index")));
-    let seeds = std::env::var("LEASE_LEDGER_SEEDS").map_or(1, |seeds| seeds.parse().unwrap());
-    let (mut random, mut opened, mut refused) = (numbers(107), 0, 0);
-    for run in runs.iter().cycle().take(seeds * CASES / 16) {
-        let mut damaged = image.clone();
-        damaged.insert("accept-loss".into(), Vec::new());
-        let blocks = [Path::new("sled/db"), run].map(|name| zero_a_block(&mut damaged, name, &mut random));
+    for damaged in with_two_bad_blocks(&image, newer) {
+        let dir = dir_of(&damaged);
+        let ledger = try_open(dir.path()).unwrap();
+        assert!(exports.contains(&exported(&ledger).await.unwrap()));
+        ledger.close().await.unwrap();
+    }
+    let mut refused = 0;
+    for damaged in with_two_bad_blocks(&image, older) {
         let dir = dir_of(&damaged);
         match try_open(dir.path()) {
             Ok(ledger) => {
-                let remains = exported(&ledger).await.unwrap();
-                assert!(remains.contains("pack-"), "{blocks:?}: {remains}");
+                assert!(exported(&ledger).await.unwrap() == exports[2]);
                 ledger.close().await.unwrap();
-                let ledger = try_open(dir.path()).unwrap();
-                assert!(exported(&ledger).await.unwrap() == remains, "{blocks:?}");
-                opened += 1;
             }
             Err(error) => {
-                let message = error.to_string();
-                assert!(message.contains("nothing of the ledger"), "{blocks:?}: {error:?}");
-                assert!(image_of(dir.path()) == damaged, "{blocks:?}");
+                assert!(error.to_string().contains("nothing of the ledger"), "{error:?}");
+                assert!(image_of(dir.path()) == damaged);
                 refused += 1;
             }
         }
     }
-    (opened, refused)
+    assert!(refused > 0, "some block has a page that sled needs");
 }
