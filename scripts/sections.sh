@@ -155,5 +155,23 @@ build_packages() {
     export LEASE_TEST_PROGRAMS=$(cd "$repository" && cd "${CARGO_TARGET_DIR:-target}/debug" && pwd)
 }
 
+# filtered_tests COMMAND.. -- ARGUMENT..: runs a `cargo test` command, but fails if a name filter among the arguments matches
+# no test. Cargo would report success. An option's value must be attached with `=`.
+filtered_tests() {
+    local command=() names argument
+    while [[ $1 != -- ]]; do
+        command+=("$1")
+        shift
+    done
+    shift
+    names=$("${command[@]}" -- --list) || return
+    for argument; do
+        [[ $argument != -* && $names != *"$argument"* ]] || continue
+        echo "error: no test matches $argument" >&2
+        return 1
+    done
+    "${command[@]}" -- "$@"
+}
+
 # with_servers OPTION.. COMMAND..: runs the command beside temporary servers. --help lists the options.
 with_servers() { "$LEASE_TEST_PROGRAMS/with-servers" "$@"; }

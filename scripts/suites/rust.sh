@@ -49,7 +49,7 @@ core_tests() {
     export RUST_TEST_THREADS=$TEST_THREADS
     "${tests[@]}" "${CORE_TARGETS[@]}" -- "${NOT_CORE_MODULES[@]/#/--skip=}"
     need_postgres "the ledger is tested on it" || return 0
-    "${tests[@]}" --lib -- --include-ignored --skip=timed:: "${CORE_ADDITIONS[@]}"
+    filtered_tests "${tests[@]}" --lib -- --include-ignored --skip=timed:: "${CORE_ADDITIONS[@]}"
 }
 
 build_rust_tests() {
