@@ -19,10 +19,10 @@ impl Default for Histogram {
     }
 }
 
-/// How many took no longer than a bound.
+/// The number of observations at or below a bound.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 pub(crate) struct Within {
-    /// `None` for all of them.
+    /// `None` is the unbounded bucket.
     pub(crate) within_ms: Option<f64>,
     pub(crate) count: u64,
 }
@@ -32,7 +32,7 @@ impl Histogram {
         self.0.observe(took);
     }
 
-    /// Each count holds those before it.
+    /// The counts are cumulative.
     pub(crate) fn read(&self) -> Vec<Within> {
         let within = |(bound, count): (f64, u64)| Within {
             within_ms: bound.is_finite().then_some(bound * 1_000.0),

@@ -1,11 +1,11 @@
-//! The seam: spawn, sleep, now, random and blocking work come from here, and from nowhere else.
+//! The runtime abstraction, which is the only source of tasks, timers, time, randomness and blocking work.
 //!
-//! [`Rt`] is openraft's runtime trait with what our own actors need beside it. It is implemented for tokio; a
-//! simulated runtime implements it too, and then the very same actors, and Raft under them, run in a seeded
-//! simulation in virtual time. What this leaves to others: sockets and files, which the simulation replaces whole.
+//! [`Rt`] extends openraft's runtime trait with what the store's actors need. It is implemented for Tokio and
+//! for a simulated runtime, on which the same actors and Raft run in virtual time from a seed. It does not
+//! cover sockets and files, which the simulation replaces separately.
 //!
-//! Under the simulation the tokio channels (mpsc, oneshot, `Notify`) are deterministic; a tokio `watch` is so only
-//! with one waiter, `select!` only with `biased`. Tokio's own timers and `spawn` do not work there at all.
+//! In the simulation, Tokio's mpsc, oneshot and `Notify` are deterministic. `watch` is deterministic only
+//! with one waiter, and `select!` only with `biased`. Tokio's own timers and `spawn` do not work there.
 
 use std::future::Future;
 use std::io;
@@ -25,7 +25,7 @@ pub trait Rt: AsyncRuntime + Send + Sync + Sized {
         F: Future + Send + 'static,
         F::Output: Send + 'static;
 
-    /// Runs `work`, which may block on a disk or take long, where it holds up no task.
+    /// Runs `work`, which may block on a disk or take a long time, without blocking any task.
     ///
     /// # Errors
     /// The thread could not be started, or `work` panicked.
@@ -34,14 +34,13 @@ pub trait Rt: AsyncRuntime + Send + Sync + Sized {
         F: FnOnce() -> T + Send + 'static,
         T: Send + 'static;
 
-    /// The monotonic time. It is no wall-clock time and does not count a suspend of the machine.
+    /// Returns the monotonic time, which does not advance while the host is suspended.
     #[must_use]
     fn now() -> Self::Instant {
         <Self::Instant as Instant>::now()
     }
 
-    /// The wall clock. The floor of the token counter asks for it, and whoever is told a time of the wall clock: nothing
-    /// else.
+    /// Returns the wall-clock time. It is used only for the token floor, and to report timestamps.
     #[must_use]
     fn wall_clock() -> SystemTime;
 
@@ -155,7 +154,7 @@ pub enum EndCause {
 }
 
 impl<R: Rt> Tasks<R> {
-    /// No tasks yet, for this node.
+    /// Creates an empty set for this node.
     #[must_use]
     pub fn new(node: u64) -> Self {
         Self {
@@ -164,7 +163,7 @@ impl<R: Rt> Tasks<R> {
         }
     }
 
-    /// Starts a task and keeps hold of it.
+    /// Starts a task and tracks it.
     pub fn spawn(&mut self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
         let handle = R::spawn_on(self.node, task);
         self.running.push(Running { name, handle });
@@ -196,7 +195,7 @@ impl<R: Rt> Tasks<R> {
         .await
     }
 
-    /// Waits for all tasks to end, at most for `limit` in all, and answers with the names of those still running.
+    /// Waits up to `limit` in total for all tasks to end, and returns the names of those still running.
     ///
     /// # Cancel safety
     /// Cancel safe: a later call goes on waiting for the rest.

@@ -1,4 +1,4 @@
-//! How a store is set up.
+//! The configuration of a store.
 
 pub(crate) mod limit_overrides;
 pub(crate) mod sentinel;
@@ -26,7 +26,7 @@ pub const DEFAULT_NODE: u64 = 1;
 const LEAD_WITHIN_DEFAULT: Duration = Duration::from_secs(30);
 const AUTH_TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
 
-/// Members of a cluster at the most: each entry is written by all of them.
+/// The maximum number of members. Every member writes each entry.
 pub(crate) const MEMBERS_MAX: usize = 9;
 
 /// Where a store keeps its state.
@@ -46,14 +46,14 @@ pub struct ClusterConfig {
     pub(crate) peer_listen: SocketAddr,
 }
 
-/// How a node whose directory is empty comes to its cluster. One that is in a cluster goes on with it.
+/// How a node with an empty directory enters a cluster. A node that already belongs to one stays in it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Beginning {
-    /// It forms one with the others of its list.
+    /// It forms a cluster with the other listed nodes.
     Together,
-    /// It forms one alone, which others may be added to.
+    /// It forms a single-node cluster, to which others can be added.
     Alone,
-    /// It waits to be added to one.
+    /// It waits to be added to a cluster.
     Joining,
 }
 

@@ -1,4 +1,4 @@
-//! The floor that the token counter starts above, so that no token of an earlier life can come again.
+//! The floor of the token counter, which prevents the reuse of an earlier incarnation's tokens.
 //!
 //! A directory may be an old copy, and a cluster may be built anew beside a ledger that remembers the tokens of the one
 //! before. So every new leader raises the counter to the milliseconds since 2026 times 4,096. That is above every
@@ -17,14 +17,15 @@ use crate::runtime::{Rt, unix_time};
 
 /// 2026-01-01T00:00:00Z, in milliseconds since 1970.
 const EPOCH_MS: u64 = 1_767_225_600_000;
-/// 2026-11-01T00:00:00Z: this code was not there before.
+/// 2026-11-01T00:00:00Z. An earlier reading is implausible, because it predates this code.
 const EARLIEST_MS: u64 = 1_793_491_200_000;
 /// 2060-01-01T00:00:00Z: a clock that is decades ahead would use up the tokens of decades.
 const LATEST_MS: u64 = 2_840_140_800_000;
 /// Tokens for each millisecond, as a power of two.
 const TOKENS_PER_MS_LOG2: u32 = 12;
 
-/// How long the wall clock may take to leave its millisecond. A slew takes some more of it, a step back for ever.
+/// How long to wait for the wall clock's next millisecond. Slewing lengthens that wait, and a backward step
+/// could make it arbitrarily long.
 const LEFT_WITHIN: Duration = Duration::from_secs(1);
 
 /// A smaller lead of the counter over a clock is ordinary clock skew.
@@ -63,7 +64,8 @@ pub(crate) enum Opened {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Floor {
     pub(crate) token: u64,
-    /// The millisecond that must pass before the first grant; a later life then starts in a later one.
+    /// The millisecond that must pass before the first grant, so that a later incarnation starts in a later
+    /// one.
     from_ms: Option<u64>,
 }
 
@@ -159,7 +161,7 @@ impl Floor {
         }
     }
 
-    /// How far the wall clock lies before the end of the millisecond that the floor was taken from.
+    /// Returns the time from the wall clock's reading until the end of the floor's millisecond.
     fn behind_ms(self, now_ms: u64) -> Option<u64> {
         let left = self.from_ms?.saturating_add(1);
         left.checked_sub(now_ms).filter(|behind| *behind > 0)
@@ -227,7 +229,7 @@ mod tests {
         assert!(wall_clock_ms::<Tokio>() > from_ms);
     }
 
-    /// The wall clock of a test goes on as it does; the runtime's stands still but for its sleeps.
+    /// The test's wall clock advances normally, while the runtime's clock advances only during sleeps.
     #[tokio::test(start_paused = true)]
     async fn a_wall_clock_that_was_set_back_holds_up_no_grant_for_longer_than_a_second() {
         let floor = Floor {

@@ -35,9 +35,9 @@ use crate::server::resp::{Flushing, Listener, Rates, RespConfig};
 
 /// How long connections may take to end once the server stops.
 const CONNECTIONS_END_WITHIN: Duration = Duration::from_secs(5);
-/// How often it is looked whether they have.
+/// The polling interval of that wait.
 const LOOK_EVERY: Duration = Duration::from_millis(10);
-/// How long the listeners may take to end; they hold nothing up.
+/// How long the listeners may take to end.
 const LISTENERS_END_WITHIN: Duration = Duration::from_secs(5);
 /// How long startup waits for the leader's client address, so that the first Sentinel query gets an answer.
 const MASTER_KNOWN_WITHIN: Duration = Duration::from_millis(500);
@@ -126,7 +126,7 @@ impl ServerConfig {
         Ok(())
     }
 
-    /// Off loopback whoever listens in reads nothing, and whoever asks shows a password.
+    /// Requires TLS and authentication on addresses other than loopback.
     fn check_exposure(&self) -> Result<(), ServerError> {
         for address in [self.listen, self.admin]
             .into_iter()
@@ -313,7 +313,7 @@ impl Server {
                 Ok(server)
             }
             Err(error) => {
-                // The reason that is returned says more than a second failure.
+                // The original error is more useful than a failure to shut down.
                 let _ = store.shutdown().await;
                 Err(error)
             }
@@ -418,7 +418,8 @@ impl Server {
     /// # Cancel safety
     /// Not cancel safe: drop the future only when the process is exiting.
     pub async fn shutdown(mut self) -> Result<(), ServerError> {
-        // First, while the clients here are still served: what they ask goes to the new leader then.
+        // Transfer leadership first, while clients are still served, so that their requests are forwarded to
+        // the new leader.
         self.store.hand_over().await;
         self.stop.send_replace(());
         let closed = async {

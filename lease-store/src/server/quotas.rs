@@ -15,17 +15,17 @@ use lease_core::machine::Quota;
 use lease_core::text::Lines;
 use thiserror::Error;
 
-/// Quotas at the most: each grant looks at all of them.
+/// The maximum number of quotas. Each grant checks all of them.
 const QUOTAS_MAX: usize = 64;
 
-/// Requests a second for names that begin alike.
+/// A limit on the requests per second for names with one prefix.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Rate {
     pub(crate) prefix: Vec<u8>,
     pub(crate) per_second: u64,
 }
 
-/// What a file says.
+/// The contents of a quotas file.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct QuotaFile {
     pub(crate) quotas: Vec<Quota>,

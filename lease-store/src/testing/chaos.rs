@@ -1,5 +1,5 @@
-//! How the steps of tasks are disturbed: the executor is strictly first in, first out, and code takes no time there, so
-//! only this makes two runs of the same requests take another course.
+//! Random perturbation of task scheduling. The executor is strictly first in, first out, and code takes no
+//! time in it, so the same requests would otherwise always run in the same order.
 
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
@@ -26,19 +26,19 @@ struct State {
     panics: u64,
 }
 
-/// How often, of 1,000 steps, which disturbance happens.
+/// The rate of each perturbation, per 1,000 steps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Chaos {
-    /// A task that could go on is put behind all others.
+    /// A ready task is moved to the end of the queue.
     pub again_per_mille: u16,
-    /// A task that could go on does so a little later.
+    /// A ready task is delayed.
     pub late_per_mille: u16,
-    /// How much later at the most.
+    /// The longest delay.
     pub late_max: Duration,
 }
 
 impl Chaos {
-    /// None at all.
+    /// No perturbation.
     pub const NONE: Self = Self {
         again_per_mille: 0,
         late_per_mille: 0,
@@ -46,14 +46,14 @@ impl Chaos {
     };
 }
 
-/// What becomes of a step.
+/// How a step is scheduled.
 pub(super) enum Step {
     Now,
     Again,
     Late(Sleep),
 }
 
-/// Counts the panics of tasks: one in a task that nobody joins is not seen otherwise.
+/// Counts task panics, which would go unnoticed in a task that is never joined.
 pub(super) struct CountPanic;
 
 impl Drop for CountPanic {
@@ -77,7 +77,7 @@ pub(crate) fn seeded_random() -> Option<u64> {
     IS_SIMULATING.get().then(|| generator().next_u64())
 }
 
-/// Starts a run: from here on steps are disturbed like this, by this seed.
+/// Starts a run, whose steps are perturbed by `chaos` and `seed`.
 pub(super) fn begin(seed: u64, chaos: Chaos) {
     IS_SIMULATING.set(true);
     CHAOS.with(|state| {
@@ -89,7 +89,7 @@ pub(super) fn begin(seed: u64, chaos: Chaos) {
     });
 }
 
-/// Changes how steps are disturbed.
+/// Changes how steps are perturbed.
 pub fn set_chaos(chaos: Chaos) {
     CHAOS.with(|state| state.borrow_mut().chaos = chaos);
 }

@@ -1,4 +1,4 @@
-//! The clocks of simulated nodes and clients: each runs at a rate of its own, from a start of its own.
+//! The clocks of simulated nodes and clients. Each has its own rate and starting value.
 
 use std::fmt;
 use std::ops::{Add, AddAssign, Sub, SubAssign};
@@ -7,20 +7,21 @@ use std::time::Duration;
 use super::{executor, group};
 use crate::runtime::Instant;
 
-/// Parts of a million.
+/// The denominator of a rate in parts per million.
 const MILLION: u128 = 1_000_000;
-/// Where the clock of nobody in particular starts, and the least that any starts at: code that takes a timeout off the
-/// present time does not come below zero.
+/// The starting value of the true clock, and the minimum for any other, so that subtracting a timeout from
+/// the current time does not underflow.
 const START_NANOS: u64 = 86_400 * 1_000_000_000;
-/// Rounding of a span on two clocks, in nanoseconds: who waits for a local point in time must find it reached.
+/// Nanoseconds added when a duration is converted between clocks, so that a sleep never ends before its local
+/// deadline.
 const ROUNDING_NANOS: u64 = 2;
 
-/// How one clock goes.
+/// A clock's drift and initial offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct ClockRate {
     /// How much faster than true time, in parts per million; negative is slower.
     pub ppm: i32,
-    /// By how much it is ahead at its start. A monotonic clock starts anywhere.
+    /// The initial offset. A monotonic clock can start at any value.
     pub ahead: Duration,
 }
 
@@ -31,7 +32,7 @@ pub(super) struct NodeClock {
     started_nanos: u64,
 }
 
-/// A point on the clock of whoever asked for it. It means nothing on another clock.
+/// An instant on the clock of the process that read it. It is meaningless on another clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeInstant(u64);
 
@@ -58,7 +59,7 @@ impl NodeClock {
         u128::try_from(parts).unwrap_or(1).max(1)
     }
 
-    /// What it shows now.
+    /// Returns the current reading.
     pub(super) fn now(self) -> NodeInstant {
         let passed = u128::from(executor::now_nanos().saturating_sub(self.started_nanos));
         let shown = passed.saturating_mul(self.parts()) / MILLION;
@@ -66,7 +67,7 @@ impl NodeClock {
         NodeInstant(start.saturating_add(saturated(shown)))
     }
 
-    /// The true time in which it goes on by `span`, rounded up.
+    /// Returns the true time in which this clock advances by `span`, rounded up.
     pub(super) fn true_span(self, span: Duration) -> Duration {
         if span.is_zero() {
             return span;

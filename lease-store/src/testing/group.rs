@@ -1,7 +1,7 @@
-//! The tasks of one simulated process: they stop at once when it crashes, stand still while it is paused, and read its
-//! clock.
+//! The tasks of one simulated process. They share its clock, stop at once when it crashes, and do not run
+//! while it is paused.
 //!
-//! A task that is spawned belongs to whoever spawned it, so Raft's own tasks belong to their node without knowing it.
+//! A task belongs to the process that spawned it, so Raft's own tasks belong to their node too.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -16,24 +16,24 @@ use super::clock::{ClockRate, NodeClock};
 use super::executor::Sleep;
 
 thread_local! {
-    /// Whose task is being polled.
+    /// The process whose task is being polled.
     static CURRENT: RefCell<Option<Arc<Group>>> = const { RefCell::new(None) };
-    /// The processes that live, by number.
+    /// The live processes, by number.
     static LIVING: RefCell<BTreeMap<u64, Arc<Group>>> = const { RefCell::new(BTreeMap::new()) };
     /// The errors of wall clocks in seconds, by process.
     static WALL_OFFSETS: RefCell<BTreeMap<u64, i64>> = const { RefCell::new(BTreeMap::new()) };
 }
 
-/// Whether the steps of a process are disturbed.
+/// Whether a process's steps are perturbed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Steps {
     /// Each task runs as soon as it is its turn.
     Prompt,
-    /// Some tasks run a little later, by chance.
+    /// Some tasks are delayed at random.
     Disturbed,
 }
 
-/// One life of one process.
+/// One incarnation of a process.
 pub(super) struct Group {
     process: AtomicU64,
     /// The node whose code it runs. It differs from `process` in a copy.
@@ -87,7 +87,7 @@ pub(super) struct Shell<F: Future> {
     group: Arc<Group>,
     number: u64,
     slot: Arc<Slot<F>>,
-    /// Until when the next step is put off.
+    /// The delay before the next step.
     late: Option<Sleep>,
 }
 
@@ -119,7 +119,7 @@ impl Group {
         self.lock().run_state == RunState::Dead
     }
 
-    /// Takes a future in; `None` if the process is gone.
+    /// Adds a future to the process. Returns `None` if the process has ended.
     pub(super) fn adopt<F>(self: &Arc<Self>, future: F) -> Option<Shell<F>>
     where
         F: Future + Send + 'static,
@@ -146,7 +146,7 @@ impl Group {
         })
     }
 
-    /// Whether a task may take a step now, and remembers how to wake it.
+    /// Returns whether a task may take a step now, and stores its waker.
     fn admit(&self, number: u64, waker: &Waker) -> RunState {
         let mut state = self.lock();
         let run_state = state.run_state;
@@ -273,7 +273,7 @@ pub(super) fn current() -> Option<Arc<Group>> {
     CURRENT.with(|current| current.borrow().clone())
 }
 
-/// A process that lives.
+/// Returns the process if it is alive.
 fn living(process: u64) -> Option<Arc<Group>> {
     LIVING.with(|living| living.borrow().get(&process).cloned())
 }
@@ -300,7 +300,7 @@ pub(super) fn clock() -> NodeClock {
     current().map_or_else(NodeClock::exact, |group| group.clock)
 }
 
-/// Starts a life of a process. Tasks come to it by `spawn_on`.
+/// Starts an incarnation of a process. Use `spawn_on` to add its tasks.
 pub fn begin(process: u64, rate: ClockRate, steps: Steps) {
     register(Group::new(process, process, rate, steps));
 }
@@ -325,7 +325,7 @@ fn register(group: Arc<Group>) {
     }
 }
 
-/// Ends a life as kill -9 does: all tasks of the process are dropped at once, and none starts any more.
+/// Ends an incarnation as `kill -9` does: all of its tasks are dropped at once, and no more can start.
 pub fn crash(process: u64) {
     let group = LIVING.with(|living| living.borrow_mut().remove(&process));
     if let Some(group) = group {
@@ -333,21 +333,21 @@ pub fn crash(process: u64) {
     }
 }
 
-/// Has a process stand still as SIGSTOP does: its clock goes on, its tasks do not.
+/// Pauses a process as SIGSTOP does: its clock advances, but its tasks do not run.
 pub fn pause(process: u64) {
     if let Some(group) = living(process) {
         group.set_run_state(RunState::Paused);
     }
 }
 
-/// Lets a paused process go on.
+/// Resumes a paused process.
 pub fn resume(process: u64) {
     if let Some(group) = living(process) {
         group.set_run_state(RunState::Running);
     }
 }
 
-/// Whether a process lives.
+/// Whether a process is alive.
 #[must_use]
 pub fn lives(process: u64) -> bool {
     living(process).is_some_and(|group| !group.is_dead())

@@ -1,9 +1,9 @@
-//! The store in a deterministic simulation: the very same actors, Raft and machine, in virtual time, from a seed.
+//! Runs the store's real actors, Raft and state machine in a seeded, deterministic simulation in virtual
+//! time.
 //!
-//! What is simulated here: the runtime ([`NodeRt`]) with processes that crash, pause and have clocks of their own
-//! ([`begin`], [`crash`], [`pause`]). The disk of a node is [`crate::raft::testing`], the network
-//! [`crate::peers::testing`]. What this leaves to others: clients, faults and the judge, which are in the package of the
-//! tests of the whole system.
+//! This module simulates the runtime ([`NodeRt`]), with processes that crash, pause and have their own clocks
+//! ([`begin`], [`crash`], [`pause`]). The simulated disk is in [`crate::raft::testing`], and the network in
+//! [`crate::peers::testing`]. The clients, faults and checkers are in the package `tests`.
 
 mod chaos;
 mod clock;

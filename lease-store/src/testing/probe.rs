@@ -1,4 +1,4 @@
-//! What a simulation looks at, and sets off, in a running store.
+//! Lets a simulation inspect a running store, and trigger actions in it.
 
 use std::cell::Cell;
 use std::collections::hash_map::DefaultHasher;
@@ -14,7 +14,7 @@ thread_local! {
     static WITNESS: Cell<fn(&Applied)> = const { Cell::new(|_| {}) };
 }
 
-/// Has `witness` see what every entry gives, at every node that applies it on this thread.
+/// Calls `witness` with the result of every entry, on every node that applies it on this thread.
 pub fn set_witness(witness: fn(&Applied)) {
     WITNESS.set(witness);
 }
@@ -23,7 +23,7 @@ pub(crate) fn witness(applied: &Applied) {
     WITNESS.get()(applied);
 }
 
-/// The state of one node's machine, boiled down.
+/// A digest of one node's state machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Fingerprint {
     /// The index after the last entry applied.
@@ -39,7 +39,7 @@ impl<R: Rt> Store<R> {
         self.parts().node.applied_next()
     }
 
-    /// The state of this node's machine between two entries.
+    /// Returns the digest of this node's state machine between two entries.
     #[must_use]
     pub fn fingerprint(&self) -> Fingerprint {
         let view = self.parts().replica.look(LeaseMachine::view);
@@ -55,16 +55,16 @@ impl<R: Rt> Store<R> {
         }
     }
 
-    /// How many names of a database are held, by this node's machine.
+    /// Returns the number of held names in a database, according to this node's state machine.
     #[must_use]
     pub fn held_in(&self, database: Database) -> u64 {
         self.read_local(|machine| machine.held_in(database))
     }
 
-    /// Asks the cluster to make `to` its leader; whether it was asked for.
+    /// Requests a transfer of leadership to `to`. Returns whether the request was made.
     ///
     /// # Cancel safety
-    /// Cancel safe: it was asked for, or was not.
+    /// Cancel safe: the request is either made or not made.
     pub async fn hand_leadership_to(&self, to: u64) -> bool {
         self.parts().node.transfer_leader(to).await.is_ok()
     }
@@ -83,7 +83,7 @@ impl<R: Rt> Store<R> {
         latest > Some(process.parts().waiters.incarnation())
     }
 
-    /// What is wrong within the machine of this node, which checks itself.
+    /// Checks the invariants of this node's state machine, and reports a violation.
     #[must_use]
     pub fn broken(&self) -> Option<String> {
         let checked = self.parts().replica.look(LeaseMachine::check);

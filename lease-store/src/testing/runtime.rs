@@ -1,4 +1,4 @@
-//! The seam on the simulated runtime: spawn, sleep, now and random as a node of the simulation has them.
+//! The simulated runtime: spawning, sleeping, time and randomness for the nodes of a simulation.
 
 use std::any::Any;
 use std::fmt;
@@ -22,9 +22,9 @@ use super::group;
 use super::watch::OrderedWatch;
 use crate::runtime::{AsyncRuntime, Instant as _, Rt};
 
-/// When simulations take place: 2026-12-01T00:00:00Z, in seconds since 1970.
+/// The date at which a simulation starts: 2026-12-01T00:00:00Z, in seconds since 1970.
 const WALL_CLOCK_STARTS_AT: u64 = 1_796_083_200;
-/// What work on files takes at the most.
+/// The longest simulated duration of blocking work.
 const BLOCKING_WORK_MAX: Duration = Duration::from_millis(3);
 
 /// The runtime of a simulation. All of it happens on one thread, in virtual time, and the same seed gives the same run.
@@ -34,7 +34,7 @@ pub struct NodeRt {
 }
 
 impl NodeRt {
-    /// A simulation of this seed. There may be one at a time on a thread.
+    /// Creates a simulation with this seed. A thread can run only one at a time.
     #[must_use]
     pub fn with_seed(seed: u64, chaos: Chaos) -> Self {
         chaos::begin(seed, chaos);
@@ -43,7 +43,7 @@ impl NodeRt {
         }
     }
 
-    /// Has every step of the executor written down, for [`NodeRt::take_trace`].
+    /// Records every step of the executor, for [`NodeRt::take_trace`].
     pub fn record_trace(&mut self) {
         self.executor.record_trace();
     }
@@ -231,7 +231,7 @@ impl Rt for NodeRt {
         spawn_in(group::of_node(node), task)
     }
 
-    /// The work is done in one go, some time later, unless the process crashes before.
+    /// Runs the work in one step after a delay, unless the process crashes first.
     fn run_blocking<T, F>(work: F) -> impl Future<Output = io::Result<T>> + Send
     where
         F: FnOnce() -> T + Send + 'static,
@@ -239,7 +239,7 @@ impl Rt for NodeRt {
     {
         let span = u64::try_from(BLOCKING_WORK_MAX.as_micros()).unwrap_or(1);
         let takes = Duration::from_micros(Self::thread_rng().next_u64() % span);
-        // In a task of its own: whoever waits for it may leave, and it is done all the same.
+        // A separate task runs the work, so that it completes even if the caller is cancelled.
         let done = Self::spawn(async move {
             Self::sleep(takes).await;
             work()

@@ -1,4 +1,4 @@
-//! The simulated runtime keeps what it promises.
+//! Tests of the simulated runtime.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -26,7 +26,7 @@ fn a_crash_drops_all_tasks_of_a_process_and_of_no_other() {
             begin(process, ClockRate::default(), Steps::Prompt);
             let held = Arc::clone(&alive);
             drop(NodeRt::spawn_on(process, async move {
-                // One that a task of the process has spawned belongs to it too.
+                // A task that one of the process's tasks spawns belongs to the process too.
                 let inner = Arc::clone(&held);
                 drop(NodeRt::spawn(async move {
                     let _inner = inner;

@@ -1,6 +1,6 @@
-//! Bytes that are almost right, for the tests of every decoder of this crate.
+//! Mutation fuzzing for this crate's decoders.
 //!
-//! What is recorded in `tests/data/` is the corpus: whatever file is put there is bent from then on.
+//! The corpus is `tests/data/`, so any file that is added there is fuzzed too.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use std::{env, fs, thread};
 
 use crate::runtime::{Rt as _, Tokio};
 
-/// Numbers that look random and come again with their seed (splitmix64).
+/// A seeded pseudorandom generator (splitmix64).
 pub(crate) struct Random(u64);
 
 impl Random {
@@ -20,12 +20,12 @@ impl Random {
         mixed ^ (mixed >> 31)
     }
 
-    /// Of any size, small ones as often as large ones.
+    /// Returns a number of any magnitude. Small numbers are as likely as large ones.
     pub(crate) fn number(&mut self) -> u64 {
         self.bits() >> self.below(64)
     }
 
-    /// Below `bound`, which is not 0.
+    /// Returns a number below `bound`, which must not be 0.
     pub(crate) fn below(&mut self, bound: usize) -> usize {
         usize::try_from(self.bits() % bound as u64).unwrap()
     }
@@ -47,7 +47,8 @@ impl Random {
         String::from_utf8_lossy(&self.bytes(20)).into_owned()
     }
 
-    /// One of `corpus`, with pieces replaced: by nothing, by other bytes, by a length that lies, by a piece of another one.
+    /// Returns an item of `corpus` with parts deleted, or replaced by other bytes, a false length or part of
+    /// another item.
     pub(crate) fn bent(&mut self, corpus: &[Vec<u8>]) -> Vec<u8> {
         let mut bytes = self.choose(corpus).clone();
         for _ in 0..self.below(4) {
@@ -76,7 +77,7 @@ impl Random {
         bytes
     }
 
-    /// As a number of fixed size, or as the codec writes numbers.
+    /// Returns a length, encoded either with a fixed width or in the codec's format.
     fn length(&mut self) -> Vec<u8> {
         let forms = [
             (None, 2),
@@ -91,8 +92,8 @@ impl Random {
     }
 }
 
-/// Tries so many cases, or for as many seconds as `LEASE_FUZZ_SECONDS` says, and answers how many. One that fails says its
-/// seed, which `LEASE_TEST_SEED` begins with.
+/// Runs `usual` cases, or runs for `LEASE_FUZZ_SECONDS`, and returns the number of cases. A failing case
+/// prints its seed. `LEASE_TEST_SEED` sets the first seed.
 pub(crate) fn cases(usual: u64, mut case: impl FnMut(&mut Random)) -> u64 {
     let asked = |name: &str| {
         let text = env::var(name).ok()?;
@@ -112,7 +113,7 @@ pub(crate) fn cases(usual: u64, mut case: impl FnMut(&mut Random)) -> u64 {
     tried
 }
 
-/// Names itself when its case fails.
+/// Prints the seed if its case fails.
 struct Seed(u64);
 
 impl Drop for Seed {
@@ -123,7 +124,8 @@ impl Drop for Seed {
     }
 }
 
-/// Whether `bytes` are read. What they say must be written as bytes that say the same, and as no more of them.
+/// Returns whether `bytes` decode. If so, the value must round-trip through an encoding that is no longer
+/// than they are.
 #[track_caller]
 pub(crate) fn settles<T>(
     bytes: &[u8],
@@ -140,8 +142,8 @@ pub(crate) fn settles<T>(
     true
 }
 
-/// Gives bent forms of `corpus` to all `readers`, which say whether they read them. A run in which one of them read nothing, or
-/// nothing was refused by all, proves nothing and fails.
+/// Passes mutations of `corpus` to all `readers`, each of which returns whether it accepts them. The run
+/// fails as inconclusive if a reader accepted no input, or if no input was rejected by all of them.
 #[track_caller]
 pub(crate) fn try_readers<const N: usize>(corpus: &[Vec<u8>], readers: [fn(&[u8]) -> bool; N]) {
     let (mut read, mut refused) = ([0_u64; N], 0_u64);
@@ -167,7 +169,7 @@ pub(crate) fn recorded(folder: &str, name: &str) -> Vec<Vec<u8>> {
         .map(|file| file.unwrap().path())
         .collect();
     files.retain(|file| file.file_name().unwrap().to_str().unwrap().starts_with(name));
-    // One seed is one case on every machine.
+    // Sort, so that a seed gives the same case on every host.
     files.sort();
     files
         .iter()

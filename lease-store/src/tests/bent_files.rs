@@ -1,4 +1,4 @@
-//! Snapshots and backups as files: whatever is done to their bytes, nothing but what was written is read.
+//! Fuzzes snapshot and backup files. A read must either fail or return what was written.
 
 use std::io::{self, Read as _};
 

@@ -1,4 +1,4 @@
-//! What a follower tells of a lease whose deadline has passed, while nothing in the log says that it is over.
+//! Reads at a follower of a lease whose deadline has passed, but whose expiry is not in the log.
 
 use std::future::ready;
 use std::pin::Pin;
@@ -31,14 +31,15 @@ use crate::runtime::{Rt as _, Tasks, Tokio};
 
 const FOLLOWER: u64 = 1;
 const LEADER: u64 = 2;
-/// When the lease was granted for a second, and when its holder renews it: in the log, that is in time.
+/// The times of the one-second grant and of its renewal. By the log's time, the renewal precedes the
+/// deadline.
 const GRANTED_AT: Timestamp = Timestamp::from_millis(10_000);
 const RENEWED_AT: Timestamp = Timestamp::from_millis(10_900);
-/// What the leader's clock shows when it proves that it leads: the deadline has passed.
+/// The leader's clock when it confirms its leadership, which is after the deadline.
 const PROVEN_AT: Timestamp = Timestamp::from_millis(11_100);
 
-/// A new leader, whose clock lies a little behind that of the one before. Each time it is asked for something, a renewal
-/// of the holder comes first.
+/// A new leader whose clock is slightly behind its predecessor's. It applies a renewal by the holder before
+/// it serves each request.
 struct Leader {
     machine: Mutex<LeaseApplier>,
 }
@@ -148,7 +149,7 @@ async fn follower() -> LeaseStore {
         forward: Arc::clone(&leader) as Arc<dyn Forward>,
     }
     .with_mailbox();
-    // Nobody asks it here.
+    // This test sends it no requests.
     let (controller, _) = Controller::<Tokio> {
         node: node.clone(),
         role_since: Tokio::now(),
@@ -191,8 +192,8 @@ async fn follower() -> LeaseStore {
     })
 }
 
-/// I4: only the log ends leases. A reader that says "nobody" by its own clock is contradicted by the renewal that a new
-/// leader acknowledges after it.
+/// I4: only the log ends leases. A read that reported the lease as free by its own clock would contradict the
+/// renewal that a new leader acknowledges afterwards.
 #[tokio::test(start_paused = true)]
 async fn a_read_leaves_the_end_of_a_lease_to_the_log_and_shows_a_holder_that_renewed_in_time() {
     let token_of_holder = Some(token(1));

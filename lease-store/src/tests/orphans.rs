@@ -1,4 +1,4 @@
-//! Callers that leave in the middle.
+//! Callers that are cancelled during a request.
 
 use std::future::{Future, poll_fn};
 use std::task::Poll;
@@ -17,7 +17,7 @@ async fn a_plain_grant_whose_caller_is_gone_is_released_and_one_with_a_request_i
             None => plain,
         };
         let mut acquire = Box::pin(store.acquire(DB, command));
-        // Once asked for, it is granted, and nobody takes the answer.
+        // The submitted request is granted, but its caller has gone.
         assert!(
             poll_fn(|cx| Poll::Ready(acquire.as_mut().poll(cx)))
                 .await
@@ -55,7 +55,7 @@ async fn a_caller_in_line_that_leaves_is_passed_over() {
     store.shutdown().await.unwrap();
 }
 
-/// A clean stop leaves nothing behind that nobody could use or release.
+/// A clean shutdown leaves no orphans.
 #[tokio::test]
 async fn what_nobody_can_use_any_more_is_released_before_the_node_stops() {
     let directory = tempfile::tempdir().unwrap();

@@ -1,11 +1,11 @@
-//! The bytes of what is stored and sent beside Raft's records, held by files in `tests/data/`.
+//! Golden files in `tests/data/` for the stored and transmitted formats other than Raft's records.
 //!
-//! A difference means that another build cannot read them any more: it needs a new format number beside the old one.
-//! `UPDATE=1` writes the files anew, for a new kind of message.
+//! A difference means that other builds cannot read the data, so the change needs a new format number.
+//! `UPDATE=1` rewrites the files, for a new kind of message.
 
 use std::path::PathBuf;
 
-/// Compares with the recorded bytes, and gives those back.
+/// Compares with the recorded bytes, and returns them.
 #[track_caller]
 pub(crate) fn recorded(name: &str, bytes: &[u8]) -> Vec<u8> {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(format!("tests/data/{name}.hex"));

@@ -1,4 +1,4 @@
-//! Leases and waits that run out, in paused time.
+//! Expiry of leases and waits, in paused time.
 
 use lease_core::wire::GetReply;
 
@@ -12,7 +12,7 @@ async fn look(store: &LeaseStore, lease: &str) -> GetReply {
 async fn a_lease_ends_at_its_deadline_by_a_committed_tick_and_its_waiter_is_granted() {
     let store = in_memory().await;
     let started = tokio::time::Instant::now();
-    // Between two ticks of those that come each second.
+    // The deadline falls between two of the ticks that occur every second.
     granted(&store.acquire(DB, ask("a", "dead", 5_300)).await.unwrap());
     let second = store
         .acquire(DB, waiting("a", "next", 5_000, 20_000))
@@ -77,7 +77,7 @@ async fn a_read_after_the_deadline_finds_nobody_and_never_a_negative_time() {
     store.shutdown().await.unwrap();
 }
 
-/// While leases live, the log knows the time to a second.
+/// While any lease is held, the log's time is accurate to a second.
 #[tokio::test(start_paused = true)]
 async fn live_leases_are_ticked_at_least_once_a_second_and_an_idle_store_not_at_all() {
     let store = in_memory().await;
@@ -109,7 +109,7 @@ async fn ten_thousand_leases_that_end_at_once_are_all_ended() {
     for one in asked {
         granted(&one.await.unwrap().unwrap());
     }
-    // Their time is over in one step, and one entry ends some of them.
+    // All leases expire at once, and each entry ends only some of them.
     tokio::time::advance(Duration::from_secs(6)).await;
     tokio::time::sleep(Duration::from_millis(500)).await;
     assert_eq!((store.stats().leases, store.stats().endings), (0, 10_000));

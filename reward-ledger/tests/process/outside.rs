@@ -1,4 +1,4 @@
-//! An outside server of the tests' own, over HTTP or HTTPS: it remembers what it did by its keys, and may refuse.
+//! A mock downstream service, over HTTP or HTTPS. It records its effects by key, and can refuse requests.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read, Write};

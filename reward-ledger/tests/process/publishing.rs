@@ -1,4 +1,4 @@
-//! The service publishes to an outside server; people list, retry and discard what it gave up.
+//! The service publishes to a downstream service, and operators list, retry and discard its dead letters.
 
 use std::fs;
 

@@ -1,4 +1,4 @@
-//! Taking money back does what was said, and one purchase pays once.
+//! Reversals have the requested effect, and a purchase pays once.
 
 use serde_json::json;
 

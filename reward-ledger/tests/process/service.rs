@@ -1,4 +1,4 @@
-//! The service as its callers meet it: with and without the token, and while it stops.
+//! The service's behavior for callers: with and without the token, and during shutdown.
 
 use std::fs;
 use std::io::{Read as _, Write as _};

@@ -1,6 +1,6 @@
 //! Reloads the users file and the password file, and publishes changes to the connections.
 //!
-//! Owns: the last valid content of both files. Asks: nobody. Asked by: SIGHUP. Stops: with the server.
+//! It keeps the last valid content of both files, also reloads on SIGHUP, and stops with the server.
 
 use std::collections::BTreeMap;
 use std::error::Error;

@@ -10,14 +10,14 @@ const make = (tag, attributes = {}, ...children) => {
 };
 const find = (id) => document.getElementById(id);
 
-// How long without a word until the node counts as silent; it speaks every second.
+// The node sends an event every second, and counts as silent after this long without one.
 const SILENT_AFTER_MS = 5000;
 const AGAIN_AFTER_MS = 1000;
 
 let password = "";
 
 const ask = async (path, options = {}) => {
-  // What tells more than health asks for a content type that a foreign page sends nowhere unasked.
+  // Routes other than health require this content type, which another origin cannot send without a preflight.
   const headers = { "content-type": "application/json", ...options.headers };
   const shown = password;
   if (shown) headers.authorization = `Bearer ${shown}`;
@@ -28,7 +28,7 @@ const ask = async (path, options = {}) => {
   return ask(path, options);
 };
 
-// What the node has to say against a request.
+// The node's refusal of a request.
 class Refused extends Error {}
 const problem = async (answer) => {
   const text = await answer.text();
@@ -67,7 +67,7 @@ const say = (state, words) => {
   if (place.textContent !== words) place.textContent = words;
 };
 
-// Reads server-sent events until the stream ends, and begins anew, also when `restart` is called.
+// Reads server-sent events, and reconnects when the stream ends or `restart` is called.
 let stream = new AbortController();
 const restart = () => stream.abort();
 

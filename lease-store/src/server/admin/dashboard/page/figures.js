@@ -1,12 +1,12 @@
-// Two minutes of what is told every second.
+// Two minutes of samples, one per second.
 const SAMPLES = 120;
-// Rates and latencies are of so many of them, so that one slow second stays to be seen for a while.
+// Rates and latencies cover this many samples, so that one slow second stays visible for a while.
 const WINDOW = 10;
 const samples = [];
 
 const remember = (live) => {
   const last = samples.at(-1);
-  // Counters that fell: the node was started anew.
+  // A counter that has decreased means that the node has restarted.
   if (last && live.counters.requests < last.counters.requests) samples.length = 0;
   samples.push({ at: performance.now(), counters: live.counters, commits: live.commits, held: live.held });
   if (samples.length > SAMPLES) samples.shift();
@@ -15,7 +15,7 @@ const remember = (live) => {
 const count = new Intl.NumberFormat("en");
 const rounded = (value) => (value >= 10 || value === 0 ? count.format(Math.round(value)) : value.toFixed(1));
 
-// How fast a counter rose between two samples, a second.
+// Returns a counter's increase per second between two samples.
 const rate = (from, to, name) => {
   const seconds = (to.at - from.at) / 1000;
   return seconds > 0 ? (to.counters[name] - from.counters[name]) / seconds : 0;
@@ -26,7 +26,7 @@ const rateNow = (name) => {
   return from === last ? 0 : rate(from, last, name);
 };
 
-// The bound within which that part of the latest commits stayed, from counts by bound.
+// Returns the upper bound of the histogram bucket that contains this quantile of the recent commits.
 const atMost = (part) => {
   const last = samples.at(-1).commits;
   const from = samples[Math.max(0, samples.length - 1 - WINDOW)].commits;

@@ -6,7 +6,7 @@ const span = (millis) => {
   return seconds < 172800 ? `${(seconds / 3600).toFixed(1)} h` : `${Math.round(seconds / 86400)} days`;
 };
 
-// Texts that could be told apart only by their bytes are asked for by those.
+// A name that the node reports in hexadecimal is requested in that form, because its text may be ambiguous.
 const named = (lease) => (lease.name_hex ? { name_hex: lease.name_hex } : { name: lease.name });
 
 const modeOf = ({ share }) => {
@@ -21,7 +21,7 @@ const orders = {
   name: (a, b) => a.name.localeCompare(b.name),
 };
 
-// A row stays the same element while its lease stands, so that the focus stays in it.
+// A row keeps its element while its lease is held, so that it keeps the focus.
 const rows = new Map();
 
 const rowOf = (lease) => {
