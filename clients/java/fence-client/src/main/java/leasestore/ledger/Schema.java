@@ -11,6 +11,8 @@ import leasestore.client.Lease;
 /** The PostgreSQL schema that holds a ledger. */
 record Schema(String name) {
     private static final int MAX_NAME_BYTES = 63;
+    /** How the schemas of 0.5.0 to 0.7.0 refuse an ordered cost. This client sends no invalid amount. */
+    private static final String UNKNOWN_ORDERED_COST = "the amount of 'from' must be a 64-bit integer";
     /** Where a new ledger is created if the user names no schema. */
     static final Schema DEFAULT = new Schema("ledger");
 
@@ -56,13 +58,18 @@ record Schema(String name) {
         String message = SqlErrors.message(error);
         String state = String.valueOf(error.getSQLState());
         return switch (state) {
-            case "3F000", "42883" -> new SchemaException("the ledger in schema " + quoted() + " is missing or older than this client; "
-                + "run reward-ledger migrate, call Ledger.installSchema(), or with Spring Boot and Flyway set lease-store.ledger.flyway=first", error);
+            case "3F000", "42883" -> missingOrOlder(error);
             case "42501" -> new SchemaException(message + "; as the ledger's owner, run: GRANT USAGE ON SCHEMA " + quoted()
                 + " TO <role>; GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA " + quoted() + " TO <role>;", error);
-            case "23514", "22021", "22P05" -> invalid(error);
+            case "23514" -> UNKNOWN_ORDERED_COST.equals(message) ? missingOrOlder(error) : invalid(error);
+            case "22021", "22P05" -> invalid(error);
             default -> error instanceof SqlErrors.Refusal && state.startsWith("22") ? invalid(error) : SqlErrors.translate(error, lease);
         };
+    }
+
+    private SchemaException missingOrOlder(SQLException error) {
+        return new SchemaException("the ledger in schema " + quoted() + " is missing or older than this client; "
+            + "run reward-ledger migrate, call Ledger.installSchema(), or with Spring Boot and Flyway set lease-store.ledger.flyway=first", error);
     }
 
     private static IllegalArgumentException invalid(SQLException error) {
