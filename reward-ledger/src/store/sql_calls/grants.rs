@@ -140,8 +140,14 @@ impl GrantRequest {
                 error_code,
                 error_constraint,
                 error_message,
-            } => Err(refusal(&error_code, error_constraint.as_deref(), &error_message)
-                .unwrap_or_else(|| failure(Certainty::NotApplied, error_message))),
+            } => {
+                let refusal = refusal(&error_code, error_constraint.as_deref(), &error_message);
+                Err(refusal.unwrap_or_else(|| {
+                    // The statement succeeded, so neither the pool nor the server has logged this.
+                    tracing::warn!(cause = error_message, "the database refused a request");
+                    failure(Certainty::NotApplied, error_message)
+                }))
+            }
             GrantRow::Other { outcome } if outcome == "blocked" => Err(blocked_error()),
             GrantRow::Other { outcome } => Err(failure(
                 Certainty::Unknown,

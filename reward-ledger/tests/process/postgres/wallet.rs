@@ -59,6 +59,23 @@ async fn a_payout_passes_over_a_rejected_or_locked_player_and_a_rerun_completes_
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
+async fn the_service_logs_why_a_broken_wallet_failed_a_grant() {
+    let store = ledger_and_wallet().await;
+    sql(&store, "SELECT ledger.ledger_set_wallet('credit')").await;
+    let service = Service::start(&store, "");
+    let grant = r#"{"player_id": "7", "reward_event_id": "quest", "items": {"gold": "5"},
+        "resource": "lock:player-7", "fence_token": "1"}"#;
+    sql(&store, "ALTER TABLE wallet RENAME TO misplaced").await;
+    assert_eq!(service.http.post("/v1/grants", grant).0, 503);
+    service.wait_for_log("(SQLSTATE 42P01)").await;
+
+    sql(&store, "ALTER TABLE misplaced RENAME TO wallet").await;
+    assert_eq!(service.http.post("/v1/grants", grant).0, 201);
+    assert_eq!(sql(&store, TOTAL).await, ["5"]);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_import_credits_nothing_and_keeps_the_wallet() {
     let (store, copy) = (ledger_and_wallet().await, ledger_and_wallet().await);
     let grant = r#"SELECT outcome FROM ledger.ledger_grant(7, 'pack', '{"gold": 500, "gems": 5}', 'lock:player-7', 1,
