@@ -21,6 +21,15 @@ start_job() {
     set +m
 }
 
+# with_own_jobs COMMAND..: the jobs that the command starts end with it, even if it is itself a job that is stopped.
+with_own_jobs() (
+    forget_jobs
+    trap stop_jobs EXIT
+    "$@"
+)
+
+forget_jobs() { job_pids=() job_logs=(); }
+
 has_job() { [[ -n ${job_pids[$1]:-} ]]; }
 
 job_has_ended() { has_job "$1" && ! kill -0 "${job_pids[$1]}" 2>/dev/null; }
@@ -38,7 +47,7 @@ finish_job() {
 stop_jobs() {
     local name
     for name in "${!job_pids[@]}"; do
-        kill -- "-${job_pids[$name]}" 2>/dev/null || true
         rm -f "${job_logs[$name]}"
+        kill -- "-${job_pids[$name]}" 2>/dev/null || true
     done
 }

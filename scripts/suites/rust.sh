@@ -61,9 +61,10 @@ build_rust_tests() {
     cargo nextest list --locked --workspace --all-features --list-type binaries-only --message-format json >"$binaries"
 }
 
-tidy_tests() {
+# tests_in_one_process NAME: runs a test binary of the package `tests` without nextest.
+tests_in_one_process() {
     local program
-    program=$(grep -o '[^"]*/deps/tidy-[0-9a-f]*' "$binaries")
+    program=$(grep -o "[^\"]*/deps/$1-[0-9a-f]*" "$binaries")
     (cd tests && "$program" --quiet --include-ignored)
 }
 

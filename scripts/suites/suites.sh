@@ -34,7 +34,7 @@ need_programs_of_rust_tests() {
 
 run_rust() {
     need_programs_of_rust_tests
-    tidy_tests
+    tests_in_one_process tidy
     with_redis_8 rust_tests rust --test-threads "$TEST_THREADS"
 }
 
@@ -53,9 +53,20 @@ main_job() {
     with_packed_client tests/node-ledger/launch --main
 }
 
+# Both clients' tests mostly wait, so they run side by side.
 run_clients() {
-    scripts/fence-clients --only library node java
+    # Two processes cannot install packages at once.
+    need_java "the Java client needs it" || true
+    need_postgres "the Java ledger is tested on it" || true
+    need_pgbouncer
+    with_own_jobs java_beside_node
+}
+
+java_beside_node() {
+    start_job java scripts/fence-clients --only library java
+    scripts/fence-clients --only library node
     with_packed_client tests/node-ledger/launch --pg
+    finish_job java
 }
 
 run_drivers() {
@@ -134,7 +145,10 @@ simulate() {
     "$LEASE_TEST_PROGRAMS/sim" --seeds "$seeds"
 }
 
-run_simulation() { simulate 0 4; }
+run_simulation() {
+    tests_in_one_process sim
+    simulate 0 4
+}
 
 run_seeds() { simulate 4 13; }
 
