@@ -58,7 +58,7 @@ run_clients() {
     # Two processes cannot install packages at once.
     need_java "the Java client needs it" || true
     need_postgres "the Java ledger is tested on it" || true
-    need_pgbouncer
+    need pgbouncer pgbouncer "the Java ledger is tested behind it" || true
     with_own_jobs java_beside_node
 }
 
