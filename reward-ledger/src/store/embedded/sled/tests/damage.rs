@@ -271,7 +271,11 @@ async fn after_a_bad_block_in_each_copy_what_remains_opens_or_nothing_changes() 
     for damaged in with_two_bad_blocks(&image, newer) {
         let dir = dir_of(&damaged);
         let ledger = try_open(dir.path()).unwrap();
-        assert!(exports.contains(&exported(&ledger).await.unwrap()));
+        let remains = exported(&ledger).await.unwrap();
+        assert!(exports.contains(&remains));
+        ledger.close().await.unwrap();
+        let ledger = try_open(dir.path()).unwrap();
+        assert!(exported(&ledger).await.unwrap() == remains);
         ledger.close().await.unwrap();
     }
     let mut refused = 0;
