@@ -30,6 +30,8 @@ pub(super) struct Connections {
     pub(super) pool: PgPool,
     pub(super) schemas: Schemas,
     pub(super) replication: Replication,
+    #[cfg(feature = "leases")]
+    pub(super) order_types: super::checkout::OrderTypes,
     open_transactions: OpenTransactions,
 }
 
@@ -77,6 +79,8 @@ impl Connections {
             pool,
             schemas: Schemas::new(named_schema),
             replication: Replication::default(),
+            #[cfg(feature = "leases")]
+            order_types: super::checkout::OrderTypes::default(),
             open_transactions,
         })
     }

@@ -2,6 +2,7 @@
 
 mod callbacks;
 mod detaching;
+mod order_types;
 mod request;
 mod results;
 mod run;
@@ -9,6 +10,7 @@ mod run;
 #[cfg(all(feature = "postgres", feature = "test-store"))]
 mod tests;
 
+use std::any::Any as _;
 use std::fmt::{self, Debug, Display};
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,6 +21,7 @@ use serde::Deserialize;
 use self::callbacks::Callbacks;
 pub use self::callbacks::{Gateway, GatewayReply, Orders};
 use self::detaching::Detaching;
+pub(super) use self::order_types::OrderTypes;
 use self::request::{Finding, Intent, Request, Terms, millis};
 pub use self::results::{CheckoutAttempt, CheckoutOutcome, CheckoutResult, PaymentGroup};
 use self::run::Run;
@@ -67,6 +70,7 @@ impl Rewards<SqlxLedger> {
         if let Some(kind) = &terms.kind {
             check_name("kind", kind)?;
         }
+        self.ledger.connections.order_types.add(&terms, orders.type_id());
         let checkout = Checkout {
             rewards: self.clone(),
             callbacks: Arc::new((gateway, orders)),

@@ -57,6 +57,10 @@ impl Run {
 
     pub(super) async fn finish(mut self, first: Request) -> Result<CheckoutResult, RewardError> {
         let result = Box::pin(self.perform_steps(&first)).await;
+        let outcome = result
+            .as_ref()
+            .map_or(CheckoutOutcome::Error, |result| result.outcome);
+        tracing::debug!(call = ?first.intent, ?outcome, "a payment call has ended");
         // The database has decided, and a lease that is not released expires.
         let _unreleased = Box::pin(self.lease.release()).await;
         result.map_err(|error| match self.performed {

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use super::{DAY, Fault, LAG, ORDER, PRICE, Sale, approved, failed, refused};
+use super::{DAY, Fault, Keyless, LAG, ORDER, PRICE, Sale, approved, failed, refused};
 use crate::CheckoutOutcome::{
-    Approved, Contradicted, Expired, Failed, Foreign, Mismatched, Missing, Pending, Skipped, Unknown,
+    Approved, Closed, Contradicted, Expired, Failed, Foreign, Mismatched, Missing, Pending, Skipped, Unknown,
     Unrecorded,
 };
 use crate::{ConflictSubject, GatewayReply, PaymentGroup, RewardError, Rewards};
@@ -198,4 +198,122 @@ async fn invalid_calls_never_reach_the_gateway() {
         assert!(matches!(result, Err(RewardError::Invalid { .. })), "{result:?}");
     }
     assert!(sale.books().charges.is_empty());
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_webhooks_other_reference_is_looked_up_for_a_declined_or_challenged_attempt() {
+    for (card, before, after, gold) in [
+        ("declined", Failed, Contradicted, 0),
+        ("challenge", Pending, Approved, 500),
+    ] {
+        let sale = Sale::open().await;
+        let id = sale.checkout.pay(ORDER, card).await.unwrap().attempt.unwrap().id;
+        sale.books()
+            .charges
+            .push(("late".to_owned(), "amex".to_owned(), failed("ch_1", "")));
+        for (late, state) in [(failed("ch_1", ""), before), (approved("ch_1", PRICE), after)] {
+            sale.books().charges[1].2 = late;
+            drop(
+                sale.checkout
+                    .notify(ORDER, Some(&id), Some("ch_1"))
+                    .await
+                    .unwrap(),
+            );
+            assert_eq!(sale.attempts().await[0].state, state);
+        }
+        sale.expect(&["amex"], gold).await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_judged_attempt_is_recorded_only_once_its_reference_is_known() {
+    let sale = Sale::open().await;
+    sale.lag_and_fail([Fault::LostReply]);
+    sale.pay("visa").await;
+    let judge = "UPDATE ledger.payment_attempt SET status = 'approved', found_by_token = NULL, found_by_reason = 'paid'";
+    sale.sql(judge).await;
+    for (status, outcome) in [
+        (Some(Err("timed out")), Unrecorded),
+        (Some(Ok(None)), Unrecorded),
+        (None, Approved),
+    ] {
+        sale.books().status = status;
+        assert_eq!(sale.sweep().await, [outcome]);
+    }
+    sale.expect(&["visa"], 500).await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_charge_that_is_refunded_after_a_lost_reply_is_closed() {
+    let sale = Sale::open().await;
+    sale.books().faults.push_back(Fault::LostReply);
+    sale.pay("visa").await;
+    sale.shop.rewards.void_source("ch_0", "refunded").await.unwrap();
+    assert_eq!((sale.notify().await, sale.pay("visa").await), (Closed, Closed));
+    sale.expect(&["visa"], 0).await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_replayed_decline_and_a_failed_challenge_end_with_their_reasons() {
+    let sale = Sale::open().await;
+    sale.lag_and_fail([Fault::LostReply]);
+    assert_eq!(sale.pay("declined").await, Unknown);
+    let replayed = sale.checkout.pay(ORDER, "declined").await.unwrap();
+    assert_eq!(replayed.reason(), Some("no funds"));
+
+    sale.books().status = None;
+    assert_eq!(sale.pay("challenge").await, Pending);
+    sale.books().charges[1].2 = failed("ch_1", "not authenticated");
+    let ended = sale.checkout.pay(ORDER, "challenge").await.unwrap();
+    assert_eq!(ended.reason(), Some("not authenticated"));
+    assert_eq!(sale.pay("challenge").await, Pending);
+    sale.books().charges[2].2 = approved("ch_2", PRICE);
+    assert_eq!(sale.notify().await, Approved);
+    sale.expect(&["challenge"], 500).await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_debit_that_never_ends_follows_newer_attempts_and_is_looked_up_once_a_day() {
+    let sale = Sale::open().await;
+    sale.pay("debit").await;
+    sale.pass(DAY * 90).await;
+    sale.sql("INSERT INTO orders VALUES ('newer')").await;
+    sale.books().faults.push_back(Fault::LostRequest);
+    drop(sale.checkout.pay("newer", "visa").await.unwrap());
+    assert_eq!(sale.sweep().await, [Approved, Pending]);
+    sale.pass(DAY - LAG).await;
+    assert!(sale.sweep().await.is_empty());
+    sale.pass(LAG).await;
+    assert_eq!(sale.sweep().await, [Pending]);
+    sale.expect(&["visa"], 500).await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_gateway_that_cannot_cancel_keeps_its_challenge_from_another_card() {
+    let sale = Sale::open().await;
+    let keyless = sale
+        .shop
+        .rewards
+        .checkout(Keyless(sale.bank.clone()), sale.shop.clone())
+        .unwrap();
+    drop(keyless.pay(ORDER, "challenge").await.unwrap());
+    let other = keyless.pay(ORDER, "visa").await.unwrap();
+    assert_eq!(
+        (other.outcome, other.blocked(), other.action),
+        (Pending, true, None)
+    );
+    assert!(
+        other
+            .cause
+            .unwrap()
+            .to_string()
+            .contains("implement Gateway::cancel")
+    );
+    sale.expect(&[], 0).await;
 }

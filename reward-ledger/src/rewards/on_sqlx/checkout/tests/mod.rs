@@ -1,8 +1,12 @@
 //! A shop and its gateway, for the stories that the Node.js and Java clients also pass.
 
 mod buyers;
+mod connections;
 mod endings;
 mod guide;
+#[cfg(feature = "server")]
+mod logs;
+mod orders;
 mod recovery;
 mod seeded;
 
@@ -75,6 +79,15 @@ impl Books {
         found.map(|(.., state)| state)
     }
 
+    /// By its reference if it has one, as a webhook can name another charge.
+    fn look_up(&mut self, attempt: &CheckoutAttempt) -> Option<GatewayReply> {
+        let Some(reference) = &attempt.reference else {
+            return self.find(attempt).cloned();
+        };
+        let index: usize = reference.strip_prefix("ch_")?.parse().ok()?;
+        self.charges.get(index).map(|(.., state)| state.clone())
+    }
+
     fn charge(&mut self, attempt: &CheckoutAttempt) -> GatewayReply {
         if let Some(state) = self.find(attempt) {
             return state.clone();
@@ -136,7 +149,7 @@ impl Gateway for Bank {
     async fn status(&self, attempt: &CheckoutAttempt) -> Result<Option<GatewayReply>, Cause> {
         let mut books = lock(&self.books);
         let replaced = books.status.clone();
-        Ok(replaced.unwrap_or_else(|| Ok(books.find(attempt).cloned()))?)
+        Ok(replaced.unwrap_or_else(|| Ok(books.look_up(attempt)))?)
     }
 
     async fn cancel(&self, attempt: &CheckoutAttempt) -> Result<GatewayReply, Cause> {
@@ -146,6 +159,42 @@ impl Gateway for Bank {
             *state = failed(attempt.reference.as_deref().unwrap(), "canceled");
         }
         Ok(state.clone())
+    }
+}
+
+/// A second gateway. It has no idempotency keys, promises nothing about its look-ups, and cannot cancel.
+struct Keyless(Bank);
+
+impl Gateway for Keyless {
+    fn name(&self) -> &str {
+        "keyless"
+    }
+
+    fn key_lifetime(&self) -> Duration {
+        Duration::ZERO
+    }
+
+    async fn charge(&self, attempt: &CheckoutAttempt) -> Result<GatewayReply, Cause> {
+        assert!(lock(&self.0.books).find(attempt).is_none(), "charged twice");
+        self.0.charge(attempt).await
+    }
+
+    async fn status(&self, attempt: &CheckoutAttempt) -> Result<Option<GatewayReply>, Cause> {
+        assert_eq!(attempt.gateway.as_deref(), Some(self.name()));
+        self.0.status(attempt).await
+    }
+}
+
+/// A second type of order. It always awaits payment, and runs no statement.
+struct Tips;
+
+impl Orders for Tips {
+    async fn price(&self, _: &mut PgTransaction<'_>, _: &str) -> Result<Option<(String, i64)>, Cause> {
+        Ok(Some(("usd".to_owned(), PRICE)))
+    }
+
+    async fn record(&self, _: &mut PgTransaction<'_>, _: &CheckoutAttempt) -> Result<(), Cause> {
+        Ok(())
     }
 }
 

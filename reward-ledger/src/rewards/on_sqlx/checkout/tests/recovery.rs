@@ -5,10 +5,12 @@ use std::time::Duration;
 use sqlx::{Connection as _, Executor as _, PgConnection};
 use tokio::time;
 
-use super::{Fault, ORDER, PRICE, Sale, approved};
-use crate::CheckoutOutcome::{Approved, Closed, Contradicted, Error, Foreign, Held, Missing, Unrecorded};
+use super::{Fault, ORDER, PRICE, Sale, approved, failed};
+use crate::CheckoutOutcome::{
+    Approved, Closed, Contradicted, Error, Failed, Foreign, Held, Missing, Unrecorded,
+};
 use crate::clock::timer_now;
-use crate::{CheckoutResult, RewardError};
+use crate::{CheckoutResult, RewardError, Rewards};
 
 const LEASE: &str = "lock:order-order 7";
 
@@ -220,4 +222,49 @@ async fn the_sweep_continues_past_the_orders_that_it_cannot_finish() {
     let results = renamed.finish_abandoned(Duration::ZERO).await.unwrap();
     assert_eq!(results.iter().filter(|result| result.recorded).count(), 1);
     sale.expect(&["visa"; 4], 500).await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_stale_approval_of_a_failed_attempt_prevents_another_charge() {
+    let sale = Sale::open().await;
+    let successor = Rewards::new(sale.shop.rewards.ledger().clone(), sale.store.client());
+    let successor = successor.checkout(sale.bank.clone(), sale.shop.clone()).unwrap();
+    sale.books().status = Some(Ok(Some(failed("ch_0", "declined"))));
+    let fail = async {
+        sale.store.client().force(LEASE, "expired").await.unwrap();
+        assert_eq!(successor.pay(ORDER, "visa").await.unwrap().outcome, Failed);
+    };
+    pay_around(&sale, Box::pin(fail)).await.unwrap_err();
+    assert_eq!(sale.pay("amex").await, Contradicted);
+    sale.expect(&["visa"], 0).await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn an_approval_survives_the_takeover_of_its_transaction() {
+    let sale = Sale::open().await;
+    let mut blocker = PgConnection::connect_with(&sale.pool.connect_options())
+        .await
+        .unwrap();
+    blocker
+        .execute("BEGIN; SELECT FROM orders FOR UPDATE")
+        .await
+        .unwrap();
+    let take_over = async {
+        let waiting = "SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'transactionid'";
+        while sale.sql(waiting).await.is_empty() {}
+        sale.sql(&format!(
+            "SELECT ledger.ledger_take_over('{LEASE}', fencing_token + 1) FROM ledger.payment_attempt"
+        ))
+        .await;
+        blocker.close().await.unwrap();
+    };
+    tokio::join!(sale.checkout.pay(ORDER, "visa"), take_over)
+        .0
+        .unwrap_err();
+    sale.expect(&["visa"], 0).await;
+    sale.lag_and_fail([Fault::LostRequest]);
+    assert_eq!(sale.pay("visa").await, Approved);
+    sale.expect(&["visa"], 500).await;
 }

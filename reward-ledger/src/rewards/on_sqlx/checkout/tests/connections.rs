@@ -1,0 +1,87 @@
+//! What a checkout needs from its connections.
+
+use std::cell::Cell;
+
+use futures_util::future::join_all;
+use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{UnixListener, UnixStream};
+use tokio::task::yield_now;
+
+use super::{Sale, Tips};
+use crate::testing::server::{PgBouncer, PostgresServer};
+
+const READY_FOR_QUERY: &[u8] = b"Z\0\0\0\x05";
+
+/// Relays one connection until it ends.
+async fn count_replies(listener: UnixListener, mut server: UnixStream, replies: &Cell<usize>) -> Option<()> {
+    let (mut client, _) = listener.accept().await.ok()?;
+    let (mut request, mut reply) = (Vec::new(), Vec::with_capacity(1 << 16));
+    loop {
+        let read = tokio::select! {
+            read = client.read_buf(&mut request) => read,
+            read = server.read_buf(&mut reply) => read,
+        };
+        read.ok().filter(|length| *length > 0)?;
+        let ready = reply
+            .windows(READY_FOR_QUERY.len())
+            .filter(|bytes| *bytes == READY_FOR_QUERY);
+        replies.set(replies.get() + ready.count());
+        server.write_all(&request).await.ok()?;
+        client.write_all(&reply).await.ok()?;
+        request.clear();
+        reply.clear();
+    }
+}
+
+/// Each of three connections takes the pool's two pings, a check for a leak and a search for the schema. Two of them also
+/// take `BEGIN`, a fence, a step, the commit's id and `COMMIT`.
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn an_immediate_approval_takes_22_round_trips() {
+    let (direct, dir) = (Sale::open().await, tempfile::tempdir().unwrap());
+    let options = PgConnectOptions::clone(&direct.pool.connect_options());
+    let socket = format!(".s.PGSQL.{}", options.get_port());
+    let listener = UnixListener::bind(dir.path().join(&socket)).unwrap();
+    let server = UnixStream::connect(options.get_socket().unwrap().join(&socket)).await;
+    let pool = PgPoolOptions::new()
+        .max_connections(1)
+        .connect_lazy_with(options.socket(dir.path()));
+    let sale = Sale::on(direct.url, pool).await;
+    let tips = sale.shop.rewards.checkout(sale.bank.clone(), Tips).unwrap();
+    let replies = Cell::new(0);
+    let pay_twice = async {
+        // The first call also connects, and prepares the statements.
+        for order in [1, 2] {
+            replies.set(0);
+            assert!(tips.pay(order, "visa").await.unwrap().recorded);
+            while sale.pool.num_idle() == 0 {
+                yield_now().await;
+            }
+        }
+    };
+    tokio::select! {
+        _ = count_replies(listener, server.unwrap(), &replies) => panic!("the connection has ended"),
+        () = Box::pin(pay_twice) => assert_eq!(replies.get(), 22),
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn concurrent_payments_pass_through_pgbouncer() {
+    let Some(pooler) = PgBouncer::start(PostgresServer::shared().await).await else {
+        return;
+    };
+    let direct = Sale::open().await;
+    direct
+        .sql("INSERT INTO orders (id) SELECT generate_series(1, 12)")
+        .await;
+    let uri = pooler.uri("postgres", direct.pool.connect_options().get_database().unwrap());
+    let options = uri.parse::<PgConnectOptions>().unwrap().extra_float_digits(None);
+    let pool = PgPoolOptions::new().max_connections(3).connect_lazy_with(options);
+    let sale = Sale::on(direct.url, pool).await;
+    for result in join_all((1..=12).map(|order| sale.checkout.pay(order, "visa"))).await {
+        assert!(result.unwrap().recorded);
+    }
+    sale.expect(&["visa"; 12], 12 * 500).await;
+}
