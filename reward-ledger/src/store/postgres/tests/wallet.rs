@@ -39,11 +39,16 @@ pub(super) async fn with_wallet() -> (String, Ledger, Client) {
 #[ignore = "needs PostgreSQL"]
 async fn a_purchase_and_its_refund_reach_the_wallet_once_in_either_order() {
     let (_, ledger, session) = with_wallet().await;
-    for void in [VOID_SOURCE, VOID_EVENT] {
+    let without_key = PURCHASE.replace("'pi_1'", "NULL");
+    for (void, purchase) in [
+        (VOID_SOURCE, PURCHASE),
+        (VOID_EVENT, PURCHASE),
+        (VOID_EVENT, &without_key),
+    ] {
         let steps = [
             ("BEGIN", ""),
             (void, "voided 0 null"),
-            (PURCHASE, "voided null null"),
+            (purchase, "voided null null"),
             (TOTAL, "0"),
             ("ROLLBACK", ""),
         ];
