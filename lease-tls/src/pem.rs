@@ -27,14 +27,13 @@ pub fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Tl
 /// # Errors
 /// A message, if the content is damaged or contains no certificate.
 pub fn parse_certificates(bytes: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
-    let (first, rest) = parse(bytes, "certificate")?;
+    let (first, rest) = parse(bytes, "certificate", None)?;
     Ok(std::iter::once(first).chain(rest).collect())
 }
 
 /// Returns the first object of the wanted kind, and any others.
 pub(crate) fn read<T: PemObject>(path: &Path, wanted: &'static str) -> Result<(T, Vec<T>), TlsError> {
-    let _file = tracing::warn_span!("read", file = %path.display()).entered();
-    let objects = read_bytes(path).and_then(|bytes| parse(&bytes, wanted));
+    let objects = read_bytes(path).and_then(|bytes| parse(&bytes, wanted, Some(path)));
     objects.map_err(|problem| TlsError::File {
         path: path.to_owned(),
         wanted,
@@ -42,7 +41,7 @@ pub(crate) fn read<T: PemObject>(path: &Path, wanted: &'static str) -> Result<(T
     })
 }
 
-fn parse<T: PemObject>(bytes: &[u8], wanted: &str) -> Result<(T, Vec<T>), String> {
+fn parse<T: PemObject>(bytes: &[u8], wanted: &str, path: Option<&Path>) -> Result<(T, Vec<T>), String> {
     // Text between sections, such as the attributes that `openssl pkcs12` writes, may be in any encoding. Inside a
     // section, a replaced character is reported as damage.
     let (text, ..) = encoding_rs::UTF_8.decode(bytes);
@@ -73,7 +72,8 @@ fn parse<T: PemObject>(bytes: &[u8], wanted: &str) -> Result<(T, Vec<T>), String
         return Err(unsupported.unwrap_or_else(none));
     };
     if let Some(problem) = unsupported {
-        tracing::warn!("ignoring part of a PEM file: {problem}");
+        let file = path.map(|path| tracing::field::display(path.display()));
+        tracing::warn!(file, "ignoring part of a PEM file: {problem}");
     }
     Ok((first, found.collect()))
 }

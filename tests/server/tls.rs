@@ -50,6 +50,18 @@ fn clients_and_http_speak_tls_and_plain_text_gets_an_error() {
 }
 
 #[test]
+fn a_command_reads_a_valid_ca_bundle_without_a_warning() {
+    let certificates = Certificates::new();
+    let node = encrypted(&certificates);
+    let (admin, authority) = (node.admin().to_string(), certificates.authority());
+    let authority = authority.to_str().unwrap();
+    let status = run_command(["cluster", "status", "--admin", &admin, "--tls-ca", authority]);
+    assert_eq!(status.stderr, "");
+    status.expect_clean();
+    node.stop();
+}
+
+#[test]
 fn the_client_library_holds_a_lease_over_tls() {
     let certificates = Certificates::new();
     let node = encrypted(&certificates);
