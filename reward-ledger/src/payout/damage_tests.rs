@@ -125,6 +125,11 @@ fn a_suspect_cell_is_refused_unless_it_is_allowed() {
             "1,e,\u{fffd}p\u{fffd}e,5",
             "row 2: item \"\u{fffd}p\u{fffd}e\": has lost characters",
         ),
+        ("1,e,?p?e,5", "row 2: item \"?p?e\": has lost characters"),
+        (
+            "1,caf?,gold,5",
+            "row 2: reward_event_id \"caf?\": has lost characters",
+        ),
         ("1,e,'gold,5", "row 2: item \"'gold\": starts with an apostrophe"),
         (
             "1,NULL,gold,5",
@@ -365,7 +370,6 @@ async fn a_row_that_was_paid_before_its_ids_were_damaged_is_refused() {
         ("1,10:30", "1,10:30:00"),
         ("1,fête", "1,f√™te"),
         ("1,fête", "1,fкte"),
-        ("1,łódź-1", "1,?ód?-1"),
         ("1,-0", "1,0"),
         ("1,1.10", "1,1-Oct"),
         ("1,1.10", "1,01.Okt"),
@@ -388,6 +392,17 @@ async fn a_row_that_was_paid_before_its_ids_were_damaged_is_refused() {
         assert_eq!(results(&allowed), ["applied", "applied"]);
         assert!(allowed.warnings.last().unwrap().contains("resembles claim 1"));
     }
+}
+
+#[tokio::test]
+async fn an_allowed_row_with_lost_characters_is_compared_with_the_ledger() {
+    let ledger = Ledger::open(MemoryStore::new());
+    assert_eq!(results(&pay(&ledger, "1,łódź-1,a,5").await), ["applied"]);
+    let file = format!("{HEADER}\n1,?ód?-1,a,6");
+    assert!(read(&file).contains("has lost characters"));
+    let lenient = options(|it| it.allow_suspect_cells = true);
+    let allowed = pay_with(&ledger, file.as_bytes(), &lenient).await;
+    assert!(allowed.warnings.last().unwrap().contains("resembles claim 1"));
 }
 
 #[tokio::test]

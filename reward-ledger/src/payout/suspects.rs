@@ -152,7 +152,7 @@ fn damage(cell: &str, text: &str, misread_as: Option<&str>) -> Option<String> {
             "is {meant:?} read in the wrong encoding; import the original file as UTF-8"
         ));
     }
-    let why = if text.contains("??") || text.contains('\u{fffd}') {
+    let why = if text.contains(['?', '\u{fffd}']) {
         "has lost characters that its encoding lacks; save the original as CSV UTF-8"
     } else if cell.starts_with("=\"") && cell != text {
         return None;
