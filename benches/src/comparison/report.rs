@@ -211,8 +211,6 @@ pub(super) fn json(report: &Report, options: &Options) -> Value {
         json!({
             "what": verdict.what,
             "bound": verdict.limit_text(),
-            // Deprecated. An empty string has always meant that a row has no goal.
-            "goal": "",
             "details": verdict.details,
             "measured": verdict.measured,
             "holds": verdict.holds(),
@@ -308,6 +306,5 @@ mod tests {
         assert_eq!(value["cells"][0]["rounds"][0]["operations"], 10);
         assert_eq!(value["promises"][0]["holds"], false);
         assert_eq!(value["promises"][0]["bound"], "≥ 0.71");
-        assert_eq!(value["promises"][0]["goal"], "");
     }
 }
