@@ -40,6 +40,9 @@ async fn a_missing_attempt_a_refusal_and_each_error_are_logged_and_counted() {
             [sale.pay("visa").await, sale.pay("visa").await],
             [Failed, Unknown]
         );
+        // The sweep's approval overwrites the note.
+        let stored = sale.sql("SELECT p FROM ledger.payment_attempt p").await;
+        assert!(!stored.concat().contains("timed out"), "{stored:?}");
         assert_eq!(sale.sweep().await, [Error]);
     }))
     .await;
@@ -52,8 +55,6 @@ async fn a_missing_attempt_a_refusal_and_each_error_are_logged_and_counted() {
         expect_line(&log, &["WARN", ORDER, warning]);
         expect_line(&log, &["DEBUG", count]);
     }
-    let stored = sale.sql("SELECT p FROM ledger.payment_attempt p").await;
-    assert!(!stored.concat().contains("timed out"), "{stored:?}");
 }
 
 #[tokio::test]
