@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use sqlx::{Connection as _, Executor as _, PgConnection};
+use test_servers::clock::eventually;
 use tokio::time;
 
 use super::{Fault, ORDER, PRICE, Sale, approved, failed};
@@ -32,15 +33,21 @@ async fn pay_behind_a_lock(sale: &Sale, meanwhile: impl Future) -> Result<Checko
         .unwrap();
     blocker.execute("BEGIN; LOCK orders").await.unwrap();
     let interfere = async {
-        let waiting =
-            "SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'relation'";
-        while sale.sql(waiting).await.is_empty() {}
+        wait_until_blocked(sale, "relation").await;
         time::pause();
         meanwhile.await;
         time::resume();
         blocker.close().await.unwrap();
     };
     tokio::join!(sale.checkout.pay(ORDER, "visa"), interfere).0
+}
+
+async fn wait_until_blocked(sale: &Sale, event: &str) {
+    let waiting = format!(
+        "SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND wait_event = '{event}'"
+    );
+    let blocked_session = || async { sale.sql(&waiting).await.pop() };
+    Box::pin(eventually("the payment waits for a lock", blocked_session)).await;
 }
 
 async fn wait_until_no_lease_is_renewed(sale: &Sale) {
@@ -252,8 +259,7 @@ async fn an_approval_survives_the_takeover_of_its_transaction() {
         .await
         .unwrap();
     let take_over = async {
-        let waiting = "SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'transactionid'";
-        while sale.sql(waiting).await.is_empty() {}
+        wait_until_blocked(&sale, "transactionid").await;
         sale.sql(&format!(
             "SELECT ledger.ledger_take_over('{LEASE}', fencing_token + 1) FROM ledger.payment_attempt"
         ))
