@@ -33,6 +33,3 @@ mod tests;
 mod throughput;
 pub mod types;
 mod work_gate;
-
-#[cfg(feature = "test-util")]
-pub use testing as simulated;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use lease_store::peers::Kind;
-use lease_store::raft::simulated::SimulatedDisk;
+use lease_store::raft::testing::SimulatedDisk;
 use lease_store::runtime::AsyncRuntime as _;
 use lease_store::testing::NodeRt;
 

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use lease_core::machine::{KeyCommand, Outcome, Set, SetCondition, SetExpiry};
-use lease_store::raft::simulated::{DiskBehaviour, Syncs};
+use lease_store::raft::testing::{DiskBehaviour, Syncs};
 use lease_store::runtime::{AsyncRuntime as _, Instant as _, Rt as _};
 use lease_store::testing::{NodeInstant, NodeRt};
 

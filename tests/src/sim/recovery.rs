@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use lease_store::peers::Kind;
 use lease_store::peers::testing::Link;
-use lease_store::raft::simulated::{DiskBehaviour, Syncs};
+use lease_store::raft::testing::{DiskBehaviour, Syncs};
 use lease_store::runtime::{AsyncRuntime as _, Rt as _};
 use lease_store::testing::{self, ClockRate, NodeRt, Steps};
 use lease_store::{ClusterConfig, Startup, StoreConfig};

@@ -6,7 +6,7 @@ use std::time::Duration;
 use lease_core::Database;
 use lease_core::wire::{AcquireCommand, AcquireReply};
 use lease_store::peers::Kind;
-use lease_store::raft::simulated::SimulatedDisk;
+use lease_store::raft::testing::SimulatedDisk;
 use lease_store::runtime::{AsyncRuntime as _, Rt as _};
 use lease_store::testing::{self, NodeJoinHandle, NodeRt};
 use lease_store::{ClusterConfig, MemberChange};

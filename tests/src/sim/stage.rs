@@ -9,7 +9,7 @@ use std::time::Duration;
 use lease_core::machine::Limits;
 use lease_store::peers::Kind;
 use lease_store::peers::testing::MemoryNet;
-use lease_store::raft::simulated::SimulatedDisk;
+use lease_store::raft::testing::SimulatedDisk;
 use lease_store::runtime::{AsyncRuntime as _, Rt as _};
 use lease_store::testing::{self, ClockRate, NodeRt, Steps};
 use lease_store::{ClusterConfig, Startup, Store, StoreConfig};

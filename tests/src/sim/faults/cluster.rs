@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use lease_store::peers::testing::{Link, Passage};
-use lease_store::raft::simulated::{DiskBehaviour, Syncs};
+use lease_store::raft::testing::{DiskBehaviour, Syncs};
 use lease_store::runtime::AsyncRuntime as _;
 use lease_store::testing::{self, NodeRt};
 

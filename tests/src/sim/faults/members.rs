@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use lease_store::raft::simulated::SimulatedDisk;
+use lease_store::raft::testing::SimulatedDisk;
 use lease_store::runtime::AsyncRuntime as _;
 use lease_store::testing::{self, ClockRate, NodeRt, Steps};
 use lease_store::{ClusterConfig, MemberChange, Standing};

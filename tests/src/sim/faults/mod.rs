@@ -8,7 +8,7 @@ mod members;
 use std::time::Duration;
 
 use lease_store::peers::testing::{Link, Passage};
-use lease_store::raft::simulated::DiskBehaviour;
+use lease_store::raft::testing::DiskBehaviour;
 use lease_store::runtime::{AsyncRuntime as _, Instant as _};
 use lease_store::testing::{self, NodeInstant, NodeRt};
 
