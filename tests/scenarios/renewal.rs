@@ -133,7 +133,7 @@ async fn arrives(stage: &Stage, lease: &Lease, packet: Gate) -> RenewReply {
 }
 
 /// Delays A's first renewal, after which A sends no other. Returns A's lost lease, and the gate that holds the renewal.
-async fn with_a_renewal_under_way(a: &Worker) -> (Lease, Gate) {
+async fn with_a_renewal_in_flight(a: &Worker) -> (Lease, Gate) {
     let lease = a.acquire().await;
     let packet = a.kit.hold_next_request(LeaseVerb::RenewMany);
     packet.reached().await;
@@ -147,7 +147,7 @@ async fn s03_a_renewal_that_arrives_after_the_end_is_refused_although_nobody_els
     for place in Place::all() {
         let stage = Stage::on(place).await;
         let (a, b) = (stage.worker("a"), stage.worker("b"));
-        let (lease, packet) = with_a_renewal_under_way(&a).await;
+        let (lease, packet) = with_a_renewal_in_flight(&a).await;
         tokio::time::sleep(Duration::from_secs(1)).await;
         assert_eq!(stage.holder().await, None);
 
@@ -175,7 +175,7 @@ async fn s03_a_renewal_that_arrives_after_the_next_grant_changes_nothing() {
     for place in Place::all() {
         let stage = Stage::on(place).await;
         let (a, b) = (stage.worker("a"), stage.worker("b"));
-        let (lease, packet) = with_a_renewal_under_way(&a).await;
+        let (lease, packet) = with_a_renewal_in_flight(&a).await;
         let next = b.acquire().await;
         assert_eq!(
             arrives(&stage, &lease, packet).await,

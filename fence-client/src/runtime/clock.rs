@@ -1,8 +1,8 @@
 //! The clock that leases are counted on: it goes on while the machine sleeps.
 //!
 //! A lease that ran out during a suspend must be seen as lost by the first call after it. `std::time::Instant`, and
-//! so every timer of tokio, stands still meanwhile on Linux. Hence timers only wake the client up; what time it is,
-//! it asks here. No wall clock is used: somebody may set it.
+//! so every timer of tokio, is paused meanwhile on Linux. Timers therefore only wake the client, which reads the time
+//! here. The wall clock is not used, because it can be set.
 //!
 //! | system | clock | counts suspend |
 //! |---|---|---|
@@ -113,7 +113,7 @@ impl Clock {
     }
 }
 
-/// The time of tokio's timers, for waiting alone: it may stand still in a suspend.
+/// The time of tokio's timers, only for waiting: it may be paused during a suspend.
 #[expect(
     clippy::disallowed_methods,
     reason = "the one place that reads the timers' time"

@@ -202,7 +202,7 @@ impl Faults {
             .await;
     }
 
-    /// Waits until the network is cut, or the leader lost: no answer to what is under way will arrive.
+    /// Waits until the network is cut, or the leader lost: no request in flight will get a reply.
     pub(super) async fn cut_off(&self) {
         let _ = self
             .weather

@@ -78,7 +78,7 @@ impl Faulty {
         })
     }
 
-    /// The request leaves now and arrives when the gate is opened, whether or not somebody still waits for its answer.
+    /// The request leaves now and arrives when the gate is opened, whether or not the caller still awaits its reply.
     async fn send_late(&self, lane: Lane, request: Request, gate: GateWatch) -> Result<Answered, CallError> {
         let patience = request.patience;
         let sent = self.faults.now();

@@ -171,7 +171,7 @@ async fn c06_a_lease_acquired_again_after_a_forced_removal_is_renewed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lease_that_somebody_deleted_says_so() {
+async fn a_lease_that_another_client_deleted_reports_it() {
     let store = MachineStore::start();
     let a = Side::new(&store);
     let lease = a.client.lease("l").ttl(ms(3_000)).acquire().await.unwrap();
@@ -181,7 +181,7 @@ async fn a_lease_that_somebody_deleted_says_so() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lease_that_somebody_shortened_to_nothing_says_so() {
+async fn a_lease_that_another_client_shortened_to_nothing_reports_it() {
     let store = MachineStore::start();
     let a = Side::new(&store);
     let lease = a.client.lease("l").ttl(ms(3_000)).acquire().await.unwrap();
@@ -196,7 +196,7 @@ async fn a_lease_that_somebody_shortened_to_nothing_says_so() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lease_whose_deadline_somebody_took_away_is_renewed_as_before() {
+async fn a_lease_whose_deadline_another_client_removed_is_renewed_as_before() {
     let store = MachineStore::start();
     let a = Side::new(&store);
     let lease = a.client.lease("l").ttl(ms(3_000)).acquire().await.unwrap();

@@ -103,7 +103,7 @@ async fn c26_a_dropped_wait_closes_its_connection_and_leaves_no_waiter() {
 }
 
 #[tokio::test]
-async fn a_watch_notices_a_server_that_stands_still() {
+async fn a_watch_notices_a_paused_server() {
     let server = FakeServer::start(None).await;
     let mut watch = quick()
         .connect_timeout(ms(30_000))

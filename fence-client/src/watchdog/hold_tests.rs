@@ -72,7 +72,7 @@ fn c08_a_confirmation_after_the_deadline_revives_nothing() {
 }
 
 #[test]
-fn a_lease_that_somebody_shortened_ends_earlier() {
+fn a_lease_that_another_client_shortened_ends_earlier() {
     let fixture = Fixture::new(None);
     assert_eq!(fixture.hold.extend(at(100)), Extended::Yes);
     fixture.set(100);

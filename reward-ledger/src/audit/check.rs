@@ -350,7 +350,7 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
     }
 
     /// C5: what is delivered was done once, what is known not to be done was not, and nothing was done more than once. A row of
-    /// unknown outcome, one under way, and one that a person gave up may have been done.
+    /// unknown outcome, one in flight, and one that an operator discarded may have been done.
     fn effects(&mut self, delivery: &Delivery) {
         let key = delivery.idempotency_key();
         let Some(times) = self.effects.times(&key) else {

@@ -189,7 +189,7 @@ async fn an_outbox_row_of_nothing_is_found() {
 }
 
 #[tokio::test]
-async fn an_outbox_row_for_somebody_else_is_found() {
+async fn an_outbox_row_for_another_player_is_found() {
     let checks = complaints(|rows| {
         let stored = rows.get_mut(&Key::Outbox(ClaimId::new(2)).encode()).unwrap();
         let mut row: OutboxRow = decode(stored).unwrap();
@@ -367,8 +367,8 @@ async fn a_ledger_row_that_takes_back_without_a_reversal_is_found() {
     assert_eq!(checks.await, ["C7"]);
 }
 
-/// What an outside server did is named by its key: twice, without a claim, and not at all although it is delivered. Keys that it
-/// did for rows of ours never hide others.
+/// The audit names each key that a downstream service applied twice, without a claim, or never although it is delivered.
+/// Keys that match the ledger's rows never hide others.
 #[tokio::test]
 async fn the_outsides_books_are_compared_key_by_key() {
     let store = sound_store().await;

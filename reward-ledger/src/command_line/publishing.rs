@@ -168,7 +168,7 @@ impl PublishArgs {
         }
     }
 
-    /// Starts the publisher, if there is somebody to tell.
+    /// Starts the publisher, if there is a target.
     pub(super) fn start(&self, ledger: &Ledger) -> Result<Option<(Publishing, TargetReloader)>, Failure> {
         let Some(url) = &self.target else {
             return Ok(None);
@@ -261,7 +261,7 @@ impl TargetArgs {
 }
 
 impl Publishing {
-    /// Stops it, settles what is under way, and gives its share back.
+    /// Stops the publisher, settles the deliveries in flight, and releases its partitions.
     pub(super) async fn stop(self) {
         let _published = self.publisher.stop().await;
         #[cfg(feature = "lease-guard")]

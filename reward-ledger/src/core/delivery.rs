@@ -182,7 +182,7 @@ pub(crate) fn uncounted(before: &DeliveryProgress, after: DeliveryProgress) -> D
 }
 
 /// A closed row that a person wants tried again, with all its tries before it; `None` for any other. It is due
-/// at once, or when `front`, the player's row that is first in line, is: so nothing else of the player is under way when it
+/// at once, or when `front`, the player's row that is first in line, is: so nothing else of the player is in flight when it
 /// is sent.
 ///
 /// What surely was not done begins anew. Otherwise the outside's memory of the key has not grown longer: without a `reason`

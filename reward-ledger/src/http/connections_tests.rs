@@ -126,7 +126,7 @@ async fn a_peer_that_reads_nothing_is_sent_away() {
     .await;
     let mut deaf = TcpStream::connect(running.address).await.unwrap();
     // Answers of some 70 KB each, of which nothing is read: the buffers on the way fill, and the writes of the requests
-    // stand still until the service has had enough.
+    // block until the service closes the connection.
     let request = b"GET /openapi.json HTTP/1.1\r\nhost: localhost\r\n\r\n";
     while deaf.write_all(request).await.is_ok() {}
 }

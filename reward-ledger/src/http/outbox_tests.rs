@@ -11,8 +11,8 @@ use crate::ledger::Ledger;
 use crate::outbox::{HttpTarget, MemoryTarget, Mood, PublishPolicy, Publisher, Territory};
 use crate::store::MemoryStore;
 
-/// S8 over a real connection: the ledger's own service is no outside server, so one is played by another service's
-/// socket that is closed: nothing was done, and that is known.
+/// S8 over a real connection: a closed socket stands in for the downstream service, so the delivery is known not
+/// to have been applied.
 #[tokio::test]
 async fn a_target_that_cannot_be_reached_has_surely_done_nothing() {
     let closed = {
@@ -40,7 +40,7 @@ async fn a_target_that_cannot_be_reached_has_surely_done_nothing() {
     assert_eq!(service.post("/v1/outbox/1/retry", &json!({})).await.0, 200);
 }
 
-/// The service, asked as an outside server: 4xx is a refusal for good, and its words are kept.
+/// With the ledger's service as the target, a 4xx is a permanent refusal, and its message is kept.
 #[tokio::test]
 async fn what_an_http_target_refuses_is_dead_with_its_words() {
     let ledger = Ledger::open(MemoryStore::new());

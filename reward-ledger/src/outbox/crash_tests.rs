@@ -55,7 +55,7 @@ fn before_mark(crash: &CrashPoint) {
     }
 }
 
-/// An outside server whose books are a file.
+/// A downstream service that keeps its records in a file.
 #[derive(Debug)]
 struct FileTarget {
     books: PathBuf,
@@ -275,8 +275,8 @@ async fn l30_wherever_a_publisher_is_killed_everything_is_done_once_and_in_order
     assert!(Partition::all().count() > 1);
 }
 
-/// The negative control: an outside server that remembers no keys and tells no status does it twice when a publisher dies
-/// between the send and its mark, at either end, and the audit against its books says so.
+/// The negative control: a downstream service without keys or status applies a row twice when a publisher dies
+/// between the send and its mark, at either end, and the audit against its records reports that.
 #[tokio::test]
 async fn killed_after_the_send_towards_a_forgetful_server_it_is_done_twice_and_the_audit_says_so() {
     crash::run_if_child(child_main);

@@ -156,7 +156,7 @@ fn row_in_doubt() -> DeliveryProgress {
     row(Doubt::Unknown, 1, Some(100))
 }
 
-/// "Not done" is a proof once nothing can be under way, and for as long as the outside remembers what it did.
+/// "Not done" is a proof once nothing can be in flight, and for as long as the target remembers what it did.
 #[test]
 fn not_done_is_believed_only_from_an_outside_that_would_know() {
     let policy = policy();
@@ -247,7 +247,7 @@ fn rounds() -> impl Strategy<Value = Vec<Round>> {
     prop::collection::vec(round, 1..40)
 }
 
-/// An outside server that remembers for [`WINDOW_MS`] what it did. After that it does it again, and says that it did not.
+/// A downstream service that remembers a key for [`WINDOW_MS`]. After that it reports the key as not done, and applies it again.
 #[derive(Debug, Default)]
 struct Server {
     done_at: Vec<u64>,

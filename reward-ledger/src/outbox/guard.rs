@@ -177,7 +177,7 @@ impl Seeker {
         }
     }
 
-    /// Dropping a lease lets go of it. What is under way in its partition stays this publisher's by its rows' own leases.
+    /// Dropping a lease releases it. The partition's deliveries in flight stay with this publisher, under their rows' leases.
     fn give_back(&mut self, share: usize) {
         let held = &mut lock(&self.held).partitions;
         let has_too_many = held.len() > share;

@@ -172,7 +172,7 @@ impl Endpoint {
             status if is_unauthorized(status) => Answer::Unreachable(note()),
             StatusCode::TOO_MANY_REQUESTS => Answer::Busy(note()),
             StatusCode::PAYLOAD_TOO_LARGE if retry_after.is_some() => Answer::Busy(note()),
-            // The same key is under way, or the request was not read whole: an earlier copy may be at work.
+            // The same key is in flight, or the request was not read whole: an earlier copy may be at work.
             StatusCode::REQUEST_TIMEOUT | StatusCode::CONFLICT | StatusCode::TOO_EARLY => {
                 Answer::Unknown(note())
             }

@@ -227,7 +227,7 @@ impl Task {
         self.finish().await;
     }
 
-    /// Settles what is under way; every delivery ends within its time.
+    /// Settles the deliveries in flight; every delivery ends within its time.
     async fn finish(&mut self) {
         while let Some(done) = self.under_way.join_next_with_id().await {
             self.on_done(done);
@@ -360,7 +360,7 @@ impl Task {
         }
     }
 
-    /// Writes verdicts. If that fails the rows stay leased until their time is over, and are tried again by somebody.
+    /// Writes verdicts. If that fails the rows stay leased until their time is over, and any publisher retries them.
     async fn settle(&mut self, if_locked: IfLocked) -> ControlFlow<()> {
         let settlements = std::mem::take(&mut self.unrecorded);
         if settlements.is_empty() {

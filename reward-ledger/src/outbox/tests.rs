@@ -403,7 +403,7 @@ async fn publishers_that_share_the_partitions_do_each_row_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_publisher_that_is_stopped_settles_what_is_under_way() {
+async fn a_publisher_that_is_stopped_settles_its_deliveries_in_flight() {
     let (ledger, target) = (ledger(), Arc::new(MemoryTarget::new()));
     target.be(Mood::LosesAnswers);
     claim(&ledger, 42, "a").await;

@@ -123,7 +123,7 @@ async fn it_speaks_https_with_a_certificate_and_no_plain_text_off_loopback_witho
 }
 
 /// A claim whose body is still on its way when the service is told to stop is granted, answered, and kept.
-fn a_request_under_way_is_answered_before_the_service_ends(store: &str) {
+fn a_request_in_flight_is_answered_before_the_service_ends(store: &str) {
     let serving = Serving::start(store);
     let mut busy = serving.connect();
     let body = body(102);
@@ -147,15 +147,15 @@ fn a_request_under_way_is_answered_before_the_service_ends(store: &str) {
 }
 
 #[test]
-fn on_sled_a_request_under_way_is_answered_before_the_service_ends() {
+fn on_sled_a_request_in_flight_is_answered_before_the_service_ends() {
     let dir = tempfile::tempdir().unwrap();
-    a_request_under_way_is_answered_before_the_service_ends(&crate::sled_ledger(dir.path()));
+    a_request_in_flight_is_answered_before_the_service_ends(&crate::sled_ledger(dir.path()));
 }
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
-async fn on_postgresql_a_request_under_way_is_answered_before_the_service_ends() {
-    a_request_under_way_is_answered_before_the_service_ends(&crate::created(database().await));
+async fn on_postgresql_a_request_in_flight_is_answered_before_the_service_ends() {
+    a_request_in_flight_is_answered_before_the_service_ends(&crate::created(database().await));
 }
 
 /// An audit that finds what must not be says so, by words and by its exit code.

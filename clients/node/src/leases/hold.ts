@@ -10,7 +10,7 @@ const CLOCK_RATE_ERROR = 0.001;
 export interface Confirmation {
     readonly sentAt: number;
     readonly waitedMs: number;
-    /** -1 if somebody has removed the expiry. */
+    /** -1 if another client has removed the expiry. */
     readonly remainingMs: number;
 }
 

@@ -60,7 +60,7 @@ impl Output {
         }
     }
 
-    /// Writes a note to the error output, where the answer is somebody else's or is none.
+    /// Writes a note to standard error, for when standard output belongs to another program or has no result.
     pub(crate) fn note(self, words: &str, json: &Value) {
         write_note(&match self {
             Self::Words => format!("fence: {words}\n"),

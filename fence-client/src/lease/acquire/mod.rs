@@ -44,7 +44,7 @@ pub(crate) enum OnOutage {
     GiveUp,
 }
 
-/// One acquire under way. Dropped before it has an answer, it is given up.
+/// One acquire in flight. Dropping it before the reply abandons it.
 pub(crate) struct Acquiring {
     core: Arc<Core>,
     /// The request, without its wait.

@@ -134,8 +134,8 @@ pub(super) async fn what_may_have_been_done_begins_anew_only_with_a_reason(open:
     is_sound(&ledger).await;
 }
 
-/// The row of a player that a person has tried again goes before all that the player is still to be told, and beside nothing
-/// that is under way.
+/// A row that an operator retries is sent before the player's other undelivered rows, and never while one of them is
+/// in flight.
 pub(super) async fn a_dead_letter_that_is_tried_again_keeps_its_players_order(open: LedgerBuilder) {
     let ledger = one_dead(open).await;
     let under_way = lease(&ledger, "b", 200, 64).await;

@@ -3,7 +3,7 @@
 import type { Result } from "../database/pg.js";
 import type { Send } from "../database/statements.js";
 
-/** How long a transaction may be idle, and how long the queue of transactions may stand still. */
+/** How long a transaction may be idle, and how long the queue of transactions may make no progress. */
 export const IDLE_MS_MAX = 30_000;
 
 /** The way into one open transaction. */

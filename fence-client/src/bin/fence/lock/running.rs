@@ -102,7 +102,7 @@ fn on_stop(signal: i32, terminal: Option<&Terminal>, job: &Job, lease: &MultiLea
         if let Err(error) = kill_current_process_group(Signal::TSTP) {
             tracing::error!(%error, "cannot suspend fence along with the command");
         }
-        // Here it stands until somebody continues it.
+        // The process is paused here until it gets SIGCONT.
         if lease.check().is_err() {
             return;
         }

@@ -280,7 +280,7 @@ async fn claim_with_rising_tokens(ledger: Ledger, worker: u64) -> u64 {
 mod timed {
     use super::*;
 
-    /// A row that somebody else holds for ever: the ledger waits for as long as its patience, says that nothing was applied,
+    /// A row that another session keeps locked: the ledger waits until its timeout, reports that nothing was applied,
     /// and goes on when the row is free.
     #[tokio::test]
     #[ignore = "needs PostgreSQL"]

@@ -322,7 +322,7 @@ async fn many_processes_open_an_empty_database_at_once_and_a_newer_one_is_refuse
     );
 }
 
-/// Somebody's own program writes nonsense into our tables: the audit names it, and everybody else is served.
+/// Another program writes invalid data into the ledger's tables: the audit reports it, and other players are served.
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn a_row_that_does_not_read_back_is_named_by_the_audit_and_hurts_nobody_else() {

@@ -10,7 +10,7 @@ import java.util.function.LongSupplier;
 /**
  * Nanoseconds since the clock was made, including system suspend.
  *
- * <p>{@link System#nanoTime} runs through a pause of the process, but stands still while the machine is suspended. The
+ * <p>{@link System#nanoTime} runs through a pause of the process, but stops while the host is suspended. The
  * wall clock does not, so whenever the two drift apart, this clock asks the system how long it has really been up.
  */
 final class Clock {

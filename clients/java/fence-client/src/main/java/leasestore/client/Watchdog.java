@@ -20,7 +20,7 @@ final class Watchdog {
     private static final Logger LOG = LoggerFactory.getLogger(Watchdog.class);
     /** The store's limit for LEASE.MRENEW. */
     private static final int MAX_BATCH = 1_024;
-    /** Timers stand still during a suspend, so the clock is read at least this often. */
+    /** Timers are paused during a suspend, so the clock is read at least this often. */
     private static final long MAX_SLEEP = 250 * Clock.MILLISECOND;
 
     private final Renewals renewals;
