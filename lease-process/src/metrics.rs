@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use prometheus::core::Metric as _;
-use prometheus::proto::{Bucket, Counter, Gauge, Histogram, LabelPair, Metric, MetricFamily, MetricType};
+use prometheus::proto::{Counter, Gauge, LabelPair, Metric, MetricFamily, MetricType};
 use prometheus::{HistogramOpts, TextEncoder};
 
 /// The media type of an [`Exposition`].
@@ -110,25 +110,6 @@ impl Exposition {
     /// Adds a histogram of durations, in seconds.
     pub fn durations(&mut self, name: &str, help: &str, durations: &Durations) {
         self.family(MetricType::HISTOGRAM, name, help, vec![durations.0.metric()]);
-    }
-
-    /// Adds a histogram. `buckets` holds ascending upper bounds with cumulative counts, and ends with an infinite bound.
-    pub fn histogram(&mut self, name: &str, help: &str, buckets: &[(f64, u64)], sum: f64) {
-        // The encoder derives the `+Inf` bucket from the count.
-        let finite = buckets.iter().filter(|(bound, _)| bound.is_finite());
-        let finite = finite.map(|&(bound, count)| {
-            let mut bucket = Bucket::default();
-            bucket.set_upper_bound(bound);
-            bucket.set_cumulative_count(count);
-            bucket
-        });
-        let mut histogram = Histogram::default();
-        histogram.set_bucket(finite.collect());
-        histogram.set_sample_count(buckets.last().map_or(0, |&(_, count)| count));
-        histogram.set_sample_sum(sum);
-        let mut metric = Metric::default();
-        metric.set_histogram(histogram);
-        self.family(MetricType::HISTOGRAM, name, help, vec![metric]);
     }
 
     /// Returns the response body.
