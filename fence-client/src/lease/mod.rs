@@ -8,7 +8,6 @@ pub(crate) mod request;
 mod traffic;
 mod wait_limit;
 
-use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -31,6 +30,8 @@ use crate::watchdog::hold::{Hold, Left, Phase};
 ///
 /// Dropping the last handle releases the lease in the background on a best-effort basis. Call [`Lease::release`] to get
 /// the result.
+#[derive(derive_more::Debug)]
+#[debug("Lease({hold:?})")]
 #[must_use = "dropping a lease releases it"]
 pub struct Lease {
     core: Arc<Core>,
@@ -301,12 +302,6 @@ impl Lease {
     #[cfg(any(test, feature = "test-util"))]
     pub(crate) fn hold(&self) -> &Arc<Hold> {
         &self.hold
-    }
-}
-
-impl fmt::Debug for Lease {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Lease").field(&self.hold).finish()
     }
 }
 

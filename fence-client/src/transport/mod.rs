@@ -88,10 +88,12 @@ impl From<LeaseCommand> for Command {
 type Prepare = Box<dyn FnOnce() -> Option<Command> + Send>;
 
 /// One attempt to send a command.
+#[derive(derive_more::Debug)]
 pub(crate) struct Request {
     pub(crate) verb: LeaseVerb,
     /// The timeout of the attempt, including the time to connect.
     pub(crate) patience: Duration,
+    #[debug(skip)]
     prepare: Prepare,
 }
 
@@ -119,15 +121,6 @@ impl Request {
     /// Builds the command. A transport must not call this until it is ready to send.
     pub(crate) fn into_command(self) -> Option<Command> {
         (self.prepare)()
-    }
-}
-
-impl fmt::Debug for Request {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Request")
-            .field("verb", &self.verb)
-            .field("patience", &self.patience)
-            .finish_non_exhaustive()
     }
 }
 

@@ -49,6 +49,8 @@ pub enum Role<I> {
 }
 
 /// Watches this node's role. It may skip intermediate roles, but always reports the latest.
+#[derive(derive_more::Debug)]
+#[debug("LeadershipWatch({node})")]
 pub struct LeadershipWatch<R: Rt, O: Send + Sync + 'static> {
     node: u64,
     started: Started<R, O>,
@@ -113,13 +115,5 @@ impl<R: Rt, O: Send + Sync + 'static> LeadershipWatch<R, O> {
                 Select2::First(Err(_)) | Select2::Second(Err(_)) => return None,
             }
         }
-    }
-}
-
-impl<R: Rt, O: Send + Sync + 'static> std::fmt::Debug for LeadershipWatch<R, O> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("LeadershipWatch")
-            .field("node", &self.node)
-            .finish_non_exhaustive()
     }
 }

@@ -1,7 +1,6 @@
 //! The types with which openraft is instantiated: proposals, members and leadership ids.
 
 use std::cmp::Ordering;
-use std::fmt;
 use std::marker::PhantomData;
 
 use bytes::Bytes;
@@ -15,7 +14,8 @@ use super::term::Term;
 use crate::runtime::Rt;
 
 /// A timestamp and the encoded commands of one batch.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
+#[display("{} bytes at {at}", body.len())]
 pub struct Proposal {
     /// The cluster time at which the commands take effect.
     pub at: Timestamp,
@@ -23,26 +23,15 @@ pub struct Proposal {
     pub body: Bytes,
 }
 
-impl fmt::Display for Proposal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} bytes at {}", self.body.len(), self.at)
-    }
-}
-
 /// Identifies one leadership. openraft allows two nodes to lead in the same term, one after the other, so the
 /// term alone is not unique.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
+#[display("term {} of node {node}", Term(*term).count())]
 pub struct LeadershipId {
     /// The whole term, with its random bits.
     pub term: u64,
     /// The leader's node id.
     pub node: u64,
-}
-
-impl fmt::Display for LeadershipId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "term {} of node {}", Term(self.term).count(), self.node)
-    }
 }
 
 /// A member's data in the membership, apart from its id.
@@ -100,6 +89,8 @@ impl From<LeadershipId> for LeaderId {
 pub(super) type Answer<O> = Option<O>;
 
 /// openraft's type configuration, for the runtime `R` and the state machine's outcome `O`.
+#[derive(derive_more::Debug)]
+#[debug("Types")]
 pub struct Types<R, O>(PhantomData<fn() -> (R, O)>);
 
 impl<R: Rt, O: Send + Sync + 'static> RaftTypeConfig for Types<R, O> {
@@ -148,12 +139,6 @@ impl<R: Rt, O: Send + Sync + 'static, T: Send + 'static> Responder<Types<R, O>, 
 impl<R, O> Types<R, O> {
     const fn new() -> Self {
         Self(PhantomData)
-    }
-}
-
-impl<R, O> fmt::Debug for Types<R, O> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Types")
     }
 }
 

@@ -12,7 +12,6 @@ mod random_look;
 mod tests;
 
 use std::cmp::Ordering;
-use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::str::FromStr;
 use std::sync::Arc;
@@ -39,7 +38,8 @@ use crate::types::{InvalidField, PlayerId, check_length, spelling};
 /// assert!(RewardEventId::parse("5f0c4a7e-8a44-4c0e-9a53-0d8f5c9b2a11").is_err());
 /// # Ok::<(), reward_ledger::InvalidEventId>(())
 /// ```
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
+#[display("{}", self.as_str())]
 pub struct RewardEventId(Arc<Spellings>);
 
 /// Compared by its text.
@@ -251,11 +251,5 @@ impl FromStr for RewardEventId {
 impl AsRef<str> for RewardEventId {
     fn as_ref(&self) -> &str {
         self.as_str()
-    }
-}
-
-impl fmt::Display for RewardEventId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.as_str())
     }
 }

@@ -1,6 +1,5 @@
 //! Requests to an HTTP target, and what its responses mean. `docs/reference/outbox-settings.md` has the table.
 
-use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, UNIX_EPOCH};
@@ -31,7 +30,9 @@ const STATUS_PAUSE_MAX: Duration = Duration::from_secs(600);
 ///
 /// It posts each delivery as JSON with an `Idempotency-Key` header, and queries `GET URL/KEY` for the status. A status
 /// counts only if the route also returns 200 for a delivered key and 404 for a key that was never sent.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+// Without the rest of the URL: it may hold a password.
+#[debug("HttpTarget {{ host: {:?}, .. }}", self.endpoint().url.host_str())]
 pub struct HttpTarget(Arc<Mutex<Shared>>);
 
 struct Shared {
@@ -50,15 +51,6 @@ pub(super) struct Endpoint {
     /// The Unix time in milliseconds before which the status route asked not to be queried.
     pub(super) status_not_before: AtomicU64,
     pub(super) secrets: Secrets,
-}
-
-/// Without the rest of the URL: it may hold a password.
-impl fmt::Debug for HttpTarget {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("HttpTarget")
-            .field("host", &self.endpoint().url.host_str())
-            .finish_non_exhaustive()
-    }
 }
 
 impl HttpTarget {

@@ -1,13 +1,13 @@
 //! Lets a test crash, pause or fail a store at each stage of a group. There is no hook outside tests.
 
-use std::fmt;
 use std::io;
 use std::sync::Arc;
 
 type Call<S> = dyn Fn(S) -> io::Result<()> + Send + Sync;
 
 /// Called at each stage `S`.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("Hook({})", _0.is_some())]
 pub(super) struct Hook<S>(Option<Arc<Call<S>>>);
 
 impl<S> Hook<S> {
@@ -25,11 +25,5 @@ impl<S> Hook<S> {
             Some(call) => call(stage),
             None => Ok(()),
         }
-    }
-}
-
-impl<S> fmt::Debug for Hook<S> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Hook").field(&self.0.is_some()).finish()
     }
 }

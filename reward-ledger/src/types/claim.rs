@@ -1,5 +1,3 @@
-use std::fmt;
-
 use lease_core::{Fence, FenceToken, LeaseName};
 use serde::{Deserialize, Serialize};
 
@@ -159,7 +157,10 @@ impl ClaimBody {
 }
 
 /// A field in which two claims disagree.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, derive_more::Display,
+)]
+#[display("{}", self.name())]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum ClaimField {
@@ -203,11 +204,5 @@ impl ClaimField {
             Self::SourceKey => "source_key",
             Self::Bundle => "items",
         }
-    }
-}
-
-impl fmt::Display for ClaimField {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
     }
 }

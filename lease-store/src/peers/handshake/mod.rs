@@ -23,7 +23,6 @@ mod refusal;
 #[cfg(test)]
 mod tests;
 
-use std::fmt;
 use std::io;
 
 use bytes::{Buf, BufMut as _};
@@ -49,7 +48,8 @@ const REVERSE: u8 = 0x80;
 pub(super) const SPOKEN: Versions = Versions { min: 1, max: 1 };
 
 /// The inclusive range of protocol versions that a build supports.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
+#[display("{min} to {max}")]
 pub struct Versions {
     /// The lowest supported version.
     pub min: u16,
@@ -62,12 +62,6 @@ impl Versions {
     fn agree(self, other: Self) -> Option<u16> {
         let highest = self.max.min(other.max);
         (highest >= self.min.max(other.min)).then_some(highest)
-    }
-}
-
-impl fmt::Display for Versions {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} to {}", self.min, self.max)
     }
 }
 

@@ -1,7 +1,5 @@
 //! The kinds of calls, and the lanes that carry them.
 
-use std::fmt;
-
 use lease_core::limits::ENTRY_BYTES_MAX;
 
 /// The most bytes that a message adds around the largest entry or request.
@@ -11,7 +9,8 @@ const SMALL_BYTES_MAX: usize = 64 * 1_024;
 
 /// A class of calls with its own connection. Calls on different lanes never queue behind each other, so a
 /// snapshot cannot delay a heartbeat.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
+#[display(rename_all = "lowercase")]
 pub enum Lane {
     /// Log entries.
     Append,
@@ -110,18 +109,6 @@ impl Lane {
             Self::Request => ENTRY_BYTES_MAX + ENVELOPE_BYTES_MAX,
             Self::Append | Self::Heartbeat | Self::Snapshot | Self::Formation => SMALL_BYTES_MAX,
         }
-    }
-}
-
-impl fmt::Display for Lane {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Append => "append",
-            Self::Heartbeat => "heartbeat",
-            Self::Snapshot => "snapshot",
-            Self::Request => "request",
-            Self::Formation => "formation",
-        })
     }
 }
 

@@ -60,6 +60,8 @@ use crate::runtime::Rt;
 type Core<R, A> = Raft<Types<R, <A as Applier>::Outcome>, StateMachine<R, A>>;
 
 /// A running node. Clones share it; it stops with [`RaftNode::shutdown`].
+#[derive(derive_more::Debug)]
+#[debug("RaftNode({})", shared.node)]
 pub struct RaftNode<R: Rt, A: Applier> {
     shared: Arc<Shared<R, A>>,
 }
@@ -461,14 +463,6 @@ impl<R: Rt, A: Applier> Clone for RaftNode<R, A> {
     fn clone(&self) -> Self {
         let shared = Arc::clone(&self.shared);
         Self { shared }
-    }
-}
-
-impl<R: Rt, A: Applier> std::fmt::Debug for RaftNode<R, A> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("RaftNode")
-            .field("node", &self.shared.node)
-            .finish_non_exhaustive()
     }
 }
 

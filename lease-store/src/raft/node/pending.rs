@@ -13,7 +13,9 @@ use super::super::types::Types;
 use crate::runtime::Rt;
 
 /// A proposal in flight. Dropping it discards the outcome, but does not cancel the proposal.
+#[derive(derive_more::Debug)]
 pub struct Pending<R: Rt, O: Send + Sync + 'static> {
+    #[debug(skip)]
     pub(super) answer: oneshot::Receiver<ClientWriteResult<Types<R, O>>>,
 }
 
@@ -53,11 +55,5 @@ impl<R: Rt, O: Send + Sync + 'static> Future for Pending<R, O> {
             Ok(Err(ClientWriteError::ChangeMembershipError(_) | ClientWriteError::PreconditionFailed(_)))
             | Err(_) => unknown(Loss::Stopped),
         })
-    }
-}
-
-impl<R: Rt, O: Send + Sync + 'static> std::fmt::Debug for Pending<R, O> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Pending").finish_non_exhaustive()
     }
 }

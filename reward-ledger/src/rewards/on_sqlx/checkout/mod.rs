@@ -11,7 +11,7 @@ mod run;
 mod tests;
 
 use std::any::Any as _;
-use std::fmt::{self, Debug, Display};
+use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -47,9 +47,11 @@ const CLOSE: &str = "ledger_payment_close($1::text, $2)";
 /// A call that is dropped continues its attempt in a task of its own, and starts no other. That task has none of your
 /// task-local values, so it records a charge only if [`Orders::price`] still finds the order. If the process ends first,
 /// [`Checkout::finish_abandoned`] completes the call.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
 pub struct Checkout {
+    #[debug(skip)]
     rewards: Rewards<SqlxLedger>,
+    #[debug(skip)]
     callbacks: Arc<dyn Callbacks>,
     terms: Arc<Terms>,
 }
@@ -243,14 +245,6 @@ impl Checkout {
             .await?;
         let listed = rows.iter().map(|row| decode::<Listed>(Some(row)));
         listed.map(|row| row.map(|row| row.payment)).collect()
-    }
-}
-
-impl Debug for Checkout {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Checkout")
-            .field("terms", &self.terms)
-            .finish_non_exhaustive()
     }
 }
 
