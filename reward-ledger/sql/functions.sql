@@ -4679,6 +4679,16 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_history_kind(receipt bytea, is_reversal boolean) RETURNS text
+LANGUAGE sql IMMUTABLE AS $$
+    SELECT CASE
+        WHEN substr(receipt, length(receipt) - 3) IN (decode('06000101', 'hex'), decode('06000102', 'hex'))
+            THEN CASE WHEN is_reversal THEN 'spend_reversal' ELSE 'spend' END
+        WHEN is_reversal THEN 'reversal'
+        WHEN substr(receipt, length(receipt) - 3) = decode('06000103', 'hex') THEN 'partial_refund'
+        ELSE 'grant' END
+$$;
+
 DO $$
 DECLARE
     is_new boolean := to_regclass('ledger_history') IS NULL;
@@ -4699,7 +4709,8 @@ CREATE OR REPLACE VIEW ledger_history AS
             THEN (SELECT rest.state FROM reward_reversal v JOIN reward_outbox rest ON rest.claim_id = v.reversal_id
                 WHERE v.claim_id = split_part(claim.reward_event_id, ' ', 2)::bigint)
             ELSE outbox.state END = 'delivered', true) AS applied,
-        entry.player_id AS player_key
+        entry.player_id AS player_key,
+        reward_history_kind(claim.receipt, reversal.claim_id IS NOT NULL) AS kind
     FROM reward_ledger entry
     JOIN reward_claim claim ON (claim.player_id, claim.reward_event_id) = (entry.player_id, entry.reward_event_id)
     LEFT JOIN reward_reversal reversal ON reversal.reversal_id = entry.id
@@ -4718,8 +4729,8 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION ledger_internal_history(player text, before_id bigint, max_rows integer)
-RETURNS TABLE (id ledger_number, event text, item text, amount bigint, recorded_at bigint, reverses bigint, reason text)
+CREATE OR REPLACE FUNCTION ledger_internal_entries(player text, before_id bigint, max_rows integer)
+RETURNS TABLE (id ledger_number, event text, item text, amount bigint, recorded_at bigint, reverses bigint, reason text, kind text)
 LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(id), 0)).schema || ', pg_temp', true);
@@ -4731,7 +4742,7 @@ BEGIN
         SELECT l.id::ledger_number,
             coalesce(notice ->> 'event', reward_bundle_event(c.reward_event_id, (reward_receipt_extras(c.receipt)).bundle)),
             reward_item_name(l.item), reward_wallet_amount(l.item, l.amount), coalesce(v.at_ms, c.recorded_at_ms), v.claim_id,
-            coalesce(v.reason, notice ->> 'reason')
+            coalesce(v.reason, notice ->> 'reason'), reward_history_kind(c.receipt, v.claim_id IS NOT NULL)
         FROM reward_ledger l CROSS JOIN reward_claim_of(l.player_id, l.reward_event_id) c
             CROSS JOIN LATERAL (SELECT CASE WHEN reward_is_part(c.receipt) THEN reward_receipt_metadata(c.receipt) END) part (notice)
             LEFT JOIN LATERAL (SELECT * FROM reward_reversal WHERE reversal_id = l.id LIMIT 1) v ON true
@@ -6198,6 +6209,18 @@ EXCEPTION WHEN insufficient_privilege OR feature_not_supported THEN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION ledger_internal_history(player text, before_id bigint, max_rows integer)
+RETURNS TABLE (id ledger_number, event text, item text, amount bigint, recorded_at bigint, reverses bigint, reason text)
+LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(id), 0)).schema || ', pg_temp', true);
+BEGIN
+    RETURN QUERY
+        SELECT e.id, e.event, e.item, e.amount, e.recorded_at, e.reverses, e.reason
+        FROM ledger_internal_entries(player, before_id, max_rows) e;
+END
+$$;
+
 CREATE OR REPLACE FUNCTION ledger_void(player text, event text, reason text, credited boolean DEFAULT false)
 RETURNS TABLE (id ledger_number, player_id text, event_id text, item text, amount bigint)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
@@ -6327,6 +6350,8 @@ BEGIN
         ['ledger_owed', 'ledger_get'],
         ['ledger_kept_balances', 'ledger_get'],
         ['ledger_internal_history', 'ledger_get'],
+        ['ledger_internal_entries', 'ledger_internal_history'],
+        ['ledger_internal_entries', 'ledger_get'],
         ['ledger_internal_credit', 'ledger_internal_grant'],
         ['ledger_internal_credit', 'ledger_internal_void'],
         ['ledger_internal_expectation', 'ledger_internal_grant'],

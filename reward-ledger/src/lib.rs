@@ -186,7 +186,7 @@ pub mod delivery {
 /// The pages of [`Rewards::history`].
 pub mod history {
     pub use crate::rewards::History;
-    pub use crate::types::{HistoryEntry, HistoryPage};
+    pub use crate::types::{EntryKind, HistoryEntry, HistoryPage};
 }
 
 /// Payment attempts, which charge an order once. On sqlx, start with `Rewards::checkout`, and otherwise with

@@ -74,7 +74,10 @@ test("a history lists a player's entries in pages, newest first", async () => {
     assert.deepEqual(first, { entries: entries.slice(0, 3), next: entries[2].id });
     await ledger.grant(quest(player, "quest-2"));
     assert.deepEqual(await ledger.history(player, { before: first.next }), { entries: [entries[3]], next: null });
-    assert.match(JSON.stringify(first), /^{"entries":\[{"id":"\d+","event":"quest-1","item":"gold","amount":"-500"/);
+    assert.match(
+        JSON.stringify(first),
+        /^{"entries":\[{"id":"\d+","kind":"reversal","event":"quest-1","item":"gold","amount":"-500"/,
+    );
 });
 
 test("a history refuses invalid options", async () => {

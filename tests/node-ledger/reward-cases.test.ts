@@ -43,6 +43,7 @@ interface Case {
     needs?: "kept_balances";
     steps: Step[];
     balances: Amounts;
+    history?: string[];
 }
 
 interface Database {
@@ -174,6 +175,11 @@ async function countReplies(call: Call, step: Step, database: Database): Promise
     return Object.fromEntries(names.map((name) => [name, String(names.filter((it) => it === name).length)]));
 }
 
+async function summarizeHistory({ ledger }: Database): Promise<string[]> {
+    const { entries } = await ledger.history(42);
+    return entries.map(({ kind, item, amount }) => `${kind} ${item} ${amount}`);
+}
+
 async function runSteps(call: Call, steps: Step[], database: Database): Promise<void> {
     await database.pool.query("SELECT ledger.ledger_clear_for_test(current_database())");
     for (const step of steps) {
@@ -185,7 +191,7 @@ async function runSteps(call: Call, steps: Step[], database: Database): Promise<
 }
 
 for (const [entryPoint, call] of Object.entries({ "Node.js": callClient, SQL: callSql })) {
-    for (const { name, steps, balances } of cases.filter(({ needs }) => needs !== "kept_balances")) {
+    for (const { name, steps, balances, history } of cases.filter(({ needs }) => needs !== "kept_balances")) {
         test(`${entryPoint} on a wallet function: ${name}`, async () => {
             const { pool } = onWallet;
             await pool.query("TRUNCATE wallet");
@@ -194,16 +200,18 @@ for (const [entryPoint, call] of Object.entries({ "Node.js": callClient, SQL: ca
                 assert.deepEqual((await pool.query(BALANCE, [item])).rows, [{ balance }], item);
             }
             assert.deepEqual(await select(pool, "audit_wallet", { balances: "wallet" }), []);
+            if (history) assert.deepEqual(await summarizeHistory(onWallet), history);
         });
     }
 
-    for (const { name, steps, balances } of cases) {
+    for (const { name, steps, balances, history } of cases) {
         test(`${entryPoint} on kept balances: ${name}`, async () => {
             await runSteps(call, steps, keeping);
             const found = new Map(Object.entries(await keeping.ledger.balances(42)));
             for (const [item, balance] of Object.entries(balances)) {
                 assert.equal(found.get(item) ?? 0n, BigInt(balance), item);
             }
+            if (history) assert.deepEqual(await summarizeHistory(keeping), history);
         });
     }
 }

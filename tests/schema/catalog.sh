@@ -35,6 +35,8 @@ test_privileges() {
     sql granted-0.3.0 --command "SELECT DISTINCT has_function_privilege('service', oid, 'EXECUTE') FROM pg_proc
         WHERE proname ~ '^ledger_(has_wallet|lock_player)$'" |
         diff <(echo t) -
+    upgrade_reader "ledger_get(text, text)"
+    upgrade_reader ledger_internal_history
     echo "a new ledger has the privileges of a migrated one, and an upgrade keeps the application's"
 }
 
@@ -54,6 +56,17 @@ upgrade_with_grants() {
         # A deleted function takes its grants with it.
         [[ $object == FUNCTION* && $after != *"ALTER ${object% TO *} OWNER TO"* ]] || echo "$grant"
     done < <(comm -13 <(echo "$after") <(echo "$before")) | diff /dev/null -
+}
+
+# upgrade_reader FUNCTION: a role that could call only this function in 0.8.0 can read a history after the upgrade.
+upgrade_reader() {
+    local database=reader-${1%(*}
+    createdb "$database"
+    sql "$database" --single-transaction --file "$DATA/0.8.0/postgres.sql" \
+        --command "REVOKE ALL ON ALL FUNCTIONS IN SCHEMA public FROM PUBLIC" \
+        --command "GRANT EXECUTE ON FUNCTION public.$1 TO service" >/dev/null
+    expect "is at migration" sql "$database" --file "$SCHEMA"
+    sql "$database" --username service --command "SELECT count(*) FROM ledger_internal_entries('999', 1, 1)" | diff <(echo 0) -
 }
 
 # sql_block PAGE HEADING NUMBER: prints that SQL block of the section.

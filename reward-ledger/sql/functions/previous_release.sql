@@ -1,5 +1,18 @@
 -- What the clients and services of 0.8.0 call, so that a ledger can upgrade under their load. Nothing else may use these.
 
+-- A history without the kinds. A function that may be running cannot gain a column.
+CREATE OR REPLACE FUNCTION ledger_internal_history(player text, before_id bigint, max_rows integer)
+RETURNS TABLE (id ledger_number, event text, item text, amount bigint, recorded_at bigint, reverses bigint, reason text)
+LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := @ENTER_SCHEMA_OF(id)@;
+BEGIN
+    RETURN QUERY
+        SELECT e.id, e.event, e.item, e.amount, e.recorded_at, e.reverses, e.reason
+        FROM ledger_internal_entries(player, before_id, max_rows) e;
+END
+$$;
+
 -- Without a wallet, the Node.js client's voids in a transaction call these two. They return the reversals, which the outbox delivers.
 CREATE OR REPLACE FUNCTION ledger_void(player @ANY_OF(text, bigint, uuid)@, event text, reason text, credited boolean DEFAULT false)
 RETURNS TABLE (id ledger_number, player_id text, event_id text, item text, amount bigint)

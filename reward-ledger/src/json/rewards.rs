@@ -7,7 +7,7 @@ use utoipa::openapi::ObjectBuilder;
 use super::objects::objects;
 use super::scalars::{Count, Id, Millis};
 use super::shapes::one_of;
-use crate::types::{self, Amounts, RewardDelivery, RewardOutcome};
+use crate::types::{self, Amounts, EntryKind, RewardDelivery, RewardOutcome};
 
 objects! {
     struct RewardResult from result: types::RewardResult {
@@ -98,6 +98,8 @@ objects! {
 
     struct HistoryEntry from entry: types::HistoryEntry {
         id: Id = Id(entry.id),
+        #[schema(schema_with = entry_kinds)]
+        kind: EntryKind = entry.kind,
         reward_event_id: String = entry.event,
         item: String = entry.item,
         /// The change of the balance: a signed 64-bit integer as a decimal string
@@ -111,6 +113,10 @@ objects! {
 
 fn outcomes() -> ObjectBuilder {
     one_of(["applied", "replayed", "voided"])
+}
+
+fn entry_kinds() -> ObjectBuilder {
+    one_of(["grant", "spend", "partial_refund", "reversal", "spend_reversal"])
 }
 
 fn unless_empty(amounts: Amounts) -> Option<BTreeMap<String, String>> {

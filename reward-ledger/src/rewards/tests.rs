@@ -1,7 +1,8 @@
 //! Runs `tests/data/reward-cases.json`.
 //!
 //! Each case starts with an empty ledger whose wallet allows debts. A step's `expect` has some fields of the result or error.
-//! `balances` are those of player 42 at the end. Every void and refund has the reason `refunded`. Amounts need 64 bits.
+//! `balances` are those of player 42 at the end. An optional `history` has the kind, item and amount of that player's entries,
+//! newest first. Every void and refund has the reason `refunded`. Amounts need 64 bits.
 //!
 //! A case with `"needs": "kept_balances"` does not run on a wallet function. A step with `at_once` is sent that many times
 //! concurrently, with `{n}` in its event replaced by 1, 2 and so on. Its `expect` counts the replies by outcome or error.
@@ -14,7 +15,7 @@ use serde_json::{Value, json};
 
 use crate::{
     Amounts, Claim, ClaimOutcome, Fence, FenceToken, LeaseName, Ledger, MemoryStore, OutboxQuery,
-    RewardBackend, RewardDelivery, RewardError, Rewards, SettingError,
+    RewardBackend, RewardDelivery, RewardError, RewardReader, Rewards, SettingError,
 };
 
 #[derive(Debug, Deserialize)]
@@ -24,6 +25,7 @@ pub(crate) struct Case {
     needs: Option<String>,
     pub(crate) steps: Vec<Step>,
     pub(crate) balances: Amounts,
+    history: Option<Vec<String>>,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -77,6 +79,15 @@ impl Case {
         assert_eq!(ledger.audit().await.unwrap().violations, [], "{}", self.name);
     }
 
+    pub(crate) async fn check_history(&self, rewards: &Rewards<impl RewardReader>) {
+        let Some(expected) = &self.history else { return };
+        let entries = rewards.history(42).await.unwrap().entries;
+        let found = entries
+            .iter()
+            .map(|it| format!("{} {} {}", json!(it.kind).as_str().unwrap(), it.item, it.amount));
+        assert_eq!(&Vec::from_iter(found), expected, "{}", self.name);
+    }
+
     pub(crate) async fn check_balances(&self, ledger: &Ledger) {
         let rewards = Rewards::unfenced(ledger.clone());
         for (item, balance) in &self.balances {
@@ -87,6 +98,7 @@ impl Case {
                 self.name
             );
         }
+        self.check_history(&rewards).await;
         let report = ledger.audit().await.unwrap();
         assert!(
             report.is_clean() && report.wallet_checked && report.outbox_open == 0,

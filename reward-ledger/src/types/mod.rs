@@ -43,7 +43,7 @@ pub(crate) use delivery::Settlement;
 pub use delivery::{Delivery, DeliveryProgress, DeliveryState, Doubt, Settled, Verdict};
 pub(crate) use extras::{Extras, SpendPart, check_source_key};
 pub use fence_state::{FenceReset, FenceState};
-pub use history::{HistoryEntry, HistoryPage};
+pub use history::{EntryKind, HistoryEntry, HistoryPage};
 pub use invalid::{InvalidClaim, InvalidField};
 pub(crate) use invalid::{check_length, check_text};
 pub(crate) use ordered_cost::OrderedCost;

@@ -12,7 +12,7 @@ use crate::store::sql_calls::{Driver, decode};
 use crate::types::{Amounts, ClaimId, HistoryEntry, HistoryPage, Item, PlayerId};
 
 const BALANCES: &str = "ledger_kept_balances($1::text, $2)";
-const HISTORY: &str = "ledger_internal_history($1, $2::bigint, $3::integer)";
+const HISTORY: &str = "ledger_internal_entries($1, $2::bigint, $3::integer)";
 
 #[derive(Deserialize)]
 struct BalanceRow {

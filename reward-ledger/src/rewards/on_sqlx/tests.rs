@@ -72,6 +72,7 @@ async fn the_cases_hold_with_kept_balances_under_a_role_without_table_privileges
     let rewards = Rewards::unfenced(SqlxLedger::new(pool.clone()).with_shared_statements());
     let check_and_clear = async |case: &Case| {
         case.check_balances(&owner).await;
+        case.check_history(&rewards).await;
         let clear = "SELECT ledger.ledger_clear_for_test(current_database())";
         execute(&url, clear).await.unwrap();
     };

@@ -7,7 +7,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Deserializer};
 
 use crate::types::{
-    Amounts, Authority, ClaimId, HistoryEntry, HistoryPage, PartialRefundResult, RewardDelivery,
+    Amounts, Authority, ClaimId, EntryKind, HistoryEntry, HistoryPage, PartialRefundResult, RewardDelivery,
     RewardOutcome, RewardRecord, RewardResult, UnixMillis, VoidResult,
 };
 
@@ -172,6 +172,7 @@ pub(super) struct History {
 #[derive(Deserialize)]
 struct Entry {
     id: Decimal<u64>,
+    kind: EntryKind,
     reward_event_id: String,
     item: String,
     amount: Decimal<i64>,
@@ -184,6 +185,7 @@ impl From<History> for HistoryPage {
     fn from(reply: History) -> Self {
         let entries = reply.entries.into_iter().map(|entry| HistoryEntry {
             id: claim_id(entry.id),
+            kind: entry.kind,
             event: entry.reward_event_id,
             item: entry.item,
             amount: entry.amount.0,

@@ -41,7 +41,10 @@ const FUNCTIONS = {
     keep_balances: ["text", ["changed"]],
     kept_balances: ["text", ["item", "balance"]],
     try_kept_balances: ["text", [...REFUSAL, "item", "balance"]],
-    internal_history: ["text bigint integer", ["id", "event", "item", "amount", "recorded_at", "reverses", "reason"]],
+    internal_entries: [
+        "text bigint integer",
+        ["id", "kind", "event", "item", "amount", "recorded_at", "reverses", "reason"],
+    ],
     take_over: ["text bigint interval boolean", [TRANSACTION_ID, "current_setting('reward.takeovers', true)"]],
     lock_player: ["text", [TRANSACTION_ID]],
     payment_step: ["text bigint jsonb", ["step", "outcome", "payment"]],

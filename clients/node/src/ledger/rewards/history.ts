@@ -4,9 +4,9 @@ import type { Sql } from "../database/statements.js";
 import { serializable } from "../json.js";
 import type { Id } from "../types.js";
 import { player as checkPlayer } from "./encoding.js";
-import type { HistoryEntry, HistoryOptions, HistoryPage } from "./types.js";
+import type { EntryKind, HistoryEntry, HistoryOptions, HistoryPage } from "./types.js";
 
-type EntryRow = [string, string, string, string, string, string | null, string | null];
+type EntryRow = [string, EntryKind, string, string, string, string, string | null, string | null];
 
 const checkOptions = fields(
     "cannot read a history",
@@ -14,9 +14,9 @@ const checkOptions = fields(
     { before: (value, what) => (value === null ? undefined : amount(value, what)), limit: range(1, 500) },
 );
 
-function entryOf([id, event, item, digits, recordedAtMs, reverses, reason]: EntryRow): HistoryEntry {
+function entryOf([id, kind, event, item, digits, recordedAtMs, reverses, reason]: EntryRow): HistoryEntry {
     const recordedAt = new Date(Number(recordedAtMs));
-    return serializable({ id, event, item, amount: BigInt(digits), recordedAt, reverses, reason });
+    return serializable({ id, kind, event, item, amount: BigInt(digits), recordedAt, reverses, reason });
 }
 
 export async function readHistory(sql: Sql, player: Id, options: HistoryOptions): Promise<HistoryPage> {
@@ -24,7 +24,7 @@ export async function readHistory(sql: Sql, player: Id, options: HistoryOptions)
     checkOptions(options);
     const { before, limit = 100 } = options;
     // One more entry shows whether there is a next page.
-    const rows = await sql.call<EntryRow>("internal_history", [player, before ?? BIGINT_MAX, limit + 1].map(String));
+    const rows = await sql.call<EntryRow>("internal_entries", [player, before ?? BIGINT_MAX, limit + 1].map(String));
     const entries = rows.slice(0, limit).map(entryOf);
     return { entries, next: rows.length > limit ? (entries.at(-1)?.id ?? null) : null };
 }

@@ -139,9 +139,13 @@ export interface HistoryOptions {
     limit?: number | undefined;
 }
 
+/** A `reversal` cancels a grant or a partial refund, and a `spend_reversal` a spend's cost or item. */
+export type EntryKind = "grant" | "spend" | "partial_refund" | "reversal" | "spend_reversal";
+
 /** One change of one balance. A grant or spend with several items has an entry for each. */
 export interface HistoryEntry {
     readonly id: string;
+    readonly kind: EntryKind;
     readonly event: string;
     readonly item: string;
     /** Negative for a cost, a partial refund, and the reversal of a grant. */

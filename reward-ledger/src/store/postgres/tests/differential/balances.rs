@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{Dice, seeds};
 use crate::rewards::tests::{Cost, Step};
-use crate::testing::server::PostgresServer;
+use crate::testing::server::{PostgresServer, execute};
+use crate::types::EntryKind;
 use crate::{Amounts, HistoryEntry, Ledger, PlayerId, PlayerIdType, Rewards, SledStore};
 
 const UUID: &str = "0f8fad5b-d9cb-469f-a165-70867728950e";
@@ -82,16 +83,38 @@ async fn reply(step: &Step, rewards: &Rewards) -> Value {
     reply
 }
 
-type Entry = (String, String, i64, Option<String>);
+type Entry = (EntryKind, String, String, i64, Option<String>);
 
 async fn account(rewards: &Rewards, player: &str) -> (i64, Amounts, Vec<Entry>) {
     let history = rewards.history(player).limit(500).await.unwrap().entries;
-    let entry = |it: HistoryEntry| (it.event, it.item, it.amount, it.reason);
+    let entry = |it: HistoryEntry| (it.kind, it.event, it.item, it.amount, it.reason);
     (
         rewards.balance(player, "gold").await.unwrap(),
         rewards.balances(player).await.unwrap(),
         history.into_iter().map(entry).collect(),
     )
+}
+
+/// SQL has its own rules for the history that the clients read, and for the view.
+async fn check_sql_history(url: &str, player: &str, expected: &[Entry], context: &str) {
+    let select = async |columns: &str, rows: &str| {
+        let query = format!("SELECT json_build_array({columns}) FROM {rows} ORDER BY id DESC");
+        let found = execute(url, &query).await.unwrap();
+        Value::from_iter(found.iter().map(|row| row.parse::<Value>().unwrap()))
+    };
+    let function = format!("ledger.ledger_internal_entries('{player}', {}, 500)", i64::MAX);
+    let entries = select("kind, event, item, amount, reason", &function).await;
+    assert_eq!(entries, json!(expected), "{context}");
+
+    let view = format!("ledger.ledger_history WHERE id IN (SELECT id FROM {function})");
+    let kinds = Value::from_iter(expected.iter().map(|(kind, ..)| json!([kind])));
+    assert_eq!(select("kind", &view).await, kinds, "{context}");
+
+    // The clients of 0.8.0 read the same entries without their kind.
+    let released = function.replace("ledger_internal_entries", "ledger_internal_history");
+    let columns = "id, event, item, amount, recorded_at, reverses, reason";
+    let entries = select(columns, &function).await;
+    assert_eq!(select(columns, &released).await, entries, "{context}");
 }
 
 async fn keeping(ledger: Ledger, id_type: PlayerIdType) -> Rewards {
@@ -114,7 +137,7 @@ async fn sled_and_postgres_keep_balances_alike() {
             PlayerIdType::Auto
         };
         let sled = keeping(Ledger::open(SledStore::open(dir.path()).unwrap()), id_type).await;
-        let postgres = keeping(Ledger::on_postgres(url).await.unwrap(), id_type).await;
+        let postgres = keeping(Ledger::on_postgres(&url).await.unwrap(), id_type).await;
         let (mut dice, mut seen) = (Dice(seed), BTreeSet::new());
         for turn in 0..400 {
             let step = step(&mut dice, seed, turn);
@@ -128,11 +151,10 @@ async fn sled_and_postgres_keep_balances_alike() {
         }
         for player in players() {
             let expected = account(&sled, &player).await;
-            assert_eq!(
-                account(&postgres, &player).await,
-                expected,
-                "seed {seed}: {player}"
-            );
+            let context = format!("seed {seed}: {player}");
+            assert_eq!(account(&postgres, &player).await, expected, "{context}");
+            check_sql_history(&url, &player, &expected.2, &context).await;
+            seen.extend(expected.2.iter().map(|(kind, ..)| format!("history {kind:?}")));
         }
         let report = postgres.ledger().audit().await.unwrap();
         assert!(
@@ -144,6 +166,7 @@ async fn sled_and_postgres_keep_balances_alike() {
                 ("grant", "applied replayed voided"),
                 ("spend", "applied replayed voided conflict insufficient_balance"),
                 ("refund_part", "applied replayed voided conflict not_granted"),
+                ("history", "Grant Spend PartialRefund Reversal SpendReversal"),
             ] {
                 let is_seen = |reply| seen.contains(&format!("{call} {reply}"));
                 assert!(replies.split(' ').all(is_seen), "{call}: {seen:?}");

@@ -38,7 +38,8 @@ class HistoryTest extends LedgerFixture {
         assertEquals("refunded", reversal.reason());
         assertTrue(Duration.between(reversal.recordedAt(), Instant.now()).abs().toMinutes() < 5);
         HistoryEntry grant = page.entries().get(3);
-        assertEquals(new HistoryEntry(pack, "pack", "gold", 500, ledger.get(player, "pack").orElseThrow().grantedAt(), null, null), grant);
+        Instant grantedAt = ledger.get(player, "pack").orElseThrow().grantedAt();
+        assertEquals(new HistoryEntry(pack, EntryKind.GRANT, "pack", "gold", 500, grantedAt, null, null), grant);
         assertEquals(-100, ledger.balances(player).get("gold"));
     }
 

@@ -39,7 +39,7 @@ class RewardCasesTest {
     private static final JsonMapper JSON = JsonMapper.builder().propertyNamingStrategy(PropertyNamingStrategies.SNAKE_CASE)
         .enable(DeserializationFeature.FAIL_ON_UNKNOWN_PROPERTIES).enable(EnumFeature.WRITE_ENUMS_TO_LOWERCASE).build();
 
-    record Case(String name, String needs, List<Step> steps, Map<String, Long> balances) {}
+    record Case(String name, String needs, List<Step> steps, Map<String, Long> balances, List<String> history) {}
 
     record Step(String call, String player, String event, Map<String, Long> items, JsonNode cost, String sourceKey, Boolean sourceOnce,
                 Map<String, String> metadata, Long refunded, Long price, Integer atOnce, JsonNode expect) {
@@ -117,6 +117,7 @@ class RewardCasesTest {
         Ledger ledger = emptyLedger(balances);
         run(tested, step -> send(ledger, step));
         assertBalances(tested, ledger, balances);
+        assertHistory(tested, ledger);
     }
 
     @ParameterizedTest
@@ -125,6 +126,7 @@ class RewardCasesTest {
         Ledger ledger = emptyLedger(balances);
         run(tested, step -> ledger.transaction("cases:" + step.event, tx -> send(ledger, step)));
         assertBalances(tested, ledger, balances);
+        assertHistory(tested, ledger);
     }
 
     private static Ledger emptyLedger(Balances balances) {
@@ -152,6 +154,13 @@ class RewardCasesTest {
                 : ledger.withoutLease(tx -> tx.query(sql, row -> row.getLong(1), item)).get(0);
             assertEquals(expected, found, tested.name + ": " + item);
         });
+    }
+
+    private static void assertHistory(Case tested, Ledger ledger) {
+        if (tested.history != null) {
+            assertEquals(tested.history, ledger.history(History.of(42)).entries().stream()
+                .map(entry -> entry.kind().name().toLowerCase(Locale.ROOT) + " " + entry.item() + " " + entry.amount()).toList());
+        }
     }
 
     private static ObjectNode countReplies(Step step, Function<Step, ObjectNode> sender) {
