@@ -572,7 +572,7 @@ LANGUAGE plpgsql IMMUTABLE AS $$
 DECLARE
     rest pg_catalog.text := replace(event, ':player-' || player || ':', ':');
 BEGIN
-    IF octet_length(event) <= 256 AND rest ~ '^[a-z0-9_.-]+(?::[a-z0-9_.-]+)*$' AND rest NOT LIKE '%player-%'
+    IF octet_length(event) <= 256 AND rest ~ '^[a-z0-9_.-]+(?::[a-z0-9_.-]+)*(?:#[0-9]+)?$' AND rest NOT LIKE '%player-%'
         AND rest !~ ':v[0-9]|[a-z0-9]{12}' AND player !~ '^0[0-9a-f]*$|:' THEN
         RETURN event;
     END IF;
@@ -2294,8 +2294,6 @@ BEGIN
     amounts := request -> 'cost';
     IF jsonb_typeof(amounts) <> 'object' OR amounts = '{}' THEN
         RAISE 'cost must be a JSON object with at least one entry, such as {"gold": 100}' USING ERRCODE = '23514';
-    ELSIF jsonb_typeof(amounts -> 'from') = 'array' THEN
-        RAISE 'this function takes the amount of each item; for an ordered cost, use ledger_spend_in_order' USING ERRCODE = '23514';
     ELSIF request ->> 'source_key' IS NOT NULL THEN
         RAISE 'a spend cannot have a source key' USING ERRCODE = '23514';
     END IF;
@@ -2339,9 +2337,9 @@ DECLARE
         - '{player,event,cost,items,resource,token,unfenced,source_key,source_once,metadata,allow_random_look,blocked_ms}'::text[];
 BEGIN
     IF is_spend THEN
+        -- A call of 0.8.0 that has waited for the upgrade marks an ordered cost so, and could not report its split.
         IF request ? 'in_order' THEN
-            claims := reward_ordered_claims(request, id_type);
-            RETURN;
+            RAISE 'the ledger was upgraded during this spend; repeat the call' USING ERRCODE = 'lock_not_available';
         END IF;
         spend := reward_spend_entries(request);
         names := spend.names;
@@ -2418,7 +2416,9 @@ DECLARE
     later        claims%TYPE;
     later_places integer[];
     place        integer;
+    request      jsonb;
     claim        record;
+    split        record;
     -- Whether the round is known to have only a new grant.
     is_new       boolean;
     written      record;
@@ -2433,22 +2433,33 @@ BEGIN
     id_type := reward_player_id_type();
     size := jsonb_array_length(requests);
     FOR place IN 1 .. size LOOP
-        claims := reward_grant_claims(requests -> (place - 1), id_type);
+        request := requests -> (place - 1);
+        IF reward_has_ordered_cost(request) THEN
+            claims := ARRAY[reward_unsplit_claim(request, id_type)];
+        ELSE
+            claims := reward_grant_claims(request, id_type);
+        END IF;
         claim := claims[1];
         round := round || claim;
         places := places || place;
-        CONTINUE WHEN claim.bundle IS NULL;
+        CONTINUE WHEN cardinality(claims) = 1;
         later := later || claims[2:];
         later_places := later_places || array_fill(place, ARRAY[cardinality(claims) - 1]);
     END LOOP;
-    IF jsonb_path_exists(requests, '$[*].cost') THEN
-        unused := reward_check_spends(wallet);
-        kind := 'spend';
-    END IF;
     IF size = 1 AND claim.token > 0 AND claim.source_key IS NULL THEN
         is_new := reward_claim_lock_alone(claim);
     ELSE
         unused := reward_claim_lock(round, 0);
+    END IF;
+    IF jsonb_path_exists(requests, '$[*].cost') THEN
+        IF reward_has_ordered_cost(requests) THEN
+            split := reward_split_costs(requests, id_type, round, later, later_places);
+            round := split.round;
+            later := split.later;
+            later_places := split.later_places;
+        END IF;
+        unused := reward_check_spends(wallet);
+        kind := 'spend';
     END IF;
 
     LOOP
@@ -2541,6 +2552,9 @@ BEGIN
             owner := owners[place];
             balances[owner] := coalesce(balances[owner], '{}') || jsonb_build_object(entry.item, applied.balances[place]::text);
         END LOOP;
+    END IF;
+    IF reward_has_ordered_cost(requests) THEN
+        balances := reward_balances_with_splits(balances);
     END IF;
     FOR place IN 1 .. granted.size LOOP
         outcome := granted.outcomes[place];
@@ -2635,8 +2649,8 @@ LANGUAGE plpgsql AS $$
 DECLARE
     path   text := current_setting('search_path');
     unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
-    result record := reward_grant_one(jsonb_build_object('player', player, 'event', event, 'cost', cost, 'items', items,
-        'resource', resource, 'token', token, 'unfenced', unfenced, 'metadata', metadata), path);
+    result record := reward_grant_one(jsonb_build_object('player', player, 'event', event, 'cost', reward_plain_cost(cost),
+        'items', items, 'resource', resource, 'token', token, 'unfenced', unfenced, 'metadata', metadata), path);
 BEGIN
     outcome := result.outcome;
     claim_id := result.claim_id;
@@ -2653,8 +2667,8 @@ LANGUAGE plpgsql AS $$
 DECLARE
     path   text := current_setting('search_path');
     unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
-    result record := reward_grant_one(jsonb_build_object('player', player, 'event', event, 'cost', cost, 'items', items,
-        'resource', resource, 'token', token, 'unfenced', unfenced, 'metadata', metadata), path);
+    result record := reward_grant_one(jsonb_build_object('player', player, 'event', event, 'cost', reward_plain_cost(cost),
+        'items', items, 'resource', resource, 'token', token, 'unfenced', unfenced, 'metadata', metadata), path);
 BEGIN
     outcome := result.outcome;
     claim_id := result.claim_id;
@@ -2671,8 +2685,8 @@ LANGUAGE plpgsql AS $$
 DECLARE
     path   text := current_setting('search_path');
     unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
-    result record := reward_grant_one(jsonb_build_object('player', player, 'event', event, 'cost', cost, 'items', items,
-        'resource', resource, 'token', token, 'unfenced', unfenced, 'metadata', metadata), path);
+    result record := reward_grant_one(jsonb_build_object('player', player, 'event', event, 'cost', reward_plain_cost(cost),
+        'items', items, 'resource', resource, 'token', token, 'unfenced', unfenced, 'metadata', metadata), path);
 BEGIN
     outcome := result.outcome;
     claim_id := result.claim_id;
@@ -2693,7 +2707,7 @@ DECLARE
     granted record;
 BEGIN
     IF cost IS NOT NULL THEN
-        request := request || jsonb_build_object('cost', cost);
+        request := request || jsonb_build_object('cost', reward_plain_cost(cost));
     END IF;
     granted := ledger_internal_grant(jsonb_build_array(request));
     IF granted.wallet IS NULL THEN
@@ -2718,7 +2732,7 @@ DECLARE
     granted record;
 BEGIN
     IF cost IS NOT NULL THEN
-        request := request || jsonb_build_object('cost', cost);
+        request := request || jsonb_build_object('cost', reward_plain_cost(cost));
     END IF;
     granted := ledger_internal_grant(jsonb_build_array(request));
     IF granted.wallet IS NULL THEN
@@ -2743,7 +2757,7 @@ DECLARE
     granted record;
 BEGIN
     IF cost IS NOT NULL THEN
-        request := request || jsonb_build_object('cost', cost);
+        request := request || jsonb_build_object('cost', reward_plain_cost(cost));
     END IF;
     granted := ledger_internal_grant(jsonb_build_array(request));
     IF granted.wallet IS NULL THEN
@@ -2895,8 +2909,7 @@ BEGIN
         RAISE 'requests must be a JSON array of 1 to 1000 grants' USING ERRCODE = '23514';
     END IF;
     FOREACH outcome, claim_id, delivery, balances, error_code, error_message, error_constraint, takeovers
-        IN ARRAY CASE WHEN reward_has_ordered_cost(requests) THEN reward_grant_in_order(requests, path, checks)
-            WHEN checks IS NULL THEN reward_grant_after_writes(requests, path) ELSE reward_grant_group(requests, path, checks) END
+        IN ARRAY CASE WHEN checks IS NULL THEN reward_grant_after_writes(requests, path) ELSE reward_grant_group(requests, path, checks) END
     LOOP
         RETURN NEXT;
     END LOOP;
@@ -3444,17 +3457,22 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION reward_split_cost(player_id text, amount bigint, names text[], OUT split jsonb)
+CREATE OR REPLACE FUNCTION reward_split_cost(player_id text, cost jsonb, OUT split jsonb)
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
     canonical pg_catalog.text := reward_balance_player(player_id);
+    amount    bigint := cost ->> 'amount';
+    last      integer := jsonb_array_length(cost -> 'from') - 1;
     name      pg_catalog.text;
     share     bigint;
 BEGIN
     split := '{}';
-    FOREACH name IN ARRAY names LOOP
-        share := CASE name WHEN names[cardinality(names)] THEN amount
-            ELSE least(amount, greatest(0, (SELECT balance FROM reward_kept_balance WHERE player = canonical AND item = name))) END;
+    FOR place IN 0 .. last LOOP
+        name := cost -> 'from' ->> place;
+        share := amount;
+        IF place < last AND amount > 0 THEN
+            share := least(amount, greatest(0, (SELECT balance FROM reward_kept_balance WHERE player = canonical AND item = name)));
+        END IF;
         CONTINUE WHEN share = 0;
         split := split || jsonb_build_object(name, share::text);
         amount := amount - share;
@@ -3462,85 +3480,100 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION reward_split_cost_again(first_id bigint, amount bigint, names text[]) RETURNS jsonb
+CREATE OR REPLACE FUNCTION reward_split_cost_again(first_id bigint, cost jsonb) RETURNS jsonb
 LANGUAGE sql STABLE AS $$
-    SELECT CASE WHEN sum(c.amount) = $2 AND bool_and(reward_item_name(c.item) = ANY (names))
-        THEN jsonb_object_agg(reward_item_name(c.item), c.amount::text) ELSE jsonb_build_object(names[1], $2::text) END
+    SELECT CASE WHEN sum(c.amount) = (cost ->> 'amount')::bigint AND bool_and(cost -> 'from' ? reward_item_name(c.item))
+        THEN jsonb_object_agg(reward_item_name(c.item), c.amount::text)
+        ELSE jsonb_build_object(cost -> 'from' ->> 0, cost ->> 'amount') END
     FROM unnest(reward_claims_of_bundle(first_id)) id, LATERAL (SELECT * FROM reward_claim WHERE claim_id = id LIMIT 1) c
     WHERE reward_is_cost(c.item)
 $$;
 
-CREATE OR REPLACE FUNCTION reward_parse_ordered_cost(cost jsonb, OUT amount bigint, OUT names text[])
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    IF jsonb_typeof(cost -> 'from') IS DISTINCT FROM 'array' OR cost - '{amount,from}'::text[] <> '{}' THEN
-        RAISE 'an ordered cost must have only an amount and a list of items, such as {"amount": 100, "from": ["free", "paid"]}'
-            USING ERRCODE = '23514';
-    END IF;
-    amount := reward_bigint(cost ->> 'amount');
-    names := ARRAY(SELECT jsonb_array_elements_text(cost -> 'from'));
-    IF amount IS NULL OR amount < 1 THEN
-        RAISE 'the amount of an ordered cost must be a 64-bit integer of 1 or more' USING ERRCODE = '23514';
-    ELSIF cardinality(names) NOT BETWEEN 1 AND 32 OR cost @? 'strict $.from[*] ? (@.type() != "string" || @ == "")'
-        OR cardinality(names) > (SELECT count(DISTINCT name) FROM unnest(names) name) THEN
-        RAISE 'an ordered cost must name 1 to 32 different items to take it from' USING ERRCODE = '23514';
-    END IF;
-END
-$$;
-
-CREATE OR REPLACE FUNCTION reward_ordered_claims(request jsonb, id_type text, OUT claims reward_request[])
+CREATE OR REPLACE FUNCTION reward_unsplit_claim(request jsonb, id_type text) RETURNS reward_request
 LANGUAGE plpgsql AS $$
 DECLARE
-    cost     pg_catalog.record := reward_parse_ordered_cost(request -> 'cost');
-    first    pg_catalog.record;
-    first_id bigint;
-    split    pg_catalog.jsonb;
+    cost  pg_catalog.jsonb := request -> 'cost';
+    size  integer := jsonb_array_length(cost -> 'from');
+    plain pg_catalog.jsonb := '{}';
 BEGIN
-    -- The request must be valid even if every item gives a share.
-    request := request - 'in_order';
-    claims := reward_grant_claims(
-        jsonb_set(request, '{cost}', (SELECT jsonb_object_agg(name, 1) FROM unnest(cost.names) name)), id_type);
-    first := claims[1];
-    PERFORM reward_claim_lock(claims[1:1], 0), reward_lock_subject(first.player_id::text);
-
-    SELECT claim_id INTO first_id FROM reward_claim_of(first.player_id, first.event);
-    IF FOUND THEN
-        -- This needs no balance, so a retry also works after the move to a wallet function.
-        split := reward_split_cost_again(first_id, cost.amount, cost.names);
-    ELSIF reward_keeps_balances() THEN
-        split := reward_split_cost(coalesce(first.player_text, first.player_id::text), cost.amount, cost.names);
-    ELSE
-        RAISE 'an ordered cost needs balances that the ledger keeps; %',
-            coalesce('with the wallet function ' || reward_wallet() || ', name the amount of each item', reward_keep_remedy())
-            USING ERRCODE = '55000', CONSTRAINT = 'spends';
+    IF cost - '{amount,from}'::text[] <> '{}' THEN
+        RAISE 'an ordered cost must have only an amount and a list of items, such as {"amount": 100, "from": ["free", "paid"]}'
+            USING ERRCODE = '23514';
+    ELSIF (reward_bigint(cost ->> 'amount') >= 1) IS NOT true THEN
+        RAISE 'the amount of an ordered cost must be a 64-bit integer of 1 or more' USING ERRCODE = '23514';
     END IF;
-    PERFORM set_config('reward.split', split::text, true);
-    claims := reward_grant_claims(jsonb_set(request, '{cost}', split), id_type);
+    FOR place IN 0 .. greatest(size - 1, 0) LOOP
+        IF size NOT BETWEEN 1 AND 32 OR jsonb_typeof(cost -> 'from' -> place) <> 'string' OR cost -> 'from' ->> place = ''
+            OR plain ? (cost -> 'from' ->> place) THEN
+            RAISE 'an ordered cost must name 1 to 32 different items to take it from' USING ERRCODE = '23514';
+        END IF;
+        plain := plain || jsonb_build_object(cost -> 'from' ->> place, 1);
+    END LOOP;
+    RETURN (reward_grant_claims(jsonb_set(request, '{cost}', plain), id_type))[1];
 END
 $$;
 
 CREATE OR REPLACE FUNCTION reward_has_ordered_cost(requests jsonb) RETURNS boolean
 LANGUAGE sql IMMUTABLE AS $$ SELECT requests @? '$[*].cost.from.type() ? (@ == "array")' $$;
 
-CREATE OR REPLACE FUNCTION reward_balances_with_split(balances jsonb) RETURNS jsonb
-LANGUAGE sql AS $$ SELECT jsonb_build_object('balances', balances, 'split', current_setting('reward.split')::jsonb) $$;
+CREATE OR REPLACE FUNCTION reward_plain_cost(INOUT cost jsonb)
+LANGUAGE plpgsql IMMUTABLE AS $$
+BEGIN
+    IF jsonb_typeof(cost -> 'from') = 'array' THEN
+        RAISE 'this function takes the amount of each item; for an ordered cost, use ledger_spend_in_order' USING ERRCODE = '23514';
+    END IF;
+END
+$$;
 
-CREATE OR REPLACE FUNCTION reward_grant_in_order(requests jsonb, path text, deferred text, OUT results reward_grant_result[])
+CREATE OR REPLACE FUNCTION reward_split_costs(requests jsonb, id_type text,
+    INOUT round reward_request[], INOUT later reward_request[], INOUT later_places integer[])
 LANGUAGE plpgsql AS $$
 DECLARE
-    request    pg_catalog.jsonb;
-    is_ordered boolean;
-    result     pg_catalog.record;
+    is_kept  boolean := reward_keeps_balances();
+    -- The balances of these players depend on their other requests.
+    repeated bigint[] := ARRAY(SELECT player_id FROM unnest(round) GROUP BY 1 HAVING count(*) > 1);
+    request  pg_catalog.jsonb;
+    claim    pg_catalog.record;
+    first_id bigint;
+    splits   pg_catalog.jsonb[];
+    claims   round%TYPE;
 BEGIN
-    FOR request IN SELECT jsonb_array_elements(requests) LOOP
-        is_ordered := jsonb_typeof(request -> 'cost' -> 'from') = 'array';
-        request := jsonb_build_array(CASE WHEN is_ordered THEN request || '{"in_order": true}' ELSE request END);
-        result := (CASE WHEN deferred IS NULL THEN reward_grant_after_writes(request, path)
-            ELSE reward_grant_group(request, path, deferred) END)[1];
-        IF is_ordered AND result.outcome IN ('applied', 'replayed') THEN
-            result.balances := reward_balances_with_split(result.balances);
+    FOR place IN 1 .. cardinality(round) LOOP
+        request := requests -> (place - 1);
+        CONTINUE WHEN NOT reward_has_ordered_cost(request);
+        claim := round[place];
+        SELECT claim_id INTO first_id FROM reward_claim_of(claim.player_id, claim.event);
+        IF FOUND THEN
+            -- This needs no balance, so a retry also works after the move to a wallet function.
+            splits[place] := reward_split_cost_again(first_id, request -> 'cost');
+        ELSIF NOT is_kept THEN
+            RAISE 'an ordered cost needs balances that the ledger keeps; %',
+                coalesce('with the wallet function ' || reward_wallet() || ', name the amount of each item', reward_keep_remedy())
+                USING ERRCODE = '55000', CONSTRAINT = 'spends';
+        ELSIF claim.player_id = ANY (repeated) THEN
+            -- reward_grant_group then tries each request by itself.
+            RAISE 'an ordered cost shares its player with another request' USING ERRCODE = 'unique_violation';
+        ELSE
+            splits[place] := reward_split_cost(coalesce(claim.player_text, claim.player_id::text), request -> 'cost');
         END IF;
-        results := results || result;
+        claims := reward_grant_claims(jsonb_set(request, '{cost}', splits[place]), id_type);
+        round[place] := claims[1];
+        CONTINUE WHEN cardinality(claims) = 1;
+        later := later || claims[2:];
+        later_places := later_places || array_fill(place, ARRAY[cardinality(claims) - 1]);
+    END LOOP;
+    PERFORM set_config('reward.splits', splits::text, true);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_balances_with_splits(INOUT balances jsonb[])
+LANGUAGE plpgsql AS $$
+DECLARE
+    splits pg_catalog.jsonb[] := current_setting('reward.splits');
+BEGIN
+    FOR place IN array_lower(splits, 1) .. array_upper(splits, 1) LOOP
+        CONTINUE WHEN splits[place] IS NULL;
+        balances[place] := jsonb_build_object('balances', balances[place], 'split', splits[place]);
     END LOOP;
 END
 $$;
@@ -3554,14 +3587,14 @@ DECLARE
     path   text := current_setting('search_path');
     unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
     result record := reward_grant_one(jsonb_build_object('player', player, 'event', event,
-        'cost', jsonb_build_object('amount', amount, 'from', from_items), 'in_order', true, 'items', items,
+        'cost', jsonb_build_object('amount', amount, 'from', coalesce(from_items, '{}')), 'items', items,
         'resource', resource, 'token', token, 'unfenced', unfenced, 'metadata', metadata), path);
 BEGIN
     outcome := result.outcome;
     claim_id := result.claim_id;
     delivery := result.delivery;
-    balances := result.balances;
-    split := current_setting('reward.split');
+    balances := nullif(result.balances -> 'balances', 'null');
+    split := result.balances -> 'split';
     unused := set_config('search_path', path, true);
 END
 $$;
@@ -3575,14 +3608,14 @@ DECLARE
     path   text := current_setting('search_path');
     unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
     result record := reward_grant_one(jsonb_build_object('player', player, 'event', event,
-        'cost', jsonb_build_object('amount', amount, 'from', from_items), 'in_order', true, 'items', items,
+        'cost', jsonb_build_object('amount', amount, 'from', coalesce(from_items, '{}')), 'items', items,
         'resource', resource, 'token', token, 'unfenced', unfenced, 'metadata', metadata), path);
 BEGIN
     outcome := result.outcome;
     claim_id := result.claim_id;
     delivery := result.delivery;
-    balances := result.balances;
-    split := current_setting('reward.split');
+    balances := nullif(result.balances -> 'balances', 'null');
+    split := result.balances -> 'split';
     unused := set_config('search_path', path, true);
 END
 $$;
@@ -3596,14 +3629,14 @@ DECLARE
     path   text := current_setting('search_path');
     unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
     result record := reward_grant_one(jsonb_build_object('player', player, 'event', event,
-        'cost', jsonb_build_object('amount', amount, 'from', from_items), 'in_order', true, 'items', items,
+        'cost', jsonb_build_object('amount', amount, 'from', coalesce(from_items, '{}')), 'items', items,
         'resource', resource, 'token', token, 'unfenced', unfenced, 'metadata', metadata), path);
 BEGIN
     outcome := result.outcome;
     claim_id := result.claim_id;
     delivery := result.delivery;
-    balances := result.balances;
-    split := current_setting('reward.split');
+    balances := nullif(result.balances -> 'balances', 'null');
+    split := result.balances -> 'split';
     unused := set_config('search_path', path, true);
 END
 $$;
@@ -3800,13 +3833,12 @@ CREATE OR REPLACE FUNCTION ledger_try_grant(request jsonb, OUT outcome text, OUT
     OUT balances jsonb, OUT error_code text, OUT error_message text, OUT error_constraint text, OUT takeovers integer)
 LANGUAGE plpgsql AS $$
 DECLARE
-    path       text := current_setting('search_path');
-    unused     text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
-    limited    boolean := reward_limit_lock_waits();
-    earlier    integer := reward_takeovers();
-    is_ordered boolean := reward_has_ordered_cost(request);
-    granted    record;
-    hint       text;
+    path    text := current_setting('search_path');
+    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    limited boolean := reward_limit_lock_waits();
+    earlier integer := reward_takeovers();
+    granted record;
+    hint    text;
 BEGIN
     -- The fence must outlast a refusal, because it also covers the caller's later writes.
     IF request ->> 'token' IS NOT NULL THEN
@@ -3814,14 +3846,13 @@ BEGIN
     END IF;
     takeovers := reward_takeovers() - earlier;
     BEGIN
-        granted := reward_grant_together(
-            jsonb_build_array(CASE WHEN is_ordered THEN request || '{"in_order": true}' ELSE request END), path, NULL);
+        granted := reward_grant_together(jsonb_build_array(request), path, NULL);
         unused := reward_check_applied(granted.applied);
         granted := granted.results[1];
         outcome := granted.outcome;
         claim_id := granted.claim_id;
         delivery := granted.delivery;
-        balances := CASE WHEN is_ordered THEN reward_balances_with_split(granted.balances) ELSE granted.balances END;
+        balances := granted.balances;
     EXCEPTION WHEN OTHERS THEN
         IF NOT reward_is_refusal(SQLSTATE) THEN
             RAISE;

@@ -135,13 +135,13 @@ END
 $$;
 
 -- Like reward_event_parse, which it skips for the usual id. That id is in lower case, names no other player, and has no empty
--- part, no version, and nothing that could be random or another spelling of the player.
+-- part, no version, and nothing that could be random or another spelling of the player. It may be that of a bundle's later item.
 CREATE OR REPLACE FUNCTION reward_event_key(event text, player text, allow_random_look boolean) RETURNS text
 LANGUAGE plpgsql IMMUTABLE AS $$
 DECLARE
     rest pg_catalog.text := replace(event, ':player-' || player || ':', ':');
 BEGIN
-    IF octet_length(event) <= 256 AND rest ~ '^[a-z0-9_.-]+(?::[a-z0-9_.-]+)*$' AND rest NOT LIKE '%player-%'
+    IF octet_length(event) <= 256 AND rest ~ '^[a-z0-9_.-]+(?::[a-z0-9_.-]+)*(?:#[0-9]+)?$' AND rest NOT LIKE '%player-%'
         AND rest !~ ':v[0-9]|[a-z0-9]{12}' AND player !~ '^0[0-9a-f]*$|:' THEN
         RETURN event;
     END IF;

@@ -146,8 +146,7 @@ BEGIN
         RAISE 'requests must be a JSON array of 1 to 1000 grants' USING ERRCODE = '23514';
     END IF;
     FOREACH outcome, claim_id, delivery, balances, error_code, error_message, error_constraint, takeovers
-        IN ARRAY CASE WHEN reward_has_ordered_cost(requests) THEN reward_grant_in_order(requests, path, checks)
-            WHEN checks IS NULL THEN reward_grant_after_writes(requests, path) ELSE reward_grant_group(requests, path, checks) END
+        IN ARRAY CASE WHEN checks IS NULL THEN reward_grant_after_writes(requests, path) ELSE reward_grant_group(requests, path, checks) END
     LOOP
         RETURN NEXT;
     END LOOP;

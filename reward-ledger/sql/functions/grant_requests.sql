@@ -12,8 +12,6 @@ BEGIN
     amounts := request -> 'cost';
     IF jsonb_typeof(amounts) <> 'object' OR amounts = '{}' THEN
         RAISE 'cost must be a JSON object with at least one entry, such as {"gold": 100}' USING ERRCODE = '23514';
-    ELSIF jsonb_typeof(amounts -> 'from') = 'array' THEN
-        RAISE 'this function takes the amount of each item; for an ordered cost, use ledger_spend_in_order' USING ERRCODE = '23514';
     ELSIF request ->> 'source_key' IS NOT NULL THEN
         RAISE 'a spend cannot have a source key' USING ERRCODE = '23514';
     END IF;
@@ -35,7 +33,7 @@ BEGIN
 END
 $$;
 
--- Validates a request, and returns a claim for each of its entries.
+-- Validates a request without an ordered cost, and returns a claim for each of its entries.
 CREATE OR REPLACE FUNCTION reward_grant_claims(request jsonb, id_type text, OUT claims reward_request[])
 LANGUAGE plpgsql AS $$
 DECLARE
@@ -58,9 +56,9 @@ DECLARE
         - '{player,event,cost,items,resource,token,unfenced,source_key,source_once,metadata,allow_random_look,blocked_ms}'::text[];
 BEGIN
     IF is_spend THEN
+        -- A call of 0.8.0 that has waited for the upgrade marks an ordered cost so, and could not report its split.
         IF request ? 'in_order' THEN
-            claims := reward_ordered_claims(request, id_type);
-            RETURN;
+            RAISE 'the ledger was upgraded during this spend; repeat the call' USING ERRCODE = 'lock_not_available';
         END IF;
         spend := reward_spend_entries(request);
         names := spend.names;

@@ -33,7 +33,9 @@ DECLARE
     later        claims%TYPE;
     later_places integer[];
     place        integer;
+    request      jsonb;
     claim        record;
+    split        record;
     -- Whether the round is known to have only a new grant.
     is_new       boolean;
     written      record;
@@ -48,22 +50,33 @@ BEGIN
     id_type := reward_player_id_type();
     size := jsonb_array_length(requests);
     FOR place IN 1 .. size LOOP
-        claims := reward_grant_claims(requests -> (place - 1), id_type);
+        request := requests -> (place - 1);
+        IF reward_has_ordered_cost(request) THEN
+            claims := ARRAY[reward_unsplit_claim(request, id_type)];
+        ELSE
+            claims := reward_grant_claims(request, id_type);
+        END IF;
         claim := claims[1];
         round := round || claim;
         places := places || place;
-        CONTINUE WHEN claim.bundle IS NULL;
+        CONTINUE WHEN cardinality(claims) = 1;
         later := later || claims[2:];
         later_places := later_places || array_fill(place, ARRAY[cardinality(claims) - 1]);
     END LOOP;
-    IF jsonb_path_exists(requests, '$[*].cost') THEN
-        unused := reward_check_spends(wallet);
-        kind := 'spend';
-    END IF;
     IF size = 1 AND claim.token > 0 AND claim.source_key IS NULL THEN
         is_new := reward_claim_lock_alone(claim);
     ELSE
         unused := reward_claim_lock(round, 0);
+    END IF;
+    IF jsonb_path_exists(requests, '$[*].cost') THEN
+        IF reward_has_ordered_cost(requests) THEN
+            split := reward_split_costs(requests, id_type, round, later, later_places);
+            round := split.round;
+            later := split.later;
+            later_places := split.later_places;
+        END IF;
+        unused := reward_check_spends(wallet);
+        kind := 'spend';
     END IF;
 
     LOOP
@@ -160,6 +173,9 @@ BEGIN
             balances[owner] := coalesce(balances[owner], '{}') || jsonb_build_object(entry.item, applied.balances[place]::text);
         END LOOP;
     END IF;
+    IF reward_has_ordered_cost(requests) THEN
+        balances := reward_balances_with_splits(balances);
+    END IF;
     FOR place IN 1 .. granted.size LOOP
         outcome := granted.outcomes[place];
         results := results || ROW(outcome, granted.claim_ids[place],
@@ -214,8 +230,8 @@ LANGUAGE plpgsql AS $$
 DECLARE
     path   text := current_setting('search_path');
     unused text := @ENTER_SCHEMA_OF(claim_id)@;
-    result record := reward_grant_one(jsonb_build_object('player', player, 'event', event, 'cost', cost, 'items', items,
-        'resource', resource, 'token', token, 'unfenced', unfenced, 'metadata', metadata), path);
+    result record := reward_grant_one(jsonb_build_object('player', player, 'event', event, 'cost', reward_plain_cost(cost),
+        'items', items, 'resource', resource, 'token', token, 'unfenced', unfenced, 'metadata', metadata), path);
 BEGIN
     outcome := result.outcome;
     claim_id := result.claim_id;
@@ -237,7 +253,7 @@ DECLARE
     granted record;
 BEGIN
     IF cost IS NOT NULL THEN
-        request := request || jsonb_build_object('cost', cost);
+        request := request || jsonb_build_object('cost', reward_plain_cost(cost));
     END IF;
     granted := ledger_internal_grant(jsonb_build_array(request));
     IF granted.wallet IS NULL THEN

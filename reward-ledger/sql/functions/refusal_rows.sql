@@ -11,13 +11,12 @@ CREATE OR REPLACE FUNCTION ledger_try_grant(request jsonb, OUT outcome text, OUT
     OUT balances jsonb, OUT error_code text, OUT error_message text, OUT error_constraint text, OUT takeovers integer)
 LANGUAGE plpgsql AS $$
 DECLARE
-    path       text := current_setting('search_path');
-    unused     text := @ENTER_SCHEMA_OF(claim_id)@;
-    limited    boolean := reward_limit_lock_waits();
-    earlier    integer := reward_takeovers();
-    is_ordered boolean := reward_has_ordered_cost(request);
-    granted    record;
-    hint       text;
+    path    text := current_setting('search_path');
+    unused  text := @ENTER_SCHEMA_OF(claim_id)@;
+    limited boolean := reward_limit_lock_waits();
+    earlier integer := reward_takeovers();
+    granted record;
+    hint    text;
 BEGIN
     -- The fence must outlast a refusal, because it also covers the caller's later writes.
     IF request ->> 'token' IS NOT NULL THEN
@@ -25,14 +24,13 @@ BEGIN
     END IF;
     takeovers := reward_takeovers() - earlier;
     BEGIN
-        granted := reward_grant_together(
-            jsonb_build_array(CASE WHEN is_ordered THEN request || '{"in_order": true}' ELSE request END), path, NULL);
+        granted := reward_grant_together(jsonb_build_array(request), path, NULL);
         unused := reward_check_applied(granted.applied);
         granted := granted.results[1];
         outcome := granted.outcome;
         claim_id := granted.claim_id;
         delivery := granted.delivery;
-        balances := CASE WHEN is_ordered THEN reward_balances_with_split(granted.balances) ELSE granted.balances END;
+        balances := granted.balances;
     EXCEPTION WHEN OTHERS THEN
         IF NOT reward_is_refusal(SQLSTATE) THEN
             RAISE;

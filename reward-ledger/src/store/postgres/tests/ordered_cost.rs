@@ -43,6 +43,83 @@ async fn an_ordered_cost_in_a_group_sees_the_earlier_requests() {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
+async fn the_ordered_costs_of_different_players_are_written_together() {
+    let (_, ledger, session) = keeping().await;
+    let gifts = "SELECT count(*) FROM generate_series(1, 3) n,
+        ledger_grant(n, 'gift', jsonb_build_object('free', 10 * n, 'gold', 100), unfenced => true)";
+    let group = r#"SELECT outcome, balances FROM ledger_grant_many('[
+        {"player": 1, "event": "a", "cost": {"amount": 25, "from": ["free", "gold"]}, "unfenced": true},
+        {"player": 2, "event": "a", "cost": {"gold": 5}, "items": {"sword": 1}, "unfenced": true},
+        {"player": 3, "event": "a", "cost": {"amount": 25, "from": ["free", "gold"]}, "items": {"axe": 1},
+            "resource": "shop", "token": 1},
+        {"player": 7, "event": "shop", "cost": {"amount": 100, "from": ["free", "gold"]}, "unfenced": true}]')"#;
+    let expected = [
+        r#"applied {"split": {"free": "10", "gold": "15"}, "balances": {"free": "0", "gold": "85"}}"#,
+        r#"applied {"gold": "95", "sword": "1"}"#,
+        r#"applied {"split": {"free": "25"}, "balances": {"axe": "1", "free": "5"}}"#,
+        r#"replayed {"split": {"gold": "100"}, "balances": null}"#,
+    ];
+    let writes = "SELECT calls FROM pg_stat_xact_user_functions WHERE funcname = 'ledger_internal_grant'";
+    let steps = [
+        (gifts, "3"),
+        (SPEND, r#"applied {"gold": "100"}"#),
+        ("BEGIN; SET LOCAL track_functions = 'pl'", ""),
+        (group, &expected.join(", ")),
+        (writes, "1"),
+        ("COMMIT", ""),
+    ];
+    expect(&session, &steps).await;
+    is_sound(&ledger).await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn an_ordered_cost_that_overdraws_fails_by_itself() {
+    let (_, ledger, session) = keeping().await;
+    let group = r#"SELECT coalesce(error_code, outcome), balances -> 'split' FROM ledger_grant_many('[
+        {"player": 8, "event": "a", "cost": {"amount": 1, "from": ["free", "gold"]}, "unfenced": true},
+        {"player": 7, "event": "a", "cost": {"amount": 20, "from": ["free", "gold"]}, "unfenced": true}]')"#;
+    let steps = [
+        (group, r#"FN010 null, applied {"gold": "20"}"#),
+        (KEPT, "gold 480"),
+    ];
+    expect(&session, &steps).await;
+    is_sound(&ledger).await;
+}
+
+/// Nothing refuses these requests, so only their shared player keeps them from being split together.
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn the_ordered_costs_of_a_repeated_player_are_split_in_turn() {
+    let (_, ledger, session) = keeping().await;
+    let group = r#"SELECT balances -> 'split' FROM ledger_grant_many('[
+        {"player": 7, "event": "gift", "items": {"free": 30}, "unfenced": true},
+        {"player": 7, "event": "a", "cost": {"amount": 20, "from": ["free", "gold"]}, "unfenced": true},
+        {"player": 7, "event": "b", "cost": {"amount": 20, "from": ["free", "gold"]}, "unfenced": true}]')"#;
+    let splits = r#"null, {"free": "20"}, {"free": "10", "gold": "10"}"#;
+    expect(&session, &[(group, splits), (KEPT, "free 0, gold 490")]).await;
+    is_sound(&ledger).await;
+}
+
+/// A call of 0.8.0 that has waited for the upgrade passes its request to one of these functions.
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn an_ordered_cost_of_the_previous_release_is_not_recorded_unsplit() {
+    let (_, _ledger, session) = keeping().await;
+    let fields = r#""player": 7, "event": "a", "cost": {"amount": 20, "from": ["gold"]}, "unfenced": true"#;
+    let marked = format!(r#"{{{fields}, "in_order": true}}"#);
+    for (call, expected) in [
+        (format!("ledger_internal_grant('[{marked}]')"), "55P03"),
+        (format!("reward_grant_claims('{marked}', 'auto')"), "55P03"),
+        (format!("reward_grant_claims('{{{fields}}}', 'auto')"), "23514"),
+    ] {
+        assert_eq!(run(&session, &format!("SELECT {call}")).await, expected, "{call}");
+    }
+    assert_eq!(run(&session, KEPT).await, "gold 500");
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_ordered_cost_is_split_after_the_players_open_transaction() {
     let fenced = SPEND.replace("unfenced => true", "resource => 'shop', token => 1");
     for spend in [SPEND, &fenced] {
