@@ -111,6 +111,14 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_lock_subjects(subjects text[]) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    INSERT INTO reward_subject_lock SELECT DISTINCT reward_subject_hash(unnest(subjects)) ORDER BY 1
+    ON CONFLICT (hash) DO UPDATE SET hash = 0 WHERE false;
+END
+$$;
+
 CREATE OR REPLACE FUNCTION reward_bigint(digits text) RETURNS bigint
 LANGUAGE sql IMMUTABLE AS $$
     SELECT CASE WHEN digits !~ '^[+-]?[0-9]+$' THEN NULL
@@ -754,14 +762,19 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION reward_check_open_part(wallet text, id bigint, part reward_claim) RETURNS void
+CREATE OR REPLACE FUNCTION reward_check_refund(wallet text, id bigint, claim reward_claim) RETURNS void
 LANGUAGE plpgsql AS $$
 BEGIN
-    IF id <> part.claim_id THEN
+    IF reward_is_of_spend(claim.receipt) THEN
+        PERFORM reward_check_spends(wallet), reward_check_spend_reversed(claim);
+    ELSIF NOT reward_is_part(claim.receipt) THEN
+        PERFORM reward_check_rest(wallet, claim);
+    ELSIF id <> claim.claim_id THEN
         RAISE 'a partial refund is reversed only with its purchase; void the source key'
             USING ERRCODE = 'FN003', CONSTRAINT = 'reward_event_id';
+    ELSE
+        PERFORM reward_check_takes_parts(wallet, reward_receipt_metadata(claim.receipt) ->> 'event');
     END IF;
-    PERFORM reward_check_takes_parts(wallet, reward_receipt_metadata(part.receipt) ->> 'event');
 END
 $$;
 
@@ -1408,9 +1421,11 @@ BEGIN
     END IF;
 
     -- Moves each head back to the first changed row, if that lies before it, and locks it either way; in the order of players.
+    -- A dead letter whose player has no head was not open, and a head for each would leave versions that the next must walk through.
     INSERT INTO reward_outbox_head AS head (player_id, part, claim_id, due_ms)
     SELECT DISTINCT ON (player_id) player_id, part, claim_id, coalesce(due_ms, 0) FROM changed
-    WHERE due_ms IS NOT NULL OR TG_OP <> 'INSERT'
+    WHERE due_ms IS NOT NULL
+        OR (TG_OP <> 'INSERT' AND (state <> 'dead' OR (SELECT true FROM reward_outbox_head h WHERE h.player_id = changed.player_id)))
     ORDER BY player_id, claim_id
     ON CONFLICT (player_id) DO UPDATE SET part = excluded.part, claim_id = excluded.claim_id, due_ms = excluded.due_ms
     WHERE excluded.claim_id < head.claim_id OR (excluded.claim_id = head.claim_id AND excluded.part <> head.part);
@@ -1439,7 +1454,7 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION reward_outbox_state(id bigint) RETURNS text
+CREATE OR REPLACE FUNCTION reward_outbox_state_row(id bigint) RETURNS SETOF text
 LANGUAGE sql STABLE AS $$
     SELECT coalesce(
         (SELECT state FROM reward_outbox WHERE claim_id = id),
@@ -1447,12 +1462,24 @@ LANGUAGE sql STABLE AS $$
         'discarded')
 $$;
 
+CREATE OR REPLACE FUNCTION reward_outbox_state(id bigint) RETURNS text
+LANGUAGE sql STABLE AS $$ SELECT * FROM reward_outbox_state_row(id) $$;
+
+CREATE OR REPLACE FUNCTION reward_stored_entry(id bigint, c reward_claim) RETURNS ledger_entry
+LANGUAGE sql STABLE AS $$
+    SELECT ROW(id, coalesce(c.player_text, c.player_id::text), c.reward_event_id, reward_item_name(c.item),
+        CASE id WHEN c.claim_id THEN reward_wallet_amount(c.item, c.amount)
+            ELSE reward_parts_sum(c.player_id, c.claim_id, c.receipt) - reward_wallet_amount(c.item, c.amount) END)::ledger_entry
+$$;
+
 CREATE OR REPLACE FUNCTION reward_entries(ids bigint[])
 RETURNS TABLE (id ledger_number, player_id text, event_id text, item text, amount bigint)
 LANGUAGE sql STABLE AS $$
-    SELECT l.id::ledger_number, coalesce(c.player_text, c.player_id::text), l.reward_event_id, reward_item_name(l.item),
-        reward_wallet_amount(l.item, l.amount) + CASE WHEN l.amount < 0 THEN reward_parts_sum(c.player_id, c.claim_id, c.receipt) ELSE 0 END
-    FROM reward_ledger l, reward_claim_of(l.player_id, l.reward_event_id) c WHERE l.id = ANY (ids) ORDER BY l.id
+    SELECT wanted::ledger_number, (e).player_id, (e).event_id, (e).item, (e).amount
+    FROM unnest(ids) wanted, LATERAL (
+        SELECT reward_stored_entry(wanted, c) FROM reward_claim c
+        WHERE claim_id = coalesce((SELECT claim_id FROM reward_reversal WHERE reversal_id = wanted), wanted) LIMIT 1) stored (e)
+    ORDER BY wanted
 $$;
 
 CREATE OR REPLACE FUNCTION reward_outbox_hold(id bigint, problem text) RETURNS void
@@ -1462,27 +1489,26 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION reward_outbox_close(id bigint) RETURNS boolean
+CREATE OR REPLACE FUNCTION reward_outbox_close(ids bigint[]) RETURNS void
 LANGUAGE plpgsql AS $$
 DECLARE
-    next        pg_catalog.record;
-    grant_state pg_catalog.text;
-    problem     pg_catalog.text;
+    is_reversal boolean;
 BEGIN
-    SELECT * INTO STRICT next FROM reward_outbox WHERE claim_id = id AND due_ms IS NOT NULL;
-    grant_state := CASE WHEN next.about <> id THEN reward_outbox_state(next.about) END;
-    problem := CASE
-        -- A retry with a reason clears first_sent_ms.
-        WHEN next.state = 'leased' OR (next.in_doubt AND next.first_sent_ms IS NOT NULL)
-            THEN 'held: it may have been applied already; retry it with a reason, or discard it'
-        WHEN grant_state <> 'delivered' AND (grant_state <> 'discarded' OR next.resend_reason IS NULL)
-            THEN reward_undelivered_grant_note() END;
-    UPDATE reward_outbox
-    SET state = CASE WHEN problem IS NULL THEN 'delivered' ELSE 'dead' END, note = coalesce(problem, 'credited'),
-        in_doubt = problem IS NOT NULL AND (in_doubt OR state = 'leased'), first_sent_ms = coalesce(first_sent_ms, since_ms),
-        ended_ms = reward_now_ms(), due_ms = NULL, owner = NULL, since_ms = NULL
-    WHERE claim_id = id;
-    RETURN problem IS NULL;
+    -- The grants go first, so that their reversals see what became of them.
+    FOREACH is_reversal IN ARRAY ARRAY[false, true] LOOP
+        UPDATE reward_outbox o SET first_sent_ms = coalesce(first_sent_ms, since_ms), ended_ms = reward_now_ms(), due_ms = NULL,
+            owner = NULL, since_ms = NULL, (state, note, in_doubt) = (
+                SELECT CASE WHEN problem IS NULL THEN 'delivered' ELSE 'dead' END, coalesce(problem, 'credited'),
+                    problem IS NOT NULL AND (o.in_doubt OR o.state = 'leased')
+                FROM (SELECT CASE
+                    -- A retry with a reason clears first_sent_ms.
+                    WHEN o.state = 'leased' OR (o.in_doubt AND o.first_sent_ms IS NOT NULL)
+                        THEN 'held: it may have been applied already; retry it with a reason, or discard it'
+                    WHEN grant_state <> 'delivered' AND (grant_state <> 'discarded' OR o.resend_reason IS NULL)
+                        THEN reward_undelivered_grant_note() END
+                    FROM (SELECT CASE WHEN is_reversal THEN reward_outbox_state(o.about) END OFFSET 0) g (grant_state)) p (problem))
+        WHERE claim_id = ANY (ids) AND state IN ('pending', 'leased') AND (about <> claim_id) = is_reversal;
+    END LOOP;
 END
 $$;
 
@@ -1914,37 +1940,74 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION reward_credit_outbox(ids bigint[], path text DEFAULT NULL) RETURNS void
+CREATE OR REPLACE FUNCTION reward_credit_run(wallet text, entries ledger_entry[], kind text, path text) RETURNS boolean
 LANGUAGE plpgsql AS $$
 DECLARE
-    wallet pg_catalog.text := reward_wallet();
-    next   pg_catalog.record;
-    kind   pg_catalog.text;
     result pg_catalog.record;
 BEGIN
+    IF entries IS NULL THEN
+        RETURN false;
+    END IF;
+    result := reward_wallet_apply_with_defaults(wallet, entries, kind, path);
+    IF result.error_code IS NULL THEN
+        RETURN false;
+    END IF;
+    PERFORM reward_check_holdable(result, kind);
+    IF cardinality(entries) = 1 THEN
+        PERFORM reward_outbox_hold((entries[1]).id, result.error_message);
+    ELSE
+        -- Kept balances do not undo the other entries.
+        PERFORM reward_check_applied(result) WHERE wallet = reward_kept_wallet();
+        PERFORM reward_credit_run(wallet, ARRAY[entry], kind, path) FROM unnest(entries) entry;
+    END IF;
+    RETURN true;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_credit_closed(ids bigint[], path text DEFAULT NULL, OUT run ledger_entry[])
+LANGUAGE plpgsql AS $$
+DECLARE
+    wallet       pg_catalog.text := reward_wallet();
+    next         pg_catalog.record;
+    run_kind     pg_catalog.text;
+    has_rejected boolean := false;
+BEGIN
     FOR next IN
-        SELECT o.claim_id AS id, o.about, o.player_id, (SELECT c FROM reward_claim c WHERE c.claim_id = o.about) AS claim
-        FROM reward_outbox o WHERE o.claim_id = ANY (ids) AND o.state IN ('pending', 'leased') ORDER BY 1
+        SELECT id, o.about, o.state, c.* FROM unnest(ids) id, LATERAL (SELECT * FROM reward_outbox WHERE claim_id = id LIMIT 1) o, LATERAL (
+            SELECT reward_stored_entry(id, c) AS entry,
+                CASE WHEN reward_is_of_spend(receipt) THEN 'spend_reversal'
+                    WHEN id <> claim_id OR reward_is_part(receipt) THEN 'reversal' ELSE 'grant' END AS kind,
+                CASE WHEN reward_is_of_spend(receipt) OR reward_is_part(receipt) OR (id <> claim_id AND reward_may_have_parts(receipt))
+                    THEN reward_check_refund(wallet, id, c) END
+            FROM reward_claim c WHERE claim_id = o.about LIMIT 1) c
+        ORDER BY id
     LOOP
-        kind := CASE next.id WHEN next.about THEN 'grant' ELSE 'reversal' END;
-        IF reward_is_of_spend((next.claim).receipt) THEN
-            kind := 'spend_reversal';
-            PERFORM reward_check_spends(wallet), reward_check_spend_reversed(next.claim);
-        ELSIF reward_is_part((next.claim).receipt) THEN
-            kind := 'reversal';
-            PERFORM reward_check_open_part(wallet, next.id, next.claim);
-        ELSIF kind = 'reversal' AND reward_may_have_parts((next.claim).receipt) THEN
-            PERFORM reward_check_rest(wallet, next.claim);
+        CONTINUE WHEN next.state <> 'delivered';
+        -- The limit bounds the work that a rejection repeats.
+        IF next.kind <> run_kind OR cardinality(run) = 100 THEN
+            has_rejected := reward_credit_run(wallet, run, run_kind, path) OR has_rejected;
+            run := NULL;
         END IF;
-        CONTINUE WHEN wallet IS NULL;
-        PERFORM reward_lock_subject(next.player_id::text);
-        CONTINUE WHEN NOT reward_outbox_close(next.id);
-        result := reward_wallet_apply_with_defaults(
-            wallet, ARRAY(SELECT ROW(e.*)::ledger_entry FROM reward_entries(ARRAY[next.id]) e), kind, path);
-        IF result.error_code IS NOT NULL THEN
-            PERFORM reward_check_holdable(result, kind), reward_outbox_hold(next.id, result.error_message);
+        IF has_rejected AND next.id <> next.about THEN
+            PERFORM reward_outbox_hold(next.id, reward_undelivered_grant_note()) WHERE reward_outbox_state(next.about) = 'dead';
+            CONTINUE WHEN FOUND;
         END IF;
+        run := run || next.entry;
+        run_kind := next.kind;
     END LOOP;
+    PERFORM reward_credit_run(wallet, run, run_kind, path);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_credit_outbox(ids bigint[], path text DEFAULT NULL) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    ids := ARRAY(SELECT claim_id FROM reward_outbox WHERE claim_id = ANY (ids) AND state IN ('pending', 'leased'));
+    IF reward_wallet() IS NOT NULL THEN
+        PERFORM reward_lock_subjects(ARRAY(SELECT player_id::text FROM reward_outbox WHERE claim_id = ANY (ids)));
+        PERFORM reward_outbox_close(ids);
+    END IF;
+    PERFORM reward_credit_closed(ids, path);
 END
 $$;
 
@@ -2920,65 +2983,47 @@ $$;
 CREATE OR REPLACE FUNCTION reward_reverse(claim_ids bigint[], reason text, at_ms bigint, credited boolean DEFAULT false)
 RETURNS SETOF bigint LANGUAGE plpgsql AS $$
 DECLARE
-    claim    pg_catalog.record;
-    reversed bigint[];
-    parts    bigint[];
-    returned bigint[];
-    new_ids  bigint[];
+    ids         bigint[];
+    conflicting bigint;
 BEGIN
-    PERFORM reward_refuse_credited(credited);
-    FOR claim IN
-        SELECT c.* FROM (SELECT id, min(ordinality) AS place FROM unnest(claim_ids) WITH ORDINALITY id GROUP BY id ORDER BY 2) wanted,
-            LATERAL (SELECT * FROM reward_claim WHERE claim_id = id LIMIT 1) c
-        WHERE (SELECT true FROM reward_reversal v WHERE v.claim_id = id) IS NULL ORDER BY place
-    LOOP
-        IF reward_is_cost(claim.item) THEN
-            PERFORM reward_check_spends(reward_wallet());
-        ELSIF reward_may_have_parts(claim.receipt) THEN
-            parts := reward_parts_to_return(claim.player_id, claim.claim_id, claim.reward_event_id);
-            reversed := reversed || parts;
-            returned := returned || parts;
-        END IF;
-        reversed := reversed || claim.claim_id;
-    END LOOP;
-    IF reversed IS NULL THEN
-        RETURN;
-    END IF;
-    new_ids := reward_insert_reversals(reversed, reason, at_ms);
-    IF returned <> '{}' THEN
-        UPDATE reward_outbox SET state = 'delivered', note = 'credited', ended_ms = reward_now_ms(), due_ms = NULL
-        WHERE claim_id = ANY (new_ids) AND about = ANY (returned);
-    END IF;
-    RETURN QUERY SELECT id FROM unnest(new_ids, reversed) AS pairs (id, about) WHERE (about = ANY (returned)) IS NOT true;
-END
-$$;
-
-CREATE OR REPLACE FUNCTION reward_insert_reversals(claim_ids bigint[], reason text, at_ms bigint, OUT ids bigint[])
-LANGUAGE plpgsql AS $$
-DECLARE
-    inserted bigint;
-BEGIN
-    ids := ARRAY(SELECT nextval('reward_claim_number') FROM unnest(claim_ids));
-    WITH claims AS (
-        SELECT id, about, player_id, reward_event_id, item, amount
-        FROM unnest(ids, claim_ids) AS pairs (id, about), LATERAL (SELECT * FROM reward_claim WHERE claim_id = about LIMIT 1) c
+    PERFORM reward_refuse_credited(credited) WHERE current_setting('reward.credits_wallet', true) IS DISTINCT FROM 'on';
+    WITH claims AS MATERIALIZED (
+        SELECT place, c.claim_id, c.player_id, c.reward_event_id, c.item, c.amount,
+            CASE WHEN reward_is_cost(c.item) THEN reward_check_spends(reward_wallet()) END,
+            CASE WHEN reward_may_have_parts(c.receipt) THEN reward_parts_to_return(c.player_id, c.claim_id, c.reward_event_id) END AS parts,
+            CASE WHEN credited IS NOT true THEN 'pending' WHEN grant_state = 'delivered' THEN 'delivered' ELSE 'dead' END AS state
+        FROM (SELECT id, min(ordinality) AS place FROM unnest(claim_ids) WITH ORDINALITY id GROUP BY id) wanted,
+            LATERAL (SELECT * FROM reward_claim WHERE claim_id = id LIMIT 1) c, reward_outbox_state_row(id) grant_state
+        WHERE (SELECT true FROM reward_reversal v WHERE v.claim_id = id) IS NULL
+    ), numbered AS (
+        SELECT nextval('reward_claim_number') AS id, * FROM (
+            SELECT place, NULL AS nth_part, claim_id, player_id, reward_event_id, item, amount, state FROM claims
+            UNION ALL
+            SELECT place, ordinality, p.claim_id, p.player_id, p.reward_event_id, p.item, p.amount, 'delivered'
+            FROM claims, unnest(parts) WITH ORDINALITY part, LATERAL (SELECT * FROM reward_claim WHERE claim_id = part LIMIT 1) p
+            WHERE parts <> '{}'
+            ORDER BY place, nth_part NULLS LAST) ordered
     ), reversals AS (
         INSERT INTO reward_reversal (claim_id, reversal_id, player_id, reward_event_id, at_ms, reason)
-        SELECT about, id, player_id, reward_event_id, at_ms, reason FROM claims
+        SELECT claim_id, id, player_id, reward_event_id, at_ms, reason FROM numbered
     ), deliveries AS (
-        INSERT INTO reward_outbox (claim_id, player_id, reward_event_id, about, part, state, due_ms, epoch, tries, in_doubt, note)
-        SELECT id, player_id, reward_event_id, about, reward_partition(player_id), 'pending', at_ms, 0, 0, false, ''
-        FROM claims
+        INSERT INTO reward_outbox (claim_id, player_id, reward_event_id, about, part, state, due_ms, ended_ms, epoch, tries, in_doubt, note)
+        SELECT id, player_id, reward_event_id, claim_id, reward_partition(player_id), state,
+            CASE WHEN state = 'pending' THEN at_ms END, CASE WHEN state <> 'pending' THEN reward_now_ms() END, 0, 0, false,
+            CASE state WHEN 'pending' THEN '' WHEN 'delivered' THEN 'credited' ELSE reward_undelivered_grant_note() END
+        FROM numbered
+    ), inserted AS (
+        INSERT INTO reward_ledger (id, player_id, reward_event_id, item, amount, created_at)
+        SELECT id, player_id, reward_event_id, item, -amount, timestamptz 'epoch' + at_ms * interval '1 millisecond' FROM numbered
+        ON CONFLICT DO NOTHING RETURNING id
     )
-    INSERT INTO reward_ledger (id, player_id, reward_event_id, item, amount, created_at)
-    SELECT id, player_id, reward_event_id, item, -amount, timestamptz 'epoch' + at_ms * interval '1 millisecond' FROM claims
-    ON CONFLICT DO NOTHING;
-    GET DIAGNOSTICS inserted = ROW_COUNT;
-    IF inserted < cardinality(ids) THEN
-        RAISE 'the reversal of claim % conflicts with a ledger row', (
-            SELECT min(about) FROM unnest(ids, claim_ids) AS pairs (id, about)
-            WHERE (SELECT true FROM reward_ledger l WHERE l.id = pairs.id) IS NULL) USING ERRCODE = 'XX001';
+    SELECT ARRAY(SELECT id FROM numbered WHERE nth_part IS NULL),
+        (SELECT min(claim_id) FROM numbered WHERE id NOT IN (SELECT id FROM inserted))
+    INTO ids, conflicting;
+    IF conflicting IS NOT NULL THEN
+        RAISE 'the reversal of claim % conflicts with a ledger row', conflicting USING ERRCODE = 'XX001';
     END IF;
+    RETURN QUERY SELECT unnest(ids);
 END
 $$;
 
@@ -3008,7 +3053,6 @@ DECLARE
     granted   pg_catalog.record;
     holder    pg_catalog.text;
 BEGIN
-    PERFORM reward_refuse_credited(credited);
     PERFORM reward_receipt_text('reason', reason, 1, 256), reward_begin(true), reward_check_numbering();
     PERFORM reward_lock_subject(parsed.key::text);
     SELECT c.*, (reward_receipt_extras(c.receipt)).bundle INTO granted FROM reward_claim_spelled(parsed.key, event, canonical) c;
@@ -3022,7 +3066,7 @@ BEGIN
         RAISE 'the event id % belongs to one item of a bundle; void the bundle', event
             USING ERRCODE = 'FN003', CONSTRAINT = 'reward_event_id';
     ELSIF granted.claim_id IS NOT NULL THEN
-        RETURN QUERY SELECT reward_reverse(reward_claims_of_bundle(granted.claim_id), reason, reward_now_ms());
+        RETURN QUERY SELECT reward_reverse(reward_claims_of_bundle(granted.claim_id), reason, reward_now_ms(), credited);
     ELSIF holder IS NULL THEN
         INSERT INTO reward_void (player_id, event_key, player_text, reward_event_id, at_ms, reason)
         VALUES (parsed.key, canonical, player, event, reward_now_ms(), reason);
@@ -3031,12 +3075,23 @@ END
 $$;
 
 CREATE OR REPLACE FUNCTION reward_claims_of_source(source_key text) RETURNS SETOF bigint
-LANGUAGE sql STABLE AS $$
-    SELECT c.claim_id FROM (
-        SELECT claim_id, receipt FROM reward_claim
-        WHERE player_id = (SELECT player_id FROM reward_claim WHERE redeemed_source = source_key)
-            AND position(convert_to(source_key, 'UTF8') IN receipt) > 0 OFFSET 0
-    ) c WHERE (reward_receipt_extras(c.receipt)).source_key = source_key AND NOT reward_is_part(c.receipt) ORDER BY 1
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    first pg_catalog.record;
+BEGIN
+    SELECT claim_id, player_id, (reward_receipt_extras(receipt)).source_once INTO first FROM reward_claim WHERE redeemed_source = source_key;
+    IF first.source_once THEN
+        RETURN QUERY SELECT unnest(reward_claims_of_bundle(first.claim_id));
+    ELSIF FOUND THEN
+        -- Whole keys are compared, so that no other index than reward_ledger_player gives the order.
+        RETURN QUERY
+            SELECT l.id FROM reward_ledger l, LATERAL (
+                SELECT receipt FROM reward_claim WHERE claim_id = l.id AND position(convert_to(source_key, 'UTF8') IN receipt) > 0 LIMIT 1) c
+            WHERE (l.player_id, l.id) >= (first.player_id, first.claim_id) AND l.player_id <= first.player_id
+                AND (reward_receipt_extras(c.receipt)).source_key = source_key
+            ORDER BY l.player_id, l.id;
+    END IF;
+END
 $$;
 
 CREATE OR REPLACE FUNCTION reward_lock_source(source_key text) RETURNS void
@@ -3095,23 +3150,20 @@ DECLARE
 BEGIN
     unused := reward_begin(true);
     wallet := reward_wallet();
-    -- The reversals are written as open rows, and closed below.
     unused := set_config('reward.credits_wallet', 'on', true);
     -- Older calls may have granted an incomplete id, which must remain voidable.
     IF by_source THEN
         PERFORM reward_check_complete('source key', subject, true, NULL)
         WHERE NOT EXISTS (SELECT FROM reward_claim WHERE redeemed_source = subject);
-        ids := ARRAY(SELECT reward_void_source(subject, reason));
+        ids := ARRAY(SELECT reward_void_source(subject, reason, wallet IS NOT NULL));
     ELSE
         PERFORM reward_check_complete('event id', event, true, NULL)
         FROM reward_player(subject) p WHERE NOT EXISTS (SELECT FROM reward_claim_of(p.key, event));
-        ids := ARRAY(SELECT reward_void_event(subject, event, reason));
+        ids := ARRAY(SELECT reward_void_event(subject, event, reason, wallet IS NOT NULL));
     END IF;
     unused := set_config('reward.credits_wallet', '', true);
     held := cardinality(ids);
-    IF wallet IS NOT NULL THEN
-        ids := ARRAY(SELECT id FROM unnest(ids) id WHERE reward_outbox_close(id));
-    END IF;
+    ids := ARRAY(SELECT id FROM unnest(ids) id WHERE (SELECT state FROM reward_outbox WHERE claim_id = id) <> 'dead');
     held := held - cardinality(ids);
     entries := reward_refund_entries(wallet, ids);
 END
@@ -6258,8 +6310,10 @@ LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(id), 0)).schema || ', pg_temp', true);
     limited boolean := reward_limit_lock_waits();
-    ids     bigint[] := ARRAY(SELECT reward_void_event(player::text, event, reason, credited));
+    ids     bigint[];
 BEGIN
+    unused := reward_refuse_credited(credited);
+    ids := ARRAY(SELECT reward_void_event(player::text, event, reason));
     RETURN QUERY SELECT * FROM reward_entries(ids);
     unused := reward_lift_lock_limit(limited);
 END
@@ -6271,8 +6325,10 @@ LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(id), 0)).schema || ', pg_temp', true);
     limited boolean := reward_limit_lock_waits();
-    ids     bigint[] := ARRAY(SELECT reward_void_event(player::text, event, reason, credited));
+    ids     bigint[];
 BEGIN
+    unused := reward_refuse_credited(credited);
+    ids := ARRAY(SELECT reward_void_event(player::text, event, reason));
     RETURN QUERY SELECT * FROM reward_entries(ids);
     unused := reward_lift_lock_limit(limited);
 END
@@ -6284,8 +6340,10 @@ LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(id), 0)).schema || ', pg_temp', true);
     limited boolean := reward_limit_lock_waits();
-    ids     bigint[] := ARRAY(SELECT reward_void_event(player::text, event, reason, credited));
+    ids     bigint[];
 BEGIN
+    unused := reward_refuse_credited(credited);
+    ids := ARRAY(SELECT reward_void_event(player::text, event, reason));
     RETURN QUERY SELECT * FROM reward_entries(ids);
     unused := reward_lift_lock_limit(limited);
 END
@@ -6297,8 +6355,10 @@ LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(id), 0)).schema || ', pg_temp', true);
     limited boolean := reward_limit_lock_waits();
-    ids     bigint[] := ARRAY(SELECT reward_void_source(source_key, reason, credited));
+    ids     bigint[];
 BEGIN
+    unused := reward_refuse_credited(credited);
+    ids := ARRAY(SELECT reward_void_source(source_key, reason));
     RETURN QUERY SELECT * FROM reward_entries(ids);
     unused := reward_lift_lock_limit(limited);
 END
@@ -6314,6 +6374,9 @@ BEGIN
     END IF;
 END
 $$;
+
+CREATE OR REPLACE FUNCTION reward_outbox_close(id bigint) RETURNS boolean
+LANGUAGE sql AS $$ SELECT reward_outbox_close(ARRAY[id]); SELECT reward_outbox_state(id) = 'delivered' $$;
 
 CREATE OR REPLACE FUNCTION reward_is_return(reversal ledger_entry) RETURNS boolean
 LANGUAGE sql IMMUTABLE AS $$ SELECT false $$;

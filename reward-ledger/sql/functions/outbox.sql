@@ -23,9 +23,11 @@ BEGIN
     END IF;
 
     -- Moves each head back to the first changed row, if that lies before it, and locks it either way; in the order of players.
+    -- A dead letter whose player has no head was not open, and a head for each would leave versions that the next must walk through.
     INSERT INTO reward_outbox_head AS head (player_id, part, claim_id, due_ms)
     SELECT DISTINCT ON (player_id) player_id, part, claim_id, coalesce(due_ms, 0) FROM changed
-    WHERE due_ms IS NOT NULL OR TG_OP <> 'INSERT'
+    WHERE due_ms IS NOT NULL
+        OR (TG_OP <> 'INSERT' AND (state <> 'dead' OR (SELECT true FROM reward_outbox_head h WHERE h.player_id = changed.player_id)))
     ORDER BY player_id, claim_id
     ON CONFLICT (player_id) DO UPDATE SET part = excluded.part, claim_id = excluded.claim_id, due_ms = excluded.due_ms
     WHERE excluded.claim_id < head.claim_id OR (excluded.claim_id = head.claim_id AND excluded.part <> head.part);
@@ -55,7 +57,7 @@ END
 $$;
 
 -- The state of a row, even if it was pruned. A missing row counts as discarded.
-CREATE OR REPLACE FUNCTION reward_outbox_state(id bigint) RETURNS text
+CREATE OR REPLACE FUNCTION reward_outbox_state_row(id bigint) RETURNS SETOF text
 LANGUAGE sql STABLE AS $$
     SELECT coalesce(
         (SELECT state FROM reward_outbox WHERE claim_id = id),
@@ -63,13 +65,26 @@ LANGUAGE sql STABLE AS $$
         'discarded')
 $$;
 
--- Ledger rows as the wallet gets them. Each amount is the change of the balance, so that of a reversal is the rest.
+-- The same as a value. PostgreSQL does not inline this one, so it costs more for each row.
+CREATE OR REPLACE FUNCTION reward_outbox_state(id bigint) RETURNS text
+LANGUAGE sql STABLE AS $$ SELECT * FROM reward_outbox_state_row(id) $$;
+
+-- A claim or its reversal as the wallet gets it. The amount is the change of the balance, so that of a reversal is the rest.
+CREATE OR REPLACE FUNCTION reward_stored_entry(id bigint, c reward_claim) RETURNS ledger_entry
+LANGUAGE sql STABLE AS $$
+    SELECT ROW(id, coalesce(c.player_text, c.player_id::text), c.reward_event_id, reward_item_name(c.item),
+        CASE id WHEN c.claim_id THEN reward_wallet_amount(c.item, c.amount)
+            ELSE reward_parts_sum(c.player_id, c.claim_id, c.receipt) - reward_wallet_amount(c.item, c.amount) END)::ledger_entry
+$$;
+
 CREATE OR REPLACE FUNCTION reward_entries(ids bigint[])
 RETURNS TABLE (id ledger_number, player_id text, event_id text, item text, amount bigint)
 LANGUAGE sql STABLE AS $$
-    SELECT l.id::ledger_number, coalesce(c.player_text, c.player_id::text), l.reward_event_id, reward_item_name(l.item),
-        reward_wallet_amount(l.item, l.amount) + CASE WHEN l.amount < 0 THEN reward_parts_sum(c.player_id, c.claim_id, c.receipt) ELSE 0 END
-    FROM reward_ledger l, reward_claim_of(l.player_id, l.reward_event_id) c WHERE l.id = ANY (ids) ORDER BY l.id
+    SELECT wanted::ledger_number, (e).player_id, (e).event_id, (e).item, (e).amount
+    FROM unnest(ids) wanted, LATERAL (
+        SELECT reward_stored_entry(wanted, c) FROM reward_claim c
+        WHERE claim_id = coalesce((SELECT claim_id FROM reward_reversal WHERE reversal_id = wanted), wanted) LIMIT 1) stored (e)
+    ORDER BY wanted
 $$;
 
 -- Turns a row that this transaction has marked as credited into a dead letter.
@@ -80,29 +95,28 @@ BEGIN
 END
 $$;
 
--- Marks an open row as credited, and returns whether the caller must apply it. A row that may have reached a target, or that
--- reverses an undelivered grant, becomes a dead letter instead.
-CREATE OR REPLACE FUNCTION reward_outbox_close(id bigint) RETURNS boolean
+-- Marks open rows as credited, and the caller must apply them. A row that may have reached a target, or that reverses an
+-- undelivered grant, becomes a dead letter instead.
+CREATE OR REPLACE FUNCTION reward_outbox_close(ids bigint[]) RETURNS void
 LANGUAGE plpgsql AS $$
 DECLARE
-    next        pg_catalog.record;
-    grant_state pg_catalog.text;
-    problem     pg_catalog.text;
+    is_reversal boolean;
 BEGIN
-    SELECT * INTO STRICT next FROM reward_outbox WHERE claim_id = id AND due_ms IS NOT NULL;
-    grant_state := CASE WHEN next.about <> id THEN reward_outbox_state(next.about) END;
-    problem := CASE
-        -- A retry with a reason clears first_sent_ms.
-        WHEN next.state = 'leased' OR (next.in_doubt AND next.first_sent_ms IS NOT NULL)
-            THEN 'held: it may have been applied already; retry it with a reason, or discard it'
-        WHEN grant_state <> 'delivered' AND (grant_state <> 'discarded' OR next.resend_reason IS NULL)
-            THEN reward_undelivered_grant_note() END;
-    UPDATE reward_outbox
-    SET state = CASE WHEN problem IS NULL THEN 'delivered' ELSE 'dead' END, note = coalesce(problem, 'credited'),
-        in_doubt = problem IS NOT NULL AND (in_doubt OR state = 'leased'), first_sent_ms = coalesce(first_sent_ms, since_ms),
-        ended_ms = reward_now_ms(), due_ms = NULL, owner = NULL, since_ms = NULL
-    WHERE claim_id = id;
-    RETURN problem IS NULL;
+    -- The grants go first, so that their reversals see what became of them.
+    FOREACH is_reversal IN ARRAY ARRAY[false, true] LOOP
+        UPDATE reward_outbox o SET first_sent_ms = coalesce(first_sent_ms, since_ms), ended_ms = reward_now_ms(), due_ms = NULL,
+            owner = NULL, since_ms = NULL, (state, note, in_doubt) = (
+                SELECT CASE WHEN problem IS NULL THEN 'delivered' ELSE 'dead' END, coalesce(problem, 'credited'),
+                    problem IS NOT NULL AND (o.in_doubt OR o.state = 'leased')
+                FROM (SELECT CASE
+                    -- A retry with a reason clears first_sent_ms.
+                    WHEN o.state = 'leased' OR (o.in_doubt AND o.first_sent_ms IS NOT NULL)
+                        THEN 'held: it may have been applied already; retry it with a reason, or discard it'
+                    WHEN grant_state <> 'delivered' AND (grant_state <> 'discarded' OR o.resend_reason IS NULL)
+                        THEN reward_undelivered_grant_note() END
+                    FROM (SELECT CASE WHEN is_reversal THEN reward_outbox_state(o.about) END OFFSET 0) g (grant_state)) p (problem))
+        WHERE claim_id = ANY (ids) AND state IN ('pending', 'leased') AND (about <> claim_id) = is_reversal;
+    END LOOP;
 END
 $$;
 

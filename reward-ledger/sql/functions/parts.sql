@@ -96,19 +96,24 @@ BEGIN
 END
 $$;
 
--- For an open outbox row of a part. Fails unless it is the part's own, which an operator has retried.
-CREATE OR REPLACE FUNCTION reward_check_open_part(wallet text, id bigint, part reward_claim) RETURNS void
+-- Fails unless the wallet can take the entry `id`, which is a part or the reversal of `claim`.
+CREATE OR REPLACE FUNCTION reward_check_refund(wallet text, id bigint, claim reward_claim) RETURNS void
 LANGUAGE plpgsql AS $$
 BEGIN
-    IF id <> part.claim_id THEN
+    IF reward_is_of_spend(claim.receipt) THEN
+        PERFORM reward_check_spends(wallet), reward_check_spend_reversed(claim);
+    ELSIF NOT reward_is_part(claim.receipt) THEN
+        PERFORM reward_check_rest(wallet, claim);
+    ELSIF id <> claim.claim_id THEN
         RAISE 'a partial refund is reversed only with its purchase; void the source key'
             USING ERRCODE = 'FN003', CONSTRAINT = 'reward_event_id';
+    ELSE
+        PERFORM reward_check_takes_parts(wallet, reward_receipt_metadata(claim.receipt) ->> 'event');
     END IF;
-    PERFORM reward_check_takes_parts(wallet, reward_receipt_metadata(part.receipt) ->> 'event');
 END
 $$;
 
--- For the open reversal of a claim that may have parts.
+-- For the new reversal of a claim that may have parts.
 CREATE OR REPLACE FUNCTION reward_check_rest(wallet text, claim reward_claim) RETURNS void
 LANGUAGE plpgsql AS $$
 DECLARE

@@ -20,8 +20,10 @@ LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     unused  text := @ENTER_SCHEMA_OF(id)@;
     limited boolean := reward_limit_lock_waits();
-    ids     bigint[] := ARRAY(SELECT reward_void_event(player::text, event, reason, credited));
+    ids     bigint[];
 BEGIN
+    unused := reward_refuse_credited(credited);
+    ids := ARRAY(SELECT reward_void_event(player::text, event, reason));
     RETURN QUERY SELECT * FROM reward_entries(ids);
     unused := reward_lift_lock_limit(limited);
 END
@@ -33,14 +35,16 @@ LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     unused  text := @ENTER_SCHEMA_OF(id)@;
     limited boolean := reward_limit_lock_waits();
-    ids     bigint[] := ARRAY(SELECT reward_void_source(source_key, reason, credited));
+    ids     bigint[];
 BEGIN
+    unused := reward_refuse_credited(credited);
+    ids := ARRAY(SELECT reward_void_source(source_key, reason));
     RETURN QUERY SELECT * FROM reward_entries(ids);
     unused := reward_lift_lock_limit(limited);
 END
 $$;
 
--- The functions of voids.sql have the parameter `credited` only because that release passes it.
+-- That release also let an application pass `credited`.
 CREATE OR REPLACE FUNCTION reward_refuse_credited(credited boolean) RETURNS void
 LANGUAGE plpgsql AS $$
 BEGIN
@@ -53,7 +57,10 @@ END
 $$;
 
 -- A void that waits for the upgrade's lock has already entered the old reward_refund. It finishes in that body, which calls these
--- two, so dropping them would fail it. Its entries have no returns.
+-- three, so dropping them would fail it. Its entries have no returns.
+CREATE OR REPLACE FUNCTION reward_outbox_close(id bigint) RETURNS boolean
+LANGUAGE sql AS $$ SELECT reward_outbox_close(ARRAY[id]); SELECT reward_outbox_state(id) = 'delivered' $$;
+
 CREATE OR REPLACE FUNCTION reward_is_return(reversal ledger_entry) RETURNS boolean
 LANGUAGE sql IMMUTABLE AS $$ SELECT false $$;
 

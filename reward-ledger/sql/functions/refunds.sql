@@ -35,23 +35,20 @@ DECLARE
 BEGIN
     unused := reward_begin(true);
     wallet := reward_wallet();
-    -- The reversals are written as open rows, and closed below.
     unused := set_config('reward.credits_wallet', 'on', true);
     -- Older calls may have granted an incomplete id, which must remain voidable.
     IF by_source THEN
         PERFORM reward_check_complete('source key', subject, true, NULL)
         WHERE NOT EXISTS (SELECT FROM reward_claim WHERE redeemed_source = subject);
-        ids := ARRAY(SELECT reward_void_source(subject, reason));
+        ids := ARRAY(SELECT reward_void_source(subject, reason, wallet IS NOT NULL));
     ELSE
         PERFORM reward_check_complete('event id', event, true, NULL)
         FROM reward_player(subject) p WHERE NOT EXISTS (SELECT FROM reward_claim_of(p.key, event));
-        ids := ARRAY(SELECT reward_void_event(subject, event, reason));
+        ids := ARRAY(SELECT reward_void_event(subject, event, reason, wallet IS NOT NULL));
     END IF;
     unused := set_config('reward.credits_wallet', '', true);
     held := cardinality(ids);
-    IF wallet IS NOT NULL THEN
-        ids := ARRAY(SELECT id FROM unnest(ids) id WHERE reward_outbox_close(id));
-    END IF;
+    ids := ARRAY(SELECT id FROM unnest(ids) id WHERE (SELECT state FROM reward_outbox WHERE claim_id = id) <> 'dead');
     held := held - cardinality(ids);
     entries := reward_refund_entries(wallet, ids);
 END

@@ -89,3 +89,12 @@ BEGIN
     INSERT INTO reward_subject_lock VALUES (reward_subject_hash(subject)) ON CONFLICT (hash) DO UPDATE SET hash = 0 WHERE false;
 END
 $$;
+
+-- Locks several, in a fixed order.
+CREATE OR REPLACE FUNCTION reward_lock_subjects(subjects text[]) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    INSERT INTO reward_subject_lock SELECT DISTINCT reward_subject_hash(unnest(subjects)) ORDER BY 1
+    ON CONFLICT (hash) DO UPDATE SET hash = 0 WHERE false;
+END
+$$;

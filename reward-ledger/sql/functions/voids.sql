@@ -1,70 +1,53 @@
 -- An application's voids. The rules are those of core/reversal.rs.
 
 -- The one writer of reversals, for the service and for applications. It reverses those of the locked players' claims that are not
--- reversed yet, each after its parts, and returns the ids of those claims' reversals.
+-- reversed yet, each after its parts, and returns the ids of those claims' reversals, which rise in the order of the claims.
+--
+-- If `credited`, their outbox rows are written as reward_outbox_close would leave them, and the caller must apply the delivered ones.
 CREATE OR REPLACE FUNCTION reward_reverse(claim_ids bigint[], reason text, at_ms bigint, credited boolean DEFAULT false)
 RETURNS SETOF bigint LANGUAGE plpgsql AS $$
 DECLARE
-    claim    pg_catalog.record;
-    reversed bigint[];
-    parts    bigint[];
-    returned bigint[];
-    new_ids  bigint[];
+    ids         bigint[];
+    conflicting bigint;
 BEGIN
-    PERFORM reward_refuse_credited(credited);
-    FOR claim IN
-        SELECT c.* FROM (SELECT id, min(ordinality) AS place FROM unnest(claim_ids) WITH ORDINALITY id GROUP BY id ORDER BY 2) wanted,
-            LATERAL (SELECT * FROM reward_claim WHERE claim_id = id LIMIT 1) c
-        WHERE (SELECT true FROM reward_reversal v WHERE v.claim_id = id) IS NULL ORDER BY place
-    LOOP
-        IF reward_is_cost(claim.item) THEN
-            PERFORM reward_check_spends(reward_wallet());
-        ELSIF reward_may_have_parts(claim.receipt) THEN
-            parts := reward_parts_to_return(claim.player_id, claim.claim_id, claim.reward_event_id);
-            reversed := reversed || parts;
-            returned := returned || parts;
-        END IF;
-        reversed := reversed || claim.claim_id;
-    END LOOP;
-    IF reversed IS NULL THEN
-        RETURN;
-    END IF;
-    new_ids := reward_insert_reversals(reversed, reason, at_ms);
-    IF returned <> '{}' THEN
-        UPDATE reward_outbox SET state = 'delivered', note = 'credited', ended_ms = reward_now_ms(), due_ms = NULL
-        WHERE claim_id = ANY (new_ids) AND about = ANY (returned);
-    END IF;
-    RETURN QUERY SELECT id FROM unnest(new_ids, reversed) AS pairs (id, about) WHERE (about = ANY (returned)) IS NOT true;
-END
-$$;
-
--- Inserts the rows of new reversals, with open outbox rows. Their ids rise in the order of the claims.
-CREATE OR REPLACE FUNCTION reward_insert_reversals(claim_ids bigint[], reason text, at_ms bigint, OUT ids bigint[])
-LANGUAGE plpgsql AS $$
-DECLARE
-    inserted bigint;
-BEGIN
-    ids := ARRAY(SELECT nextval('reward_claim_number') FROM unnest(claim_ids));
-    WITH claims AS (
-        SELECT id, about, player_id, reward_event_id, item, amount
-        FROM unnest(ids, claim_ids) AS pairs (id, about), LATERAL (SELECT * FROM reward_claim WHERE claim_id = about LIMIT 1) c
+    PERFORM reward_refuse_credited(credited) WHERE current_setting('reward.credits_wallet', true) IS DISTINCT FROM 'on';
+    WITH claims AS MATERIALIZED (
+        SELECT place, c.claim_id, c.player_id, c.reward_event_id, c.item, c.amount,
+            CASE WHEN reward_is_cost(c.item) THEN reward_check_spends(reward_wallet()) END,
+            CASE WHEN reward_may_have_parts(c.receipt) THEN reward_parts_to_return(c.player_id, c.claim_id, c.reward_event_id) END AS parts,
+            CASE WHEN credited IS NOT true THEN 'pending' WHEN grant_state = 'delivered' THEN 'delivered' ELSE 'dead' END AS state
+        FROM (SELECT id, min(ordinality) AS place FROM unnest(claim_ids) WITH ORDINALITY id GROUP BY id) wanted,
+            LATERAL (SELECT * FROM reward_claim WHERE claim_id = id LIMIT 1) c, reward_outbox_state_row(id) grant_state
+        WHERE (SELECT true FROM reward_reversal v WHERE v.claim_id = id) IS NULL
+    ), numbered AS (
+        SELECT nextval('reward_claim_number') AS id, * FROM (
+            SELECT place, NULL AS nth_part, claim_id, player_id, reward_event_id, item, amount, state FROM claims
+            UNION ALL
+            SELECT place, ordinality, p.claim_id, p.player_id, p.reward_event_id, p.item, p.amount, 'delivered'
+            FROM claims, unnest(parts) WITH ORDINALITY part, LATERAL (SELECT * FROM reward_claim WHERE claim_id = part LIMIT 1) p
+            WHERE parts <> '{}'
+            ORDER BY place, nth_part NULLS LAST) ordered
     ), reversals AS (
         INSERT INTO reward_reversal (claim_id, reversal_id, player_id, reward_event_id, at_ms, reason)
-        SELECT about, id, player_id, reward_event_id, at_ms, reason FROM claims
+        SELECT claim_id, id, player_id, reward_event_id, at_ms, reason FROM numbered
     ), deliveries AS (
-        INSERT INTO reward_outbox (claim_id, player_id, reward_event_id, about, part, state, due_ms, epoch, tries, in_doubt, note)
-        SELECT id, player_id, reward_event_id, about, reward_partition(player_id), 'pending', at_ms, 0, 0, false, ''
-        FROM claims
+        INSERT INTO reward_outbox (claim_id, player_id, reward_event_id, about, part, state, due_ms, ended_ms, epoch, tries, in_doubt, note)
+        SELECT id, player_id, reward_event_id, claim_id, reward_partition(player_id), state,
+            CASE WHEN state = 'pending' THEN at_ms END, CASE WHEN state <> 'pending' THEN reward_now_ms() END, 0, 0, false,
+            CASE state WHEN 'pending' THEN '' WHEN 'delivered' THEN 'credited' ELSE reward_undelivered_grant_note() END
+        FROM numbered
+    ), inserted AS (
+        INSERT INTO reward_ledger (id, player_id, reward_event_id, item, amount, created_at)
+        SELECT id, player_id, reward_event_id, item, -amount, timestamptz 'epoch' + at_ms * interval '1 millisecond' FROM numbered
+        ON CONFLICT DO NOTHING RETURNING id
     )
-    INSERT INTO reward_ledger (id, player_id, reward_event_id, item, amount, created_at)
-    SELECT id, player_id, reward_event_id, item, -amount, timestamptz 'epoch' + at_ms * interval '1 millisecond' FROM claims
-    ON CONFLICT DO NOTHING;
-    GET DIAGNOSTICS inserted = ROW_COUNT;
-    IF inserted < cardinality(ids) THEN
-        RAISE 'the reversal of claim % conflicts with a ledger row', (
-            SELECT min(about) FROM unnest(ids, claim_ids) AS pairs (id, about)
-            WHERE (SELECT true FROM reward_ledger l WHERE l.id = pairs.id) IS NULL) USING ERRCODE = 'XX001';
+    SELECT ARRAY(SELECT id FROM numbered WHERE nth_part IS NULL),
+        (SELECT min(claim_id) FROM numbered WHERE id NOT IN (SELECT id FROM inserted))
+    INTO ids, conflicting;
+    IF conflicting IS NOT NULL THEN
+        RAISE 'the reversal of claim % conflicts with a ledger row', conflicting USING ERRCODE = 'XX001';
     END IF;
+    RETURN QUERY SELECT unnest(ids);
 END
 $$;
 
@@ -96,7 +79,6 @@ DECLARE
     granted   pg_catalog.record;
     holder    pg_catalog.text;
 BEGIN
-    PERFORM reward_refuse_credited(credited);
     PERFORM reward_receipt_text('reason', reason, 1, 256), reward_begin(true), reward_check_numbering();
     PERFORM reward_lock_subject(parsed.key::text);
     SELECT c.*, (reward_receipt_extras(c.receipt)).bundle INTO granted FROM reward_claim_spelled(parsed.key, event, canonical) c;
@@ -110,7 +92,7 @@ BEGIN
         RAISE 'the event id % belongs to one item of a bundle; void the bundle', event
             USING ERRCODE = 'FN003', CONSTRAINT = 'reward_event_id';
     ELSIF granted.claim_id IS NOT NULL THEN
-        RETURN QUERY SELECT reward_reverse(reward_claims_of_bundle(granted.claim_id), reason, reward_now_ms());
+        RETURN QUERY SELECT reward_reverse(reward_claims_of_bundle(granted.claim_id), reason, reward_now_ms(), credited);
     ELSIF holder IS NULL THEN
         INSERT INTO reward_void (player_id, event_key, player_text, reward_event_id, at_ms, reason)
         VALUES (parsed.key, canonical, player, event, reward_now_ms(), reason);
@@ -118,14 +100,26 @@ BEGIN
 END
 $$;
 
--- The grants with a source key. Only the first is indexed, so the others are found among its player's claims.
+-- The grants with a source key. Only the first is indexed. If the key pays once, the others are in its bundle, and otherwise among
+-- its player's later entries.
 CREATE OR REPLACE FUNCTION reward_claims_of_source(source_key text) RETURNS SETOF bigint
-LANGUAGE sql STABLE AS $$
-    SELECT c.claim_id FROM (
-        SELECT claim_id, receipt FROM reward_claim
-        WHERE player_id = (SELECT player_id FROM reward_claim WHERE redeemed_source = source_key)
-            AND position(convert_to(source_key, 'UTF8') IN receipt) > 0 OFFSET 0
-    ) c WHERE (reward_receipt_extras(c.receipt)).source_key = source_key AND NOT reward_is_part(c.receipt) ORDER BY 1
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    first pg_catalog.record;
+BEGIN
+    SELECT claim_id, player_id, (reward_receipt_extras(receipt)).source_once INTO first FROM reward_claim WHERE redeemed_source = source_key;
+    IF first.source_once THEN
+        RETURN QUERY SELECT unnest(reward_claims_of_bundle(first.claim_id));
+    ELSIF FOUND THEN
+        -- Whole keys are compared, so that no other index than reward_ledger_player gives the order.
+        RETURN QUERY
+            SELECT l.id FROM reward_ledger l, LATERAL (
+                SELECT receipt FROM reward_claim WHERE claim_id = l.id AND position(convert_to(source_key, 'UTF8') IN receipt) > 0 LIMIT 1) c
+            WHERE (l.player_id, l.id) >= (first.player_id, first.claim_id) AND l.player_id <= first.player_id
+                AND (reward_receipt_extras(c.receipt)).source_key = source_key
+            ORDER BY l.player_id, l.id;
+    END IF;
+END
 $$;
 
 -- Locks a source key, and the player who has redeemed it.

@@ -204,38 +204,78 @@ BEGIN
 END
 $$;
 
--- Credits the open outbox rows among `ids`, if a wallet is registered. A rejected row becomes a dead letter, except that the
--- reversals of a spend must all be applied now.
-CREATE OR REPLACE FUNCTION reward_credit_outbox(ids bigint[], path text DEFAULT NULL) RETURNS void
+-- Applies entries of one kind, whose rows are closed. Returns whether the wallet has rejected any, which are then dead letters.
+CREATE OR REPLACE FUNCTION reward_credit_run(wallet text, entries ledger_entry[], kind text, path text) RETURNS boolean
 LANGUAGE plpgsql AS $$
 DECLARE
-    wallet pg_catalog.text := reward_wallet();
-    next   pg_catalog.record;
-    kind   pg_catalog.text;
     result pg_catalog.record;
 BEGIN
+    IF entries IS NULL THEN
+        RETURN false;
+    END IF;
+    result := reward_wallet_apply_with_defaults(wallet, entries, kind, path);
+    IF result.error_code IS NULL THEN
+        RETURN false;
+    END IF;
+    PERFORM reward_check_holdable(result, kind);
+    IF cardinality(entries) = 1 THEN
+        PERFORM reward_outbox_hold((entries[1]).id, result.error_message);
+    ELSE
+        -- Kept balances do not undo the other entries.
+        PERFORM reward_check_applied(result) WHERE wallet = reward_kept_wallet();
+        PERFORM reward_credit_run(wallet, ARRAY[entry], kind, path) FROM unnest(entries) entry;
+    END IF;
+    RETURN true;
+END
+$$;
+
+-- Checks the entries with these outbox rows, and applies in order those that the caller has just closed as credited. A rejected
+-- one becomes a dead letter, except that the reversals of a spend must all be applied now. `run` is a parameter only so that
+-- its type is fixed here.
+CREATE OR REPLACE FUNCTION reward_credit_closed(ids bigint[], path text DEFAULT NULL, OUT run ledger_entry[])
+LANGUAGE plpgsql AS $$
+DECLARE
+    wallet       pg_catalog.text := reward_wallet();
+    next         pg_catalog.record;
+    run_kind     pg_catalog.text;
+    has_rejected boolean := false;
+BEGIN
     FOR next IN
-        SELECT o.claim_id AS id, o.about, o.player_id, (SELECT c FROM reward_claim c WHERE c.claim_id = o.about) AS claim
-        FROM reward_outbox o WHERE o.claim_id = ANY (ids) AND o.state IN ('pending', 'leased') ORDER BY 1
+        SELECT id, o.about, o.state, c.* FROM unnest(ids) id, LATERAL (SELECT * FROM reward_outbox WHERE claim_id = id LIMIT 1) o, LATERAL (
+            SELECT reward_stored_entry(id, c) AS entry,
+                CASE WHEN reward_is_of_spend(receipt) THEN 'spend_reversal'
+                    WHEN id <> claim_id OR reward_is_part(receipt) THEN 'reversal' ELSE 'grant' END AS kind,
+                CASE WHEN reward_is_of_spend(receipt) OR reward_is_part(receipt) OR (id <> claim_id AND reward_may_have_parts(receipt))
+                    THEN reward_check_refund(wallet, id, c) END
+            FROM reward_claim c WHERE claim_id = o.about LIMIT 1) c
+        ORDER BY id
     LOOP
-        kind := CASE next.id WHEN next.about THEN 'grant' ELSE 'reversal' END;
-        IF reward_is_of_spend((next.claim).receipt) THEN
-            kind := 'spend_reversal';
-            PERFORM reward_check_spends(wallet), reward_check_spend_reversed(next.claim);
-        ELSIF reward_is_part((next.claim).receipt) THEN
-            kind := 'reversal';
-            PERFORM reward_check_open_part(wallet, next.id, next.claim);
-        ELSIF kind = 'reversal' AND reward_may_have_parts((next.claim).receipt) THEN
-            PERFORM reward_check_rest(wallet, next.claim);
+        CONTINUE WHEN next.state <> 'delivered';
+        -- The limit bounds the work that a rejection repeats.
+        IF next.kind <> run_kind OR cardinality(run) = 100 THEN
+            has_rejected := reward_credit_run(wallet, run, run_kind, path) OR has_rejected;
+            run := NULL;
         END IF;
-        CONTINUE WHEN wallet IS NULL;
-        PERFORM reward_lock_subject(next.player_id::text);
-        CONTINUE WHEN NOT reward_outbox_close(next.id);
-        result := reward_wallet_apply_with_defaults(
-            wallet, ARRAY(SELECT ROW(e.*)::ledger_entry FROM reward_entries(ARRAY[next.id]) e), kind, path);
-        IF result.error_code IS NOT NULL THEN
-            PERFORM reward_check_holdable(result, kind), reward_outbox_hold(next.id, result.error_message);
+        IF has_rejected AND next.id <> next.about THEN
+            PERFORM reward_outbox_hold(next.id, reward_undelivered_grant_note()) WHERE reward_outbox_state(next.about) = 'dead';
+            CONTINUE WHEN FOUND;
         END IF;
+        run := run || next.entry;
+        run_kind := next.kind;
     END LOOP;
+    PERFORM reward_credit_run(wallet, run, run_kind, path);
+END
+$$;
+
+-- Credits the open outbox rows among `ids`, if a wallet is registered.
+CREATE OR REPLACE FUNCTION reward_credit_outbox(ids bigint[], path text DEFAULT NULL) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    ids := ARRAY(SELECT claim_id FROM reward_outbox WHERE claim_id = ANY (ids) AND state IN ('pending', 'leased'));
+    IF reward_wallet() IS NOT NULL THEN
+        PERFORM reward_lock_subjects(ARRAY(SELECT player_id::text FROM reward_outbox WHERE claim_id = ANY (ids)));
+        PERFORM reward_outbox_close(ids);
+    END IF;
+    PERFORM reward_credit_closed(ids, path);
 END
 $$;

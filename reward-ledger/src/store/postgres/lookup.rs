@@ -27,7 +27,7 @@ const BY_TIME: &str = "SELECT claim_id FROM reward_claim WHERE (recorded_at_ms, 
      AND recorded_at_ms <= $4 ORDER BY recorded_at_ms, claim_id LIMIT $2";
 const BY_SPELLING: &str = "SELECT coalesce((SELECT claim_id FROM reward_claim_of(player, event)), \
        (SELECT claim_id FROM reward_claim_first(player, canonical))) \
-     FROM unnest($1::bigint[], $2::text[], $3::text[]) AS wanted (player, event, canonical)";
+     FROM unnest($1::bigint[], $2::text[], $3::text[]) AS wanted (player, event, canonical) OFFSET 0";
 
 /// What is stored about the id of a claim or reversal. A part is `None` if its row does not exist.
 #[derive(Debug, Clone)]

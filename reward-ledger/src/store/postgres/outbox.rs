@@ -196,12 +196,12 @@ pub(super) async fn amend(link: &Link, request: &AmendRequest) -> Result<Amended
 
 /// Passes the open rows among `ids` to the wallet, and returns whether there is one. It fails unless each spend among them is
 /// reversed whole.
-pub(super) async fn credit(link: &Link, ids: &[i64]) -> Result<bool, TransactionError> {
+async fn credit(link: &Link, ids: &[i64]) -> Result<bool, TransactionError> {
     let result = link.rows(CREDIT_WALLET, CREDIT, &[&ids]).await?;
     Ok(result.first().map_or(Ok(false), |row| column(row, 0))?)
 }
 
-/// Reads the rows that were passed to [`credit`], and logs the dead letters.
+/// Reads rows that were to be credited, and logs the dead letters.
 pub(super) async fn after_credit(link: &Link, ids: &[i64]) -> Result<Vec<Found>, TransactionError> {
     let current = Found::all(link, "SELECT unnest($1::bigint[])", &[&ids]).await?;
     for found in &current {

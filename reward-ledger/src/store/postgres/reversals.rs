@@ -20,11 +20,13 @@ pub(super) const VOIDS: &str =
 const INSERT_VOIDS: &str = "INSERT INTO reward_void (player_id, event_key, player_text, reward_event_id, at_ms, reason) \
      SELECT * FROM unnest($1::bigint[], $2::text[], $3::text[], $4::text[], $5::bigint[], $6::text[]) ON CONFLICT DO NOTHING";
 const CHECK_NUMBERING: &str = "SELECT FROM reward_check_numbering()";
-const REVERSE: &str = "SELECT reward_reverse($1, $2, $3, false)";
+const REVERSE: &str = "SELECT reward_reverse($1, $2, $3, reward_wallet() IS NOT NULL)";
+const CREDIT: &str = "SELECT FROM reward_credit_closed($1)";
+const WRITTEN: &str = "SELECT claim_id, about, state = 'dead' FROM reward_outbox WHERE claim_id = ANY ($1)";
 const REDEEMER: &str =
     "SELECT player_id, coalesce(player_text, player_id::text) FROM reward_claim WHERE redeemed_source = $1";
 const OF_SOURCE: &str = "SELECT reward_claims_of_source($1)";
-const LOCK_SUBJECTS: &str = "SELECT reward_lock_subject(subject)::text FROM unnest($1::text[]) subject ORDER BY reward_subject_hash(subject)";
+const LOCK_SUBJECTS: &str = "SELECT FROM reward_lock_subjects($1)";
 
 pub(super) async fn reverse_each(
     link: &Link,
@@ -64,7 +66,7 @@ async fn reverse(
             return Err(StorageFailure::SpendNotVoided { problem }.into());
         }
         if found.reversal.is_none() {
-            new.push((id_column(found.id), *reason, *at));
+            new.push((claim, *reason, *at));
         }
     }
     let made = write(link, &new).await?;
@@ -85,25 +87,41 @@ async fn reverse(
 /// Reverses claims and credits the wallet. Returns each claim's reversal.
 async fn write(
     link: &Link,
-    claims: &[(i64, &Reason, UnixMillis)],
+    claims: &[(&Receipt, &Reason, UnixMillis)],
 ) -> Result<BTreeMap<ClaimId, Reversal>, TransactionError> {
     link.rows("check the claim sequence", CHECK_NUMBERING, &[])
         .await?;
-    let mut ids = Vec::new();
+    let mut ids = Vec::<i64>::new();
     for run in claims.chunk_by(|a, b| (a.1, a.2) == (b.1, b.2)) {
         let Some((_, reason, at)) = run.first() else {
             continue;
         };
-        let claim_ids = Vec::from_iter(run.iter().map(|(id, ..)| *id));
+        let claim_ids = Vec::from_iter(run.iter().map(|(claim, ..)| id_column(claim.claim_id())));
         let params: Params<'_> = &[&claim_ids, &reason.as_str(), &millis(*at)];
         for row in link.rows(outbox::CREDIT_WALLET, REVERSE, params).await? {
             ids.push(column(&row, 0)?);
         }
     }
-    outbox::credit(link, &ids).await?;
-    let made = outbox::after_credit(link, &ids).await?;
-    let made = made.iter().filter_map(Found::current_reversal);
-    Ok(made.map(|reversal| (reversal.claim_id, reversal)).collect())
+    link.rows(outbox::CREDIT_WALLET, CREDIT, &[&ids]).await?;
+
+    // Of a claim that is named twice, the first request was written.
+    let requests = BTreeMap::from_iter(claims.iter().rev().map(|it| (it.0.claim_id(), it)));
+    let params: Params<'_> = &[&ids];
+    let written = link.select(WRITTEN, params, |row| {
+        Ok((row.id()?, row.id()?, row.get::<bool>()?))
+    });
+    let (mut made, mut dead) = (Vec::new(), Vec::new());
+    for (id, about, is_dead) in written.await? {
+        match requests.get(&about) {
+            Some(&&(claim, reason, at)) if !is_dead => {
+                made.push(Reversal::new(claim, id, at, reason.clone()));
+            }
+            Some(_) | None => dead.push(id_column(id)),
+        }
+    }
+    let owed = outbox::after_credit(link, &dead).await?;
+    made.extend(owed.iter().filter_map(Found::current_reversal));
+    Ok(made.into_iter().map(|it| (it.claim_id, it)).collect())
 }
 
 async fn reverse_all(

@@ -11,6 +11,7 @@ mod crash;
 mod differential;
 mod failover;
 mod grant;
+mod growth;
 mod guard;
 mod guard_key;
 mod hazard;

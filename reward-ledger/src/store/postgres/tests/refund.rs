@@ -37,6 +37,18 @@ async fn empty() -> Ledger {
     ledger
 }
 
+/// Inserts the rows of a reversal with the id 3, as a service of 0.7.0 does. It knows nothing of parts.
+fn older_reversal(claim: i64) -> String {
+    let of_claim = format!("FROM reward_claim WHERE claim_id = {claim}");
+    format!(
+        "SET LOCAL reward.credits_wallet = on; SELECT setval('reward_claim_number', 3);
+        INSERT INTO reward_reversal SELECT claim_id, 3, player_id, reward_event_id, 1, 'r' {of_claim};
+        INSERT INTO reward_ledger SELECT 3, player_id, reward_event_id, item, -amount, to_timestamp(0.001) {of_claim};
+        INSERT INTO reward_outbox (claim_id, player_id, reward_event_id, about, part, state, due_ms, epoch, tries, in_doubt, note)
+        SELECT 3, player_id, reward_event_id, claim_id, reward_partition(player_id), 'pending', 1, 0, 0, false, '' {of_claim}"
+    )
+}
+
 fn gold(function: &str, event: &str, amount: i64) -> String {
     format!(r#"SELECT outcome FROM {function}(7, '{event}', '{{"gold": {amount}}}', unfenced => true)"#)
 }
@@ -264,12 +276,8 @@ async fn a_part_and_a_void_that_race_take_the_purchase_once() {
 #[ignore = "needs PostgreSQL"]
 async fn an_older_process_or_call_cannot_reverse_a_purchase_without_its_parts() {
     let (_, ledger, session) = keeping().await;
-    // A service of 0.7.0 inserts the rows, and then has them credited. The purchase is claim 1, and its part is claim 2.
-    let as_older_service = |claim| {
-        format!(
-            "SET LOCAL reward.credits_wallet = on; SELECT reward_credit_outbox(reward_insert_reversals('{{{claim}}}', 'r', 1))"
-        )
-    };
+    // The purchase is claim 1, and its part is claim 2.
+    let as_older_service = |claim| older_reversal(claim) + "; SELECT reward_credit_outbox('{3}')";
     let steps = [
         (PART, TAKEN),
         (&as_older_service(1), "FN003 reward_event_id"),
@@ -310,8 +318,7 @@ async fn a_role_that_may_only_get_an_event_sees_its_parts_and_takes_none() {
 #[ignore = "needs PostgreSQL"]
 async fn the_audit_finds_a_purchase_that_was_reversed_without_its_part() {
     let (_, ledger, session) = keeping().await;
-    let damage = "SET LOCAL reward.credits_wallet = on; SELECT reward_insert_reversals('{1}', 'r', 1)";
-    expect(&session, &[(PART, TAKEN), (damage, "{3}")]).await;
+    expect(&session, &[(PART, TAKEN), (&older_reversal(1), "3")]).await;
     let expected = Violation::PartialRefundUnpaired {
         claim_id: ClaimId::new(2),
         problem: "its purchase was reversed without it, so it was taken twice",
