@@ -122,12 +122,12 @@ objects! {
     }
 
     /// Sums are decimal strings, and may exceed 64 bits
-    struct Totals from (player, totals): (types::PlayerId, Vec<ledger::ItemTotal>) {
+    struct Totals from (player, totals): (types::PlayerId, Vec<store::ItemTotal>) {
         player_id: Player = Player(player),
         totals: Vec<ItemTotal> = all(&totals),
     }
 
-    struct ItemTotal from total: &ledger::ItemTotal {
+    struct ItemTotal from total: &store::ItemTotal {
         item: Item = Item(total.item.clone()),
         granted: String = total.granted.to_string(),
         reversed: String = total.reversed.to_string(),

@@ -20,7 +20,6 @@ pub use self::config::LedgerBuilder;
 use self::config::LedgerConfig;
 pub(crate) use self::reversals::{CountedReversals, Reversals, Selected};
 pub use self::search::ClaimFilter;
-pub(crate) use self::search::ItemTotal;
 use self::settings::{all_typed, typed};
 use crate::audit::{Against, AuditReport, Expectations, OutsideRecords, Violation, audit};
 use crate::core::{BatchOutcome, ClaimOutcome, ReversalOutcome, SourceVoidOutcome, VoidOutcome};
@@ -216,7 +215,7 @@ impl Ledger {
     pub(crate) async fn new_source_void(&self, key: &str, reason: Reason) -> Result<SourceVoid, StoreError> {
         check_source_key(key)?;
         if let Err(invalid) = check_complete("the source key", key)
-            && self.store.redeemer(key.to_owned()).await?.is_none()
+            && self.store.first_grant(key.to_owned()).await?.is_none()
         {
             return Err(invalid.into());
         }

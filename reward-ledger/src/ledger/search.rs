@@ -1,16 +1,13 @@
 //! Searches and totals for support and incident work.
 
-use std::collections::BTreeMap;
-
 use lease_core::{Fence, FenceToken, LeaseName};
-use serde::{Deserialize, Serialize};
 
 use super::Ledger;
 use crate::error::StoreError;
 use crate::event_id::RewardEventId;
 use crate::limits::QUERY_ROWS_MAX;
-use crate::store::{ClaimRecord, Cursor, Query, Records};
-use crate::types::{Item, PlayerId, Receipt, UnixMillis, check_source_key};
+use crate::store::{ClaimRecord, Cursor, ItemTotal, Query, Records, bundle_events};
+use crate::types::{ClaimId, Item, PartialRefund, PlayerId, Receipt, UnixMillis, check_source_key};
 
 /// Pages without a match after which a search returns an empty page, which bounds the time of one call.
 pub(super) const EMPTY_PAGES_MAX: usize = 32;
@@ -79,58 +76,6 @@ impl ClaimFilter {
     }
 }
 
-/// What a player has been granted and has spent of one item.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub(crate) struct ItemTotal {
-    /// The item.
-    pub(crate) item: Item,
-    /// The sum of all grants and bought items, including reversed ones.
-    pub(crate) granted: i128,
-    /// The sum of the reversed grants, and of what partial refunds have taken of the others.
-    pub(crate) reversed: i128,
-    /// The sum of the costs of spends that are not voided.
-    pub(crate) spent: i128,
-    /// The part of `reversed` that is still [owed](crate::Reversal::owed), and so remains in the wallet.
-    pub(crate) owed: i128,
-}
-
-impl ItemTotal {
-    /// Returns what was granted, and neither reversed nor spent.
-    #[must_use]
-    pub(crate) const fn net(&self) -> i128 {
-        self.granted - self.reversed - self.spent
-    }
-
-    fn zero(item: &Item) -> Self {
-        Self {
-            item: item.clone(),
-            granted: 0,
-            reversed: 0,
-            spent: 0,
-            owed: 0,
-        }
-    }
-
-    fn add(&mut self, record: &ClaimRecord) {
-        let amount = i128::from(record.receipt.amount().get());
-        if record.receipt.is_partial_refund() && record.progress.is_dead() {
-            self.owed += amount;
-        }
-        match (record.receipt.is_cost(), &record.reversal) {
-            (true, None) if record.receipt.is_partial_refund() => self.reversed += amount,
-            (true, None) => self.spent += amount,
-            (true, Some(_)) => {}
-            (false, None) => self.granted += amount,
-            (false, Some(reversal)) => {
-                self.granted += amount;
-                self.reversed += amount;
-                self.owed += reversal.owed().map_or(0, |owed| owed.amount.get().into());
-            }
-        }
-    }
-}
-
 impl Ledger {
     /// Like [`Ledger::find`], for a combination of filters.
     ///
@@ -150,13 +95,20 @@ impl Ledger {
             next: after,
         };
         let mut player = filter.player;
-        if let (None, Some(key)) = (player, &filter.source_key) {
-            if check_source_key(key).is_ok() {
-                player = self.store.redeemer(key.clone()).await?;
-            }
-            if player.is_none() {
+        if let Some(key) = &filter.source_key {
+            let Some(first) = self.first_grant(key, player).await? else {
                 return Ok(Records { next: None, ..page });
+            };
+            if first.source_once() && filter.event.is_none() {
+                let mut records = self.purchase(&first).await?;
+                records.retain(|record| filter.matches(&record.receipt));
+                return Ok(page_of(records, page.next.as_ref(), rows_max));
             }
+            // Only the first grant is indexed. Any later claim of its player can have a shared key.
+            let before_first = ClaimId::new(first.claim_id().get().saturating_sub(1));
+            page.next
+                .get_or_insert_with(|| Cursor::of_player(first.player(), before_first));
+            player = player.or(Some(first.player()));
         }
         for _ in 0..EMPTY_PAGES_MAX {
             page = match (player, &filter.event) {
@@ -174,6 +126,48 @@ impl Ledger {
         Ok(page)
     }
 
+    /// The grant that redeemed a source key, unless it is of another player than the given one.
+    async fn first_grant(&self, key: &str, player: Option<PlayerId>) -> Result<Option<Receipt>, StoreError> {
+        let player = match player {
+            Some(player) => Some(self.resolve(player).await?),
+            None => None,
+        };
+        if check_source_key(key).is_err() {
+            return Ok(None);
+        }
+        let first = self.store.first_grant(key.to_owned()).await?;
+        Ok(first.filter(|first| player.is_none_or(|player| first.player().is(player))))
+    }
+
+    /// All claims that can have a source key that pays once: the items of its first grant's bundle, and their parts.
+    async fn purchase(&self, first: &Receipt) -> Result<Vec<ClaimRecord>, StoreError> {
+        let mut records = Vec::new();
+        for (event, _) in bundle_events(first)? {
+            let Some(item) = self.spelled(first.player(), event).await? else {
+                continue;
+            };
+            for number in 1.. {
+                let event = PartialRefund::part_event(&item.receipt, number)?;
+                let Some(part) = self.spelled(first.player(), event).await? else {
+                    break;
+                };
+                records.push(part);
+            }
+            records.push(item);
+        }
+        Ok(records)
+    }
+
+    /// The claim with exactly this spelling of an event id.
+    async fn spelled(
+        &self,
+        player: PlayerId,
+        event: RewardEventId,
+    ) -> Result<Option<ClaimRecord>, StoreError> {
+        let record = self.store.record(player, event.clone()).await?;
+        Ok(record.filter(|record| record.receipt.event().as_str() == event.as_str()))
+    }
+
     /// Returns a player's totals, by item name. They cover claims, whether or not those have been delivered.
     ///
     /// # Errors
@@ -182,18 +176,18 @@ impl Ledger {
     /// # Cancel safety
     /// Safe.
     pub(crate) async fn totals(&self, player: impl Into<PlayerId>) -> Result<Vec<ItemTotal>, StoreError> {
-        let (query, mut after) = (Query::Player(player.into()), None);
-        let mut totals = BTreeMap::new();
-        loop {
-            let page = self.find(query.clone(), after, QUERY_ROWS_MAX).await?;
-            for record in page.records {
-                let total = totals.entry(record.receipt.item().clone());
-                total.or_insert_with_key(ItemTotal::zero).add(&record);
-            }
-            after = page.next;
-            if after.is_none() {
-                return Ok(totals.into_values().collect());
-            }
-        }
+        self.store.totals(self.resolve(player.into()).await?).await
     }
+}
+
+/// A page of some claims of one player, with the order and the cursors of [`Query::Player`].
+fn page_of(mut records: Vec<ClaimRecord>, after: Option<&Cursor>, rows_max: usize) -> Records {
+    let cursor = |record: &ClaimRecord| Cursor::of_player(record.receipt.player(), record.receipt.claim_id());
+    records.retain(|record| after.is_none_or(|after| after.as_bytes() < cursor(record).as_bytes()));
+    records.sort_by_key(|record| record.receipt.claim_id());
+    let rows_max = rows_max.clamp(1, QUERY_ROWS_MAX);
+    let has_more = records.len() > rows_max;
+    records.truncate(rows_max);
+    let next = records.last().filter(|_| has_more).map(cursor);
+    Records { records, next }
 }

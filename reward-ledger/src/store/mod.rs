@@ -25,6 +25,7 @@ mod rules;
 pub(crate) mod schema;
 #[cfg(any(feature = "postgres", feature = "sqlx"))]
 pub(crate) mod sql_calls;
+mod totals;
 mod upgrade;
 
 use std::fmt;
@@ -67,7 +68,9 @@ pub use self::requests::{
     Standing,
 };
 pub(crate) use self::requests::{ArchivePage, Archived, ImportStart, Pruned};
+pub(crate) use self::rules::bundle_events;
 use self::schema::{Key, Range, Row};
+pub(crate) use self::totals::ItemTotal;
 use crate::core::{
     BatchOutcome, ClaimOutcome, PaymentOutcome, PaymentReport, ReportOutcome, ReversalOutcome,
     SourceVoidOutcome, VoidOutcome,
@@ -139,15 +142,19 @@ pub trait Store: Sealed + fmt::Debug + Send + Sync + 'static {
     #[doc(hidden)]
     fn rest_of_bundles(&self, receipts: Vec<Receipt>) -> StoreFuture<'_, Vec<Vec<Receipt>>>;
 
-    /// Returns the player who has redeemed a source key.
+    /// Returns the grant that redeemed a source key.
     #[doc(hidden)]
-    fn redeemer(&self, source_key: String) -> StoreFuture<'_, Option<PlayerId>>;
+    fn first_grant(&self, source_key: String) -> StoreFuture<'_, Option<Receipt>>;
 
     /// Returns a claim with its delivery and reversal. The event id may have any spelling.
     fn record(&self, player: PlayerId, event: RewardEventId) -> StoreFuture<'_, Option<ClaimRecord>>;
 
     /// Returns the next page of matching claims, with at most `rows_max` rows.
     fn find(&self, query: Query, after: Option<Cursor>, rows_max: usize) -> StoreFuture<'_, Records>;
+
+    /// Returns a player's totals, by item name.
+    #[doc(hidden)]
+    fn totals(&self, player: PlayerId) -> StoreFuture<'_, Vec<ItemTotal>>;
 
     // The calls of `Rewards`, with the rules of `ledger_grant` and its related SQL functions.
 
@@ -421,6 +428,11 @@ impl Cursor {
     #[must_use]
     pub fn as_bytes(&self) -> &[u8] {
         &self.0
+    }
+
+    /// The position after an id in [`Query::Player`]. The bytes of a player's positions sort as their ids do.
+    pub(crate) fn of_player(player: PlayerId, after: ClaimId) -> Self {
+        Self(Key::Ledger(player.key(), after).encode())
     }
 
     /// The cursor after a page of at most `rows_max` rows; `None` if it was the last.

@@ -193,7 +193,7 @@ impl ImportStart {
 type BundleItem = (RewardEventId, Option<(u8, u8)>);
 
 /// All items of a claim's bundle, or the claim alone.
-pub(super) fn bundle_events(receipt: &Receipt) -> Result<Vec<BundleItem>, InvalidField> {
+pub(crate) fn bundle_events(receipt: &Receipt) -> Result<Vec<BundleItem>, InvalidField> {
     let Some((_, size)) = receipt.bundle() else {
         return Ok(vec![(receipt.event().clone(), None)]);
     };

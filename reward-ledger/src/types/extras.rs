@@ -33,6 +33,15 @@ pub(crate) enum SpendPart {
     Refund = 3,
 }
 
+impl SpendPart {
+    /// The part with this discriminant.
+    pub(crate) fn numbered(number: i16) -> Option<Self> {
+        [Self::Cost, Self::Item, Self::Refund]
+            .into_iter()
+            .find(|part| *part as i16 == number)
+    }
+}
+
 impl Extras {
     pub(crate) fn check(&self) -> Result<(), InvalidField> {
         if let Some(key) = &self.source_key {

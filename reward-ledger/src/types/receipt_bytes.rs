@@ -196,9 +196,9 @@ fn authority(resource: &[u8], token: u64) -> Result<Authority, InvalidReceipt> {
 }
 
 fn spend_part(value: &[u8]) -> Result<SpendPart, InvalidField> {
-    let mut parts = [SpendPart::Cost, SpendPart::Item, SpendPart::Refund].into_iter();
-    parts
-        .find(|part| value == [*part as u8])
+    <[u8; 1]>::try_from(value)
+        .ok()
+        .and_then(|[number]| SpendPart::numbered(number.into()))
         .ok_or(InvalidField::Format {
             what: "spend tag",
             problem: "is unknown",

@@ -5,8 +5,10 @@ use super::transaction::{
     claim_of, join_delivery, join_record, listed_outbox_row, listed_payment, read_reversal,
 };
 use crate::error::StorageFailure;
+use crate::limits::QUERY_ROWS_MAX;
 use crate::store::outbox_records::SubjectRow;
 use crate::store::schema::{Index, Key, Range, Row};
+use crate::store::totals::Totals;
 use crate::store::{ClaimRecord, Cursor, Deliveries, OutboxQuery, PaymentQuery, Payments, Query, Records};
 use crate::types::{AttemptId, ClaimId, HistoryEntry, PlayerId};
 
@@ -42,6 +44,32 @@ pub(crate) fn find(
         records.retain(|record| record.receipt.player().is(*player));
     }
     Ok(Records { records, next })
+}
+
+/// Adds the next page of a player's ledger rows to its totals. Returns the page's last key, unless no page follows.
+pub(super) fn add_to_totals(
+    rows: &dyn Rows,
+    player: PlayerId,
+    after: Option<&Key>,
+    totals: &mut Totals,
+) -> Result<Option<Key>, StorageFailure> {
+    let page = rows.scan(&Range::Ledger(Some(player.key())), after, QUERY_ROWS_MAX)?;
+    for row in &page {
+        let Row::Ledger(key, id, line) = row else {
+            return Err(row.unreadable());
+        };
+        let claim = claim_of(rows, *id, *key, &line.event)?;
+        let claim = claim.ok_or_else(|| row.key().corrupt("its claim is missing"))?;
+        if !claim.player().is(player) {
+            continue;
+        }
+        totals.add(claim.item(), claim.extras().spend, line.amount.into());
+        // A part is owed by its own row, and any other claim by that of its reversal.
+        if claim.is_partial_refund() == (claim.claim_id() == *id) {
+            totals.add_owed(&join_record(rows, claim)?);
+        }
+    }
+    Ok(page.last().filter(|_| page.len() == QUERY_ROWS_MAX).map(Row::key))
 }
 
 /// The newest entries under a player's key before an id, each with its player.

@@ -12,7 +12,7 @@ use super::balance_audit::BalanceAudit;
 use super::read_ahead::read_ahead;
 use super::rows::Rows as _;
 use super::transaction::{
-    Transaction, find_receipt, join_record, read_fence_state, read_payments, read_receipt, read_redeemer,
+    Transaction, find_receipt, join_record, read_fence_state, read_payments, read_receipt,
 };
 use super::{pages, queries};
 use crate::core::{
@@ -21,9 +21,10 @@ use crate::core::{
 };
 use crate::error::StorageFailure;
 use crate::event_id::RewardEventId;
+use crate::store::totals::Totals;
 use crate::store::{
     AmendRequest, Amended, Archived, Backlog, BatchRequest, ClaimRecord, ClaimRequest, Cursor, Decided,
-    Deliveries, Entry, Health, ImportStart, Inspection, LeaseRequest, LeasedRows, OutboxQuery,
+    Deliveries, Entry, Health, ImportStart, Inspection, ItemTotal, LeaseRequest, LeasedRows, OutboxQuery,
     PartialRefundRequest, PaymentQuery, Payments, PruneRequest, Pruned, Query, Records, ResetRequest,
     Restored, ReversalRequest, Sealed, SettleRequest, Snapshot, Standing, Store, StoreFuture, Table,
     TablePages, split_failure,
@@ -151,8 +152,8 @@ impl<S: RowStore> Store for S {
         })
     }
 
-    fn redeemer(&self, source_key: String) -> StoreFuture<'_, Option<PlayerId>> {
-        self.query(move |transaction| read_redeemer(transaction.rows(), Some(&source_key)))
+    fn first_grant(&self, source_key: String) -> StoreFuture<'_, Option<Receipt>> {
+        self.query(move |transaction| transaction.first_grant(&source_key))
     }
 
     fn find_payments(
@@ -175,6 +176,22 @@ impl<S: RowStore> Store for S {
 
     fn find(&self, query: Query, after: Option<Cursor>, rows_max: usize) -> StoreFuture<'_, Records> {
         self.query(move |transaction| queries::find(transaction.rows(), &query, after.as_ref(), rows_max))
+    }
+
+    fn totals(&self, player: PlayerId) -> StoreFuture<'_, Vec<ItemTotal>> {
+        Box::pin(async move {
+            let (mut totals, mut after) = (Totals::default(), None);
+            loop {
+                let page = self.query(move |it| {
+                    let next = queries::add_to_totals(it.rows(), player, after.as_ref(), &mut totals)?;
+                    Ok((totals, next))
+                });
+                (totals, after) = page.await?;
+                if after.is_none() {
+                    return Ok(totals.by_item());
+                }
+            }
+        })
     }
 
     fn fence(&self, resource: LeaseName) -> StoreFuture<'_, Option<FenceState>> {

@@ -1,4 +1,4 @@
-//! Counts the rows that a refund reads in one transaction, which is as long as other requests wait.
+//! Counts the rows that a refund or a search by source key reads. Other requests wait for each transaction.
 
 use std::cell::Cell;
 use std::sync::{Arc, Mutex};
@@ -15,7 +15,7 @@ use crate::event_id::RewardEventId;
 use crate::store::schema::{Key, PlayerKey, Range, Row};
 use crate::store::{Health, Sealed, Snapshot, StoreFuture};
 use crate::types::{Claim, ClaimId, Reason};
-use crate::{Ledger, Rewards};
+use crate::{ClaimFilter, Ledger, Rewards};
 
 const ENTRIES: usize = 2_000;
 const READS_MAX: usize = 1_100;
@@ -144,6 +144,31 @@ async fn no_transaction_of_a_refund_reads_a_players_whole_history() {
     assert_eq!(again.unwrap().reversals.len(), ENTRIES / 500);
     let shared = take_reads();
     assert!(shared.iter().all(|&reads| reads <= READS_MAX), "{shared:?}");
+}
+
+#[tokio::test]
+async fn a_search_by_source_key_reads_no_other_history() {
+    let (ledger, reads) = veteran().await;
+    let rewards = Rewards::unfenced(ledger.clone());
+    rewards.refund_part("once", 1, 4, "refunded").await.unwrap();
+    let late = Claim::unfenced_builder(1, RewardEventId::parse("late").unwrap(), 1);
+    let late = late.shared_source_key("late").build().unwrap();
+    assert!(ledger.claim(late).await.unwrap().is_accepted());
+
+    for (key, claims) in [("once", 2), ("late", 1), ("unused", 0)] {
+        for player in [None, Some(1.into())] {
+            let filter = ClaimFilter {
+                player,
+                source_key: Some(key.to_owned()),
+                ..ClaimFilter::default()
+            };
+            reads.lock().unwrap().clear();
+            let page = ledger.search(&filter, None, 500).await.unwrap();
+            let reads: usize = reads.lock().unwrap().iter().sum();
+            assert!(reads < 50, "{key}: {reads} rows were read");
+            assert_eq!((page.records.len(), page.next), (claims, None));
+        }
+    }
 }
 
 #[tokio::test]

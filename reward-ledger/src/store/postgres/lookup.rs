@@ -130,7 +130,7 @@ impl Found {
         Some(reversal.owing(receipt, self.refunded.unwrap_or(0).into(), problem))
     }
 
-    fn record(self) -> Decoded<ClaimRecord> {
+    pub(super) fn record(self) -> Decoded<ClaimRecord> {
         let reversal = self.current_reversal();
         match self.receipt.zip(self.progress) {
             Some((receipt, progress)) => Ok(ClaimRecord::new(receipt, progress, reversal)),

@@ -60,6 +60,7 @@ mod stage;
 mod testing;
 #[cfg(test)]
 mod tests;
+mod totals;
 mod transaction_error;
 mod turns;
 #[cfg(feature = "service")]

@@ -56,9 +56,10 @@ impl Store for PostgresStore {
         void_source(void: SourceVoid) -> SourceVoidOutcome = Exclusive, reversals::void_source;
         rest_of_bundles(receipts: Vec<Receipt>) -> Vec<Vec<Receipt>> = Read, reversals::rest_of_bundles;
         wallet_players(players: Vec<PlayerId>) -> Vec<PlayerId> = Read, super::wallet_players::of_payout;
-        redeemer(source_key: String) -> Option<PlayerId> = Read, reversals::redeemer;
+        first_grant(source_key: String) -> Option<Receipt> = Read, reversals::first_grant;
         record(player: PlayerId, event: RewardEventId) -> Option<ClaimRecord> = Read, lookup::record;
         find(query: Query, after: Option<Cursor>, rows_max: usize) -> Records = Read, lookup::find;
+        totals(player: PlayerId) -> Vec<crate::store::ItemTotal> = Read, super::totals::of_player;
         fence(resource: LeaseName) -> Option<FenceState> = Read, fences::read;
         reset_fence(request: ResetRequest) -> FenceState = Write, fences::reset;
         lease_outbox(request: LeaseRequest) -> LeasedRows = Write, outbox::lease;

@@ -13,7 +13,7 @@ use crate::error::StorageFailure;
 use crate::store::records::{SOURCE_VOID_PLAYER, VoidRow, source_void_key};
 use crate::store::rules::bundle_events;
 use crate::store::{ArchivedClaim, ReversalRequest, corrupt};
-use crate::types::{ClaimId, PlayerId, Reason, Receipt, Reversal, SourceVoid, UnixMillis, Void};
+use crate::types::{ClaimId, Reason, Receipt, Reversal, SourceVoid, UnixMillis, Void};
 
 pub(super) const VOIDS: &str =
     "SELECT player_id, event_key, player_text, reward_event_id, at_ms, reason FROM reward_void";
@@ -23,8 +23,7 @@ const CHECK_NUMBERING: &str = "SELECT FROM reward_check_numbering()";
 const REVERSE: &str = "SELECT reward_reverse($1, $2, $3, reward_wallet() IS NOT NULL)";
 const CREDIT: &str = "SELECT FROM reward_credit_closed($1)";
 const WRITTEN: &str = "SELECT claim_id, about, state = 'dead' FROM reward_outbox WHERE claim_id = ANY ($1)";
-const REDEEMER: &str =
-    "SELECT player_id, coalesce(player_text, player_id::text) FROM reward_claim WHERE redeemed_source = $1";
+const FIRST_GRANT: &str = "SELECT receipt FROM reward_claim WHERE redeemed_source = $1";
 const OF_SOURCE: &str = "SELECT reward_claims_of_source($1)";
 const LOCK_SUBJECTS: &str = "SELECT FROM reward_lock_subjects($1)";
 
@@ -174,8 +173,8 @@ pub(super) async fn void_source(
         Some(_) | None => None,
     };
     put_voids(link, &[VoidRow::keyed_source(void)]).await?;
-    if let Some(player) = redeemer(link, key).await? {
-        lock(link, vec![player.key().to_string()]).await?;
+    if let Some(first) = first_grant(link, key).await? {
+        lock(link, vec![first.player().key().to_string()]).await?;
     }
     let grants = Found::all(link, OF_SOURCE, &[key]).await?;
     Ok(SourceVoidOutcome {
@@ -259,12 +258,9 @@ pub(super) async fn rest_of_bundles(
     Ok(rests)
 }
 
-pub(super) async fn redeemer(link: &Link, source_key: &str) -> Result<Option<PlayerId>, TransactionError> {
-    let players = link
-        .select(REDEEMER, &[&source_key], |row| {
-            let key = row.get()?;
-            row.parsed(|text| PlayerId::stored_under(key, text))
-        })
+pub(super) async fn first_grant(link: &Link, source_key: &str) -> Result<Option<Receipt>, TransactionError> {
+    let mut found = link
+        .select(FIRST_GRANT, &[&source_key], |row| row.receipt())
         .await?;
-    Ok(players.into_iter().flatten().next())
+    Ok(found.pop().flatten())
 }

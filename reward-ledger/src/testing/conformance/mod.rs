@@ -104,6 +104,7 @@ async fn check_support_and_purchases(fresh: &impl AsyncFn() -> LedgerBuilder) {
     player_id_types::each_spelling_of_exact_text_is_a_player(fresh().await).await;
     player_id_types::a_change_that_could_pay_again_is_refused(fresh().await, fresh().await).await;
     support::filters_combine_and_reversals_follow_them(fresh().await).await;
+    support::a_source_key_is_found_behind_a_long_history(fresh().await).await;
     support::payments_are_listed_by_status(fresh().await).await;
     purchases::a_source_key_pays_one_player(fresh().await).await;
     purchases::a_void_and_a_grant_never_both_stand(fresh().await).await;

@@ -154,6 +154,32 @@ pub(super) async fn filters_combine_and_reversals_follow_them(open: LedgerBuilde
     is_sound(&ledger).await;
 }
 
+/// A search that reads the history one claim at a time returns an empty page before it gets there.
+pub(super) async fn a_source_key_is_found_behind_a_long_history(open: LedgerBuilder) {
+    let ledger = open.open();
+    let history = (1..=100).map(|day| gold(7, 1, &format!("day-{day}")).build().unwrap());
+    ledger.claim_each(history.collect()).await.unwrap();
+    applied(claim(&ledger, gold(7, 1, "a").shared_source_key("shared")).await);
+    applied(claim(&ledger, gold(7, 1, "b").source_key("once")).await);
+    applied(claim(&ledger, gold(7, 1, "c").shared_source_key("shared")).await);
+    let filter = |player: Option<i64>, key: &str| ClaimFilter {
+        player: player.map(PlayerId::new),
+        source_key: Some(key.to_owned()),
+        ..ClaimFilter::default()
+    };
+    for (key, ids) in [("once", vec![102]), ("shared", vec![101, 103])] {
+        for player in [None, Some(1)] {
+            let first = ledger.search(&filter(player, key), None, 1).await.unwrap();
+            assert_eq!(first.records.len(), 1, "{key}");
+            assert_eq!(found(&ledger, &filter(player, key)).await, ids);
+        }
+        assert!(found(&ledger, &filter(Some(2), key)).await.is_empty());
+    }
+    for key in ["unused", "\0"] {
+        assert!(found(&ledger, &filter(Some(1), key)).await.is_empty());
+    }
+}
+
 pub(super) async fn a_counted_reversal_spans_pages(open: LedgerBuilder) {
     let (ledger, reason) = (open.open(), reason());
     for players in [0..200, 200..400, 400..501] {

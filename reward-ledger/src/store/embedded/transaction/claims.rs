@@ -227,7 +227,7 @@ impl Transaction<'_> {
     }
 
     /// The grant that redeemed a source key.
-    pub(super) fn first_grant(&self, source_key: &str) -> Result<Option<Receipt>, StorageFailure> {
+    pub(crate) fn first_grant(&self, source_key: &str) -> Result<Option<Receipt>, StorageFailure> {
         let Some(source) = self.rows.source(source_key.to_owned())? else {
             return Ok(None);
         };

@@ -26,7 +26,7 @@ const CALLS: [&str; 13] = [
     "ledger_void_source_key('sub_@', 'r')",
     "ledger_get(7, 'Pack:@')",
     "ledger_void_event(7, 'never:@', 'r')",
-    "ledger_internal_history('7', 9223372036854775807, 5)",
+    "ledger_internal_entries('7', 9223372036854775807, 5)",
     r#"ledger_grant(5000@, 'daily:1', '{"gold": 10}', unfenced => true)"#,
     "ledger_void_event(5000@, 'daily:1', 'r')",
     "ledger_get(5000@, 'Daily:2')",

@@ -6,9 +6,10 @@ use serde_json::{Value, json};
 
 use super::{Dice, seeds};
 use crate::rewards::tests::{Cost, Step};
+use crate::store::ItemTotal;
 use crate::testing::server::{PostgresServer, execute};
 use crate::types::EntryKind;
-use crate::{Amounts, HistoryEntry, Ledger, PlayerId, PlayerIdType, Rewards, SledStore};
+use crate::{Amounts, ClaimFilter, HistoryEntry, Ledger, PlayerId, PlayerIdType, Rewards, SledStore};
 
 const UUID: &str = "0f8fad5b-d9cb-469f-a165-70867728950e";
 const HEX: &str = "d5a3f0c19b7e2468";
@@ -85,13 +86,18 @@ async fn reply(step: &Step, rewards: &Rewards) -> Value {
 
 type Entry = (EntryKind, String, String, i64, Option<String>);
 
-async fn account(rewards: &Rewards, player: &str) -> (i64, Amounts, Vec<Entry>) {
+async fn account(rewards: &Rewards, player: &str) -> (i64, Amounts, Vec<Entry>, Vec<ItemTotal>) {
     let history = rewards.history(player).limit(500).await.unwrap().entries;
     let entry = |it: HistoryEntry| (it.kind, it.event, it.item, it.amount, it.reason);
     (
         rewards.balance(player, "gold").await.unwrap(),
         rewards.balances(player).await.unwrap(),
         history.into_iter().map(entry).collect(),
+        rewards
+            .ledger()
+            .totals(PlayerId::parse(player).unwrap())
+            .await
+            .unwrap(),
     )
 }
 
@@ -115,6 +121,27 @@ async fn check_sql_history(url: &str, player: &str, expected: &[Entry], context:
     let columns = "id, event, item, amount, recorded_at, reverses, reason";
     let entries = select(columns, &function).await;
     assert_eq!(select(columns, &released).await, entries, "{context}");
+}
+
+/// For each claim with a source key, whether it is reversed, and its amount.
+async fn of_source(rewards: &Rewards, source_key: &str) -> Vec<(bool, i64)> {
+    let filter = ClaimFilter {
+        source_key: Some(source_key.to_owned()),
+        ..ClaimFilter::default()
+    };
+    let (mut claims, mut after) = (Vec::new(), None);
+    loop {
+        let page = rewards.ledger().search(&filter, after, 2).await.unwrap();
+        claims.extend(
+            page.records
+                .iter()
+                .map(|it| (it.reversal.is_some(), it.receipt.signed_amount())),
+        );
+        after = page.next;
+        if after.is_none() {
+            return claims;
+        }
+    }
 }
 
 async fn keeping(ledger: Ledger, id_type: PlayerIdType) -> Rewards {
@@ -155,6 +182,10 @@ async fn sled_and_postgres_keep_balances_alike() {
             assert_eq!(account(&postgres, &player).await, expected, "{context}");
             check_sql_history(&url, &player, &expected.2, &context).await;
             seen.extend(expected.2.iter().map(|(kind, ..)| format!("history {kind:?}")));
+        }
+        for key in (0..140).map(|number| format!("pi_{number}")) {
+            let expected = of_source(&sled, &key).await;
+            assert_eq!(of_source(&postgres, &key).await, expected, "seed {seed}: {key}");
         }
         let report = postgres.ledger().audit().await.unwrap();
         assert!(

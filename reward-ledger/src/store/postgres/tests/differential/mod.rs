@@ -237,7 +237,7 @@ impl Pair {
         }
         both!(self, |ledger| ledger.record(player, &event));
         both!(self, |ledger| ledger.fence(&fence.resource));
-        both!(self, |ledger| ledger.store().redeemer(key.clone()));
+        both!(self, |ledger| ledger.store().first_grant(key.clone()));
     }
 
     async fn publish(&mut self) {
@@ -344,6 +344,7 @@ impl Pair {
         for query in [PaymentQuery::All, PaymentQuery::Ready, PaymentQuery::Failed] {
             both!(self, |ledger| ledger.store().find_payments(query, None, 5));
         }
+        both!(self, |ledger| ledger.totals(player));
         both!(self, |ledger| ledger.audit());
         both!(self, |ledger| export(ledger));
     }
