@@ -39,6 +39,11 @@ use std::sync::Arc;
 use rustls::crypto::{CryptoProvider, ring};
 
 /// The cryptography, named in every configuration, so that no other crate of a process decides it.
-fn provider() -> Arc<CryptoProvider> {
+#[must_use]
+#[allow(
+    deprecated,
+    reason = "ring has no post-quantum key exchange, but a second provider would make rustls panic in applications that use ring"
+)]
+pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }

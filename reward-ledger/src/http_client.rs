@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use reqwest::{Certificate, Client, Url, redirect};
+use rustls::crypto::CryptoProvider;
 
 /// A connection that cannot be made in this time was surely not used.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -17,7 +18,7 @@ const IDLE_CONNECTIONS_MAX: usize = 256;
 /// It ignores the proxy variables for this host: a proxy would read the token, and then connect to its own loopback.
 pub(crate) fn http_client(url: &Url, roots: Vec<Certificate>) -> reqwest::ClientBuilder {
     // Another part of the process may have chosen one already; then that one is used.
-    let _chosen = rustls::crypto::ring::default_provider().install_default();
+    let _chosen = CryptoProvider::clone(&lease_tls::provider()).install_default();
     let client = Client::builder()
         .user_agent(concat!("reward-ledger/", env!("CARGO_PKG_VERSION")))
         .redirect(redirect::Policy::none())

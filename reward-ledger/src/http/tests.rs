@@ -4,6 +4,7 @@
 use std::net::SocketAddr;
 
 use reqwest::{Client, Method, Response};
+use rustls::crypto::CryptoProvider;
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
 
@@ -19,7 +20,7 @@ pub(super) struct Running {
 }
 
 pub(super) async fn serve(ledger: Ledger, access: Access) -> Running {
-    let _chosen = rustls::crypto::ring::default_provider().install_default();
+    let _chosen = CryptoProvider::clone(&lease_tls::provider()).install_default();
     let service = Service::bind(ledger, SocketAddr::from(([127, 0, 0, 1], 0)), access)
         .await
         .unwrap();

@@ -19,7 +19,6 @@ use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 
 use lease_tls::{Identity, Roots, trusted};
-use rustls::crypto::ring;
 use rustls::version::{TLS12, TLS13};
 use rustls::{ClientConfig, RootCertStore, SupportedProtocolVersion};
 use tokio_postgres::config::SslMode;
@@ -116,7 +115,7 @@ impl Tls {
 }
 
 fn connector(info: &Conninfo, mode: Mode) -> Result<MakeRustlsConnect, InvalidConfig> {
-    let provider = Arc::new(ring::default_provider());
+    let provider = lease_tls::provider();
     let verifier = Verifier {
         check: check(info, mode)?,
         algorithms: provider.signature_verification_algorithms,
