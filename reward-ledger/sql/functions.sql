@@ -885,10 +885,10 @@ $$;
 CREATE OR REPLACE FUNCTION reward_receipt_id(receipt bytea) RETURNS bigint
 LANGUAGE sql STABLE AS $$ SELECT ('x' || encode(substr(receipt, 2, 8), 'hex'))::bit(64)::bigint $$;
 
-CREATE OR REPLACE FUNCTION reward_receipt_with_attempt(r reward_request) RETURNS bytea
+CREATE OR REPLACE FUNCTION reward_receipt_with_attempt(draft bytea, resource bytea, event text, item text, attempt text) RETURNS bytea
 LANGUAGE sql STABLE AS $$
-    SELECT overlay(r.receipt PLACING int2send(length(r.attempt)::smallint) || convert_to(r.attempt, 'UTF8')
-        FROM 48 + coalesce(length(r.resource), 0) + length(convert_to(r.event || reward_item_name(r.item), 'UTF8')) FOR 2)
+    SELECT overlay(draft PLACING int2send(length(attempt)::smallint) || convert_to(attempt, 'UTF8')
+        FROM 48 + coalesce(length(resource), 0) + length(convert_to(event || reward_item_name(item), 'UTF8')) FOR 2)
 $$;
 
 CREATE OR REPLACE FUNCTION reward_receipt_draft(r reward_request, resource text, metadata jsonb) RETURNS bytea
@@ -2074,17 +2074,24 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION reward_claim_insert(grants reward_request[], ids bigint[], sources text[], delivery text) RETURNS void
-LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION reward_claim_insert(requests reward_request[], decisions reward_decision[], ids bigint[], delivery text)
+RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
+    new_ids   bigint[] := array_remove(ids, NULL);
     run_start integer := 1;
 BEGIN
-    WITH claims AS (
+    WITH numbered AS (
+        SELECT *, ids[ordinality] AS id, reward_derived_attempt(ids[ordinality], at_ms) AS derived
+        FROM unnest(requests) WITH ORDINALITY WHERE ids[ordinality] IS NOT NULL OFFSET 0
+    ), claims AS (
         INSERT INTO reward_claim (claim_id, player_id, reward_event_id, resource, fence_token, item, amount, attempt_id,
             recorded_at_ms, updated_at, receipt, event_key, player_text, redeemed_source)
-        SELECT ids[ordinality], player_id, event, resource, nullif(token, 0), item, amount, attempt, at_ms,
-            timestamptz 'epoch' + at_ms * interval '1 millisecond', receipt, event_key, player_text, sources[ordinality]
-        FROM unnest(grants) WITH ORDINALITY
+        SELECT id, player_id, event, resource, nullif(token, 0), item, amount, coalesce(attempt, derived),
+            at_ms, timestamptz 'epoch' + at_ms * interval '1 millisecond',
+            overlay(CASE WHEN attempt IS NULL THEN reward_receipt_with_attempt(receipt, resource, event, item, derived) ELSE receipt END
+                PLACING int8send(id) FROM 2),
+            event_key, player_text, CASE WHEN (decisions[ordinality]).redeems THEN source_key END
+        FROM numbered
         RETURNING claim_id, player_id, reward_event_id, item, amount, updated_at
     )
     INSERT INTO reward_ledger (id, player_id, reward_event_id, item, amount, created_at) SELECT * FROM claims;
@@ -2093,27 +2100,27 @@ BEGIN
         INSERT INTO reward_outbox (claim_id, player_id, reward_event_id, about, part, state, due_ms, epoch, tries, in_doubt, note)
         SELECT ids[ordinality], player_id, event, ids[ordinality], coalesce(part, reward_partition(player_id)), 'pending', at_ms,
             0, 0, false, ''
-        FROM unnest(grants) WITH ORDINALITY;
+        FROM unnest(requests) WITH ORDINALITY WHERE ids[ordinality] IS NOT NULL;
     ELSIF delivery = 'caller' THEN
         INSERT INTO reward_outbox (claim_id, player_id, reward_event_id, about, part, state, ended_ms, epoch, tries, in_doubt, note)
         SELECT ids[ordinality], player_id, event, ids[ordinality], reward_partition(player_id), 'delivered', at_ms, 0, 0, false, 'credited'
-        FROM unnest(grants) WITH ORDINALITY;
+        FROM unnest(requests) WITH ORDINALITY WHERE ids[ordinality] IS NOT NULL;
     ELSE
         -- One row for each run of consecutive ids records that they are credited.
-        FOR place IN 1 .. cardinality(ids) LOOP
-            CONTINUE WHEN ids[place + 1] = ids[place] + 1;
+        FOR place IN 1 .. cardinality(new_ids) LOOP
+            CONTINUE WHEN new_ids[place + 1] = new_ids[place] + 1;
             INSERT INTO reward_outbox_pruned (first_id, last_id, delivered_by_ms, credited)
-            VALUES (ids[run_start], ids[place], (grants[place]).at_ms, true);
+            VALUES (new_ids[run_start], new_ids[place], (requests[array_position(ids, new_ids[place])]).at_ms, true);
             run_start := place + 1;
         END LOOP;
     END IF;
 END
 $$;
 
-CREATE OR REPLACE FUNCTION reward_void_unused_source(r reward_request, reason text, redeemed text[]) RETURNS void
-LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION reward_void_unused_source(r reward_request, reason text, requests reward_request[], decisions reward_decision[])
+RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
-    IF r.source_key = ANY (redeemed) THEN
+    IF r.source_key IN (SELECT source_key FROM unnest(requests) WITH ORDINALITY WHERE (decisions[ordinality]).redeems) THEN
         RAISE 'two requests have the source key %', r.source_key USING ERRCODE = '23505';
     END IF;
     INSERT INTO reward_void (player_id, event_key, player_text, reward_event_id, at_ms, reason)
@@ -2126,38 +2133,20 @@ $$;
 CREATE OR REPLACE FUNCTION reward_claim_store(requests reward_request[], decisions reward_decision[], delivery text, OUT ids bigint[])
 LANGUAGE plpgsql AS $$
 DECLARE
-    unused  pg_catalog.text;
-    id      bigint;
-    r       pg_catalog.record;
-    grants  requests%TYPE;
-    sources pg_catalog.text[];
+    unused pg_catalog.text;
 BEGIN
     -- The numbers are drawn in quick succession, so that they form few runs.
     FOR place IN 1 .. cardinality(requests) LOOP
         ids[place] := CASE WHEN (decisions[place]).outcome <> 'applied' THEN NULL ELSE nextval('reward_claim_number') END;
     END LOOP;
-    FOR place IN 1 .. cardinality(requests) LOOP
-        id := ids[place];
-        CONTINUE WHEN id IS NULL;
-        r := requests[place];
-        IF r.attempt IS NULL THEN
-            r.attempt := reward_derived_attempt(id, r.at_ms);
-            r.receipt := reward_receipt_with_attempt(r);
-        END IF;
-        r.receipt := overlay(r.receipt PLACING int8send(id) FROM 2);
-        grants := grants || r;
-        IF r.source_key IS NOT NULL THEN
-            sources[cardinality(grants)] := CASE WHEN (decisions[place]).redeems THEN r.source_key END;
-        END IF;
-    END LOOP;
     IF array_position(ids, NULL) IS NOT NULL THEN
         FOR place IN 1 .. cardinality(requests) LOOP
             CONTINUE WHEN ((decisions[place]).outcome = 'voided' AND (requests[place]).source_once) IS NOT true;
-            unused := reward_void_unused_source(requests[place], (decisions[place]).reason, sources);
+            unused := reward_void_unused_source(requests[place], (decisions[place]).reason, requests, decisions);
         END LOOP;
     END IF;
-    IF grants IS NOT NULL THEN
-        unused := reward_claim_insert(grants, array_remove(ids, NULL), sources, delivery);
+    IF 0 < ANY (ids) THEN
+        unused := reward_claim_insert(requests, decisions, ids, delivery);
     END IF;
 END
 $$;

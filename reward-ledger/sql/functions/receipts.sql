@@ -96,10 +96,10 @@ CREATE OR REPLACE FUNCTION reward_receipt_id(receipt bytea) RETURNS bigint
 LANGUAGE sql STABLE AS $$ SELECT ('x' || encode(substr(receipt, 2, 8), 'hex'))::bit(64)::bigint $$;
 
 -- Fills in the attempt id of a draft that had none.
-CREATE OR REPLACE FUNCTION reward_receipt_with_attempt(r reward_request) RETURNS bytea
+CREATE OR REPLACE FUNCTION reward_receipt_with_attempt(draft bytea, resource bytea, event text, item text, attempt text) RETURNS bytea
 LANGUAGE sql STABLE AS $$
-    SELECT overlay(r.receipt PLACING int2send(length(r.attempt)::smallint) || convert_to(r.attempt, 'UTF8')
-        FROM 48 + coalesce(length(r.resource), 0) + length(convert_to(r.event || reward_item_name(r.item), 'UTF8')) FOR 2)
+    SELECT overlay(draft PLACING int2send(length(attempt)::smallint) || convert_to(attempt, 'UTF8')
+        FROM 48 + coalesce(length(resource), 0) + length(convert_to(event || reward_item_name(item), 'UTF8')) FOR 2)
 $$;
 
 -- The receipt of a claim, with claim id 0.
