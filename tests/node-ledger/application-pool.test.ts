@@ -11,8 +11,8 @@ import postgres from "postgres";
 import postgres3 from "postgres-3";
 import { DataSource } from "typeorm";
 
-import { INSERT } from "./driver.js";
-import { credit, creditsOf, newId, open } from "./fixture.js";
+import { INSERT, onPg } from "./driver.js";
+import { credit, creditsOf, newId, open, url } from "./fixture.js";
 import { createGame, fee, goldOf, newPlayers, quest, sessionsOf, tally, until } from "./game.js";
 import { PrismaClient } from "./generated/client.js";
 
@@ -86,6 +86,15 @@ test("a helper's late ROLLBACK on a released client does not split a fee from it
             await credit(tx, player);
         }),
     );
+});
+
+test("the option begin cannot pay into the ledger of another database", async (t) => {
+    const [driver, player] = [onPg(game.url), newId()];
+    t.after(driver.close);
+    const ledger = open(t, url, { begin: driver.begin });
+    const call = ledger.withoutLease((tx) => tx.grant(quest(player)));
+    await assert.rejects(call, { name: "TypeError", message: /must use the ledger's database/ });
+    assert.equal(await goldOf(game, player), 0);
 });
 
 test("Prisma's recipe for row security does not split a fee from its entry", async (t) => {

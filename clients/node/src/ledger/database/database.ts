@@ -64,6 +64,11 @@ export class Database implements Sql {
         return { status, hasStandby: commitId !== null };
     }
 
+    async name(): Promise<string> {
+        const [[name] = []] = await this.#send({ text: "SELECT current_database()" }, () => []);
+        return name as string;
+    }
+
     /** Waits until the standby has a transaction that has committed. */
     async confirm(commitId: string): Promise<void> {
         const [[warning] = []] = await this.call("confirm", [commitId]).catch((cause: unknown) => {

@@ -9,7 +9,7 @@ import type { LedgerOptions } from "../types.js";
 import { checkCommit, failedCommit } from "./commits.js";
 import { JoinedLink } from "./joined.js";
 import { isPostgresJs } from "./libraries.js";
-import type { Link, Transact } from "./link.js";
+import type { Transact } from "./link.js";
 
 type Begin = NonNullable<LedgerOptions<unknown>["begin"]>;
 
@@ -28,7 +28,7 @@ class Attempt<T> {
     #stopTimeout: (() => void) | undefined;
 
     constructor(
-        private readonly work: (link: Link) => Promise<T>,
+        private readonly work: (link: JoinedLink) => Promise<T>,
         private readonly timeoutMs: number,
     ) {}
 
@@ -78,10 +78,17 @@ class Attempt<T> {
 
 export function libraryTransactions(database: Database, begin: Begin): Transact {
     const { pool } = database;
+    let knownName: string | undefined;
     return async (work) => {
+        const name = (knownName ??= await database.name());
         // The commit is checked on a connection of the ledger. At the server's limit, that must be open before the work.
         await pool.use(() => Promise.resolve());
-        const attempt = new Attempt(work, pool.callTimeoutMs);
+        const attempt = new Attempt((link) => {
+            if (link.databaseName === name) return work(link);
+            // A pooler's alias can move to another database.
+            knownName = undefined;
+            throw new TypeError(`the option begin must use the ledger's database ${name}, not ${String(link.databaseName)}`);
+        }, pool.callTimeoutMs);
         const failure = await attempt.run(begin);
         if (!attempt.result) throw failure as Error;
         // The work's own error comes first. The library may also have given up before the work, which needs its lease.

@@ -18,6 +18,8 @@ const ignore = (): void => undefined;
 /** A transaction of the application's library. It can end at any time, so its id is checked for each statement. */
 export class JoinedLink implements Link {
     id = "";
+    /** Known only for a transaction of the option `begin`. */
+    databaseName: string | undefined;
     /** Once set, nothing more is sent. */
     failure: Error | undefined;
 
@@ -37,10 +39,12 @@ export class JoinedLink implements Link {
     /** For a transaction that the option `begin` has started. */
     static async adopt(db: unknown, timeoutMs: number): Promise<JoinedLink> {
         const link = new JoinedLink(db, await libraryOf(db), timeoutMs);
-        const text = `SELECT txid_current_if_assigned()::text, ${TRANSACTION_ID}, ${limitColumns(timeoutMs)}`;
-        const [earlierId, id] = await link.#row({ text });
+        const text = `SELECT txid_current_if_assigned()::text, ${TRANSACTION_ID}, current_database()::text,
+            ${limitColumns(timeoutMs)}`;
+        const [earlierId, id, databaseName] = await link.#row({ text });
         if (earlierId) throw new TypeError(HAS_WRITTEN);
         link.id = id;
+        link.databaseName = databaseName;
         return link;
     }
 
@@ -100,9 +104,9 @@ export class JoinedLink implements Link {
         if (id !== this.id) throw new NoTransactionError(NO_TRANSACTION);
     }
 
-    async #row(statement: Statement): Promise<[string, string]> {
+    async #row(statement: Statement): Promise<[string, string, string?]> {
         const [row] = await this.#inTime(statement, []);
-        return row as [string, string];
+        return row as [string, string, string?];
     }
 
     readonly #inTime: Send = (statement, values) =>
