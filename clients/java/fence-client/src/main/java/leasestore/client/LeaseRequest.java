@@ -8,6 +8,7 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
+import java.util.concurrent.Future;
 
 /**
  * The options of an acquire. It is immutable: each option returns a new request, and each {@link #acquire()} is a new
@@ -117,6 +118,7 @@ public final class LeaseRequest {
      * @return the work's result
      * @throws E if the work throws it, whether or not the lease was lost
      * @throws LeaseLostException if the lease was lost before the work returned
+     * @throws IllegalStateException if the work returns an unfinished {@link Future} that is not a {@code CompletionStage}
      */
     public <T, E extends Throwable> T call(LeaseWork<T, E> work) throws E {
         Objects.requireNonNull(work, "the work is null");
@@ -126,6 +128,10 @@ public final class LeaseRequest {
             T result = work.run(lease);
             if (result instanceof CompletionStage<?> running) {
                 return sameType(result, lease.finishAfter(running));
+            }
+            if (result instanceof Future<?> future && !future.isDone()) {
+                throw new IllegalStateException("the work returned an unfinished Future, whose task runs on without the lease;"
+                    + " return a CompletableFuture, or use run if the task needs no lease");
             }
             lease.finishWork();
             return result;

@@ -11,6 +11,7 @@ import java.time.Duration;
 import java.time.temporal.ChronoUnit;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
+import java.util.concurrent.FutureTask;
 import org.junit.jupiter.api.Test;
 
 class ScopedWorkTest extends StoreFixture {
@@ -55,6 +56,15 @@ class ScopedWorkTest extends StoreFixture {
         var failure = new IOException("disk full");
         assertSame(failure, assertFails(IOException.class, client.lease(name).call(lease -> CompletableFuture.failedFuture(failure))));
         assertTrue(isFree(name));
+    }
+
+    @Test
+    void aPlainFutureMustBeFinished() {
+        var task = new FutureTask<String>(() -> "done");
+        assertMentions(assertThrows(IllegalStateException.class, () -> client.lease(name).call(lease -> task)), "CompletableFuture");
+        assertTrue(isFree(name));
+        task.run();
+        assertSame(task, client.lease(name).call(lease -> task));
     }
 
     @Test
