@@ -91,9 +91,20 @@ impl Schemas {
         Ok(())
     }
 
+    /// Returns the schema if no session can select another.
+    pub(super) fn known(&self) -> Option<Arc<str>> {
+        match &*lock(&self.found) {
+            Found::One(found) if found.first_on_path.is_none() => Some(Arc::clone(&found.schema)),
+            Found::Nothing | Found::One(_) | Found::Several => self.named.clone(),
+        }
+    }
+
     /// Finds the connection's schema, and checks it.
     pub(super) async fn find_current(&self, connection: &mut PgConnection) -> Result<Arc<str>, RewardError> {
-        let schema = self.find(connection).await?;
+        let schema = match self.known() {
+            Some(schema) => schema,
+            None => self.search(connection).await?,
+        };
         self.check(connection, &schema).await?;
         Ok(schema)
     }

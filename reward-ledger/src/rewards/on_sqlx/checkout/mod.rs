@@ -181,6 +181,9 @@ impl Checkout {
         }
         let connections = &self.rewards.ledger.connections;
         let schema = bounded(Box::pin(async {
+            if let Some(schema) = connections.schemas.known() {
+                return Ok(schema);
+            }
             let mut connection = connections.connect_for_transaction().await?;
             connections.schemas.find(&mut connection).await
         }));

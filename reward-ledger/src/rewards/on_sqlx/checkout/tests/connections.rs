@@ -34,11 +34,11 @@ async fn count_replies(listener: UnixListener, mut server: UnixStream, replies: 
     }
 }
 
-/// Each of three connections takes the pool's two pings, a check for a leak and a search for the schema. Two of them also
-/// take `BEGIN`, a fence, a step, the commit's id and `COMMIT`.
+/// Each of two transactions takes the pool's two pings, a check for a leak, `BEGIN`, a fence, a step, the commit's id and
+/// `COMMIT`.
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
-async fn an_immediate_approval_takes_22_round_trips() {
+async fn an_immediate_approval_takes_16_round_trips() {
     let (direct, dir) = (Sale::open().await, tempfile::tempdir().unwrap());
     let options = PgConnectOptions::clone(&direct.pool.connect_options());
     let socket = format!(".s.PGSQL.{}", options.get_port());
@@ -51,7 +51,7 @@ async fn an_immediate_approval_takes_22_round_trips() {
     let tips = sale.shop.rewards.checkout(sale.bank.clone(), Tips).unwrap();
     let replies = Cell::new(0);
     let pay_twice = async {
-        // The first call also connects, and prepares the statements.
+        // The first call also connects, finds the schema, and prepares the statements.
         for order in [1, 2] {
             replies.set(0);
             assert!(tips.pay(order, "visa").await.unwrap().recorded);
@@ -62,7 +62,7 @@ async fn an_immediate_approval_takes_22_round_trips() {
     };
     tokio::select! {
         _ = count_replies(listener, server.unwrap(), &replies) => panic!("the connection has ended"),
-        () = Box::pin(pay_twice) => assert_eq!(replies.get(), 22),
+        () = Box::pin(pay_twice) => assert_eq!(replies.get(), 16),
     }
 }
 
