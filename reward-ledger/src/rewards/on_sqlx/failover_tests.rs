@@ -4,8 +4,10 @@ use std::time::Duration;
 
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
 use sqlx::{Connection as _, Executor as _, PgPool};
+use test_servers::clock::eventually;
 use tokio::task::JoinSet;
 
+use super::tests::wait_for_a_row;
 use crate::rewards::wallet_tests::{balance, register_wallet};
 use crate::testing::server::{PostgresPair, execute};
 use crate::{Ledger, PostgresConfig, PostgresStore, RewardError, RewardOutcome, Rewards, SqlxLedger};
@@ -33,15 +35,14 @@ async fn shop(pair: &PostgresPair, options: PgPoolOptions) -> (PgPool, Rewards<S
 }
 
 async fn wait_for_all_while_canceling<T>(pair: &PostgresPair, calls: impl Future<Output = T>) -> T {
-    let cancel = async {
-        loop {
-            pair.cancel_waits().await.unwrap();
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
+    let cancel = || async {
+        pair.cancel_waits().await.unwrap();
+        tokio::time::sleep(Duration::from_millis(50)).await;
+        None
     };
     tokio::select! {
         results = calls => results,
-        never = cancel => never,
+        never = Box::pin(eventually("the calls have ended", cancel)) => never,
     }
 }
 
@@ -111,9 +112,10 @@ async fn an_owner_that_cannot_see_the_standby_waits_for_it_again() {
     pair.stall().await.unwrap();
     let mut grant = Box::pin(rewards.grant(42, "rank-3", GOLD).into_future());
     let cancel_once = async {
-        while pair.cancel_waits().await.unwrap() == 0 {}
+        let canceled = || async { (pair.cancel_waits().await.unwrap() > 0).then_some(()) };
+        Box::pin(eventually("a wait for the standby is canceled", canceled)).await;
         let confirming = "SELECT pid FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND query LIKE '%ledger_confirm(%'";
-        while execute(&primary_url(&pair), confirming).await.unwrap().is_empty() {}
+        wait_for_a_row(&primary_url(&pair), confirming).await;
     };
     tokio::select! {
         result = &mut grant => panic!("the standby lacks this commit: {result:?}"),
@@ -243,11 +245,7 @@ async fn the_check_names_a_standby_that_is_not_synchronous() {
     };
     assert!(!is_named().await);
     let _standby = primary.standby().await.unwrap();
-    while execute(&url, "SELECT pid FROM pg_stat_replication")
-        .await
-        .unwrap()
-        .is_empty()
-    {}
+    wait_for_a_row(&url, "SELECT pid FROM pg_stat_replication").await;
     assert!(is_named().await);
 }
 
@@ -289,7 +287,7 @@ async fn a_commit_is_unknown_if_its_second_wait_for_the_standby_is_cut_off() {
             let waits = format!(
                 "SELECT {action} FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND query = '{query}'"
             );
-            while execute(&primary_url(&pair), &waits).await.unwrap().is_empty() {}
+            wait_for_a_row(&primary_url(&pair), &waits).await;
         }
     };
     tokio::select! {

@@ -1,12 +1,11 @@
 //! Concurrent grants and spends, on an sqlx pool and on the ledger's own connections.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use tokio::runtime::Builder;
 use tokio::task::JoinSet;
 
-use super::tests::database;
+use super::tests::{database, wait_for_a_second_try};
 use crate::rewards::tests::Case;
 use crate::rewards::wallet_tests::{check_and_clear, register_wallet};
 use crate::testing::server::{connect, execute};
@@ -86,15 +85,6 @@ async fn by_default_a_wallet_that_waits_uses_the_whole_pool() {
         number(&url, "SELECT count(DISTINCT session) FROM credits").await,
         10
     );
-}
-
-/// Returns when two statements of this database have been seen waiting for a lock.
-async fn wait_for_a_second_try(url: &str) {
-    let waiting = "SELECT query_start FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'";
-    let mut tries = BTreeSet::new();
-    while tries.len() < 2 {
-        tries.extend(execute(url, waiting).await.unwrap());
-    }
 }
 
 #[test]

@@ -7,7 +7,7 @@ use fence_client::testing::TestStore;
 use sqlx::PgPool;
 
 use super::tenant_tests::{TENANT, install_ledgers, with_hook};
-use super::tests::database;
+use super::tests::{database, wait_for_a_row};
 use crate::testing::server::execute;
 use crate::{RewardError, Rewards, SqlxLedger};
 
@@ -68,7 +68,7 @@ async fn the_guides_transaction_locks_the_player_before_its_own_rows() {
     lock.execute(&mut *other).await.unwrap();
     let (finished, ()) = tokio::join!(finish_quest(&rewards), async {
         let waiting = "SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'";
-        while execute(&url, waiting).await.unwrap().is_empty() {}
+        wait_for_a_row(&url, waiting).await;
         let own_rows = sqlx::query("SELECT FROM quest FOR UPDATE NOWAIT");
         own_rows.execute(&mut *other).await.unwrap();
         other.commit().await.unwrap();

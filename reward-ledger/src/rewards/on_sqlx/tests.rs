@@ -5,6 +5,7 @@ use std::time::Duration;
 use fence_client::testing::TestStore;
 use sqlx::PgPool;
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
+use test_servers::clock::eventually;
 use tokio::sync::Barrier;
 use tokio::task::JoinSet;
 
@@ -29,6 +30,18 @@ pub(super) async fn database(connections: u32) -> (String, PgPool) {
         .max_connections(connections)
         .connect_lazy_with(options);
     (url, pool)
+}
+
+pub(super) async fn wait_for_a_row(url: &str, query: &str) -> String {
+    let row = || async { execute(url, query).await.unwrap().pop() };
+    Box::pin(eventually(&format!("this query has a row: {query}"), row)).await
+}
+
+/// Returns when two statements of this database have been seen waiting for a lock.
+pub(super) async fn wait_for_a_second_try(url: &str) {
+    let waiting = "SELECT query_start FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'";
+    let first = wait_for_a_row(url, waiting).await;
+    wait_for_a_row(url, &format!("{waiting} AND query_start::text <> '{first}'")).await;
 }
 
 async fn shop() -> (String, PgPool, Rewards<SqlxLedger>) {
@@ -234,11 +247,7 @@ async fn a_named_schema_is_quoted_and_a_blocked_void_is_retried() {
     rewards.join(&mut tx).grant(42, "pack", GOLD).await.unwrap();
 
     let commit_after_two_tries = async {
-        let waiting = "SELECT query_start FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'";
-        let mut tries = std::collections::BTreeSet::new();
-        while tries.len() < 2 {
-            tries.extend(execute(&url, waiting).await.unwrap());
-        }
+        wait_for_a_second_try(&url).await;
         tx.commit().await.unwrap();
         Ok(())
     };

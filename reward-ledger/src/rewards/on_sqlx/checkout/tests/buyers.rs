@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use test_servers::clock::eventually;
+
 use super::{Fault, LAG, ORDER, Sale, TABLES};
 use crate::CheckoutOutcome::{Approved, Expired, Failed, Pending, Unknown, Unrecorded};
 use crate::rewards::on_sqlx::tenant_tests::{TENANT, TENANTS, install_ledgers, with_hook};
@@ -75,10 +77,11 @@ async fn a_call_that_is_dropped_before_its_attempt_starts_none() {
     let checkout = sale.other_checkout(|_, shop| shop.lease_prefix = Some("order:"));
     let (client, name) = (sale.store.client(), checkout.order_lease(ORDER).await.unwrap());
     let only_connection = sale.pool.acquire().await.unwrap();
+    let holder = || async { client.get(&name).await.unwrap() };
     tokio::select! {
         biased;
         result = checkout.pay(ORDER, "visa") => panic!("{result:?}"),
-        () = async { while client.get(&name).await.unwrap().is_none() {} } => {}
+        _ = Box::pin(eventually("the payment has its lease", holder)) => {}
     }
     drop(only_connection);
     sale.shop.rewards.close().await.unwrap();

@@ -4,9 +4,9 @@ use std::cell::Cell;
 
 use futures_util::future::join_all;
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
+use test_servers::clock::eventually;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{UnixListener, UnixStream};
-use tokio::task::yield_now;
 
 use super::{Sale, Tips};
 use crate::testing::server::{PgBouncer, PostgresServer};
@@ -55,9 +55,8 @@ async fn an_immediate_approval_takes_16_round_trips() {
         for order in [1, 2] {
             replies.set(0);
             assert!(tips.pay(order, "visa").await.unwrap().recorded);
-            while sale.pool.num_idle() == 0 {
-                yield_now().await;
-            }
+            let idle = || async { (sale.pool.num_idle() > 0).then_some(()) };
+            eventually("the connection is back in the pool", idle).await;
         }
     };
     tokio::select! {

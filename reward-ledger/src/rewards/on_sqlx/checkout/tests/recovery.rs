@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use sqlx::{Connection as _, Executor as _, PgConnection};
-use test_servers::clock::eventually;
 use tokio::time;
 
 use super::{Fault, ORDER, PRICE, Sale, approved, failed};
@@ -11,6 +10,7 @@ use crate::CheckoutOutcome::{
     Approved, Closed, Contradicted, Error, Failed, Foreign, Held, Missing, Unrecorded,
 };
 use crate::clock::timer_now;
+use crate::rewards::on_sqlx::tests::wait_for_a_row;
 use crate::{CheckoutResult, RewardError, Rewards};
 
 const LEASE: &str = "lock:order-order 7";
@@ -46,8 +46,7 @@ async fn wait_until_blocked(sale: &Sale, event: &str) {
     let waiting = format!(
         "SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND wait_event = '{event}'"
     );
-    let blocked_session = || async { sale.sql(&waiting).await.pop() };
-    Box::pin(eventually("the payment waits for a lock", blocked_session)).await;
+    wait_for_a_row(&sale.url, &waiting).await;
 }
 
 async fn wait_until_no_lease_is_renewed(sale: &Sale) {
