@@ -20,7 +20,10 @@ CREATE PROCEDURE fence_advance(wanted_resource VARBINARY(1024), shown BIGINT)
 BEGIN
     DECLARE highest BIGINT;
     DECLARE words VARCHAR(128);
-    IF shown IS NULL OR shown < 1 THEN
+    -- In autocommit mode, the fence would be unlocked before the caller's write.
+    IF @@autocommit AND NOT @@in_transaction THEN
+        SIGNAL SQLSTATE '25000' SET MESSAGE_TEXT = 'call fence_advance in the transaction that writes, not in autocommit mode';
+    ELSEIF shown IS NULL OR shown < 1 THEN
         SIGNAL SQLSTATE '45002' SET MESSAGE_TEXT = 'fencing token must be 1 or more';
     END IF;
     -- Makes the row, or raises it, and locks it either way.

@@ -165,22 +165,25 @@ fn mariadb_refuses_a_stale_token_and_holds_the_fence_until_the_commit() {
     b.run("USE game");
     assert_eq!(a.run(FENCE), [""; 0]);
     let stale = |lines: Vec<String>| failed("45001", &lines);
+    let advance = |name, token| format!("START TRANSACTION; CALL fence_advance('{name}', {token}); COMMIT");
 
+    failed("25000", &a.run("CALL fence_advance('lock', 200)"));
+    assert_eq!(a.run(&advance("lock", 101)), [""; 0]);
+    assert_eq!(a.run(&advance("lock", 101)), [""; 0]);
     assert_eq!(
-        a.run("CALL fence_advance('lock', 101); CALL fence_advance('lock', 101)"),
+        b.run("SET autocommit = 0; CALL fence_advance('lock', 102); COMMIT"),
         [""; 0]
     );
-    assert_eq!(b.run("CALL fence_advance('lock', 102)"), [""; 0]);
-    stale(a.run("CALL fence_advance('lock', 101)"));
-    failed("45002", &a.run("CALL fence_advance('lock', 0)"));
+    stale(a.run(&advance("lock", 101)));
+    failed("45002", &a.run(&advance("lock", 0)));
     for (token, is_accepted) in crate::tests::co_holders::writes() {
-        let errors = a.run(&format!("CALL fence_advance('season', {token})"));
+        let errors = a.run(&advance("season", token.get()));
         assert_eq!(errors.is_empty(), is_accepted, "{token}");
     }
 
     // A writes under 103 and has not committed; B's 104 waits for it. A stale transaction changes nothing.
     a.run("START TRANSACTION; CALL fence_advance('lock', 103)");
-    b.send("CALL fence_advance('lock', 104)").unwrap();
+    b.send(&advance("lock", 104)).unwrap();
     // The server looks at its transactions anew only if nobody asked for 100 ms.
     let waits =
         "DO SLEEP(0.2); SELECT count(*) FROM information_schema.innodb_trx WHERE trx_state = 'LOCK WAIT'";
@@ -188,6 +191,6 @@ fn mariadb_refuses_a_stale_token_and_holds_the_fence_until_the_commit() {
     assert!(waited, "B waits for the commit");
     a.run("COMMIT");
     assert_eq!(b.answer().unwrap(), [""; 0]);
-    stale(a.run("CALL fence_advance('lock', 103)"));
+    stale(a.run(&advance("lock", 103)));
     assert_eq!(a.run("SELECT token FROM fence WHERE resource = 'lock'"), ["104"]);
 }
