@@ -29,7 +29,6 @@ DROP FUNCTION IF EXISTS
     reward_claim_refuse(text, bigint, text, text, reward_decision),
     reward_claim_request(text, bigint, text, text, text, text, bigint, text, text, boolean, boolean, integer, jsonb),
     reward_grant(jsonb, text, text),
-    reward_grant_in_order(jsonb, text, text),
     reward_guard_blanks(regclass),
     reward_guard_is_current(regclass, text),
     reward_insert_reversals(bigint[], text, bigint, boolean),

@@ -6364,6 +6364,9 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_grant_in_order(requests jsonb, path text, deferred text, OUT results reward_grant_result[])
+LANGUAGE sql AS $$ SELECT reward_grant_group(requests, path, deferred) $$;
+
 CREATE OR REPLACE FUNCTION reward_outbox_close(id bigint) RETURNS boolean
 LANGUAGE sql AS $$ SELECT reward_outbox_close(ARRAY[id]); SELECT reward_outbox_state(id) = 'delivered' $$;
 

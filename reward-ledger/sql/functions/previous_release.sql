@@ -56,6 +56,10 @@ BEGIN
 END
 $$;
 
+-- A call of the old ledger_grant_many may start just before the upgrade commits. It needs this even without an ordered cost.
+CREATE OR REPLACE FUNCTION reward_grant_in_order(requests jsonb, path text, deferred text, OUT results reward_grant_result[])
+LANGUAGE sql AS $$ SELECT reward_grant_group(requests, path, deferred) $$;
+
 -- A void that waits for the upgrade's lock has already entered the old reward_refund. It finishes in that body, which calls these
 -- three, so dropping them would fail it. Its entries have no returns.
 CREATE OR REPLACE FUNCTION reward_outbox_close(id bigint) RETURNS boolean
