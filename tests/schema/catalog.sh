@@ -35,8 +35,10 @@ test_privileges() {
     sql granted-0.3.0 --command "SELECT DISTINCT has_function_privilege('service', oid, 'EXECUTE') FROM pg_proc
         WHERE proname ~ '^ledger_(has_wallet|lock_player)$'" |
         diff <(echo t) -
-    upgrade_reader "ledger_get(text, text)"
-    upgrade_reader ledger_internal_history
+    upgrade_reader 0.8.0 ledger_internal_history t
+    upgrade_reader 0.8.0 "ledger_get(text, text)" f
+    # That release has no function for the history.
+    upgrade_reader 0.4.0 "ledger_get(text, text)" t
     echo "a new ledger has the privileges of a migrated one, and an upgrade keeps the application's"
 }
 
@@ -58,15 +60,16 @@ upgrade_with_grants() {
     done < <(comm -13 <(echo "$after") <(echo "$before")) | diff /dev/null -
 }
 
-# upgrade_reader FUNCTION: a role that could call only this function in 0.8.0 can read a history after the upgrade.
+# upgrade_reader RELEASE FUNCTION t|f: whether a role that could call only this function can read a history after the upgrade.
 upgrade_reader() {
-    local database=reader-${1%(*}
+    local database=reader-$1-$3
     createdb "$database"
-    sql "$database" --single-transaction --file "$DATA/0.8.0/postgres.sql" \
+    sql "$database" --single-transaction --file "$DATA/$1/postgres.sql" \
         --command "REVOKE ALL ON ALL FUNCTIONS IN SCHEMA public FROM PUBLIC" \
-        --command "GRANT EXECUTE ON FUNCTION public.$1 TO service" >/dev/null
+        --command "GRANT EXECUTE ON FUNCTION public.$2 TO service" >/dev/null
     expect "is at migration" sql "$database" --file "$SCHEMA"
-    sql "$database" --username service --command "SELECT count(*) FROM ledger_internal_entries('999', 1, 1)" | diff <(echo 0) -
+    sql "$database" --command "SELECT has_function_privilege('service', 'ledger_internal_entries'::regproc, 'EXECUTE')" |
+        diff <(echo "$3") -
 }
 
 # sql_block PAGE HEADING NUMBER: prints that SQL block of the section.

@@ -50,7 +50,6 @@ BEGIN
         ['ledger_kept_balances', 'ledger_get'],
         ['ledger_internal_history', 'ledger_get'],
         ['ledger_internal_entries', 'ledger_internal_history'],
-        ['ledger_internal_entries', 'ledger_get'],
         ['ledger_internal_credit', 'ledger_internal_grant'],
         ['ledger_internal_credit', 'ledger_internal_void'],
         ['ledger_internal_expectation', 'ledger_internal_grant'],
