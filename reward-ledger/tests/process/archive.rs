@@ -7,7 +7,7 @@ use reward_ledger::testing::server::execute;
 use serde_json::Value;
 
 use super::program::{Exit, Serving, run};
-use super::{database, done};
+use super::{created, database, done};
 
 /// Written by 0.1.0: four claims, two reversals and two payments. The grant of reversal 5 is a dead letter.
 const OLD: &str = include_str!("../data/0.1.0/export.jsonl");
@@ -151,6 +151,31 @@ async fn a_ledger_that_moved_from_sled_to_postgresql_answers_as_before() {
     done(&claim(&postgres, 8, "new", "k6"), "applied");
     done(&run(&postgres, "totals ann"), "1000 gold (1500 granted");
     done(&run(&postgres, "audit"), "no violation");
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn an_import_stores_a_derived_attempt_only_if_a_caller_has_reused_it() {
+    let (from, into) = (created(database().await), created(database().await));
+    let grant = r#"SELECT ledger_grant(n, 'quest', '{"gold": 500}', 'lock', 7) FROM generate_series(1, 3) n;
+        SELECT attempt_id FROM reward_claim WHERE player_id = 2"#;
+    let attempt = execute(&from, grant).await.unwrap().pop().unwrap();
+    let reuse = format!(
+        "claim --resource lock --fence-token 8 --player 2 --event quest --attempt {attempt} --item gold --amount 500"
+    );
+    done(&run(&from, &Vec::from_iter(reuse.split(' '))), "replayed");
+    let export = run(&from, &["export"]).stdout;
+
+    done(&import(&into, &export), "8 rows");
+
+    assert_eq!(rows(&run(&into, &["export"]).stdout), rows(&export));
+    let stored = execute(
+        &into,
+        "SELECT attempt_id || ' ' || fence_token FROM claim_answer ORDER BY 1",
+    )
+    .await;
+    assert_eq!(stored.unwrap(), [7, 8].map(|token| format!("{attempt} {token}")));
+    done(&run(&into, &["audit"]), "no violation");
 }
 
 fn a_damaged_import_fails_every_audit_until_it_is_finished(store: &str) {

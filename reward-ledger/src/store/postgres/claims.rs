@@ -63,7 +63,7 @@ pub(super) async fn preview(
 ) -> Result<Vec<Option<ClaimOutcome>>, TransactionError> {
     let at = UnixMillis::new(0);
     let drafts = Vec::from_iter(claims.iter().map(|claim| draft(claim, at)));
-    let text = format!("SELECT 0::bigint, d.* FROM unnest({REQUESTS}) r, reward_claim_decide(r) d");
+    let text = include_str!("sql/preview.sql").replace("{requests}", REQUESTS);
     let rows = query(link, "preview claims", &text, &drafts, &[]).await?;
     let outcomes = claims.iter().zip(&rows).map(|(claim, row)| {
         Ok(Some(outcome(claim, at, row)?).filter(|outcome| !matches!(outcome, ClaimOutcome::Applied(_))))

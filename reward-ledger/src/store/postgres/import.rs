@@ -1,4 +1,5 @@
-//! Imports batches of exported rows. Each kind is inserted where it does not conflict, and then compared with what is stored.
+//! Imports batches of exported rows. Each kind is inserted where it does not conflict. After a conflict, it is compared with what
+//! is stored.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -99,10 +100,14 @@ async fn restore_grants(
 ) -> Result<Problem, TransactionError> {
     let receipts = Vec::from_iter(grants.iter().map(|(_, grant)| grant.receipt.clone()));
     let insert = include_str!("sql/import_claims.sql").replace("{requests}", claims::REQUESTS);
-    claims::query(link, ACTION, &insert, &receipts, &[]).await?;
-    let events = Vec::from_iter(receipts.iter().map(|it| (it.player(), it.event().clone())));
+    let stored = if claims::query(link, ACTION, &insert, &receipts, &[]).await?.len() == receipts.len() {
+        Vec::from_iter(receipts.into_iter().map(Found::bare))
+    } else {
+        let events = Vec::from_iter(receipts.iter().map(|it| (it.player(), it.event().clone())));
+        Found::by_event(link, &events).await?
+    };
     let (mut new, mut indexes) = (Vec::new(), Vec::new());
-    for (&(index, grant), stored) in grants.iter().zip(Found::by_event(link, &events).await?) {
+    for (&(index, grant), stored) in grants.iter().zip(stored) {
         let (receipt, id) = (&grant.receipt, grant.receipt.claim_id());
         let mut add = |id, reversal, progress| {
             new.push(Delivery::new(
@@ -180,7 +185,7 @@ async fn restore_attempts(
         AnswerRow::Stale { seen, receipt } => (Some(signed(seen)), Some(receipt == ReceiptShown::Yes), None),
         AnswerRow::EventConflict { fields } => (None, None, Some(i16::from(fields))),
     }));
-    let keys = columns!(attempts, |(_, it)| [it.attempt.as_str(), token_column(it.token)]);
+    let ids = columns!(attempts, |(_, it)| [it.attempt.as_str(), token_column(it.token)]);
     let bodies = columns!(rows, |it| [
         &it.resource,
         it.player,
@@ -190,9 +195,15 @@ async fn restore_attempts(
         signed(it.at_ms)
     ]);
     let answers = columns!(answers, |it| [it.0, it.1, it.2]);
-    let params = [keys.as_slice(), &bodies, &answers].concat();
-    link.rows(ACTION, include_str!("sql/import_answers.sql"), &params)
-        .await?;
+    let params = [ids.as_slice(), &bodies, &answers].concat();
+    let insert = include_str!("sql/import_answers.sql");
+    let is_settled = link.select(insert, &params, |row| row.get::<bool>()).await?;
+    let unsettled = attempts
+        .iter()
+        .zip(is_settled)
+        .filter(|(_, is_settled)| !is_settled);
+    let attempts = Vec::from_iter(unsettled.map(|(attempt, _)| *attempt));
+    let keys = columns!(attempts, |(_, it)| [it.attempt.as_str(), token_column(it.token)]);
     let stored = link
         .select(include_str!("sql/imported_answers.sql"), &keys, |row| {
             Ok(export::attempt(row))

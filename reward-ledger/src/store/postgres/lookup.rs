@@ -42,6 +42,18 @@ pub(super) struct Found {
 }
 
 impl Found {
+    /// A claim that has no other row yet.
+    pub(super) fn bare(receipt: Receipt) -> Self {
+        Self {
+            id: receipt.claim_id(),
+            receipt: Some(receipt),
+            progress: None,
+            reversal: None,
+            reversal_progress: None,
+            refunded: None,
+        }
+    }
+
     /// The query for the ids that `ids` selects. Its further columns come last.
     pub(super) fn query(ids: &str) -> String {
         include_str!("sql/lookup.sql").replace("{ids}", ids)

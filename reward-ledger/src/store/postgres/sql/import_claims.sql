@@ -8,4 +8,4 @@ SELECT ('x' || encode(substr(receipt, 2, 8), 'hex'))::bit(64)::bigint, player_id
     CASE WHEN row_number() OVER (PARTITION BY source_key ORDER BY ordinality) = 1
         AND (SELECT true FROM reward_claim c WHERE c.redeemed_source = r.source_key) IS NULL THEN source_key END
 FROM unnest({requests}) WITH ORDINALITY r ORDER BY ordinality
-ON CONFLICT DO NOTHING
+ON CONFLICT DO NOTHING RETURNING true
