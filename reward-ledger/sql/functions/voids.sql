@@ -100,16 +100,32 @@ BEGIN
 END
 $$;
 
--- The grants with a source key. Only the first is indexed. If the key pays once, the others are in its bundle, and otherwise among
--- its player's later entries.
+-- The grants with a source key. Only the first is indexed. If the key pays once, the others have its event id with a suffix, and
+-- otherwise they are among its player's later entries.
 CREATE OR REPLACE FUNCTION reward_claims_of_source(source_key text) RETURNS SETOF bigint
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
     first pg_catalog.record;
+    next  pg_catalog.record;
+    after pg_catalog.text;
+    ids   bigint[];
 BEGIN
-    SELECT claim_id, player_id, (reward_receipt_extras(receipt)).source_once INTO first FROM reward_claim WHERE redeemed_source = source_key;
+    SELECT claim_id, player_id, reward_event_id || '#' AS prefix, (reward_receipt_extras(receipt)).source_once INTO first
+    FROM reward_claim WHERE redeemed_source = source_key;
     IF first.source_once THEN
-        RETURN QUERY SELECT unnest(reward_claims_of_bundle(first.claim_id));
+        -- The size of the first one's bundle is no limit: 0.8.0 could claim the items of a larger bundle one by one.
+        after := first.prefix;
+        LOOP
+            SELECT claim_id, reward_event_id, receipt INTO next FROM reward_claim
+            WHERE (player_id, reward_event_id) > (first.player_id, after) AND player_id <= first.player_id
+            ORDER BY player_id, reward_event_id LIMIT 1;
+            EXIT WHEN starts_with(next.reward_event_id, first.prefix) IS NOT true;
+            IF (reward_receipt_extras(next.receipt)).source_key = source_key THEN
+                ids := ids || next.claim_id;
+            END IF;
+            after := next.reward_event_id;
+        END LOOP;
+        RETURN QUERY SELECT unnest(ids || first.claim_id) ORDER BY 1;
     ELSIF FOUND THEN
         -- Whole keys are compared, so that no other index than reward_ledger_player gives the order.
         RETURN QUERY

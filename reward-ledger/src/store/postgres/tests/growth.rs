@@ -133,6 +133,22 @@ async fn the_void_of_a_shared_key_reverses_its_grants_among_the_players_others()
     is_sound(&ledger).await;
 }
 
+/// In 0.8.0, `claim_each` could take a bundle's claims, and so grant its second item after refusing its first.
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn the_void_of_a_key_that_pays_once_reverses_an_item_beyond_its_first_grants_bundle() {
+    let (_, _ledger, session) = opened().await;
+    let grants = r#"SELECT ledger_grant(7, 'pack', '{"gems": 1}', unfenced => true, source_key => 'pi_1');
+        SELECT ledger_grant(7, 'pack#1', '{"gems": 5}', unfenced => true, source_key => 'pi_2');
+        SELECT reward_claim_write_plain((reward_grant_claims(
+            '{"player": "7", "event": "pack", "items": {"gems": 1, "gold": 2}, "unfenced": true, "source_key": "pi_1"}',
+            reward_player_id_type()))[2:], 'outbox');
+        SELECT ledger_void_source_key('pi_1', 'r')"#;
+    session.batch_execute(grants).await.unwrap();
+    let reversed = "SELECT reward_event_id FROM reward_reversal ORDER BY reversal_id";
+    assert_eq!(run(&session, reversed).await, "pack, pack#2");
+}
+
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn a_backlog_is_credited_in_order_and_only_its_rejected_entries_are_held() {
