@@ -4880,8 +4880,14 @@ BEGIN
             ) pair (is_cancelled))
     WHERE state NOT IN ('delivered', 'discarded');
     PERFORM set_config('reward.writes_balances', 'on', true);
-    INSERT INTO reward_kept_balance (player, item, balance) SELECT * FROM reward_entry_sums()
-    ON CONFLICT (player, item) DO UPDATE SET balance = excluded.balance;
+    BEGIN
+        INSERT INTO reward_kept_balance (player, item, balance) SELECT * FROM reward_entry_sums()
+        ON CONFLICT (player, item) DO UPDATE SET balance = excluded.balance;
+    EXCEPTION WHEN numeric_value_out_of_range THEN
+        RAISE 'the balance of % would exceed 64 bits; void one of its grants first', (
+            SELECT format('%s of player %s', to_json(item), player) FROM reward_entry_sums() ORDER BY abs(balance) DESC LIMIT 1)
+            USING ERRCODE = '22003';
+    END;
     PERFORM set_config('reward.writes_balances', '', true);
 END
 $$;

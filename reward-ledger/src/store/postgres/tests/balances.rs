@@ -258,6 +258,22 @@ async fn kept_balances_follow_a_renamed_schema() {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
+async fn a_backlog_that_overflows_a_balance_names_it_and_is_credited_after_a_void() {
+    let (_, _ledger, session) = opened().await;
+    let typo = r#"SELECT ledger_grant(7, 'typo', '{"gold": "9223372036854775807"}', unfenced => true)"#;
+    session.batch_execute(&format!("{PACK}; {typo}")).await.unwrap();
+    let credit = "SELECT ledger_keep_balances(pending => 'credit')";
+
+    let error = session.batch_execute(credit).await.unwrap_err();
+    let message = error.as_db_error().unwrap().message();
+    assert!(message.contains(r#""gold" of player 7"#), "{message}");
+
+    let repair = format!("SELECT ledger_void_event(7, 'typo', 'mistyped'); {credit}; {KEPT}");
+    assert_eq!(run(&session, &repair).await, "gold 500");
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn concurrent_starts_and_spends_never_overdraw() {
     let (_, ledger, _) = opened().await;
     let starts = JoinSet::from_iter([(); 4].map(|()| {
