@@ -235,13 +235,13 @@ fn driver(info: &Conninfo) -> Result<Config, InvalidConfig> {
     if let Some(count) = info.number("keepalives_count")? {
         config.keepalives_retries(count);
     }
-    if let Some(mut millis) = info.number("tcp_user_timeout")? {
-        // libpq counts milliseconds, but existing connection strings use the driver's unit, seconds.
-        if millis < 1_000 {
-            millis *= 1_000;
-            tracing::warn!(
-                "a tcp_user_timeout below 1000 is read as seconds; write it in milliseconds: {millis}"
-            );
+    if let Some(millis) = info.number("tcp_user_timeout")? {
+        // Before 0.7.19, the driver counted seconds.
+        if (1..1_000).contains(&millis) {
+            return Err(info.invalid(
+                "tcp_user_timeout",
+                "is in milliseconds, and must be 0 or at least 1000",
+            ));
         }
         config.tcp_user_timeout(Duration::from_millis(millis.into()));
     }

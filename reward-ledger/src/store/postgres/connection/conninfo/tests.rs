@@ -33,7 +33,7 @@ fn strings_that_the_driver_accepts_keep_their_meaning() {
             "a:5 ::1:5432 ::2:7",
         ),
         (
-            "postgresql://me@%2Fa%20b/db?options=-c%20a=b&tcp_user_timeout=10",
+            "postgresql://me@%2Fa%20b/db?options=-c%20a=b&tcp_user_timeout=10000",
             "/a b:5432",
         ),
         ("postgres://me:%+f%4@a/db", "a:5432"),
@@ -113,6 +113,7 @@ fn a_setting_that_cannot_be_applied_is_refused_by_name_without_its_value() {
         ("host=a requiressl=1", "use sslmode"),
         ("host=a krbsrvname=hunter2", "unknown parameter krbsrvname"),
         ("host=a port=1,2", "each host"),
+        ("host=a tcp_user_timeout=10", "milliseconds"),
         ("service=missing", "PGSERVICEFILE"),
     ] {
         let error = resolve(text, &[]).err().unwrap().to_string();
