@@ -155,9 +155,10 @@ async fn a_ledger_that_moved_from_sled_to_postgresql_answers_as_before() {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
-async fn an_import_stores_a_derived_attempt_only_if_a_caller_has_reused_it() {
+async fn an_import_stores_no_more_rows_than_its_source_has() {
     let (from, into) = (created(database().await), created(database().await));
-    let grant = r#"SELECT ledger_grant(n, 'quest', '{"gold": 500}', 'lock', 7) FROM generate_series(1, 3) n;
+    let grant = r#"SELECT ledger_keep_balances();
+        SELECT ledger_grant(n, 'quest', '{"gold": 500}', 'lock', 7) FROM generate_series(1, 3) n;
         SELECT attempt_id FROM reward_claim WHERE player_id = 2"#;
     let attempt = execute(&from, grant).await.unwrap().pop().unwrap();
     let reuse = format!(
@@ -175,6 +176,12 @@ async fn an_import_stores_a_derived_attempt_only_if_a_caller_has_reused_it() {
     )
     .await;
     assert_eq!(stored.unwrap(), [7, 8].map(|token| format!("{attempt} {token}")));
+    assert_eq!(
+        execute(&into, "SELECT count(*) FROM reward_outbox")
+            .await
+            .unwrap(),
+        ["0"]
+    );
     done(&run(&into, &["audit"]), "no violation");
 }
 

@@ -11,7 +11,7 @@ use super::{LOCK_LEDGER, claims, export, outbox, payments, reversals};
 use crate::core::delivery;
 use crate::store::records::{AnswerRow, AttemptRow, ImportRow, ReceiptShown, VoidRow};
 use crate::store::{Archived, ArchivedAttempt, ArchivedClaim, ArchivedGrant, ImportStart, Restored};
-use crate::types::{Delivery, DeliveryProgress, PaymentAttempt, UnixMillis};
+use crate::types::{Delivery, DeliveryProgress, DeliveryState, PaymentAttempt, UnixMillis};
 
 const ACTION: &str = "import rows";
 const BEGIN: &str = "INSERT INTO reward_import (exported_ms, is_finished) VALUES ($1, false) \
@@ -145,11 +145,20 @@ async fn restore_grants(
         let kind = row.reversal.as_ref().map_or("claim", |_| "reversal");
         return Ok(Some((*index, format!("{kind} id {} is already in use", row.id))));
     }
-    let pruned_by = |row: &Delivery| delivery::pruned_by(&row.progress).filter(|_| row.reversal.is_none());
-    let pruned = Vec::from_iter(new.iter().filter_map(|row| Some((row.id, pruned_by(row)?))));
-    new.retain(|row| pruned_by(row).is_none());
+    let pruned = Vec::from_iter(new.iter().filter_map(|row| Some((row, without_outbox_row(row)?))));
     outbox::put_pruned(link, &pruned).await?;
+    new.retain(|row| without_outbox_row(row).is_none());
     outbox::put(link, &new).await.map(|()| None)
+}
+
+/// When a grant was delivered, if it was pruned or credited at once.
+fn without_outbox_row(row: &Delivery) -> Option<UnixMillis> {
+    let (DeliveryState::Delivered { at }, None) = (row.progress.state(), &row.reversal) else {
+        return None;
+    };
+    [delivery::pruned(*at), delivery::credited(*at)]
+        .contains(&row.progress)
+        .then_some(*at)
 }
 
 /// Inserts the ledger rows and reversals that these outbox rows announce. Returns the position of one that conflicts.

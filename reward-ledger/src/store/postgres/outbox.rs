@@ -17,7 +17,7 @@ use crate::store::{
     AmendRequest, Amended, Deliveries, LeaseRequest, LeasedRows, OutboxQuery, PruneRequest, Pruned,
     SettleRequest, corrupt,
 };
-use crate::types::{ClaimId, Delivery, DeliveryState, Doubt, Settled, UnixMillis};
+use crate::types::{ClaimId, Delivery, DeliveryProgress, DeliveryState, Doubt, Settled, UnixMillis};
 
 /// Only pruning needs the DELETE privilege, so its lack is no fault of the store.
 pub(super) const PRUNE: &str = "prune the outbox";
@@ -220,12 +220,12 @@ pub(super) async fn prune(link: &Link, request: &PruneRequest) -> Result<Pruned,
     let old = Vec::from_iter(rows.iter().filter_map(|row| {
         let row = Found::read(&mut Fields::of(row)).ok()?.deliveries().0?;
         let at = delivery::prunable(&row.progress, request.before)?;
-        row.reversal.is_none().then_some((row.id, at))
+        row.reversal.is_none().then_some((row, at))
     }));
     if let Some(latest) = old.iter().map(|(_, at)| *at).max() {
-        put_pruned(link, &Vec::from_iter(old.iter().map(|(id, _)| (*id, latest)))).await?;
+        put_pruned(link, &Vec::from_iter(old.iter().map(|(row, _)| (row, latest)))).await?;
         let delete = "DELETE FROM reward_outbox WHERE claim_id = ANY ($1) RETURNING true";
-        let ids = columns!(old, |it| [id_column(it.0)]);
+        let ids = columns!(old, |it| [id_column(it.0.id)]);
         if link.rows(PRUNE, delete, &ids).await?.len() != old.len() {
             let problem = "not every row was deleted; check the table's row-level security policies";
             return Err(failed(PRUNE, problem).into());
@@ -303,8 +303,15 @@ pub(super) async fn put(link: &Link, rows: &[Delivery]) -> Result<(), Transactio
 }
 
 /// Records rows as pruned, each with the time by which it was delivered.
-pub(super) async fn put_pruned(link: &Link, rows: &[(ClaimId, UnixMillis)]) -> Result<(), TransactionError> {
-    let params = columns!(rows, |it| [id_column(it.0), millis(it.1)]);
+pub(super) async fn put_pruned(
+    link: &Link,
+    rows: &[(&Delivery, UnixMillis)],
+) -> Result<(), TransactionError> {
+    let params = columns!(rows, |it| [
+        id_column(it.0.id),
+        millis(it.1),
+        it.0.progress.note.as_str() == DeliveryProgress::CREDITED
+    ]);
     link.rows(PRUNE, include_str!("sql/put_pruned.sql"), &params)
         .await
         .map(drop)

@@ -2,6 +2,5 @@
 INSERT INTO reward_outbox_pruned (first_id, last_id, delivered_by_ms, credited)
 SELECT min(id), max(id), by_ms, credited FROM (
     SELECT id, by_ms, credited, id - row_number() OVER (PARTITION BY by_ms, credited ORDER BY id) AS run
-    FROM unnest($1::bigint[], $2::bigint[]) AS n (id, by_ms),
-        LATERAL (SELECT (SELECT note = 'credited' FROM reward_outbox WHERE claim_id = id) IS true) o (credited)
+    FROM unnest($1::bigint[], $2::bigint[], $3::boolean[]) AS n (id, by_ms, credited)
 ) numbered GROUP BY by_ms, credited, run
