@@ -5074,8 +5074,8 @@ DECLARE
     key   pg_catalog.text;
     keys  pg_catalog.text[];
 BEGIN
-    -- The limit bounds the cost of the search.
-    FOREACH entry IN ARRAY entries[first:first + 255] LOOP
+    -- The search is quadratic, so beyond this limit another upsert costs less.
+    FOREACH entry IN ARRAY entries[first:first + 63] LOOP
         key := reward_balance_player(entry.player_id) || ' ' || entry.item;
         EXIT WHEN key = ANY (keys);
         keys := keys || key;
