@@ -274,7 +274,7 @@ async fn on_postgresql_an_export_is_complete_or_fails_whichever_table_lost_rows(
         ("DELETE FROM reward_ledger", None),
     ] {
         let (store, dir) = (database().await, tempfile::tempdir().unwrap());
-        fill(&crate::created(store.clone()));
+        fill(&created(store.clone()));
         execute(&store, loss).await.unwrap();
         let file = dir.path().join("export");
         let export = run(&store, &["export", "--to", file.to_str().unwrap()]);
