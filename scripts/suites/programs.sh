@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Provides the outside programs that need more than a Debian package.
+# Provides the external programs that need more than a Debian package.
 
 # The Redis that replies are compared with, from conda-forge. Debian 12 and Ubuntu 24.04 have 7.0.
 REDIS_VERSION=8.8.0

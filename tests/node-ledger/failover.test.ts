@@ -75,7 +75,7 @@ test("the end of an idle connection does not end the process", async (t) => {
     assert.equal(await goldOf(game, ...players), 1000);
 });
 
-/** The first connection that sends `text` loses its server, and is not told. */
+/** The first connection that sends `text` silently loses its server. */
 async function silentFrom(t: TestContext, text: RegExp): Promise<{ url: string; socket: () => Socket | undefined }> {
     let silent: Socket | undefined;
     const url = await startRelay(t, game.url, (front, back) => {

@@ -53,7 +53,7 @@ fn unbounded(_: &RustFile, path: &CodePath) -> bool {
         || (path.role == Role::CallWithoutArguments && path.ends_with(&["mpsc", "channel"]))
 }
 
-/// Ignored tests that do not name the outside program that they need.
+/// Ignored tests that do not name the external program that they need.
 fn ignored_tests(files: &[RustFile]) -> Vec<Finding> {
     let of_file = |file: &RustFile| -> Vec<Finding> {
         let marks = file

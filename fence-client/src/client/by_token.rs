@@ -1,5 +1,5 @@
-//! Leases whose token is kept elsewhere: by a script that acquires, works and releases in commands of their own, or after
-//! [`crate::Lease::into_fence`]. Nobody renews them by themselves, and nobody is told of their loss.
+//! Leases whose token is kept elsewhere: by a script that acquires, works and releases in separate commands,
+//! or after [`crate::Lease::into_fence`]. They are not renewed automatically, and their loss is not reported.
 
 use std::time::Duration;
 

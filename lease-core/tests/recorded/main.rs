@@ -1,6 +1,6 @@
 //! What is recorded in `tests/data`: scripts with the state machine's outcomes, and the bytes of its formats.
 //!
-//! `UPDATE=1 cargo test -p lease-core --test recorded` writes the files anew; the change is then reviewed as a diff.
+//! `UPDATE=1 cargo test -p lease-core --test recorded` regenerates the files. Review the change as a diff.
 #![expect(clippy::unwrap_used, reason = "a test that misses something shall panic")]
 
 mod bent;

@@ -19,7 +19,7 @@ pub(crate) fn read(name: &str) -> Option<String> {
     Some(String::from_utf8(bytes).unwrap().replace("\r\n", "\n"))
 }
 
-/// Whether the files shall be written anew.
+/// Whether to regenerate the recorded files.
 #[expect(clippy::disallowed_methods, reason = "asked for by whoever runs the test")]
 fn is_update() -> bool {
     std::env::var("UPDATE").is_ok_and(|value| value == "1")

@@ -19,7 +19,7 @@ use crate::types::{
     UnixMillis,
 };
 
-/// Judges rows one at a time and counts.
+/// Checks and counts rows, one at a time.
 pub(super) struct Checker<'a, F, P> {
     expectations: Vec<Matching<'a>>,
     found: F,
@@ -60,7 +60,8 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
         }
     }
 
-    /// C6: what the outside did and no row accounts for was never granted, or never asked for.
+    /// C6: an external record that matches no row is an effect without a claim, or a charge without an
+    /// attempt.
     pub(super) fn finish(mut self) -> AuditReport {
         self.warn();
         self.debts.add_to(&mut self.report);
@@ -463,7 +464,7 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
         }
     }
 
-    /// C2 and C3: whoever was answered with a receipt is answered with it again.
+    /// C2 and C3: an attempt that got a receipt gets the same receipt on a retry.
     fn attempt(&mut self, stored: &ArchivedAttempt, claim: Option<&Receipt>) {
         self.report.attempts += 1;
         let (attempt, body, answer) = (&stored.attempt, &stored.body, &stored.answer);

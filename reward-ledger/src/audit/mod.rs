@@ -35,7 +35,7 @@ use check::Checker;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Against<'a> {
     pub(crate) expectations: &'a [&'a Expectations],
-    /// What the outside says it did.
+    /// The records of downstream services and payment gateways.
     pub(crate) outside: Option<&'a OutsideRecords>,
     /// When the audit began.
     pub(crate) now: UnixMillis,

@@ -87,7 +87,7 @@ impl Book {
     }
 }
 
-/// A book that rows are held against one by one.
+/// Compares rows, one at a time, with a set of external records.
 #[derive(Debug, Default)]
 pub(super) struct Comparison<'a> {
     book: Option<&'a Book>,
@@ -96,7 +96,7 @@ pub(super) struct Comparison<'a> {
     period: Option<Period>,
     /// Whether the period has any row that was done.
     has_covered: bool,
-    /// Rows that the book lacks, and that were in flight at a bound of the period.
+    /// Rows that the records lack, and that were in flight at a bound of the period.
     at_edge: Examples,
 }
 
@@ -135,7 +135,7 @@ impl<'a> Comparison<'a> {
         ))
     }
 
-    /// How often the outside did what a row of this key asks for; `None` where its book was not shown.
+    /// How often the external records show this key as applied, or `None` if no records were given.
     pub(super) fn times(&mut self, key: &str) -> Option<u32> {
         let Some(entry) = self.book?.0.get(key) else {
             return Some(0);
@@ -146,7 +146,7 @@ impl<'a> Comparison<'a> {
         Some(entry.times)
     }
 
-    /// What the outside says about this key, if it did it.
+    /// The details of this key's external record, if it has one.
     pub(super) fn details(&self, key: &str) -> Option<&'a RecordDetails> {
         Some(&self.book?.0.get(key)?.details)
     }
@@ -155,7 +155,7 @@ impl<'a> Comparison<'a> {
         self.book.is_some()
     }
 
-    /// What the outside did, and how often, that no row accounts for.
+    /// The external records that match no row, each with how often it was applied.
     pub(super) fn rest(self) -> impl Iterator<Item = (&'a str, u32)> {
         let entries = self.book.into_iter().flat_map(|book| &book.0);
         let rest = entries.filter(move |(_, entry)| self.accounted.get(entry.number) != Some(&true));

@@ -192,7 +192,7 @@ enum Ended {
     Violated = 4,
 }
 
-/// Arguments that the parser of arguments could not judge.
+/// Invalid arguments that the argument parser cannot detect.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 struct BadArguments(&'static str);

@@ -42,7 +42,7 @@ pub(super) fn say_error(error: &dyn Error) {
     say_progress(&format!("reward-ledger: {}", lease_core::error_chain(error)));
 }
 
-/// Is told how many rows are done, in steps of any size, and says so each time that `rows` more are.
+/// Returns a callback that takes the total of rows done, and prints it once it has grown by at least `rows`.
 pub(super) fn progress_every(rows: u64) -> impl FnMut(u64) {
     let mut next = rows;
     move |done| {

@@ -100,8 +100,8 @@ fn check_fence(view: &View, claim: &Claim) -> Option<Decision> {
     })
 }
 
-/// A taken event is replayed to whoever asks for the same thing, and conflicts with anything else. Both come from
-/// a holder in good standing, so both raise the fence.
+/// A claim for an event that is already granted is replayed if it matches the grant, and conflicts otherwise.
+/// Both have passed the fence check, so both raise the fence.
 fn check_event(view: &View, claim: &Claim) -> Option<Decision> {
     let first = view.applied.as_ref()?;
     let fields: Vec<_> = [

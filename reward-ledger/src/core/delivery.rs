@@ -181,16 +181,16 @@ pub(crate) fn uncounted(before: &DeliveryProgress, after: DeliveryProgress) -> D
     }
 }
 
-/// A closed row that a person wants tried again, with all its tries before it; `None` for any other. It is due
-/// at once, or when `front`, the player's row that is first in line, is: so nothing else of the player is in flight when it
-/// is sent.
+/// Reopens a closed row for an operator's retry, and resets its tries. Returns `None` for any other row. The
+/// row is due at once, but not before `front`, the due time of the player's first row, so that no other row
+/// of the player is in flight when it is sent.
 ///
-/// What surely was not done begins anew. Otherwise the outside's memory of the key has not grown longer: without a `reason`
-/// the row goes on from when it was first sent, and past the horizon it is only asked about. With one it begins anew as well,
-/// on that person's word, and is still asked about first.
+/// If the row was certainly not applied, its horizon restarts. Otherwise the target still forgets the key at
+/// the original time. So without a `reason` the horizon still counts from the first send, and after it only
+/// the status is queried. With a `reason` the horizon restarts, but the status is still queried first.
 ///
-/// A delivered row needs a new reason, since a repeat may be a retry of the request. It is sent without a status query: the
-/// target has already claimed once that it was applied. A credited row is never sent.
+/// A delivered row needs a new reason, since a repeat may be a retry of the request. It is sent without a
+/// status query: the target has already claimed once that it was applied. A credited row is never sent.
 pub(crate) fn retry(
     row: &DeliveryProgress,
     at: UnixMillis,
@@ -224,8 +224,8 @@ pub(crate) fn retry(
     })
 }
 
-/// A row out of an export that was made at `exported_at`. What was not delivered then may have been since, by the ledger that
-/// it came from: so nothing of it is sent before the outside was asked. A delivered row stays so.
+/// A row from an export made at `exported_at`. The source ledger may have delivered it since, so its status
+/// is queried before it is sent. A delivered row is unchanged.
 pub(crate) fn restored(row: &DeliveryProgress, exported_at: UnixMillis) -> DeliveryProgress {
     let row = match row.state {
         DeliveryState::Delivered { .. } => return row.clone(),
@@ -244,12 +244,12 @@ pub(crate) fn restored(row: &DeliveryProgress, exported_at: UnixMillis) -> Deliv
     }
 }
 
-/// Whether a person must say why before the row is tried again: whoever discarded it may have done the work by hand.
+/// Whether a retry needs a reason: the operator who discarded the row may have applied it by hand.
 pub(crate) const fn needs_reason(row: &DeliveryProgress) -> bool {
     matches!(row.state, DeliveryState::Discarded { .. })
 }
 
-/// Whether the outside may have done what the row tells it, or a person may have by hand.
+/// Whether the row may have been applied, by the target or by hand.
 pub(crate) const fn may_be_done(row: &DeliveryProgress) -> bool {
     match row.state {
         DeliveryState::Pending { .. } | DeliveryState::Dead { .. } => matches!(row.doubt, Doubt::Unknown),
@@ -275,7 +275,7 @@ pub(crate) fn discard(row: &DeliveryProgress, reason: &Reason, at: UnixMillis) -
     })
 }
 
-/// One more try, begun at `since`. The outside may know the key from the first on.
+/// Counts a try that began at `since`. The target may know the key from the first try on.
 fn sent(row: &DeliveryProgress, since: UnixMillis, doubt: Doubt) -> DeliveryProgress {
     DeliveryProgress {
         tries: row.tries.saturating_add(1),

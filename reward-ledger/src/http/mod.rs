@@ -73,7 +73,7 @@ use crate::ledger::Ledger;
 
 /// Bytes of a request's body at the most: a batch of the longest claims.
 const BODY_BYTES_MAX: usize = 1024 * 1024;
-/// Requests that are worked on at once at the most; more are told to come back.
+/// Maximum concurrent requests. Further ones are refused with a retryable error.
 const REQUESTS_MAX: usize = 1_024;
 /// How long a request may take from its first byte to its answer, except for those over many claims. A client that sends
 /// its body a byte at a time ends here.

@@ -186,7 +186,7 @@ fn claim(player: i64, event: usize) -> Claim {
         .unwrap()
 }
 
-/// Where the outside keeps its books, and the ledger its rows unless those are in a database.
+/// Holds the downstream service's records, and the ledger's rows unless those are in a database.
 struct Scene {
     dir: TempDir,
     url: Option<String>,
@@ -220,7 +220,7 @@ impl Scene {
         text.lines().map(str::to_owned).collect()
     }
 
-    /// What an audit says that also reads the books of the outside.
+    /// Audits the ledger against the downstream service's records.
     async fn audit(&self) -> AuditReport {
         let nowhere = Arc::new(CrashPoint::from_environment());
         let ledger = open(self.dir.path(), self.url.as_deref(), &nowhere).await;

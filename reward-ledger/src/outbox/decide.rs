@@ -21,7 +21,7 @@ const UNAUTHORIZED_DELAY_MAX: Duration = Duration::from_secs(5);
 pub(super) enum Plan {
     /// Send it: nothing of it was done.
     Send,
-    /// Ask whether it was done; if it was not, or that cannot be told, send it under the same key.
+    /// Query the status. If the row was not applied, or that is unknown, send it under the same key.
     AskThenSend,
     /// Ask whether it was done, and send nothing.
     AskOnly,

@@ -179,7 +179,7 @@ fn not_done_is_believed_only_from_an_outside_that_would_know() {
     );
 }
 
-/// An outside that cannot be reached hears of nothing, so there is no horizon: however long it takes, nothing is given up.
+/// An unreachable target receives nothing, so the horizon never starts and the row is never given up.
 #[test]
 fn what_was_never_heard_outside_is_tried_for_as_long_as_it_takes() {
     let policy = PublishPolicy::builder(Duration::from_millis(WINDOW_MS))
@@ -198,7 +198,7 @@ fn what_was_never_heard_outside_is_tried_for_as_long_as_it_takes() {
     assert_eq!(row.tries(), 99);
 }
 
-/// What the outside does with a request, and what of that the publisher hears.
+/// How the target handles a request, and which reply the publisher receives.
 #[derive(Debug, Clone, Copy)]
 enum Outside {
     Well,
@@ -303,8 +303,9 @@ impl Server {
 }
 
 proptest! {
-    /// Whatever the outside does, whenever publishers die, and however late a person has a dead letter tried again without a
-    /// reason: one effect at the most; what is called delivered was done; and what is called surely not done was not.
+    /// Whatever the target does, whenever publishers die, and however late an operator retries a dead letter
+    /// without a reason, a row is applied at most once. A row marked delivered was applied, and one marked
+    /// not done was not.
     #[test]
     fn a_row_is_done_once_and_its_end_is_the_truth(rounds in rounds()) {
         let policy = policy();

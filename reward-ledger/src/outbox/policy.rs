@@ -59,15 +59,15 @@ impl PublishPolicy {
         horizon.is_none_or(|horizon| at < horizon && !could_apply_twice)
     }
 
-    /// Whether an outside that says now that it did not do a row has proven that: all that was sent before the horizon has
-    /// arrived by now or never will, and what was done is remembered.
+    /// Whether a "not done" status at `at` is proof: every request sent before the horizon has arrived or
+    /// never will, and the target still remembers what it applied.
     pub(super) fn proves_not_done(&self, row: &DeliveryProgress, at: UnixMillis) -> bool {
         let horizon = row.first_sent().map(|first| first.after(self.give_up_after));
         let quiet = horizon.map(|horizon| horizon.after(self.lease_for));
         quiet.is_some_and(|quiet| at >= quiet) && self.is_remembered(row, at)
     }
 
-    /// Whether the outside surely remembers what it did of a row.
+    /// Whether the target is certain to still remember whether it applied the row.
     pub(super) fn is_remembered(&self, row: &DeliveryProgress, at: UnixMillis) -> bool {
         let forgotten = row.first_sent().map(|first| first.after(self.status_window));
         forgotten.is_none_or(|forgotten| at.after(self.clock_error(self.status_window)) < forgotten)

@@ -96,7 +96,7 @@ async fn first_row(ledger: &Ledger) -> Delivery {
     found.deliveries.into_iter().next().unwrap()
 }
 
-/// S9: the ledger commits and the worker dies before the outside call: the item does arrive.
+/// S9: the ledger commits and the worker dies before the downstream call. The item still arrives.
 #[tokio::test(start_paused = true)]
 async fn s9_what_was_claimed_before_a_publisher_ran_is_delivered_in_order() {
     let (ledger, target) = (ledger(), Arc::new(MemoryTarget::new()));
@@ -124,7 +124,7 @@ async fn s9_what_was_claimed_before_a_publisher_ran_is_delivered_in_order() {
     );
 }
 
-/// S8 and L03: the outside did the work and its answer was lost; one effect, learned by the status query.
+/// S8 and L03: the target applied the row, and its reply was lost. The status query finds the one effect.
 #[tokio::test(start_paused = true)]
 async fn s8_a_lost_answer_is_resolved_by_the_status_and_done_once() {
     let (ledger, target) = (ledger(), Arc::new(MemoryTarget::new()));
@@ -210,7 +210,7 @@ async fn what_the_outside_refuses_for_good_is_dead_at_once() {
     );
 }
 
-/// A publisher may die before it settles, and the outside may take the row from the next one.
+/// A publisher may die before it settles a row, and the target may accept the row from the next publisher.
 #[tokio::test(start_paused = true)]
 async fn nothing_overtakes_a_refused_row_before_it_is_written_down_as_dead() {
     let (ledger, target) = (ledger(), Arc::new(MemoryTarget::new()));
@@ -323,7 +323,7 @@ impl Target for SlowToTell {
     }
 }
 
-/// The horizon is over while the outside is asked: what would have been sent behind the question is not.
+/// The horizon passes during the status query, so the row is not sent afterwards.
 #[tokio::test(start_paused = true)]
 async fn behind_a_question_that_took_past_the_horizon_nothing_is_sent() {
     let (clock, target) = (PausedClock::new(), Arc::new(MemoryTarget::new()));
@@ -424,7 +424,7 @@ async fn a_publisher_ends_with_its_ledger() {
     assert_eq!(publisher.published_until(|_| false).await, None);
 }
 
-/// A reversal is told after its grant, under a key of its own.
+/// A reversal is delivered after its grant, under its own key.
 #[tokio::test(start_paused = true)]
 async fn a_reversal_is_delivered_after_its_grant() {
     let (ledger, target) = (ledger(), Arc::new(MemoryTarget::new()));
@@ -437,8 +437,8 @@ async fn a_reversal_is_delivered_after_its_grant() {
     assert_eq!(target.done(), ["grant/42/a", "reverse/42/a"]);
 }
 
-/// A ledger that came out of an older export does nothing again that the first one did since, also where the outside has
-/// forgotten its keys.
+/// A ledger imported from an older export repeats no delivery that the source ledger has made since, even if
+/// the target has forgotten its idempotency keys.
 #[tokio::test(start_paused = true)]
 async fn what_was_sent_after_an_export_is_not_sent_again_from_its_import() {
     let (first, target) = (ledger(), Arc::new(MemoryTarget::new()));

@@ -73,7 +73,7 @@ fn recorded() -> Vec<Vec<u8>> {
     files.iter().map(row).collect()
 }
 
-/// The row, if the bytes are read as one; they then say the same once they are written anew, and are no more.
+/// Decodes the bytes as a row, if possible. The row must survive re-encoding unchanged, and must not grow.
 fn settled<R: Record + PartialEq + Debug>(bytes: &[u8]) -> Option<R> {
     let row: R = decode(bytes).ok()?;
     // A payment gains one byte for each later version.

@@ -11,7 +11,7 @@ use crate::types::{
     UnixMillis,
 };
 
-/// The intent to tell the outside world of a claim or of its reversal, and how far that has come.
+/// The delivery of a claim or of its reversal to a downstream service, and its progress.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct OutboxRow {
     pub(crate) player: i64,
@@ -26,7 +26,7 @@ pub(crate) struct OutboxRow {
     pub(crate) resend_reason: Option<String>,
 }
 
-/// What the outside is to be told.
+/// What an outbox row delivers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum SubjectRow {
     /// The claim of the row's own number.

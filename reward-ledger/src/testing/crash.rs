@@ -54,7 +54,7 @@ pub(crate) struct CrashPoint {
 }
 
 impl CrashPoint {
-    /// As whoever started this child says.
+    /// Reads the crash point that the parent process set in the environment.
     pub(crate) fn from_environment() -> Self {
         let point = std::env::var(CRASH).ok().map(|text| {
             let (point, times) = text.split_once(':').unwrap();

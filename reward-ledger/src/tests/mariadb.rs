@@ -8,7 +8,8 @@ use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use crate::testing::server::skip;
 
 const FENCE: &str = include_str!("../../sql/mariadb.sql");
-/// Runs the server until the standard input ends, also because whoever holds it was killed; then nothing is left.
+/// A supervisor script. It runs the server until standard input closes, even if that is because the parent
+/// was killed, and then removes the directory.
 const KEEPER: &str = "dir=$1; shift; \"$@\" >\"$dir/log\" 2>&1 & server=$!; read -r _; kill -KILL $server; wait $server; rm -rf \"$dir\"";
 
 struct Server {
@@ -184,7 +185,7 @@ fn mariadb_refuses_a_stale_token_and_holds_the_fence_until_the_commit() {
     // A writes under 103 and has not committed; B's 104 waits for it. A stale transaction changes nothing.
     a.run("START TRANSACTION; CALL fence_advance('lock', 103)");
     b.send(&advance("lock", 104)).unwrap();
-    // The server looks at its transactions anew only if nobody asked for 100 ms.
+    // The server refreshes `innodb_trx` only if it has not been read for 100 ms.
     let waits =
         "DO SLEEP(0.2); SELECT count(*) FROM information_schema.innodb_trx WHERE trx_state = 'LOCK WAIT'";
     let waited = (0..300).any(|_| a.run(waits) == ["1"]);

@@ -143,7 +143,7 @@ fn refused(exit: &Exit, words: &str) {
     );
 }
 
-/// Serves, is claimed from twice, is told to stop while a connection is idle, and is gone; what it granted is there.
+/// The service replays a repeated claim, and stops on request despite an idle connection. The grant persists.
 fn serves_and_stops(store: &str) {
     let serving = Serving::start(store);
     let mut idle = serving.connect();

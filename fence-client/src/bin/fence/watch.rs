@@ -28,7 +28,7 @@ pub(crate) struct WatchArgs {
     count: Option<u64>,
 }
 
-/// Goes on until it is interrupted, or has told as many events as were asked for.
+/// Runs until it is interrupted, or has printed the requested number of events.
 pub(crate) async fn watch(store: &Store, args: WatchArgs) -> Result<ExitCode, Failure> {
     let output = store.output();
     let mut owners = Owners::new(store.client()?);

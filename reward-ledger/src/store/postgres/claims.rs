@@ -155,7 +155,8 @@ fn outcome(claim: &Claim, at: UnixMillis, row: &Row) -> Decoded<ClaimOutcome> {
         .parsed(|text| PlayerId::stored_under(claim.player().key(), text))?
         .zip(row.parsed(RewardEventId::stored)?);
     let (reversal, reason) = (row.id()?, row.reason()?);
-    // SQL cannot normalize every event id, so only here is a reused attempt id told from a respelled event.
+    // SQL cannot normalize every event id, so only Rust can distinguish a reused attempt id from a respelled
+    // event.
     let is_respelled =
         earlier.is_some() && bound.is_some_and(|it| it.canonical() == claim.event().canonical());
     let outcome = match name {

@@ -254,7 +254,7 @@ pub(super) async fn an_export_put_into_an_empty_store_answers_as_the_first_one(
     is_sound(&into).await;
 }
 
-/// The ledger that an export came from went on: whatever it may have told the outside since is asked about first.
+/// The source ledger may have delivered rows since the export, so their status is queried first.
 pub(super) async fn what_an_export_left_open_may_have_been_done_since(
     from: LedgerBuilder,
     into: LedgerBuilder,

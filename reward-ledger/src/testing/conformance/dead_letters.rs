@@ -91,8 +91,8 @@ pub(super) async fn dead_letters_hold_up_nobody_are_listed_and_wait_for_a_person
     is_sound(&ledger).await;
 }
 
-/// Of what may have been done the outside's memory goes on, unless a person says why it is to be sent all the same; that
-/// stays on record.
+/// A retried row that may have been applied keeps its horizon, unless an operator gives a reason to send it
+/// anyway. The reason is recorded.
 pub(super) async fn what_may_have_been_done_begins_anew_only_with_a_reason(open: LedgerBuilder) {
     let ledger = four_claims(open).await;
     let unknown = Verdict::Dead {

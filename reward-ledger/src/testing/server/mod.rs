@@ -29,8 +29,9 @@ const START_TIME_MAX: Duration = Duration::from_secs(60);
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 /// Whom it runs as under root; Debian's package makes this user.
 const USER: &str = "postgres";
-/// Runs the server until the standard input ends, also because whoever holds it was killed; then nothing is left.
-/// Each line on it ends the server without a checkpoint, and starts it again. One that has only just begun ignores the signal.
+/// A supervisor script. It runs the server until standard input closes, even if that is because the parent
+/// was killed, and then removes the directory. Each input line stops the server without a checkpoint, and
+/// restarts it. The signal is repeated, because a server that is still starting ignores it.
 const KEEPER: &str = "dir=$1; shift; again=0; while [ $again = 0 ]; do \"$@\" >>\"$dir/log\" 2>&1 & server=$!; \
     read -r _; again=$?; kill -CONT $server 2>/dev/null; while kill -QUIT $server 2>/dev/null; do sleep 0.05; done; \
     wait $server; done; rm -rf \"$dir\"";
@@ -186,7 +187,7 @@ impl PostgresServer {
                 chown(&file, Some(uid), Some(gid))?;
             }
         }
-        // The keeper takes it away.
+        // The supervisor removes the directory.
         let dir = dir.keep();
         let mut command = as_user(Path::new("sh"), user);
         command
@@ -202,7 +203,7 @@ impl PostgresServer {
         for (name, value) in usual.iter().chain(settings) {
             command.arg("-c").arg(format!("{name}={value}"));
         }
-        // Ctrl-C is not for the keeper, which has to clear up after it.
+        // Ctrl-C must not reach the supervisor, which has to clean up afterwards.
         command.process_group(0);
         let keeper = command.current_dir(&dir).stdin(Stdio::piped()).spawn()?;
         let server = Self {

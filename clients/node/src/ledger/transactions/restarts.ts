@@ -61,7 +61,7 @@ export class Restarts {
         this.#fullWaitMs = Math.max(blockedMsMax - REPLY_MS, blockedMsMax / 2);
     }
 
-    /** @param lock Names what the transaction waits for. Its wait starts anew whenever another one gets that. */
+    /** @param lock The lock to wait for. The wait restarts whenever another transaction acquires it. */
     async untilEntered<T>(lock: string, attempt: Attempt<T>): Promise<T> {
         const rivals = this.#rivals.get(lock) ?? { count: 0, enteredAt: 0, refusedAt: 0, turnMs: FIRST_TURN_MS };
         this.#rivals.set(lock, rivals);

@@ -158,7 +158,7 @@ mod tests {
     const SEGMENT: ::sled::Lsn = 16 * 1_024;
     const ROUNDS: u8 = 20;
     const ALONE: &str = "REWARD_LEDGER_HOLDS_ALONE";
-    /// In each round, all rows anew so many times: several segments.
+    /// How often each round rewrites all rows: enough to fill several segments.
     const BATCHES: u8 = 10;
     const ROWS: u8 = 64;
 
@@ -203,7 +203,7 @@ mod tests {
         db.flush().unwrap();
         let mut hold = LogHold::new(&db, Protections::ALL);
         let mut seen = BTreeSet::new();
-        // Where recovery would begin: the place that the newest durable header vouches for.
+        // Where recovery would begin: the stable offset recorded in the newest durable header.
         let mut vouched = 0;
         for round in 0..ROUNDS {
             let stable = db.context.pagecache.log.stable_offset();

@@ -27,8 +27,8 @@ fn child_main() {
     runtime.block_on(claim_for_ever(&url, worker.parse().unwrap()));
 }
 
-/// All workers claim the same events in the same order, under the same locks: whoever comes later is replayed, or is told
-/// that its token is stale.
+/// All workers claim the same events in the same order, under the same locks. A later claim is replayed, or
+/// refused for its stale token.
 async fn claim_for_ever(url: &str, worker: u64) {
     let crash = CrashPoint::from_environment();
     let config = PostgresConfig::builder(url)
@@ -83,7 +83,8 @@ fn spawn_child(url: &str, worker: u64, crash: Option<&str>) -> Child {
         .unwrap()
 }
 
-/// Reads the child's lines until it ends; kills it after `kill_after` acknowledgements. All that it was told.
+/// Reads the child's output until it ends, and kills it after `kill_after` acknowledgements. Returns all
+/// acknowledgements.
 fn read(mut child: Child, kill_after: usize) -> Acknowledged {
     let out = BufReader::new(child.stdout.take().unwrap());
     let (mut told, mut acknowledged) = (Acknowledged::default(), 0);

@@ -253,7 +253,7 @@ async fn a_server_that_cannot_be_reached_is_unavailable_and_nothing_was_applied(
     assert_eq!(ledger.audit().await.unwrap().claims, 0);
 }
 
-/// The server ends every session under load: nobody is told an error, and nothing is granted twice.
+/// The server ends every session under load. No caller gets an error, and nothing is granted twice.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs PostgreSQL"]
 async fn sessions_that_the_server_ends_are_made_anew_under_load() {
@@ -429,7 +429,8 @@ async fn an_outbox_row_that_does_not_read_back_holds_up_its_player_alone() {
 mod timed {
     use super::*;
 
-    /// Patience ends while nothing is known of the commit: the caller is told so, and learns it by asking again.
+    /// `patience` runs out while the commit's outcome is unknown. The error says so, and a retry returns the
+    /// outcome.
     #[tokio::test]
     #[ignore = "needs PostgreSQL"]
     async fn a_commit_of_which_nothing_can_be_learnt_is_unknown_and_its_retry_gets_the_receipt() {

@@ -1,4 +1,4 @@
-//! Why a database is not used, and what the caller is told if nothing replaces it.
+//! Why a database is not used, and the error that the caller gets if nothing replaces it.
 
 use std::path::Path;
 

@@ -43,8 +43,8 @@ pub(crate) fn tamper(dir: &Path, change: impl FnOnce(&mut BTreeMap<Vec<u8>, Vec<
     std::fs::remove_dir_all(dir.join("index")).unwrap();
 }
 
-/// A row that does not make sense is refused to whoever needs it, and named; the ledger goes on for everybody else. Of claims
-/// that are decided together, only that one fails.
+/// A corrupt row fails only the requests that need it, with an error that names it. Of claims that are
+/// decided together, only the affected one fails.
 #[tokio::test]
 async fn a_row_that_does_not_read_back_hurts_whoever_needs_it_and_nobody_else() {
     let dir = tempfile::tempdir().unwrap();

@@ -116,7 +116,7 @@ fn child_command(dir: &Path, round: u64, crash: Option<&str>) -> Command {
     command
 }
 
-/// Everything that children were told.
+/// All replies that the child processes received.
 #[derive(Debug, Default)]
 struct Told {
     receipts: Acknowledged,
@@ -154,7 +154,7 @@ impl Told {
         child.wait().unwrap();
     }
 
-    /// Opens what the children left behind and looks for all that they were told.
+    /// Opens the ledger that the children left behind, and checks it against every reply that they received.
     async fn verify(&self, dir: &Path, context: &str) {
         let ledger =
             Ledger::open(SledStore::open(dir).unwrap_or_else(|error| panic!("{context}: {error:?}")));

@@ -173,7 +173,7 @@ async fn no_answer_leaves_before_the_barrier_is_passed_not_even_a_replay_or_a_re
             Ok(())
         }
     });
-    // Stalled callers are told so after a while; here it is the order that counts.
+    // Stalled callers get an error after a while. This test checks only the order.
     armed.store(1, Ordering::SeqCst);
     let asked = claim("week-34");
     let first = tokio::spawn({

@@ -73,8 +73,8 @@ public interface Transactions {
         Connection connection();
 
         /**
-         * Refuses changes to the rows that the framework had cached when it was told of the lease. This lasts until the transaction ends,
-         * or until the result is run, which makes a last check.
+         * Refuses changes to the rows that the framework had cached before this call. This lasts until the
+         * transaction ends, or until the result is run, which makes a last check.
          */
         default Runnable refuseStaleChanges(Lease lease) {
             return () -> {};
