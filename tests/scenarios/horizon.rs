@@ -96,7 +96,7 @@ mod timed {
     /// The service applied a delivery, its reply was lost, and it forgot the key before answering a status query. Its
     /// "not done" then proves nothing, so the item is resent only if an operator gives a reason.
     #[tokio::test]
-    async fn what_the_outside_may_have_forgotten_stays_unknown_until_a_person_says_why() {
+    async fn a_delivery_that_the_target_may_have_forgotten_stays_unknown_until_resent_with_a_reason() {
         for place in Place::all() {
             let wall = Wall::default();
             let (ledger, items) = (granted(place, &wall).await, OutsideServer::of_items().await);

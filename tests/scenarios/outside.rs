@@ -179,7 +179,7 @@ mod timed {
 
     /// L03: the service replies only after every timeout, but still applies the request.
     #[tokio::test]
-    async fn l03_an_outside_that_answers_after_everybody_gave_up_has_done_it_once() {
+    async fn l03_a_target_that_replies_after_every_timeout_applies_a_delivery_once() {
         for place in Place::all() {
             let switches = Switches {
                 slow_ms: u64::try_from(PATIENCE.as_millis()).unwrap() * 2,
@@ -192,7 +192,7 @@ mod timed {
     /// Control for the three tests above: a service without idempotency keys or a status route applies a delivery
     /// twice, and the audit finds that in its records.
     #[tokio::test]
-    async fn s08_an_outside_without_keys_and_status_does_it_twice_and_the_audit_says_so() {
+    async fn s08_a_target_without_keys_and_status_applies_a_delivery_twice_and_the_audit_finds_it() {
         for place in Place::all() {
             let (ledger, items) = (granted(place).await, OutsideServer::of_items().await);
             items.switch(Switches {
@@ -212,7 +212,7 @@ mod timed {
     /// L32: a permanently refused delivery becomes a dead letter, does not block later ones, and can be retried by an
     /// operator.
     #[tokio::test]
-    async fn l32_what_the_outside_refuses_is_listed_holds_up_nobody_and_is_retried_by_hand() {
+    async fn l32_a_refused_delivery_is_listed_blocks_no_other_and_is_retried_by_hand() {
         for place in Place::all() {
             let (ledger, items) = (granted(place).await, OutsideServer::of_items().await);
             items.switch(Switches {

@@ -316,7 +316,7 @@ async fn c14_after_a_suspend_the_first_call_sees_the_loss_before_any_renewal() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c14_whoever_only_waits_for_the_loss_hears_of_it_soon_after_the_suspend() {
+async fn c14_a_task_that_only_awaits_the_loss_is_woken_soon_after_the_suspend() {
     let store = MachineStore::start();
     let a = Side::new(&store);
     let lease = a.client.lease("l").ttl(ms(3_600_000)).acquire().await.unwrap();
@@ -379,7 +379,7 @@ async fn the_kit_ends_a_lease_now() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn k9_no_handle_is_told_more_time_than_the_store_gives() {
+async fn k9_no_handle_reports_more_time_than_the_store_gives() {
     let store = MachineStore::start();
     let (a, b) = (Side::with(&store, ms(40), |builder| builder), Side::new(&store));
     let first = b.client.lease("l").ttl(ms(700)).acquire().await.unwrap();

@@ -41,7 +41,7 @@ async fn nobody_there_is_an_error_that_names_the_address() {
 }
 
 #[tokio::test]
-async fn a_missing_or_wrong_password_is_told_at_once_and_the_right_one_works() {
+async fn a_missing_or_wrong_password_fails_at_once_and_the_right_one_works() {
     let server = FakeServer::start(Some("secret")).await;
     for builder in [quick(), quick().password("guess")] {
         let error = builder.connect(&server.address).await.unwrap_err();
@@ -220,7 +220,7 @@ mod timed {
     }
 
     #[tokio::test]
-    async fn c42_a_holder_whose_access_is_revoked_is_told_so_and_the_lease_ends_all_the_same() {
+    async fn c42_a_holder_whose_access_is_revoked_sees_the_error_and_the_lease_still_expires() {
         let server = FakeServer::start(None).await;
         let client = quick().connect(&server.address).await.unwrap();
         let lease = client.lease("l").ttl(ms(600)).acquire().await.unwrap();

@@ -119,7 +119,7 @@ fn an_answer_about_a_lease_that_is_gone_changes_nothing() {
 }
 
 #[test]
-fn whoever_has_a_sixth_behind_it_comes_along() {
+fn a_lease_past_a_sixth_of_its_ttl_joins_a_due_renewal() {
     let mut roster = roster_of_one();
     roster.insert(TWO, ms(6_000), granted(900, 6_000), Moment::NEVER);
     assert_eq!(roster.decide(at(2_000), wanted).renew, [ONE, TWO]);

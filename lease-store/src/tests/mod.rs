@@ -80,7 +80,7 @@ pub(crate) async fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
 }
 
 #[tokio::test]
-async fn a_lease_is_held_by_one_renewed_released_and_granted_anew_with_a_higher_token() {
+async fn a_lease_is_exclusive_renewed_released_and_reacquired_with_a_higher_token() {
     let store = in_memory().await;
     let first = granted(&store.acquire(DB, ask("a", "x", 60_000)).await.unwrap());
     assert_eq!(first, token(1));

@@ -176,7 +176,7 @@ proptest! {
 
     /// What goes in comes out again.
     #[test]
-    fn a_bent_export_is_refused_or_read_as_something(text in bent(vec![OLD.into()], JSON)) {
+    fn a_fuzzed_export_is_refused_or_round_trips(text in bent(vec![OLD.into()], JSON)) {
         carry_out(async {
             if let Ok(ledger) = imported(text).await {
                 imported(export(ledger).await).await.unwrap();

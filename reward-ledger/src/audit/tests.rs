@@ -370,7 +370,7 @@ async fn a_ledger_row_that_takes_back_without_a_reversal_is_found() {
 /// The audit names each key that a downstream service applied twice, without a claim, or never although it is delivered.
 /// Keys that match the ledger's rows never hide others.
 #[tokio::test]
-async fn the_outsides_books_are_compared_key_by_key() {
+async fn downstream_records_are_compared_key_by_key() {
     let store = sound_store().await;
     store.tamper(|rows| {
         for (id, state) in [

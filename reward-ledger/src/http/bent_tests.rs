@@ -113,7 +113,7 @@ proptest! {
     #![proptest_config(cases(1_000))]
 
     #[test]
-    fn a_bent_body_is_taken_or_refused_with_a_reason((path, body) in request()) {
+    fn a_fuzzed_body_is_accepted_or_refused_with_a_reason((path, body) in request()) {
         let (status, answer, report) = carry_out(async {
             let state = State {
 tls: None,

@@ -312,7 +312,7 @@ async fn batches_reversals_payments_and_fences_have_their_routes() {
 }
 
 #[tokio::test]
-async fn without_the_token_nothing_is_told_and_without_one_only_loopback_is_listened_on() {
+async fn the_token_is_required_and_a_service_without_one_listens_only_on_loopback() {
     let token = "a-token-of-some-length";
     let ledger = Ledger::open(MemoryStore::new());
     let access = Access::Roles {

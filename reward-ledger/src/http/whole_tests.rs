@@ -88,7 +88,7 @@ async fn an_export_that_was_cut_off_is_known_and_its_ledger_waits_for_the_rest()
 }
 
 #[tokio::test]
-async fn an_audit_is_held_against_the_books_that_it_is_sent() {
+async fn an_audit_compares_the_ledger_with_the_records_in_its_request() {
     let (_, service) = service().await;
     let (_, granted) = service.post("/v1/claims", &claim("7", "a")).await;
     let event = "season-2026-week-34:player-42:rank-3";
@@ -128,7 +128,7 @@ async fn an_audit_is_held_against_the_books_that_it_is_sent() {
 
 /// Of two charges for one order, one is for an attempt that has failed here.
 #[tokio::test]
-async fn payments_are_held_against_the_gateways_books() {
+async fn payments_are_compared_with_the_gateways_records() {
     let (_, service) = service().await;
     for (attempt, result) in [("pay-1", "failed"), ("pay-2", "approved")] {
         let start = json!({

@@ -55,7 +55,7 @@ fn moment(now: u64) -> Moment {
 }
 
 #[test]
-fn a_policy_that_outlives_the_outsides_memory_is_refused() {
+fn a_policy_that_outlives_the_targets_idempotency_window_is_refused() {
     let window = Duration::from_secs(60);
     let late = PublishPolicy::builder(window)
         .give_up_after(window)
@@ -158,7 +158,7 @@ fn row_in_doubt() -> DeliveryProgress {
 
 /// "Not done" is a proof once nothing can be in flight, and for as long as the target remembers what it did.
 #[test]
-fn not_done_is_believed_only_from_an_outside_that_would_know() {
+fn not_done_is_trusted_only_from_a_target_that_would_know() {
     let policy = policy();
     let row = row(Doubt::Unknown, 1, Some(0));
     let verdict = |now| judge_status(&row, Status::NotDone, moment(now), &policy);
@@ -181,7 +181,7 @@ fn not_done_is_believed_only_from_an_outside_that_would_know() {
 
 /// An unreachable target receives nothing, so the horizon never starts and the row is never given up.
 #[test]
-fn what_was_never_heard_outside_is_tried_for_as_long_as_it_takes() {
+fn a_row_that_never_reached_the_target_is_retried_indefinitely() {
     let policy = PublishPolicy::builder(Duration::from_millis(WINDOW_MS))
         .request_timeout(Duration::from_millis(TIMEOUT_MS))
         .build()

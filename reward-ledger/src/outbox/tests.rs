@@ -197,7 +197,7 @@ async fn l32_what_always_fails_is_dead_lettered_and_the_others_flow() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_the_outside_refuses_for_good_is_dead_at_once() {
+async fn a_permanently_refused_row_is_dead_at_once() {
     let (ledger, target) = (ledger(), Arc::new(MemoryTarget::new()));
     target.be(Mood::Refuses);
     claim(&ledger, 42, "a").await;

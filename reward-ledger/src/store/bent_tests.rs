@@ -138,7 +138,7 @@ proptest! {
     }
 
     #[test]
-    fn a_bent_row_is_refused_or_read_as_something(bytes in bent(recorded(), LENGTHS)) {
+    fn a_fuzzed_row_is_refused_or_round_trips(bytes in bent(recorded(), LENGTHS)) {
         settled::<HeadRow>(&bytes);
         settled::<ImportRow>(&bytes);
         settled::<LedgerRow>(&bytes);
@@ -162,7 +162,7 @@ proptest! {
     }
 
     #[test]
-    fn a_bent_key_is_refused_or_that_of_what_it_says(key in bent(known_keys().iter().map(Key::encode).collect(), LENGTHS)) {
+    fn a_fuzzed_key_round_trips(key in bent(known_keys().iter().map(Key::encode).collect(), LENGTHS)) {
         prop_assert_eq!(Key::decode(&key).encode(), key);
     }
 }

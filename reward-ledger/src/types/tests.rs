@@ -139,7 +139,7 @@ fn a_receipt_that_is_not_one_is_refused() {
 
 proptest! {
     #[test]
-    fn any_receipt_reads_back_as_itself_and_any_bytes_are_judged(
+    fn any_receipt_round_trips_and_any_bytes_are_refused_or_preserved(
         resource in prop::collection::vec(any::<u8>(), 1..64),
         token in 1..=i64::MAX.cast_unsigned(),
         player in any::<i64>(),

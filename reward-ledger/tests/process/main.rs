@@ -188,14 +188,14 @@ fn every_command_does_its_work(store: &str) {
 }
 
 #[test]
-fn on_sled_it_serves_answers_the_same_again_and_stops_when_told() {
+fn on_sled_it_serves_replays_and_stops_on_request() {
     let dir = tempfile::tempdir().unwrap();
     serves_and_stops(&sled_ledger(dir.path()));
 }
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
-async fn on_postgresql_it_serves_answers_the_same_again_and_stops_when_told() {
+async fn on_postgresql_it_serves_replays_and_stops_on_request() {
     serves_and_stops(&created(database().await));
 }
 

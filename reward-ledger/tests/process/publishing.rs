@@ -113,7 +113,7 @@ fn a_target_over_tls_is_believed_by_the_authority_that_was_named() {
 
 /// A certificate of a foreign authority, and one for another name: nothing is sent, and that is known.
 #[test]
-fn a_target_that_is_not_the_one_that_was_meant_is_told_nothing() {
+fn nothing_is_sent_to_a_target_whose_certificate_fails_verification() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("ca.pem");
     let elsewhere = Vouched::of("items.example");

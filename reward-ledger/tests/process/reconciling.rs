@@ -181,7 +181,7 @@ async fn unlisted_players_and_reversed_rewards_get_a_warning() {
 }
 
 #[test]
-fn expected_rewards_are_told_from_a_sheet_by_more_than_their_first_character() {
+fn the_format_of_expected_rewards_is_detected_by_more_than_the_first_character() {
     let sheet = "player_id,reward_event_id,item,amount,note\n1,e,gold,5,\"a\n{\"\"b\"\": 1}\"\n";
     for title in ["[2026] rewards", "{draft}", "[보상]"] {
         let exit = with_file("memory:", "audit --expected", &format!("{title}\n{sheet}"));

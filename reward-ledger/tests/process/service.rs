@@ -16,7 +16,7 @@ use crate::{EVENT, body, claim, database, done};
 const TOKEN: &str = "a-token-of-some-length";
 
 #[test]
-fn whoever_does_not_show_the_token_is_told_nothing() {
+fn a_request_without_the_token_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("token");
     fs::write(&file, format!("{TOKEN}\n")).unwrap();

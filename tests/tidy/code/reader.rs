@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn a_call_without_arguments_is_told_from_one_with() {
+    fn calls_with_and_without_arguments_are_distinguished() {
         let code = Code::read(
             "sample.rs",
             "fn f() { a::b::<Vec<u8>>(); a::b(1); a::b!(); a::b; }",

@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn whoever_waits_at_an_endpoint_hears_of_its_silence_and_nobody_else_does() {
+    async fn a_silent_endpoint_wakes_only_its_own_waiters() {
         let failover = two();
         let (here, there) = (failover.waiting(0), failover.waiting(1));
         failover.found_silent(0);

@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_refusal_is_told_as_it_was_said() {
+    async fn a_refusal_keeps_the_servers_error_reply() {
         let (answer, _) = greet(Handshake::default(), b"-NOAUTH Authentication required.\r\n").await;
         assert!(
             matches!(answer, Err(HandshakeFailed::Refused(reply)) if reply.as_bytes().starts_with(b"NOAUTH"))

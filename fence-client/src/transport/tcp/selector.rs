@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_leads_is_preferred_and_of_several_the_one_of_the_highest_term() {
+    fn the_leader_with_the_highest_term_is_preferred() {
         let (mut selector, now) = (Selector::new(3), timer_now());
         selector.record_reply(0, follows(Some(7)), now);
         assert_eq!(

@@ -67,7 +67,7 @@ fn a_retry_that_arrives_as_its_wait_is_granted_gets_that_grant() {
 }
 
 #[test]
-fn a_retry_of_a_wait_that_is_due_queues_anew() {
+fn a_retry_of_an_expired_wait_joins_the_end_of_the_queue() {
     let mut lab = Lab::new();
     lab.grant(0, ask("L", "a", 500));
     let attempt = |number| ask("L", "b", 20).waiting(10, caller(number)).requested("r");

@@ -133,7 +133,7 @@ fn long_replies_are_looked_at_once_on_a_trickle() {
 }
 
 #[test]
-fn the_bounds_of_a_reply_begin_anew_with_the_next_one() {
+fn the_limits_of_a_reply_are_reset_for_the_next_one() {
     let reply = Reply::Array(vec![Reply::Nil; REPLY_ELEMENTS_MAX / 2]);
     let mut stream = BytesMut::new();
     reply.encode(Protocol::Resp3, &mut stream);

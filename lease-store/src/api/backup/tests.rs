@@ -120,7 +120,7 @@ async fn c32_a_restored_store_is_empty_holds_grants_off_and_issues_above_the_bac
 }
 
 #[tokio::test]
-async fn a_restore_that_did_not_end_is_refused_by_a_start_and_done_anew_by_the_next() {
+async fn an_interrupted_restore_prevents_a_start_and_can_be_repeated() {
     let directory = tempfile::tempdir().unwrap();
     let (path, target) = (directory.path().join("backup"), directory.path().join("new"));
     let before = in_memory().await;

@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_never_holds_more_commands_than_replicas_take_whoever_waits_for_it() {
+    fn an_entry_never_holds_more_commands_than_replicas_accept_with_or_without_callers() {
         let (mut one, _answer) = pending_commands(1, &EncodedCommand::tick());
         let entries = fill_all(&orphans(1_300), one.pop_front(), VecDeque::new());
         assert_eq!(entries.iter().sum::<usize>(), 1_301);

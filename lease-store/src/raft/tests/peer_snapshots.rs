@@ -240,7 +240,7 @@ async fn pieces_that_are_missing_doubled_or_too_many_end_the_sending() {
 }
 
 #[tokio::test]
-async fn a_sender_that_begins_anew_ends_what_it_began_before() {
+async fn a_sender_that_restarts_a_transfer_aborts_its_previous_one() {
     let taker = Taker::start().await;
     let mut sent = sent();
     assert_eq!(taker.begin(&sent).await, Ok(SnapshotAnswer::GoOn));

@@ -93,7 +93,7 @@ pub(super) async fn dead_letters_hold_up_nobody_are_listed_and_wait_for_a_person
 
 /// A retried row that may have been applied keeps its horizon, unless an operator gives a reason to send it
 /// anyway. The reason is recorded.
-pub(super) async fn what_may_have_been_done_begins_anew_only_with_a_reason(open: LedgerBuilder) {
+pub(super) async fn a_possibly_applied_row_restarts_its_horizon_only_with_a_reason(open: LedgerBuilder) {
     let ledger = four_claims(open).await;
     let unknown = Verdict::Dead {
         doubt: Doubt::Unknown,
@@ -166,7 +166,7 @@ pub(super) async fn a_dead_letter_that_is_tried_again_keeps_its_players_order(op
 }
 
 /// The reversal of a grant that was refused is not sent, and after that neither is the grant.
-pub(super) async fn a_grant_is_never_told_after_its_reversal(open: LedgerBuilder) {
+pub(super) async fn a_grant_is_never_delivered_after_its_reversal(open: LedgerBuilder) {
     let ledger = one_dead(open).await;
     let reversed = match RewardEventId::parse("a") {
         Ok(event) => ledger.reverse(42, &event, reason("a chargeback")).await,

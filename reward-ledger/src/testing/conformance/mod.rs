@@ -65,9 +65,9 @@ pub async fn check<F: AsyncFn(Protections) -> LedgerBuilder>(open: F) {
     outbox::a_verdict_of_an_earlier_lease_touches_nothing(fresh().await).await;
     outbox::a_row_that_is_tried_again_holds_up_its_player_and_nobody_else(fresh().await).await;
     dead_letters::dead_letters_hold_up_nobody_are_listed_and_wait_for_a_person(fresh().await).await;
-    dead_letters::what_may_have_been_done_begins_anew_only_with_a_reason(fresh().await).await;
+    dead_letters::a_possibly_applied_row_restarts_its_horizon_only_with_a_reason(fresh().await).await;
     dead_letters::a_dead_letter_that_is_tried_again_keeps_its_players_order(fresh().await).await;
-    dead_letters::a_grant_is_never_told_after_its_reversal(fresh().await).await;
+    dead_letters::a_grant_is_never_delivered_after_its_reversal(fresh().await).await;
     dead_letters::a_reversal_waits_until_the_outcome_of_its_grant_is_known(fresh().await).await;
     dead_letters::old_dead_letters_show_no_url_and_no_unverified_outcome(fresh().await).await;
     outbox::a_publisher_whose_partition_has_a_newer_holder_is_leased_nothing(fresh().await).await;

@@ -97,7 +97,7 @@ async fn the_schema_of_a_role_selects_its_own_ledger() {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
-async fn a_role_that_cannot_create_the_default_schema_is_told_to_name_one() {
+async fn a_role_that_cannot_create_the_default_schema_must_name_one() {
     let server = PostgresServer::shared().await;
     let name = empty_database(server).await;
     let setup = format!("CREATE ROLE {name} LOGIN; GRANT ALL ON SCHEMA public TO {name}");

@@ -152,7 +152,7 @@ async fn the_audit_does_not_trust_derived_columns() {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
-async fn the_outsides_books_are_held_against_it() {
+async fn downstream_records_are_compared_with_the_ledger() {
     let url = PostgresServer::shared().await.database().await;
     let ledger = sound(&url).await;
     let admin = connect(&url).await.unwrap();

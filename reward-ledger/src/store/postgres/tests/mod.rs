@@ -206,7 +206,7 @@ pub(super) fn failing(stage: PostgresStage, times: u32) -> impl Fn(PostgresStage
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
-async fn a_connection_that_is_cut_at_any_stage_is_made_anew_and_the_claim_is_granted_once() {
+async fn a_connection_that_is_cut_at_any_stage_is_reopened_and_the_claim_is_granted_once() {
     let stages = [
         PostgresStage::BeforeTransaction,
         PostgresStage::BeforeWrites,
@@ -256,7 +256,7 @@ async fn a_server_that_cannot_be_reached_is_unavailable_and_nothing_was_applied(
 /// The server ends every session under load. No caller gets an error, and nothing is granted twice.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs PostgreSQL"]
-async fn sessions_that_the_server_ends_are_made_anew_under_load() {
+async fn sessions_that_the_server_ends_are_reopened_under_load() {
     let url = PostgresServer::shared().await.database().await;
     let ledger = ledger(&url).await;
     let admin = connect(&url).await.unwrap();

@@ -113,7 +113,7 @@ async fn a_holder_that_is_busy_in_a_statement_is_ended_too() {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
-async fn a_role_that_may_not_signal_the_holder_is_told_the_remedy() {
+async fn a_role_that_may_not_signal_the_holder_gets_an_error_with_the_remedy() {
     let (url, ..) = opened().await;
     let (_, database) = url.rsplit_once('=').unwrap();
     let [old, new] = ["old", "new"].map(|role| format!("{database}_{role}"));

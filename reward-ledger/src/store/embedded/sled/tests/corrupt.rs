@@ -46,7 +46,7 @@ pub(crate) fn tamper(dir: &Path, change: impl FnOnce(&mut BTreeMap<Vec<u8>, Vec<
 /// A corrupt row fails only the requests that need it, with an error that names it. Of claims that are
 /// decided together, only the affected one fails.
 #[tokio::test]
-async fn a_row_that_does_not_read_back_hurts_whoever_needs_it_and_nobody_else() {
+async fn a_corrupt_row_fails_only_the_requests_that_need_it() {
     let dir = tempfile::tempdir().unwrap();
     let ledger = open(dir.path());
     let of_player = |player: i64, name: &str| {

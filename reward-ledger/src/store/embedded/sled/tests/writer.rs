@@ -146,7 +146,7 @@ async fn the_first_storage_error_at_any_stage_stops_the_ledger_and_loses_nothing
 }
 
 #[tokio::test]
-async fn a_writer_that_dies_is_told_to_everybody() {
+async fn a_dead_writer_fails_the_claim_and_stops_the_ledger() {
     let dir = tempfile::tempdir().unwrap();
     let ledger = hooked(dir.path(), |stage| {
         assert_ne!(stage, Stage::Applying, "the writer dies here");
