@@ -175,6 +175,7 @@ async fn every_wallet_ends_at_its_exact_sum() {
         ["--target-remembers", "86400"],
         ["--target-token-file", sent_token.to_str().unwrap()],
         ["--publish-guard", &nodes],
+        ["--publish-guard-name", "rewards"],
     ];
     let ledger = Service::start(&pooler.uri(&role, &role), options.as_flattened());
     let workers = Workers::new(&nodes, ledger.address());

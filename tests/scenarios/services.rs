@@ -68,6 +68,7 @@ async fn of_two_services_one_is_killed_and_the_other_delivers_its_share_once_and
         "--target-remembers=86400",
         "--target-timeout",
         "3",
+        "--publish-guard-name=rewards",
         "--publish-guard",
         &guard,
     ]

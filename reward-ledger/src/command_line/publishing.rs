@@ -35,7 +35,7 @@ pub(super) struct PublishArgs {
         env = "REWARD_LEDGER_PUBLISH_GUARD",
         hide_env_values = true,
         value_name = "ADDRESSES",
-        requires = "target"
+        requires_all = ["target", "publish_guard_name"]
     )]
     publish_guard: Option<String>,
     #[command(flatten)]
@@ -96,13 +96,8 @@ struct GuardArgs {
     #[arg(long, env = "REWARD_LEDGER_PUBLISH_GUARD_CA", value_name = "FILE")]
     publish_guard_ca: Option<PathBuf>,
     /// Name of this ledger in lease-store; the same for all its services, and different for each ledger
-    #[arg(
-        long,
-        env = "REWARD_LEDGER_PUBLISH_GUARD_NAME",
-        value_name = "NAME",
-        default_value = "rewards"
-    )]
-    publish_guard_name: String,
+    #[arg(long, env = "REWARD_LEDGER_PUBLISH_GUARD_NAME", value_name = "NAME")]
+    publish_guard_name: Option<String>,
 }
 
 /// A publisher that runs.
@@ -187,12 +182,9 @@ impl PublishArgs {
         #[cfg(feature = "lease-guard")]
         {
             let guard = self.guard()?;
-            let territory = match &guard {
+            let territory = match guard.clone().zip(self.guard.publish_guard_name.as_deref()) {
                 None => Territory::everything(),
-                Some(client) => Territory::Guarded(crate::outbox::LeaseGuard::start(
-                    client.clone(),
-                    &self.guard.publish_guard_name,
-                )),
+                Some((client, name)) => Territory::Guarded(crate::outbox::LeaseGuard::start(client, name)),
             };
             let publisher = start(territory);
             Ok(Some((Publishing { publisher, guard }, reloader)))

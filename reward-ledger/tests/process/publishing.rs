@@ -159,6 +159,21 @@ fn a_target_is_refused_at_startup_unless_its_memory_is_stated() {
     );
 }
 
+/// Two ledgers with one name would each deliver only half of their partitions.
+#[test]
+fn a_publish_guard_is_refused_at_startup_without_a_name() {
+    let target = Outside::start(Mood::Well);
+    let taken = target.address;
+    let line = format!(
+        "serve --listen {taken} --target http://{taken}/items --target-remembers 0 --publish-guard {taken}"
+    );
+    let exit = run("memory:", &line.split(' ').collect::<Vec<_>>());
+    assert!(
+        exit.code == Some(2) && exit.stderr.contains("--publish-guard-name"),
+        "{exit:#?}"
+    );
+}
+
 #[test]
 fn authorities_of_a_target_that_cannot_be_read_are_an_error() {
     let dir = tempfile::tempdir().unwrap();

@@ -58,6 +58,7 @@ fn the_ledger_reaches_its_lease_servers_by_url() {
             "--target",
             &target,
             "--target-remembers=86400",
+            "--publish-guard-name=rewards",
             "--publish-guard",
             &url,
         ],

@@ -88,7 +88,7 @@ impl Ledger {
         for name in ["ledger-postgres-1", "ledger-postgres-2"] {
             let endpoint = Endpoint::new(host, Proxy::before)?;
             let mut command = ledger.serve(host, &endpoint, &url);
-            command.args(["--publish-guard", nodes]);
+            command.args(["--publish-guard", nodes, "--publish-guard-name=rewards"]);
             let process = host.process(name, command)?;
             process.start()?;
             ledger.services.push(Server { endpoint, process });
