@@ -83,7 +83,7 @@ final class NameTemplate {
             children(node).forEach(operand -> checkOperands(operand, state));
         } else if (isPath(node)) {
             Object value = node.getValue(state);
-            StableText.checkOrder(value);
+            StableText.checkParts(value);
             checkSingle(node, value);
         }
     }

@@ -4,6 +4,7 @@ import java.lang.reflect.Method;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collection;
+import java.util.Date;
 import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
@@ -31,7 +32,7 @@ final class StableText {
         if (value == null || value instanceof String) {
             return (String) value;
         }
-        checkOrder(value);
+        checkParts(value);
         try {
             return DefaultConversionService.getSharedInstance().convert(value, String.class);
         } catch (ConversionException noConverter) {
@@ -72,13 +73,17 @@ final class StableText {
         }
     }
 
-    /** Refuses sets and maps that each JVM orders differently. */
-    static void checkOrder(Object value) {
+    /** Refuses sets and maps that each JVM orders differently, and dates that it prints in its own time zone. */
+    static void checkParts(Object value) {
         if (hasRandomOrder(value)) {
             throw new IllegalArgumentException("a " + value.getClass().getName() + " has no stable text, because its order differs between"
                 + " processes. Use a list or a sorted collection");
         }
-        elements(value).forEach(StableText::checkOrder);
+        if (value != null && value.getClass() == Date.class) {
+            throw new IllegalArgumentException("a java.util.Date has no stable text, because each process prints it in its own time zone."
+                + " Use its toInstant(), or a LocalDate");
+        }
+        elements(value).forEach(StableText::checkParts);
     }
 
     private static boolean hasRandomOrder(Object value) {

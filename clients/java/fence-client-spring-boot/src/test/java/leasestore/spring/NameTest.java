@@ -7,6 +7,7 @@ import java.math.BigDecimal;
 import java.time.DayOfWeek;
 import java.time.LocalDate;
 import java.time.temporal.ChronoUnit;
+import java.util.Date;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
@@ -103,6 +104,14 @@ class NameTest {
     void anOrderThatDiffersBetweenProcessesIsRefused(String template) {
         var values = List.of(new Key(Map.of(1, 1, 2, 2)), new Key(Set.of(1, 2)), new Key(new HashSet<>(List.of(DayOfWeek.values()))));
         values.forEach(value -> assertUnstable(template, value));
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"#{#value}", "#{'a' + #value}"})
+    void aDateInTheLocalTimeZoneIsRefused(String template) {
+        List.of(new Date(0), new Key(new Date(0))).forEach(value -> assertUnstable(template, value));
+        assertEquals("1970-01-01T00:00:00Z", name("#{#value.toInstant()}", new Date(0)));
+        assertEquals("2026-01-02", name("#{#value}", java.sql.Date.valueOf(DAY)));
     }
 
     private void assertUnstable(String template, Object value) {
