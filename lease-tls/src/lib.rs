@@ -40,7 +40,7 @@ use rustls::crypto::{CryptoProvider, ring};
 
 /// The cryptography, named in every configuration, so that no other crate of a process decides it.
 #[must_use]
-#[allow(
+#[expect(
     deprecated,
     reason = "ring has no post-quantum key exchange, but a second provider would make rustls panic in applications that use ring"
 )]
