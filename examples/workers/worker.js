@@ -2,7 +2,7 @@
 // Without such work, `ledger.grant` takes the lease itself.
 //
 // Setup:
-//   npm ci && npm install --no-save PATH/fence-client-0.8.0.tgz
+//   npm ci && npm install --no-save PATH/fence-client-0.9.0.tgz
 //   reward-ledger migrate --store postgres://USER@HOST/DATABASE --schema ledger
 //   psql -f wallet.sql
 //
