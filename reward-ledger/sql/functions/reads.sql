@@ -2,13 +2,15 @@
 
 -- Where an entry is, in the words of ledger_get.
 CREATE OR REPLACE FUNCTION reward_delivery_of(id bigint) RETURNS text
-LANGUAGE sql STABLE AS $$
-    SELECT coalesce(
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN coalesce(
         (SELECT CASE WHEN due_ms IS NOT NULL THEN 'outbox' WHEN state = 'dead' THEN 'dead_letter'
             WHEN state = 'delivered' AND note = 'credited' THEN 'wallet' ELSE state END FROM reward_outbox WHERE claim_id = id),
         (SELECT CASE WHEN first_id > id THEN NULL WHEN credited THEN 'wallet' ELSE 'delivered' END
             FROM reward_outbox_pruned WHERE last_id >= id ORDER BY last_id LIMIT 1),
-        'discarded')
+        'discarded');
+END
 $$;
 
 -- The delivery of the entry that is furthest from being applied.
