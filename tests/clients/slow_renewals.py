@@ -46,6 +46,8 @@ class ScriptedCluster:
     def answer(self, node: int, command: str) -> str | None:
         """Returns the lines of the reply, separated by spaces."""
         is_elected = time.monotonic() >= self.elected_at
+        if command == "INFO":
+            return "$33 lease_cluster_id:00000000000000c1"
         if command == "LEASE.LEADER":
             leader, term = (NEW_LEADER, 2) if is_elected and node != OLD_LEADER else (OLD_LEADER, 1)
             return f"*3 :{node} :{leader} :{term}"
