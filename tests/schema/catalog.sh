@@ -26,8 +26,8 @@ test_privileges() {
     diff <(dump new --schema-only) <(dump migrated --schema-only)
     expect "permission denied" sql new --username service --command "TABLE ledger_history"
 
-    for name in 0.2.0 0.3.0 0.4.0 0.5.0 0.6.0 0.7.0 0.8.0; do upgrade_with_grants "$name"; done
-    for name in 0.4.0 0.5.0 0.6.0 0.7.0 0.8.0; do
+    for name in 0.2.0 0.3.0 0.4.0 0.5.0 0.6.0 0.7.0 0.8.0 0.9.0; do upgrade_with_grants "$name"; done
+    for name in 0.4.0 0.5.0 0.6.0 0.7.0 0.8.0 0.9.0; do
         expect applied sql "granted-$name" --username service \
             --command "SELECT outcome FROM ledger_grant(101, 'gift', '{\"gold\": 5}', 'lock:101', 7)"
     done

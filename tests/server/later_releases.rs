@@ -1,5 +1,5 @@
 //! Data written by releases 0.2.0 (`564680c`), 0.3.0 (`6750c7f8`), 0.4.0 (`17620861`), 0.5.0 (`71ea69cd`),
-//! 0.6.0 (`5ef9e05f`), 0.7.0 (`234d8572`) and 0.8.0 (`5a9de869`) opens whole.
+//! 0.6.0 (`5ef9e05f`), 0.7.0 (`234d8572`), 0.8.0 (`5a9de869`) and 0.9.0 opens whole.
 //!
 //! `tests/data/generate` wrote the same keys under the prefix `snapshot:` before the node's snapshot, and under
 //! `log:` after it. It then took the backup and killed the node.
@@ -14,50 +14,66 @@ struct Release {
     prefixes: [(&'static str, u64); 2],
     last_token: u64,
     cluster_id: Option<&'static str>,
+    /// What a script formatted. Before state machine version 6, it would have rounded 15 digits.
+    formatted: u64,
 }
 
-const RELEASES: [Release; 7] = [
+const RELEASES: [Release; 8] = [
     Release {
         version: "0.2.0",
         prefixes: [("snapshot", 128_428_640_301_065), ("log", 128_428_640_301_119)],
         last_token: 128_428_640_301_127,
         cluster_id: None,
+        formatted: 7,
     },
     Release {
         version: "0.3.0",
         prefixes: [("snapshot", 128_827_598_929_929), ("log", 128_827_598_929_981)],
         last_token: 128_827_598_929_989,
         cluster_id: Some("e42114a0d7714a0f"),
+        formatted: 7,
     },
     Release {
         version: "0.4.0",
         prefixes: [("snapshot", 129_173_277_085_705), ("log", 129_173_277_085_757)],
         last_token: 129_173_277_085_765,
         cluster_id: Some("81a6cde2b3083123"),
+        formatted: 7,
     },
     Release {
         version: "0.5.0",
         prefixes: [("snapshot", 129_597_507_575_817), ("log", 129_597_507_575_866)],
         last_token: 129_597_507_575_874,
         cluster_id: Some("b9e6ec997be07be6"),
+        formatted: 7,
     },
     Release {
         version: "0.6.0",
         prefixes: [("snapshot", 130_025_937_338_377), ("log", 130_025_937_338_423)],
         last_token: 130_025_937_338_431,
         cluster_id: Some("8f6d0ec049c24f69"),
+        formatted: 7,
     },
     Release {
         version: "0.7.0",
         prefixes: [("snapshot", 130_440_305_348_617), ("log", 130_440_305_348_672)],
         last_token: 130_440_305_348_680,
         cluster_id: Some("da15f4a9984a4c56"),
+        formatted: 7,
     },
     Release {
         version: "0.8.0",
         prefixes: [("snapshot", 130_703_582_326_793), ("log", 130_703_582_326_837)],
         last_token: 130_703_582_326_845,
         cluster_id: Some("647ea84de800c76d"),
+        formatted: 7,
+    },
+    Release {
+        version: "0.9.0",
+        prefixes: [("snapshot", 131_015_562_727_433), ("log", 131_015_562_727_481)],
+        last_token: 131_015_562_727_489,
+        cluster_id: Some("427133afa15ec249"),
+        formatted: 123_456_789_012_345,
     },
 ];
 const HLEN_SCRIPT: &str = "da38961b580e0e5aa23e73cbb854fa0163d43c2a";
@@ -92,7 +108,7 @@ fn assert_opens_whole(release: &Release) {
             // These three need version 5: its number format, `LTRIM` and `string.format`.
             ("GET $:number", r#""0.1""#),
             ("LRANGE $:list 0 -1", r#"["b", "c"]"#),
-            ("GET $:formatted", &format!(r#""{prefix}-7""#)),
+            ("GET $:formatted", &format!(r#""{prefix}-{}""#, release.formatted)),
             ("LEASE.TOKEN $:a pair", &format!(":{first}")),
             ("LEASE.TOKEN $:b pair", &format!(":{}", first + 1)),
             (

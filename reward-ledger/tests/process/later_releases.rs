@@ -1,5 +1,5 @@
 //! Ledgers, exports and a PostgreSQL kit written by releases 0.2.0 (`564680c`), 0.3.0 (`6750c7f8`), 0.4.0 (`17620861`),
-//! 0.5.0 (`71ea69cd`), 0.6.0 (`5ef9e05f`), 0.7.0 (`234d8572`) and 0.8.0 (`5a9de869`) open whole.
+//! 0.5.0 (`71ea69cd`), 0.6.0 (`5ef9e05f`), 0.7.0 (`234d8572`), 0.8.0 (`5a9de869`) and 0.9.0 open whole.
 //!
 //! The `generate` scripts in `tests/data` list their contents. `scripts/compat data` opens the MariaDB kit's dump.
 
@@ -14,16 +14,18 @@ use crate::program::{Serving, run};
 use crate::spellings::{claim, is_refused_for, on_each_store, pay, post};
 use crate::{database, done, refused};
 
-pub(crate) const RELEASES: [&str; 7] = ["0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0"];
+pub(crate) const RELEASES: [&str; 8] = [
+    "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0",
+];
 /// The export of the ledger that also has the rows of `calls.sql`.
 const WITH_SQL_CALLS: &str = "0.3.0/postgres.jsonl";
 /// The export of the ledger with a wallet function, settings, checkouts and a dead reversal.
 const WITH_WALLET: &str = "0.4.0/postgres.jsonl";
 /// The releases whose PostgreSQL ledger also has spends, an opening balance and a guard, and that have a sled ledger with
 /// balances.
-const SINCE_SPENDS: [&str; 4] = ["0.5.0", "0.6.0", "0.7.0", "0.8.0"];
-/// The export of the ledger whose wallet function also took a partial refund.
-const WITH_PART: &str = "0.8.0/postgres.jsonl";
+const SINCE_SPENDS: [&str; 5] = ["0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0"];
+/// The releases whose wallet function also took a partial refund.
+const SINCE_PARTS: [&str; 2] = ["0.8.0", "0.9.0"];
 /// The PostgreSQL ledger from `generate-kept-balances`, without the file extension.
 const WITH_KEPT_BALANCES: &str = "0.7.0/kept-balances";
 
@@ -120,13 +122,12 @@ fn assert_wallet_rows_are_kept(store: &str) {
 }
 
 fn assert_rows_are_enforced(store: &str, export: &str) {
-    let has_spends = SINCE_SPENDS
-        .iter()
-        .any(|it| export == format!("{it}/postgres.jsonl"));
+    let is_of = |releases: &[&str]| releases.iter().any(|it| export == format!("{it}/postgres.jsonl"));
+    let has_spends = is_of(&SINCE_SPENDS);
     let summary = match export {
         WITH_SQL_CALLS => "10 claims of 4 players, 3 reversals, 7 deliveries open",
         WITH_WALLET => "9 claims of 5 players, 4 reversals, 0 deliveries open, 1 dead",
-        WITH_PART => "17 claims of 8 players, 6 reversals, 0 deliveries open, 1 dead",
+        _ if is_of(&SINCE_PARTS) => "17 claims of 8 players, 6 reversals, 0 deliveries open, 1 dead",
         _ if has_spends => "15 claims of 7 players, 6 reversals, 0 deliveries open, 1 dead",
         _ => "5 claims of 3 players, 2 reversals",
     };
@@ -216,7 +217,7 @@ fn recover_killed(release: &str, name: &str, audit: &str) -> (TempDir, Serving) 
 
 #[test]
 fn a_killed_sled_ledger_opens_with_the_commits_of_its_journal() {
-    for release in ["0.6.0", "0.7.0", "0.8.0"] {
+    for release in ["0.6.0", "0.7.0", "0.8.0", "0.9.0"] {
         assert_journal_is_replayed(release);
     }
 }
@@ -338,9 +339,11 @@ async fn assert_spends_and_guard_are_kept(release: &str) {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn a_wallet_gives_up_only_the_rest_of_a_partial_refund() {
-    let store = upgraded_database("0.8.0").await;
     let void = "SELECT balances ->> 'gold' FROM ledger_void_source_key('in-part', 'chargeback')";
-    assert_eq!(execute(&store, void).await.unwrap(), ["0"]);
+    for release in SINCE_PARTS {
+        let store = upgraded_database(release).await;
+        assert_eq!(execute(&store, void).await.unwrap(), ["0"], "{release}");
+    }
 }
 
 #[tokio::test]
@@ -438,7 +441,9 @@ async fn exports_import_into_each_store() {
         "0.7.0/sled.jsonl",
         "0.7.0/postgres.jsonl",
         "0.8.0/sled.jsonl",
-        WITH_PART,
+        "0.8.0/postgres.jsonl",
+        "0.9.0/sled.jsonl",
+        "0.9.0/postgres.jsonl",
     ] {
         on_each_store(|store| {
             done(

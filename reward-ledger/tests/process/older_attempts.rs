@@ -49,7 +49,8 @@ async fn a_checkout_records_each_once() {
 
 #[test]
 fn a_worker_gives_each_its_key_lifetime_and_has_its_approval_listed() {
-    for release in RELEASES {
+    // Since 0.9.0, every attempt is started with its key lifetime.
+    for release in RELEASES.into_iter().take_while(|&release| release != "0.9.0") {
         let (_dir, store) = unpack(&format!("{release}/sled.tar.gz"));
         let service = Serving::start(&store);
         let start = json!({

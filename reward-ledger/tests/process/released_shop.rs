@@ -1,11 +1,15 @@
-//! The partial refunds, ordered costs and open payments that `tests/data/generate-shop` wrote with 0.8.0 continue.
+//! The partial refunds, ordered costs and open payments that `tests/data/generate-shop` wrote with each release continue,
+//! as do the owed refunds of `generate-owed`.
 
+use reward_ledger::testing::server::execute;
 use serde_json::{Value, json};
 
 use crate::done;
 use crate::later_releases::{assert_same_export, fixture, unpack, upgraded_dump};
 use crate::program::{Serving, run};
 use crate::spellings::{on_each_store, post};
+
+const RELEASES: [&str; 2] = ["0.8.0", "0.9.0"];
 
 fn assert_refunds_continue(service: &Serving) {
     let refund = |key: &str, refunded: u32| {
@@ -70,20 +74,29 @@ fn assert_shop_continues(store: &str) {
 
 #[test]
 fn a_shop_on_sled_opens_whole() {
-    let (_dir, store) = unpack("0.8.0/shop-sled.tar.gz");
-    assert_same_export(&store, "0.8.0/shop-sled.jsonl");
-    assert_shop_continues(&store);
+    for release in RELEASES {
+        let (_dir, store) = unpack(&format!("{release}/shop-sled.tar.gz"));
+        assert_same_export(&store, &format!("{release}/shop-sled.jsonl"));
+        assert_shop_continues(&store);
+    }
 }
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn a_shop_on_postgres_opens_whole() {
-    assert_shop_continues(&upgraded_dump("0.8.0/shop-postgres").await);
+    for release in RELEASES {
+        assert_shop_continues(&upgraded_dump(&format!("{release}/shop-postgres")).await);
+    }
 }
 
 #[tokio::test]
 async fn the_exports_of_a_shop_import_into_each_store() {
-    for export in ["0.8.0/shop-sled.jsonl", "0.8.0/shop-postgres.jsonl"] {
+    for export in [
+        "0.8.0/shop-sled.jsonl",
+        "0.8.0/shop-postgres.jsonl",
+        "0.9.0/shop-sled.jsonl",
+        "0.9.0/shop-postgres.jsonl",
+    ] {
         on_each_store(|store| {
             done(
                 &run(store, &["import", "--from", &fixture(export)]),
@@ -93,4 +106,38 @@ async fn the_exports_of_a_shop_import_into_each_store() {
         })
         .await;
     }
+}
+
+#[test]
+fn owed_refunds_on_sled_open_whole() {
+    let (_dir, store) = unpack("0.9.0/owed-sled.tar.gz");
+    assert_same_export(&store, "0.9.0/owed-sled.jsonl");
+    done(&run(&store, &["audit"]), "500 still owed");
+}
+
+#[tokio::test]
+async fn the_exports_of_owed_refunds_import_into_each_store() {
+    for export in ["0.9.0/owed-sled.jsonl", "0.9.0/owed-postgres.jsonl"] {
+        on_each_store(|store| {
+            done(
+                &run(store, &["import", "--from", &fixture(export)]),
+                "rows imported",
+            );
+            done(&run(store, &["audit"]), "500 still owed");
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn owed_refunds_on_postgres_are_collected() {
+    let store = upgraded_dump("0.9.0/owed-postgres").await;
+    let owed = execute(&store, "SELECT amount FROM ledger.ledger_owed()").await;
+    assert_eq!(owed.unwrap(), ["-150", "-350"]);
+    let grant = r#"SELECT ledger.ledger_grant(1, 'quest', '{"gold": 1000}', 'lock:1', 7)"#;
+    execute(&store, grant).await.unwrap();
+    done(&run(&store, &["outbox", "retry", "--all"]), "credited");
+    let gold = execute(&store, "SELECT balance FROM wallet WHERE item = 'gold'").await;
+    assert_eq!(gold.unwrap(), ["600"]);
 }
