@@ -32,11 +32,7 @@ pub(super) fn optional_store(store: Arg) -> Arg {
 
 #[cfg_attr(
     not(feature = "postgres"),
-    expect(
-        unused_variables,
-        clippy::unused_async,
-        reason = "only PostgreSQL has a schema"
-    )
+    expect(unused_variables, reason = "only PostgreSQL has a schema")
 )]
 pub(super) async fn migrate(args: MigrateArgs, common: &Common) -> Result<Ended, Failure> {
     #[cfg(feature = "postgres")]
