@@ -190,13 +190,10 @@ fn cluster_id(health: &str) -> u64 {
 
 /// No member calls the removed node 3, so it offers connections of its own.
 fn assert_removal_is_noticed(member: &Node) {
-    let log = member.stderr();
-    let noticed = wait_until("node 1 is offered connections", || {
-        let text = log.text();
-        let mut offers = text.lines().filter(|line| line.contains("::reverse"));
-        offers.rfind(|line| line.ends_with("peer=3")).map(str::to_owned)
+    let is_notice = |line: &str| line.contains("was removed or added") && line.ends_with("peer=3");
+    wait_until("node 1 takes the offer as a removed node's", || {
+        member.stderr().text().lines().any(is_notice).then_some(())
     });
-    assert!(noticed.contains("was removed"), "{noticed}");
 }
 
 #[test]

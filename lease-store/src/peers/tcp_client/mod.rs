@@ -280,10 +280,15 @@ impl PeerTransport for TcpPeers {
         // A new node passes through outdated memberships while it catches up. None of them lists that node.
         let is_listed = members.contains(&self.shared.identity.node());
         for (node, peer) in self.peers().iter_mut().flatten() {
-            peer.relation = match is_listed && members.contains(node) {
+            let relation = match is_listed && members.contains(node) {
                 true => Relation::Member,
                 false => Relation::Outsider,
             };
+            // A removed peer's next reverse connection is logged, with its new reason.
+            if (peer.relation, relation) == (Relation::Member, Relation::Outsider) {
+                peer.reversed_by = None;
+            }
+            peer.relation = relation;
         }
     }
 
