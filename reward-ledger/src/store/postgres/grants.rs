@@ -25,14 +25,20 @@ const MISSING: &str = "SELECT format('GRANT %s ON %s TO %I;', string_agg(privile
          AND NOT has_function_privilege(p.oid, 'EXECUTE') \
      ) AS missing (privilege, object) \
      WHERE nspname = $1::text GROUP BY object ORDER BY object";
-/// Returns one CREATE POLICY statement for each table whose rows are all hidden from the role. Such a table looks empty.
-const HIDDEN: &str = "SELECT format('CREATE POLICY %I ON %I.%I TO %I USING (true);', \
-       'ledger_' || current_user, nspname, relname, current_user) \
-     FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace \
-     WHERE nspname = $1::text AND relname = ANY ($2::text[]::name[]) AND row_security_active(c.oid) AND NOT EXISTS ( \
-       SELECT FROM pg_policy, unnest(polroles) AS role WHERE polrelid = c.oid AND polpermissive AND polcmd IN ('*', 'r') \
-         AND CASE role WHEN 0 THEN true ELSE pg_has_role(role, 'USAGE') END) \
-     ORDER BY relname";
+/// Returns the statements after which row-level security hides no row from the role. An audit or an export would miss such
+/// rows, and any condition but `true` may hide one.
+const HIDDEN: &str = "WITH secured AS ( \
+       SELECT c.oid, format('%I.%I', nspname, relname) AS name FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace \
+       WHERE nspname = $1::text AND relname = ANY ($2::text[]::name[]) AND row_security_active(c.oid) \
+     ), applied AS ( \
+       SELECT DISTINCT name, polname, polpermissive, pg_get_expr(polqual, polrelid) AS condition \
+       FROM secured JOIN pg_policy ON polrelid = secured.oid, unnest(polroles) AS role \
+       WHERE polcmd IN ('*', 'r') AND CASE role WHEN 0 THEN true ELSE pg_has_role(role, 'USAGE') END) \
+     SELECT format('CREATE POLICY %I ON %s TO %I USING (true);', 'ledger_' || current_user, name, current_user) \
+     FROM secured WHERE name NOT IN (SELECT name FROM applied WHERE polpermissive AND condition = 'true') \
+     UNION ALL \
+     SELECT format('DROP POLICY %I ON %s;', polname, name) FROM applied WHERE NOT polpermissive AND condition <> 'true' \
+     ORDER BY 1";
 /// Returns a row if schema `$1` lacks one of the functions `$2` and the role does not own the ledger. The role may be unable to
 /// read `reward_migration`.
 const NEEDS_OWNER: &str = "SELECT FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace \

@@ -64,7 +64,7 @@ pub enum OpenPostgresError {
     /// The role lacks privileges on the ledger's objects.
     #[error("the database role lacks privileges; as the owner of the ledger's tables, run:\n{}", grants.join("\n"))]
     MissingPrivileges {
-        /// The `GRANT` and `CREATE POLICY` statements to run.
+        /// The statements to run, which grant privileges or change policies.
         grants: Vec<String>,
     },
     /// No schema was named, and the search leads to one ledger while the clients use another, in the schema `ledger`.

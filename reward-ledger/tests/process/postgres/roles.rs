@@ -85,6 +85,28 @@ async fn row_level_security_is_refused_with_the_policies_to_create() {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
+async fn a_policy_that_could_hide_a_claim_is_refused() {
+    let server = PostgresServer::shared().await;
+    let name = server.restricted_database().await;
+    let (owner, app) = (server.uri("postgres", &name), server.uri(&name, &name));
+    done(&run(&owner, &claim(1)), "applied");
+    sql(&owner, "ALTER TABLE reward_claim ENABLE ROW LEVEL SECURITY").await;
+    for (policy, remedy) in [
+        ("some_rows ON reward_claim", "CREATE POLICY"),
+        (
+            "fewer_rows ON reward_claim AS RESTRICTIVE",
+            "DROP POLICY fewer_rows",
+        ),
+    ] {
+        let hide = format!("CREATE POLICY {policy} USING (current_user = 'other')");
+        sql(&owner, &hide).await;
+        apply_remedy(&owner, &fails(run(&app, "audit"), &[remedy])).await;
+        can_be_read(&app);
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_second_ledger_in_a_database_must_be_named() {
     let server = PostgresServer::shared().await;
     let name = empty_database(server).await;
