@@ -294,6 +294,7 @@ impl Settlement {
     }
 
     /// The verdict.
+    #[cfg(feature = "test-util")]
     #[must_use]
     pub const fn verdict(&self) -> &Verdict {
         &self.verdict
