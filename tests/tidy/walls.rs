@@ -126,7 +126,7 @@ fn the_faces_do_not_know_raft() {
 }
 
 #[test]
-fn the_machine_and_the_wire_do_not_know_each_other() {
+fn the_state_machine_and_the_wire_are_independent() {
     let walls = [
         Wall {
             folder: "lease-core/src/machine/",

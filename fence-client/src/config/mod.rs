@@ -18,7 +18,7 @@ use crate::watchdog::Caution;
 
 /// Highest clock rate error that may be assumed, in parts per million: a tenth. A clock that is worse is broken.
 pub(crate) const RATE_ERROR_PPM_MAX: u32 = 100_000;
-/// Shortest margin: the store's stamps are whole milliseconds, so a lease may end up to one earlier than its ttl says.
+/// Shortest margin: the store's timestamps are whole milliseconds, so a lease may end up to one earlier than its ttl says.
 const MARGIN_MIN: Duration = Duration::from_millis(1);
 /// Longest time that any one setting may ask to wait.
 const TIMEOUT_MAX: Duration = Duration::from_secs(3_600);

@@ -1,4 +1,4 @@
-//! The clock that leases are counted on: it goes on while the machine sleeps.
+//! The clock that leases are counted on: it goes on while the host sleeps.
 //!
 //! A lease that ran out during a suspend must be seen as lost by the first call after it. `std::time::Instant`, and
 //! so every timer of tokio, is paused meanwhile on Linux. Timers therefore only wake the client, which reads the time

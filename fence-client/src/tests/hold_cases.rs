@@ -303,7 +303,7 @@ async fn c14_after_a_suspend_the_first_call_sees_the_loss_before_any_renewal() {
     let store = MachineStore::start();
     let (a, b) = (Side::new(&store), Side::new(&store));
     let lease = a.client.lease("l").ttl(ms(30_000)).acquire().await.unwrap();
-    // The machine sleeps five minutes: clocks go on, A's timers do not.
+    // The host sleeps five minutes: clocks go on, A's timers do not.
     for clock in [&a.clock, &store.clock, &b.clock] {
         clock.advance(Duration::from_secs(300));
     }

@@ -23,7 +23,7 @@ async fn step(side: &Side, lease: &mut Option<Lease>, random: u64) {
             }
         }
         10 => {
-            // The machine under this side sleeps for a while.
+            // This side's host sleeps for a while.
             side.clock.advance(ms(random / 64 % 400));
         }
         _ => {

@@ -302,7 +302,7 @@ impl Task {
         })?;
         self.territory.lose(&leased.lost);
         if leased.unreadable != self.unreadable {
-            // Once, and not at each look for work.
+            // Once, and not at each poll for work.
             tracing::warn!(rows = ?leased.unreadable, "skipping players with corrupt outbox rows; run an audit");
             self.unreadable = leased.unreadable;
         }

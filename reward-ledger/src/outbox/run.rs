@@ -97,7 +97,7 @@ impl<R: Runtime> Courier<R> {
     async fn deliver(&self, delivery: &Delivery) -> Settlement {
         let row = &delivery.progress;
         let settle = |verdict| Settlement::new(delivery, verdict);
-        // Nothing is waited for between a look at the clock and the request that it allows.
+        // Nothing is waited for between a read of the clock and the request that it allows.
         match plan(row, self.now(), &self.policy) {
             Plan::Send => {}
             Plan::GiveUp(note) => {

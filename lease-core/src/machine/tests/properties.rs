@@ -120,7 +120,7 @@ proptest! {
     #![proptest_config(cases(3_000))]
 
     #[test]
-    fn the_machine_and_the_naive_model_agree_in_all_that_shows(
+    fn the_state_machine_and_the_naive_model_agree(
         beginning in beginning(),
         steps in steps(40),
     ) {
@@ -241,7 +241,7 @@ proptest! {
     }
 
     #[test]
-    fn a_view_stays_as_it_was_while_the_machine_goes_on(beginning in beginning(), before in steps(30), after in steps(20)) {
+    fn later_commands_do_not_change_an_earlier_view(beginning in beginning(), before in steps(30), after in steps(20)) {
         let (mut machine, _) = run(&beginning, &before);
         let (view, bytes) = (machine.view(), snapshot_of(&machine));
         for step in &after {

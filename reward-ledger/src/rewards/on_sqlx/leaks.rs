@@ -16,8 +16,8 @@ use crate::store::sql_calls::failure;
 
 const IN_FAILED_TRANSACTION: &str = "25P02";
 
-/// An SQL condition that is false if an earlier message began the transaction. The server stamps a transaction, a
-/// statement and a portal with the arrival of the message that starts them.
+/// An SQL condition that is false if an earlier message began the transaction. The timestamp of a transaction, a
+/// statement or a portal is the arrival of the message that starts it.
 ///
 /// It is also false behind a pooler that has just prepared the statement, because its `Parse` then begins the transaction.
 pub(super) const fn began_its_transaction(input: Input<'_>) -> &'static str {

@@ -32,7 +32,7 @@ async fn rows(session: &Client, text: &str) -> usize {
 }
 
 /// Waits until a session stands and waits for another one's lock. By the locks themselves: within a transaction, the
-/// server shows the activity of sessions as it was at the first look.
+/// server shows the activity of sessions as it was at the first read.
 pub(super) async fn until_somebody_waits(session: &Client) {
     let waiting = "SELECT FROM pg_locks WHERE NOT granted AND pid IN \
         (SELECT pid FROM pg_stat_activity WHERE datname = current_database())";
