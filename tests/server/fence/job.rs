@@ -138,15 +138,16 @@ fn a_nested_job_gets_signals_only_from_its_own_fence() {
         fence_binary().display(),
         node.resp()
     );
-    // The inner `fence` ignores SIGHUP, so it forwards none.
-    let script = format!("env --ignore-signal=HUP {inner} & echo shell=$$; wait");
+    // The inner `fence` ignores SIGHUP, so it forwards none. The shell survives it, or the job would get SIGTERM.
+    let script = format!("trap 'echo hangup' HUP; (trap '' HUP; {inner}; echo inner=$?) & wait; wait");
     let running = fence(node.resp(), lock(&["--kill-after", "1h"], &script));
-    let (shell, worker) = (printed(&running, "shell"), printed(&running, "worker"));
+    let worker = printed(&running, "worker");
     running.signal(Signal::HUP);
-    wait_for_end(shell);
-    assert!(is_running(worker));
+    // The shell's group is signalled last.
+    running.stdout().wait_for_text("hangup");
     kill_process(worker, Signal::KILL).unwrap();
-    assert_eq!(running.wait().code, Some(128 + 1));
+    let exit = running.wait();
+    assert!(exit.stdout.contains(&format!("inner={}", 128 + 9)), "{exit:#?}");
 }
 
 #[test]
