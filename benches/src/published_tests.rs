@@ -67,10 +67,7 @@ fn sustained_limits_fit_the_published_figures() {
     let [_median, p99, p999, _longest] = published("Latency")[..] else {
         panic!("expected four latencies");
     };
-    // The manual reports that the host stalled this run, which therefore exceeds the limit.
-    assert!(!TAIL_LIMIT.allows(p999 / p99));
-    let without_stalls = published("Each minute's p99.9")[1];
-    check_limit("p99.9 / p99", TAIL_LIMIT, without_stalls / p99, LONGER_TIME);
+    check_limit("p99.9 / p99", TAIL_LIMIT, p999 / p99, LONGER_TIME);
     assert!(LOG_GROWTH_LIMIT.allows(published("Trough of one log")[0]));
     for label in ["Peak memory", "Trough of other files"] {
         let percent = published(label)[1];
