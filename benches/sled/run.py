@@ -28,9 +28,13 @@ name = "probe"
 path = "{source}"
 
 [dependencies]
-reward-ledger = {{ path = "{tree}/reward-ledger", default-features = false, features = ["sled"] }}
 rusqlite = {{ version = "0.37", features = ["bundled"] }}
 tokio = "1"
+
+[dependencies.reward-ledger]
+path = "{tree}/reward-ledger"
+default-features = false
+features = ["sled", "test-util"]
 
 [profile.release]
 opt-level = 2
