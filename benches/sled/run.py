@@ -12,8 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from statistics import median
 
-HERE = Path(__file__).resolve().parent
-ROOT = HERE.parent.parent
+ROOT = Path(__file__).resolve().parents[2]
 # The tolerances of ../src/limit.rs.
 RATIO = 1.25
 SIZE = 1.1
@@ -25,7 +24,7 @@ edition = "2024"
 
 [[bin]]
 name = "probe"
-path = "{source}"
+path = "{tree}/benches/sled/probe.rs"
 
 [dependencies]
 rusqlite = {{ version = "0.37", features = ["bundled"] }}
@@ -79,9 +78,10 @@ class Subject:
         if self.filler == "fill-sqlite":
             command += "-sqlite"
         with tempfile.TemporaryDirectory(dir=self.home) as scratch:
+            copy = Path(scratch, "ledger")
             if self.claims:
-                shutil.copytree(self.ledger, scratch, dirs_exist_ok=True)
-            return self.probe(command, Path(scratch), callers, seconds)
+                shutil.copytree(self.ledger, copy)
+            return self.probe(command, copy, callers, seconds)
 
     def open_copy(self, source: "Subject", without: str | None = None) -> Cost:
         """Opens a copy of a subject's ledger, which may lack one folder."""
@@ -110,10 +110,10 @@ class Rounds:
 
 
 def build(home: Path, tree: Path) -> None:
-    """Builds home/probe against a source tree."""
+    """Builds a source tree's own probe as home/probe, because the names that it imports differ by release."""
     shutil.rmtree(home, ignore_errors=True)
     home.mkdir(parents=True)
-    (home / "Cargo.toml").write_text(MANIFEST.format(source=HERE / "probe.rs", tree=tree))
+    (home / "Cargo.toml").write_text(MANIFEST.format(tree=tree))
     shutil.copy(tree / "Cargo.lock", home)
     target = ROOT / "target"
     subprocess.run(["cargo", "build", "--release", "--target-dir", str(target)], cwd=home, check=True)
@@ -183,7 +183,7 @@ def compare_sizes(large: Subject, small: Subject, rounds: Rounds) -> None:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     source = parser.add_mutually_exclusive_group()
-    source.add_argument("--release", type=Path, help="source tree of an earlier release, 0.6.0 or later")
+    source.add_argument("--release", type=Path, help="source tree of an earlier release, 0.8.0 or later")
     source.add_argument("--reuse", action="store_true", help="use the programs and ledgers of the last run")
     parser.add_argument(
         "--dir", type=Path, default=ROOT / "target/tmp/sled", help="directory for the programs and ledgers"
