@@ -186,6 +186,10 @@ impl Service {
     /// Serves in a background task until the ledger is closed or stops, and returns the bound address.
     ///
     /// The task keeps the ledger open, so call [`Ledger::close`] to release its directory.
+    #[cfg_attr(
+        not(debug_assertions),
+        expect(clippy::must_use_candidate, reason = "a caller may know the address")
+    )]
     pub fn spawn(self) -> SocketAddr {
         let address = self.address;
         crate::outbox::spawn(self.run(std::future::pending()));
