@@ -1,14 +1,10 @@
 //! Files that a spreadsheet has damaged, and correct files that resemble them.
 
-use lease_core::{FenceToken, LeaseName};
-
 use super::*;
-use crate::store::MemoryStore;
-use crate::types::Reason;
 
-const HEADER: &str = "player_id,reward_event_id,item,amount";
+pub(super) const HEADER: &str = "player_id,reward_event_id,item,amount";
 
-fn options(set: impl FnOnce(&mut PayoutOptions)) -> PayoutOptions {
+pub(super) fn options(set: impl FnOnce(&mut PayoutOptions)) -> PayoutOptions {
     let mut options = PayoutOptions::default();
     set(&mut options);
     options
@@ -23,28 +19,8 @@ fn read_with(file: impl AsRef<[u8]>, options: &PayoutOptions) -> String {
     }
 }
 
-fn read(file: impl AsRef<[u8]>) -> String {
+pub(super) fn read(file: impl AsRef<[u8]>) -> String {
     read_with(file, &PayoutOptions::default())
-}
-
-async fn pay_with(ledger: &Ledger, file: &[u8], options: &PayoutOptions) -> Payout {
-    let fence = Fence::new(LeaseName::new("lock").unwrap(), FenceToken::new(1).unwrap());
-    let mut payout = Payout::read(file, options).unwrap();
-    payout.pay(ledger, &fence, |_| {}).await.unwrap();
-    payout
-}
-
-async fn pay(ledger: &Ledger, rows: &str) -> Payout {
-    pay_with(
-        ledger,
-        format!("{HEADER}\n{rows}\n").as_bytes(),
-        &PayoutOptions::default(),
-    )
-    .await
-}
-
-fn results(payout: &Payout) -> Vec<&'static str> {
-    payout.rows.iter().map(PayoutRow::result).collect()
 }
 
 #[test]
@@ -342,141 +318,6 @@ fn a_utf8_file_is_not_read_in_another_encoding() {
     );
 }
 
-#[tokio::test]
-async fn a_row_that_was_paid_before_its_ids_were_damaged_is_refused() {
-    for (paid, damaged) in [
-        ("1,2000000812345671", "1,2000000812345670"),
-        ("1,2000000812345679", "1,2000000812345670"),
-        ("1,2000000812345679", "1,2000000812345680"),
-        ("1,2026.10", "1,2026.1"),
-        ("1,2026.10", "1,\"2026,1\""),
-        ("1,0042", "1,42"),
-        ("1,42", "1,0042"),
-        ("1,42", "1,42.0"),
-        ("1,+5", "1,5"),
-        ("1,(5)", "1,-5"),
-        ("1,12E3", "1,12000"),
-        ("1,50%", "1,50.00%"),
-        ("1,20261225", "1,\"20,261,225\""),
-        ("1,true", "1,TRUE"),
-        ("1,2026-12-25", "1,12/25/2026"),
-        ("1,2026-12-25", "1,25.12.26"),
-        ("1,2026-12-25", "1,46381"),
-        ("1,2026-1-5", "1,2026-01-05"),
-        ("1,2026-10", "1,Oct-26"),
-        ("1,3-4", "1,4-Mar"),
-        ("1,1/2", "1,01/02/26"),
-        ("1,DEC1", "1,1-Dec"),
-        ("1,10:30", "1,10:30:00"),
-        ("1,fête", "1,f√™te"),
-        ("1,fête", "1,fкte"),
-        ("1,-0", "1,0"),
-        ("1,1.10", "1,1-Oct"),
-        ("1,1.10", "1,01.Okt"),
-        ("1,2026-12-25T10:00:00", "1,2026-12-25T10:00"),
-        ("76561198000000001,e", "76561198000000000,e"),
-        ("76561198000000071,e", "76561198000000100,e"),
-        ("76561198000000001,0042", "76561198000000000,42"),
-    ] {
-        let ledger = Ledger::open(MemoryStore::new());
-        assert_eq!(results(&pay(&ledger, &format!("{paid},a,5")).await), ["applied"]);
-        let rows = format!("7,new,a,5\n{damaged},a,6");
-        let again = pay(&ledger, &rows).await;
-        assert_eq!(results(&again), ["unpaid", "conflict"], "{damaged}");
-        assert!(again.rows[1].detail().contains("resembles claim 1"));
-        let (file, lenient) = (
-            format!("{HEADER}\n{rows}"),
-            options(|it| it.allow_suspect_cells = true),
-        );
-        let allowed = pay_with(&ledger, file.as_bytes(), &lenient).await;
-        assert_eq!(results(&allowed), ["applied", "applied"]);
-        assert!(allowed.warnings.last().unwrap().contains("resembles claim 1"));
-    }
-}
-
-#[tokio::test]
-async fn an_allowed_row_with_lost_characters_is_compared_with_the_ledger() {
-    let ledger = Ledger::open(MemoryStore::new());
-    assert_eq!(results(&pay(&ledger, "1,łódź-1,a,5").await), ["applied"]);
-    let file = format!("{HEADER}\n1,?ód?-1,a,6");
-    assert!(read(&file).contains("has lost characters"));
-    let lenient = options(|it| it.allow_suspect_cells = true);
-    let allowed = pay_with(&ledger, file.as_bytes(), &lenient).await;
-    assert!(allowed.warnings.last().unwrap().contains("resembles claim 1"));
-}
-
-#[tokio::test]
-async fn different_ids_that_are_close_are_paid() {
-    for (paid, next) in [
-        ("1,2000000812345671", "1,2000000812345672"),
-        ("1,2000000812345670", "1,2000000812345671"),
-        ("1,2026.1", "1,2026.10"),
-        ("1,0042", "2,42"),
-        ("1,42", "1,420"),
-        ("1,2026-01-02", "1,2026-02-01"),
-        ("1,12/25/2025", "1,12/25/2026"),
-        ("1,2026-10", "1,2026-10-01"),
-        ("1,1-2", "1,2-1"),
-        ("1,1.2", "1,2.1"),
-        ("1,1-Jan", "1,1-Oct"),
-        ("1,2026-12-25T10:11:00", "1,2026-12-25T11:10:00"),
-        ("1,추석-2026", "1,설날-2026"),
-        ("1,0042", "1,0042,a,5\n1,42"),
-        ("76561198000000001,e", "76561198000000000,f"),
-        ("76561198000000000,42", "76561198000000001,42"),
-        (
-            "76561198000000099,e",
-            "76561198000000100,e,a,5\n76561198000000101,e,a,5\n76561198000000102,e",
-        ),
-    ] {
-        let ledger = Ledger::open(MemoryStore::new());
-        pay(&ledger, &format!("{paid},a,5")).await;
-        let payout = pay(&ledger, &format!("{next},a,5")).await;
-        assert_eq!(results(&payout).last(), Some(&"applied"), "{next}");
-    }
-}
-
-#[tokio::test]
-async fn a_damaged_id_that_was_reversed_does_not_block_the_correct_one() {
-    let ledger = Ledger::open(MemoryStore::new());
-    pay(&ledger, "1,42,a,5\n2,e,a,5").await;
-    let (event, reason) = (
-        RewardEventId::parse("42").unwrap(),
-        Reason::new("wrong id").unwrap(),
-    );
-    let _reversed = ledger.reverse(1, &event, reason).await.unwrap();
-    assert_eq!(results(&pay(&ledger, "1,0042,a,5").await), ["applied"]);
-    let rerun = pay(&ledger, "2,e,a,5\n1,42,a,5").await;
-    let details = Vec::from_iter(rerun.rows.iter().map(PayoutRow::detail));
-    assert_eq!(details, ["", "reversed since it was paid: wrong id"]);
-    assert!(rerun.warnings[0].starts_with("rows that were paid and then reversed: 1, the first is row 3"));
-}
-
-#[tokio::test]
-async fn a_reversed_row_is_not_paid_again_under_a_rounded_id() {
-    let ledger = Ledger::open(MemoryStore::new());
-    pay(&ledger, "1,2000000812345671,a,5").await;
-    let (event, reason) = (
-        RewardEventId::parse("2000000812345671").unwrap(),
-        Reason::new("refund").unwrap(),
-    );
-    let _reversed = ledger.reverse(1, &event, reason).await.unwrap();
-    assert_eq!(
-        results(&pay(&ledger, "1,2000000812345670,a,5").await),
-        ["conflict"]
-    );
-}
-
-#[tokio::test]
-async fn every_damaged_row_of_a_large_file_is_found() {
-    let ledger = Ledger::open(MemoryStore::new());
-    pay(&ledger, "1001,0042,a,5\n1002,0042,a,5\n4999,0042,a,5").await;
-    let rows = String::from_iter((2..5_000).map(|player| format!("{player},42,a,5\n")));
-    let payout = pay(&ledger, &rows).await;
-    let refused = Vec::from_iter(payout.refused().map(|row| row.number));
-    assert_eq!(refused, [1_001, 1_002, 4_999]);
-}
-
 #[test]
 fn weak_signs_of_a_summary_or_a_split_amount_get_a_warning() {
     let warns = |rows: &str, start: &str| {
@@ -490,23 +331,4 @@ fn weak_signs_of_a_summary_or_a_split_amount_get_a_warning() {
     assert!(!warns("1,e,a,5\nann,e,a,7\n2,e,a,6", "row"));
     assert!(warns("1,e,a,12,500\n2,e,a,5,7", "row 2: amount \"12,500\""));
     assert!(warns("1,e,a,12,50", "row 2: amount \"12,50\""));
-}
-
-#[tokio::test]
-async fn a_row_that_was_paid_with_its_marks_is_never_paid_again() {
-    let lenient = options(|it| it.allow_suspect_cells = true);
-    for id in ["0042", "s34", "2026.10", "2000000812345671"] {
-        let ledger = Ledger::open(MemoryStore::new());
-        // The claim of a similar id must not hide the one with the marks.
-        for paid in ["42".to_owned(), format!(r#"="=""{id}""""#)] {
-            let first = pay_with(&ledger, format!("{HEADER}\n1,{paid},a,5").as_bytes(), &lenient).await;
-            assert_eq!(results(&first), ["applied"]);
-        }
-        let file = format!("{HEADER}\n1,=\"{id}\",a,5");
-        for options in [&PayoutOptions::default(), &lenient] {
-            let again = pay_with(&ledger, file.as_bytes(), options).await;
-            assert_eq!(results(&again), ["conflict"], "{id}");
-            assert!(again.rows[0].detail().ends_with("so remove the row"));
-        }
-    }
 }

@@ -12,6 +12,8 @@ mod id_type_tests;
 mod likeness;
 mod options;
 mod padding;
+#[cfg(test)]
+mod paid_damage_tests;
 mod read;
 mod respellings;
 mod results;
