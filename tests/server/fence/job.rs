@@ -102,16 +102,46 @@ fn the_job_dies_with_the_process_group_of_fence() {
 #[test]
 fn the_job_dies_with_its_reaper_and_the_lease_is_left_to_expire() {
     let node = Launch::in_memory().start();
-    let script = format!("echo reaper=$PPID; timeout 100 {WORKER} 2>&-; true");
-    let running = fence(node.resp(), lock(&["--ttl", "1h"], &script));
+    for script in scripts() {
+        let script = format!("echo reaper=$PPID; {script}");
+        let running = fence(node.resp(), lock(&["--ttl", "1h"], &script));
+        let worker = printed(&running, "worker");
+        kill_process(printed(&running, "reaper"), Signal::KILL).unwrap();
+        assert_eq!(running.wait().code, Some(125), "{script}");
+        assert!(!is_running(worker), "{script}");
+        assert_eq!(node.client().say("DEL job"), ":1");
+    }
+}
+
+#[test]
+fn the_job_dies_with_a_reaper_that_has_not_reported_its_start() {
+    let node = Launch::in_memory().start();
+    // On one CPU and without preemption at wake-up, the command usually runs before the reaper continues.
+    let status = std::fs::read_to_string("/proc/self/status").unwrap();
+    let cpus = status.split_once("Cpus_allowed_list:").unwrap().1.trim_start();
+    let cpu = cpus.split([',', '-', '\n']).next().unwrap();
+    let wrapper = ["taskset", "--cpu-list", cpu, "chrt", "--batch", "0"];
+    let script = "echo worker=$$; kill -KILL $PPID; exec sleep 100 >/dev/null 2>&1";
+    for _ in 0..10 {
+        let running = fence_under(&wrapper, node.resp(), lock(&["--ttl", "1h"], script));
+        let worker = printed(&running, "worker");
+        assert_eq!(running.wait().code, Some(125));
+        assert!(!is_running(worker));
+        assert_eq!(node.client().say("DEL job"), ":1");
+    }
+}
+
+#[test]
+fn a_process_that_outlives_the_command_dies_with_the_reaper() {
+    let node = Launch::in_memory().start();
+    let script = format!("trap '' TERM; echo reaper=$PPID; echo shell=$$; {WORKER} &");
+    let running = fence(node.resp(), lock(&["--kill-after", "1h"], &script));
     let worker = printed(&running, "worker");
-    let reaper = printed(&running, "reaper");
-    // It sleeps only after it has reported the command's id to `fence`.
-    wait_until("the reaper sleeps", || (state(reaper) == Some('S')).then_some(()));
-    kill_process(reaper, Signal::KILL).unwrap();
-    wait_for_end(worker);
+    let shell = printed(&running, "shell");
+    wait_until("the command is reaped", || state(shell).is_none().then_some(()));
+    kill_process(printed(&running, "reaper"), Signal::KILL).unwrap();
     assert_eq!(running.wait().code, Some(125));
-    assert_eq!(node.client().say("EXISTS job"), ":1");
+    assert!(!is_running(worker));
 }
 
 #[test]
@@ -151,23 +181,46 @@ fn a_nested_job_gets_signals_only_from_its_own_fence() {
 }
 
 #[test]
-fn a_daemon_and_a_child_that_fence_inherited_survive() {
+fn a_daemon_and_the_children_that_fence_inherited_survive() {
     let node = Launch::in_memory().start();
     let wrapper = [
-        "sh",
+        "bash",
         "-c",
-        "sleep 100 >&- 2>&- & echo other=$!; exec \"$@\"",
-        "sh",
+        "sleep 100 >&- 2>&- & echo near=$!; set -m; sleep 100 >&- 2>&- & echo far=$!; exec \"$@\"",
+        "bash",
     ];
-    let script = format!("setsid {WORKER} & wait");
-    for signal in [Signal::TERM, Signal::KILL] {
+    let script = format!("echo reaper=$PPID; setsid {WORKER} & wait");
+    for (victim, signal) in [
+        ("fence", Signal::TERM),
+        ("fence", Signal::KILL),
+        ("reaper", Signal::KILL),
+    ] {
         let running = fence_under(&wrapper, node.resp(), lock(&[], &script));
-        let survivors = ["worker", "other"].map(|name| printed(&running, name));
-        running.signal(signal);
+        let survivors = ["worker", "near", "far"].map(|name| printed(&running, name));
+        match victim {
+            "fence" => running.signal(signal),
+            name => kill_process(printed(&running, name), signal).unwrap(),
+        }
         drop(running.wait());
         for survivor in survivors {
-            assert!(is_running(survivor), "{signal:?}");
+            assert!(is_running(survivor), "{victim}, {signal:?}");
             kill_process(survivor, Signal::KILL).unwrap();
         }
+        node.client().say("DEL job");
     }
+}
+
+#[test]
+fn the_orphan_of_an_inherited_child_does_not_stay_a_zombie() {
+    let node = Launch::in_memory().start();
+    let parent = format!("({WORKER} & wait) 2>&- & echo parent=$!; exec \"$@\"");
+    let script = "echo command=$$; exec sleep 100";
+    let running = fence_under(&["sh", "-c", &parent, "sh"], node.resp(), lock(&[], script));
+    let [parent, worker, _] = ["parent", "worker", "command"].map(|name| printed(&running, name));
+    kill_process(parent, Signal::KILL).unwrap();
+    wait_for_end(parent);
+    kill_process(worker, Signal::KILL).unwrap();
+    wait_until("the orphan is reaped", || state(worker).is_none().then_some(()));
+    running.signal(Signal::TERM);
+    assert_eq!(running.wait().code, Some(128 + 15));
 }

@@ -31,18 +31,25 @@ impl Drop for Job {
     }
 }
 
+#[derive(Debug)]
+pub(super) enum StartError {
+    NotStarted(io::Error),
+    /// The command may have run.
+    ReaperDied(io::Error),
+}
+
 impl Job {
     /// Starts `command` in a new process group, with the leases in its environment.
-    pub(super) async fn start(command: &[OsString], leases: &[Lease]) -> io::Result<Self> {
+    pub(super) async fn start(command: &[OsString], leases: &[Lease]) -> Result<Self, StartError> {
         let mut reaper = Reaper::start(command, |reaper| export(leases, reaper)).map_err(|error| {
-            io::Error::other(format!(
+            StartError::NotStarted(io::Error::other(format!(
                 "fence cannot start its second process (check that /proc is mounted): {error}"
-            ))
+            )))
         })?;
-        let report = reaper.report().await?;
+        let report = reaper.report().await.map_err(StartError::ReaperDied)?;
         let Some(command) = Pid::from_raw(report.max(0)) else {
-            reaper.finish().await?;
-            return Err(io::Error::from_raw_os_error(-report));
+            reaper.finish().await.map_err(StartError::ReaperDied)?;
+            return Err(StartError::NotStarted(io::Error::from_raw_os_error(-report)));
         };
         Ok(Self {
             command,

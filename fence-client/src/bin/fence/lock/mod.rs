@@ -24,7 +24,7 @@ use lease_process::signals::Signals;
 use rustix::process::Signal;
 use serde_json::json;
 
-use self::job::Job;
+use self::job::{Job, StartError};
 pub(crate) use self::reaper::run_if_reaper;
 use self::running::{exit_code, supervise};
 use crate::acquire::Wanted;
@@ -161,9 +161,10 @@ async fn run(store: &Store, args: LockArgs) -> Result<ExitCode, Failure> {
         Err(error) => return Err(error.into()),
     };
     let user_signals = Signals::listen_to(&USER_SIGNALS)?;
-    let job = match Job::start(&args.command, lease.leases()).await {
-        Ok(job) => job,
-        Err(error) => {
+    let ended = match Job::start(&args.command, lease.leases()).await {
+        Ok(job) => supervise(job, &lease, signals, user_signals, &args).await,
+        Err(StartError::ReaperDied(error)) => Err(error),
+        Err(StartError::NotStarted(error)) => {
             let program = args.command.first().map(|program| program.to_string_lossy());
             let words = format!("cannot run {}: {error}", program.unwrap_or_default());
             output.note(&words, &json!({"error": error.to_string()}));
@@ -172,7 +173,7 @@ async fn run(store: &Store, args: LockArgs) -> Result<ExitCode, Failure> {
             return Ok(ExitCode::from(if not_found { NOT_FOUND } else { CANNOT_RUN }));
         }
     };
-    match supervise(job, &lease, signals, user_signals, &args).await {
+    match ended {
         Err(error) => {
             // Part of the job may still be running, so the leases are left to expire.
             for lease in lease.into_leases() {

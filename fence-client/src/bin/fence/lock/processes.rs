@@ -8,7 +8,10 @@ use std::time::Duration;
 
 use nix::unistd::getsid;
 use rustix::io::Errno;
-use rustix::process::{Pid, Signal, getpid, kill_process, kill_process_group, test_kill_process_group};
+use rustix::process::{
+    Pid, Signal, WaitOptions, getpgrp, getpid, kill_process, kill_process_group, test_kill_process_group,
+    waitpid,
+};
 use tokio::time::sleep;
 
 use super::reaper::is_reaper;
@@ -102,6 +105,39 @@ impl Processes {
     }
 }
 
+/// The processes of a job that `fence` has adopted, because their reaper has died.
+#[derive(Debug)]
+pub(super) struct Orphans {
+    /// The groups that are not part of the job: `fence`'s own, and those of the children that it inherited through `exec`.
+    other_groups: Vec<Pid>,
+}
+
+impl Orphans {
+    pub(super) fn from_now_on() -> Self {
+        // A child that starts a group later gives it its own id.
+        let inherited = children().flat_map(|child| [child.group, child.id]);
+        Self {
+            other_groups: inherited.chain([getpgrp()]).collect(),
+        }
+    }
+
+    /// Kills and reaps one generation at a time. A process's children are adopted before it can be reaped.
+    pub(super) async fn kill(&self) {
+        loop {
+            let orphans =
+                Vec::from_iter(children().filter(|child| !self.other_groups.contains(&child.group)));
+            if orphans.is_empty() {
+                return;
+            }
+            for orphan in orphans {
+                let _ = kill_process(orphan.id, Signal::KILL);
+                let _ = waitpid(Some(orphan.id), WaitOptions::NOHANG);
+            }
+            sleep(POLL_EVERY).await;
+        }
+    }
+}
+
 struct Process {
     id: Pid,
     parent: Pid,
@@ -121,6 +157,11 @@ impl Process {
             group: ids.next()??,
         })
     }
+}
+
+/// This process's children in its session.
+fn children() -> impl Iterator<Item = Process> {
+    session().into_iter().filter(|process| process.parent == getpid())
 }
 
 /// The processes of this session.

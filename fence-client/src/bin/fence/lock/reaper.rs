@@ -1,7 +1,7 @@
 //! The reaper: a second `fence` process between `fence lock` and its command, which kills the job if `fence` dies.
 //!
 //! It has a process group of its own, so a SIGKILL to `fence`'s group spares it. On Linux it adopts the job's orphans,
-//! so every process of the job stays its descendant.
+//! so every process of the job stays its descendant. If it dies, `fence` adopts the job and kills it.
 //!
 //! It inherits two pipes. `fence` never writes to the *lifeline*, which closes when `fence` is done or dead. The
 //! *reports* are numbers, one on each line: the command's process id or its negated `errno`, then each wait status.
@@ -18,11 +18,11 @@ use rustix::io::{Errno, FdFlags, fcntl_setfd};
 use rustix::process::{Pid, WaitOptions, getpid, wait};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader, Lines};
 use tokio::net::unix::pipe;
-use tokio::process::Child;
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::task::JoinHandle;
 
 use super::USER_SIGNALS;
-use super::processes::Processes;
+use super::processes::{Orphans, Processes};
 use crate::output::fail;
 
 const NAME: &str = "fence";
@@ -33,7 +33,7 @@ const FLAG: &str = "--reaper";
 #[derive(Debug)]
 pub(super) struct Reaper {
     pub(super) id: Pid,
-    child: Child,
+    exit: JoinHandle<io::Result<()>>,
     lifeline: Option<io::PipeWriter>,
     reports: Lines<BufReader<pipe::Receiver>>,
 }
@@ -41,10 +41,13 @@ pub(super) struct Reaper {
 impl Reaper {
     /// Starts a reaper that runs `command`, in the environment that `prepare` sets.
     pub(super) fn start(command: &[OsString], prepare: impl FnOnce(&mut Command)) -> io::Result<Self> {
-        // If SIGCHLD stayed ignored, the system would discard the reaper's exit status.
-        drop(signal(SignalKind::child())?);
+        // This comes first. If SIGCHLD stayed ignored, the system would discard the reaper's exit status.
+        let children = signal(SignalKind::child())?;
+        adopt_orphans()?;
+        let orphans = Orphans::from_now_on();
         let (their_lifeline, lifeline) = io::pipe()?;
         let (reports, their_reports) = io::pipe()?;
+        let reports = pipe::Receiver::from_owned_fd(reports.into())?;
         // This path works even if an upgrade has replaced the program during a wait.
         let mut reaper = if cfg!(target_os = "linux") {
             Command::new("/proc/self/exe")
@@ -58,38 +61,62 @@ impl Reaper {
             reaper.arg(end.as_raw_fd().to_string());
         }
         prepare(reaper.args(command));
-        let child = tokio::process::Command::from(reaper).spawn()?;
+        let id = Pid::from_child(&reaper.spawn()?);
+        #[expect(clippy::disallowed_methods, reason = "`finish` joins it")]
+        let exit = tokio::spawn(watch(id, children, orphans));
         Ok(Self {
-            id: process_id(child.id().unwrap_or_default())?,
-            child,
+            id,
+            exit,
             lifeline: Some(lifeline),
-            reports: BufReader::new(pipe::Receiver::from_owned_fd(reports.into())?).lines(),
+            reports: BufReader::new(reports).lines(),
         })
     }
 
-    /// Waits for the next report.
+    /// Waits for the next report. Fails if the reaper has died, once its job is killed.
     ///
     /// # Cancel safety
     /// Cancel safe.
     pub(super) async fn report(&mut self) -> io::Result<i32> {
         let line = self.reports.next_line().await?;
-        line.and_then(|line| line.parse().ok()).ok_or_else(died)
+        let Some(number) = line.and_then(|line| line.parse().ok()) else {
+            self.finish().await?;
+            return Err(died());
+        };
+        Ok(number)
     }
 
-    /// Lets the reaper exit. Fails if it has died earlier, because the job's orphans may then have escaped.
+    /// Lets the reaper exit. Fails if it has died earlier.
     pub(super) async fn finish(&mut self) -> io::Result<()> {
         self.lifeline = None;
-        self.child.wait().await?.success().then_some(()).ok_or_else(died)
+        (&mut self.exit).await?
     }
+}
+
+/// Reaps this process's children until the reaper has exited, and kills the job of a reaper that has died.
+async fn watch(reaper: Pid, mut children: Signal, orphans: Orphans) -> io::Result<()> {
+    let status = loop {
+        match wait(WaitOptions::NOHANG)? {
+            Some((child, status)) if child == reaper => break status,
+            Some(_) => {}
+            None => children.recv().await.unwrap_or_default(),
+        }
+    };
+    if status.exit_status() == Some(0) {
+        return Ok(());
+    }
+    orphans.kill().await;
+    Err(died())
+}
+
+/// Makes this process the parent of its orphaned descendants, where the system allows that.
+fn adopt_orphans() -> io::Result<()> {
+    #[cfg(target_os = "linux")]
+    rustix::process::set_child_subreaper(Some(getpid()))?;
+    Ok(())
 }
 
 fn died() -> io::Error {
     io::Error::other("the command's parent process, `fence --reaper`, has died")
-}
-
-fn process_id(id: u32) -> io::Result<Pid> {
-    let id = i32::try_from(id).ok().and_then(Pid::from_raw);
-    id.ok_or_else(|| io::ErrorKind::NotFound.into())
 }
 
 /// Whether `process` is the reaper of some `fence lock`.
@@ -134,12 +161,11 @@ async fn reap(command: &mut Command, lifeline: File, mut reports: &File) -> io::
     let _handled = (Signals::listen()?, Signals::listen_to(&USER_SIGNALS)?);
     let mut children = signal(SignalKind::child())?;
     let mut lifeline = pipe::Receiver::from_file(lifeline)?;
-    #[cfg(target_os = "linux")]
-    rustix::process::set_child_subreaper(Some(getpid()))?;
+    adopt_orphans()?;
     // A report fails only if `fence` is gone, which the lifeline shows too.
     let mut report = |number: i32| drop(reports.write_all(format!("{number}\n").as_bytes()));
     let command = match command.process_group(0).spawn() {
-        Ok(child) => process_id(child.id())?,
+        Ok(child) => Pid::from_child(&child),
         Err(error) => {
             report(-error.raw_os_error().unwrap_or(Errno::INVAL.raw_os_error()));
             return Ok(());
