@@ -145,6 +145,15 @@ fn a_process_that_outlives_the_command_dies_with_the_reaper() {
 }
 
 #[test]
+fn the_end_of_the_command_is_noticed_if_sigchld_was_blocked() {
+    let node = Launch::in_memory().start();
+    let wrapper = ["env", "--block-signal=CHLD"];
+    let exit = fence_under(&wrapper, node.resp(), lock(&[], "exit 7")).wait();
+    assert_eq!(exit.code, Some(7), "{exit:?}");
+    assert_eq!(node.client().say("GET job"), "nil");
+}
+
+#[test]
 fn user_signals_reach_the_command_and_do_not_end_it() {
     let node = Launch::in_memory().start();
     let script = "trap 'echo one' USR1; trap 'echo two' USR2; trap 'exit 7' TERM; \

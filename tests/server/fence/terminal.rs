@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io::{Read as _, Write as _};
 use std::process::{Child, Command, Stdio};
 
+use reward_ledger::testing::server::skip;
 use rustix::process::Pid;
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use tests::artifact::fence_binary;
@@ -74,6 +75,35 @@ fn ctrl_z_stops_every_process_group_of_the_job_until_it_is_resumed() {
     screen.write_all(&[CTRL_C]).unwrap();
     wait_until("the key ends it", || session.try_wait().unwrap());
     assert_eq!(state(worker), None);
+}
+
+#[test]
+fn the_caller_gets_the_terminal_back_if_the_reaper_dies() {
+    let node = Launch::in_memory().start();
+    let script = r#""$0" lock job -- sh -c 'read line; kill -KILL $PPID; exec sleep 100'
+        code=$?; read answer; echo "$code, heard $answer.""#;
+    let ((mut session, mut screen), mut shown) = (on_terminal(&node, script), String::new());
+    screen.write_all(b"first\nyou\n").unwrap();
+    read_until(&mut screen, &mut shown, "125, heard you.");
+    assert!(session.wait().unwrap().success(), "{shown}");
+}
+
+#[test]
+#[ignore = "needs unshare"]
+fn a_command_runs_in_a_pid_namespace_that_hides_the_group_of_fence() {
+    let unshare = "unshare --map-current-user --pid --fork --mount-proc";
+    let probe = Command::new("sh")
+        .args(["-c", &format!("{unshare} true")])
+        .output();
+    if !probe.unwrap().status.success() {
+        return skip("cannot create a PID namespace");
+    }
+    let node = Launch::in_memory().start();
+    let script = format!(r#"{unshare} "$0" lock job -- sh -c 'exit 7'"#);
+    let (mut session, _screen) = on_terminal(&node, &script);
+    let ended = wait_until("it ends", || session.try_wait().unwrap());
+    assert_eq!(ended.code(), Some(7));
+    assert_eq!(node.client().say("LEASE.GET job"), "nil");
 }
 
 #[test]

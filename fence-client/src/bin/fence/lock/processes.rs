@@ -6,11 +6,10 @@
 use std::fs;
 use std::time::Duration;
 
-use nix::unistd::getsid;
+use nix::unistd::{getpgrp, getsid};
 use rustix::io::Errno;
 use rustix::process::{
-    Pid, Signal, WaitOptions, getpgrp, getpid, kill_process, kill_process_group, test_kill_process_group,
-    waitpid,
+    Pid, Signal, WaitOptions, getpid, kill_process, kill_process_group, test_kill_process_group, waitpid,
 };
 use tokio::time::sleep;
 
@@ -106,6 +105,8 @@ impl Processes {
 }
 
 /// The processes of a job that `fence` has adopted, because their reaper has died.
+///
+/// They cannot be told from the orphan of an inherited child, if that orphan is in a new group.
 #[derive(Debug)]
 pub(super) struct Orphans {
     /// The groups that are not part of the job: `fence`'s own, and those of the children that it inherited through `exec`.
@@ -117,7 +118,7 @@ impl Orphans {
         // A child that starts a group later gives it its own id.
         let inherited = children().flat_map(|child| [child.group, child.id]);
         Self {
-            other_groups: inherited.chain([getpgrp()]).collect(),
+            other_groups: inherited.chain(own_group()).collect(),
         }
     }
 
@@ -157,6 +158,11 @@ impl Process {
             group: ids.next()??,
         })
     }
+}
+
+/// This process's group, unless that belongs to an enclosing PID namespace.
+pub(super) fn own_group() -> Option<Pid> {
+    Pid::from_raw(getpgrp().as_raw())
 }
 
 /// This process's children in its session.

@@ -14,6 +14,7 @@ use std::os::unix::process::CommandExt as _;
 use std::process::{Command, ExitCode};
 
 use lease_process::signals::Signals;
+use nix::sys::signal::{SIGCHLD, SigSet};
 use rustix::io::{Errno, FdFlags, fcntl_setfd};
 use rustix::process::{Pid, WaitOptions, getpid, wait};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader, Lines};
@@ -43,6 +44,8 @@ impl Reaper {
     pub(super) fn start(command: &[OsString], prepare: impl FnOnce(&mut Command)) -> io::Result<Self> {
         // This comes first. If SIGCHLD stayed ignored, the system would discard the reaper's exit status.
         let children = signal(SignalKind::child())?;
+        // The reaper inherits the mask.
+        SigSet::from(SIGCHLD).thread_unblock()?;
         adopt_orphans()?;
         let orphans = Orphans::from_now_on();
         let (their_lifeline, lifeline) = io::pipe()?;

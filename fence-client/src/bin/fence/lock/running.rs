@@ -46,7 +46,7 @@ pub(super) async fn supervise(
             biased;
             reason = lease.lost() => {
                 kill(&mut job).await;
-                break Some(reason);
+                break Ok(Some(reason));
             }
             signal = signals.next() => signal,
             signal = user_signals.next(), if !has_ended => {
@@ -61,7 +61,11 @@ pub(super) async fn supervise(
                 continue;
             }
             changed = changed => {
-                let Some(changed) = changed.transpose()? else { break None };
+                let changed = match changed {
+                    Some(Ok(changed)) => changed,
+                    Some(Err(error)) => break Err(error),
+                    None => break Ok(None),
+                };
                 if let Some(signal) = changed.stopped_signal() {
                     on_stop(signal, terminal.as_ref(), &job, lease);
                     continue;
@@ -79,6 +83,7 @@ pub(super) async fn supervise(
     if let Some(terminal) = &terminal {
         terminal.take_back(job.command);
     }
+    let lost = lost?;
     job.finish().await?;
     Ok(lost.map_or(Ok(status.map_or(0, code_of)), Err))
 }

@@ -3,8 +3,10 @@
 use std::fs::File;
 
 use nix::sys::signal::{SigSet, Signal};
-use rustix::process::{Pid, getpgrp};
+use rustix::process::Pid;
 use rustix::termios::{tcgetpgrp, tcsetpgrp};
+
+use super::processes::own_group;
 
 /// The terminal of this process.
 #[derive(Debug)]
@@ -19,12 +21,14 @@ impl Terminal {
 
     /// Gives it to another group if it is ours; whether that group has it now.
     pub(super) fn hand_to(&self, group: Pid) -> bool {
-        self.pass(getpgrp(), group)
+        own_group().is_some_and(|own| self.pass(own, group))
     }
 
     /// Takes it from a group that has it.
     pub(super) fn take_back(&self, group: Pid) {
-        self.pass(group, getpgrp());
+        if let Some(own) = own_group() {
+            self.pass(group, own);
+        }
     }
 
     fn pass(&self, from: Pid, to: Pid) -> bool {
