@@ -104,7 +104,11 @@ async fn large_entries_behind_a_snapshot_are_bounded_by_their_bytes() {
     let mut body = 1_u64.to_le_bytes().to_vec();
     body.resize(ENTRY, 7);
     let kept = |status: &NodeStatus| status.last_index.unwrap() - status.purged_index.unwrap_or(0);
-    for at in 0..100 {
+    for at in 0..104 {
+        if at == 100 {
+            // Snapshots can lag. What this one covers is purged when the next is due, within four entries.
+            snapshot_everything(&node).await;
+        }
         let stamp = Timestamp::from_millis(5_000 + at);
         let pending = node
             .propose(stamp, Bytes::from(body.clone()), leading.id)
@@ -112,10 +116,9 @@ async fn large_entries_behind_a_snapshot_are_bounded_by_their_bytes() {
             .unwrap();
         pending.await.unwrap();
     }
-    // The upper bound allows for the limit, one retention group, and the entries between snapshots. Groups of
-    // four are purged whole, so up to one group less than the limit may remain.
+    // Groups of four are purged whole, and up to four entries follow the purge.
     eventually("entries within the bound", || {
-        (8 - 4..=8 + 4 + 2 * 4 + 4).contains(&kept(&node.status()))
+        (8 - 4..=8 + 4).contains(&kept(&node.status()))
     })
     .await;
     node.shutdown().await.unwrap();
