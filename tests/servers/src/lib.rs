@@ -23,6 +23,7 @@ pub mod redis_server;
 pub mod resp;
 pub mod service;
 pub mod show;
+pub mod sweep;
 
 pub use launch::{Launch, run_command};
 pub use node::{Exit, Node};
