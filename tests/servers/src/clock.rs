@@ -5,8 +5,9 @@ use std::time::{Duration, Instant};
 
 /// The timeout for anything that a healthy server does at once. It allows for a host that is busy with other tests.
 pub const SOON: Duration = Duration::from_secs(30);
-/// The polling interval for conditions.
-const LOOK_EVERY: Duration = Duration::from_millis(2);
+/// The shortest and the longest pause between two checks of a condition.
+const PAUSE_MIN: Duration = Duration::from_millis(2);
+const PAUSE_MAX: Duration = Duration::from_millis(100);
 
 /// Returns the current time on this process's monotonic clock.
 #[must_use]
@@ -63,26 +64,44 @@ pub fn wait_until<T>(what: &str, condition: impl FnMut() -> Option<T>) -> T {
 
 /// Like [`wait_until`], with a timeout of `time`.
 pub fn wait_within<T>(time: Duration, what: &str, mut condition: impl FnMut() -> Option<T>) -> T {
-    let deadline = Deadline::after(time);
+    let (began, deadline) = (now(), Deadline::after(time));
     // Nothing is ever sent, so a receive acts as a sleep.
     let (_sender, nobody) = mpsc::sync_channel::<()>(0);
     loop {
+        let checked_at = now();
         if let Some(found) = condition() {
             return found;
         }
         assert!(deadline.left().is_some(), "waited in vain until {what}");
-        let _ = nobody.recv_timeout(LOOK_EVERY);
+        let _ = nobody.recv_timeout(pause_after(began, checked_at));
     }
 }
 
 /// Like [`wait_until`], for an asynchronous condition.
 pub async fn eventually<T, F: Future<Output = Option<T>>>(what: &str, mut condition: impl FnMut() -> F) -> T {
-    let deadline = Deadline::after(SOON);
+    let (began, deadline) = (now(), Deadline::after(SOON));
     loop {
+        let checked_at = now();
         if let Some(found) = condition().await {
             return found;
         }
         assert!(deadline.left().is_some(), "waited in vain until {what}");
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(pause_after(began, checked_at)).await;
     }
+}
+
+/// A costly check, such as a request, gets a pause that leaves the CPU to the servers. The pause stays a small part of
+/// the whole wait, so that a short wait ends promptly.
+fn pause_after(wait_began: Instant, check_began: Instant) -> Duration {
+    let pause = (check_began.elapsed() * 50).min(wait_began.elapsed() / 4);
+    pause.clamp(PAUSE_MIN, PAUSE_MAX)
+}
+
+/// Repeats an attempt while its result says to try again, as servers do after the host has stalled. Returns the last
+/// result, which still says so if [`SOON`] has passed.
+pub fn repeat_while<T>(says_try_again: impl Fn(&T) -> bool, mut attempt: impl FnMut() -> T) -> T {
+    let deadline = Deadline::after(SOON);
+    wait_within(2 * SOON, "an attempt has an outcome", || {
+        Some(attempt()).filter(|result| !says_try_again(result) || deadline.left().is_none())
+    })
 }

@@ -5,12 +5,19 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use crate::artifact;
+use crate::clock::repeat_while;
 use crate::node::{Exit, Node};
 
 /// Runs another command of the server's binary, such as `cluster` or `backup`, to completion.
 #[must_use]
 pub fn run_command<A: AsRef<OsStr>>(arguments: impl IntoIterator<Item = A>) -> Exit {
     Node::spawn(server_command(&[], artifact::server_binary()).args(arguments)).wait()
+}
+
+/// Like [`run_command`], and repeats the command while it [says to try again](Exit::says_try_again).
+#[must_use]
+pub fn run_repeating(arguments: &[&str]) -> Exit {
+    repeat_while(Exit::says_try_again, || run_command(arguments))
 }
 
 /// A command for [`Node::spawn`]. Unless `wrapper` is empty, it is a command that replaces itself with `program`.

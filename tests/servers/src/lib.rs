@@ -25,6 +25,6 @@ pub mod service;
 pub mod show;
 pub mod sweep;
 
-pub use launch::{Launch, run_command};
+pub use launch::{Launch, run_command, run_repeating};
 pub use node::{Exit, Node};
 pub use resp::Client;

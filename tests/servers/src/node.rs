@@ -62,6 +62,22 @@ pub struct Exit {
 }
 
 impl Exit {
+    /// Whether an administrative command failed in a way that a stall of the host can cause, and is safe to repeat.
+    #[must_use]
+    pub fn says_try_again(&self) -> bool {
+        const PHRASES: [&str; 8] = [
+            "try again",
+            "retry later",
+            "retry once",
+            "may still commit",
+            "are not responding",
+            "has not responded",
+            "has no quorum without it",
+            "cannot reach a quorum",
+        ];
+        self.code != Some(0) && PHRASES.iter().any(|phrase| self.stderr.contains(phrase))
+    }
+
     /// Asserts that the process exited with code 0.
     #[track_caller]
     pub fn expect_clean(&self) {

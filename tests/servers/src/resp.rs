@@ -1,4 +1,8 @@
 //! A small blocking RESP client that exposes the raw bytes of its connection.
+//!
+//! When the host stalls, a healthy node replies `CLUSTERDOWN` or `UNKNOWN`, and a cluster's node may close its
+//! connections. [`Client::say`] and the `call` methods then repeat the request, through [`Client::call_pipeline`]. A test
+//! of these refusals uses [`Client::without_repeats`], [`Client::try_call`] or [`Client::send`].
 
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpStream};
@@ -6,7 +10,7 @@ use std::net::{Shutdown, SocketAddr, TcpStream};
 use bytes::BytesMut;
 use lease_core::wire::{Reply, ReplyDecoder, encode_request};
 
-use crate::clock::{SOON, wait_until};
+use crate::clock::{SOON, repeat_while, wait_until};
 use crate::show::show;
 
 /// The size of one read, in bytes.
@@ -20,6 +24,19 @@ pub struct Client {
     decoder: ReplyDecoder,
     /// The bytes read since the last reply was returned.
     raw: Vec<u8>,
+    repeats: Repeats,
+    /// The number of attempts that may have been applied although they had no outcome.
+    unknown_attempts: usize,
+}
+
+/// What a call does after an attempt without an outcome.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Repeats {
+    Never,
+    /// It repeats the request, and fails if the connection ends.
+    OnThisConnection,
+    /// It repeats the request, on a new connection if necessary.
+    OnAnyConnection,
 }
 
 /// The connection ended or timed out. The request may have been applied.
@@ -52,7 +69,23 @@ impl Client {
             socket,
             decoder: ReplyDecoder::new(),
             raw: Vec::new(),
+            repeats: Repeats::OnThisConnection,
+            unknown_attempts: 0,
         })
+    }
+
+    /// Makes calls open a new connection if the node closes this one. It has no login, database or subscription.
+    #[must_use]
+    pub const fn reconnecting(mut self) -> Self {
+        self.repeats = Repeats::OnAnyConnection;
+        self
+    }
+
+    /// Makes each call a single attempt, whose reply is returned even if it has no outcome.
+    #[must_use]
+    pub const fn without_repeats(mut self) -> Self {
+        self.repeats = Repeats::Never;
+        self
     }
 
     /// Sends `command`, split at spaces, and returns the reply as formatted by [`show`].
@@ -67,23 +100,73 @@ impl Client {
         self.call_args(&words(command))
     }
 
-    /// Makes one attempt at a command that is safe to repeat, and returns its reply if that has an outcome.
-    ///
-    /// Reconnects if the node closes the connection, as it does after three seconds without a quorum.
+    /// Sends a command whose repeat replies differently, such as a release, and asserts that its reply contains
+    /// `expected`. If an earlier attempt may have been applied, any reply but an error will do.
     #[track_caller]
-    pub fn attempt(&mut self, command: &str) -> Option<Reply> {
-        let Ok(reply) = self.try_call(&words(command)) else {
-            *self = Self::connect(self.address);
-            return None;
-        };
-        (!has_no_outcome(&reply)).then_some(reply)
+    pub fn expect_effect(&mut self, command: &str, expected: &str) {
+        let unknown_before = self.unknown_attempts;
+        let reply = self.say(command);
+        let may_be_a_repeat = self.unknown_attempts > unknown_before && !reply.starts_with('-');
+        assert!(reply.contains(expected) || may_be_a_repeat, "{command}: {reply}");
+    }
+
+    /// Returns how many attempts of this client's calls may have been applied in addition to the last ones.
+    #[must_use]
+    pub const fn unknown_attempts(&self) -> usize {
+        self.unknown_attempts
     }
 
     /// Sends a request with binary arguments, and returns the reply.
     #[track_caller]
     pub fn call_args<A: AsRef<[u8]>>(&mut self, args: &[A]) -> Reply {
-        self.try_call(args)
-            .unwrap_or_else(|Gone(why)| panic!("no answer: {why}"))
+        self.call_pipeline(&[args]).remove(0)
+    }
+
+    /// Sends these requests together, and returns their replies. Repeats them all until each has an outcome.
+    ///
+    /// An attempt with an unknown outcome may have been applied, so a command such as `INCR` can take effect twice. A
+    /// lock that such an attempt may have taken without a request id is released first, or it would refuse the repeat.
+    #[track_caller]
+    pub fn call_pipeline<A: AsRef<[u8]>>(&mut self, requests: &[impl AsRef<[A]>]) -> Vec<Reply> {
+        let requests: Vec<&[A]> = requests.iter().map(AsRef::as_ref).collect();
+        let (repeats, unknown_before) = (self.repeats, self.unknown_attempts);
+        let says_try_again = |attempt: &Result<Vec<Reply>, Gone>| match attempt {
+            Ok(replies) => repeats != Repeats::Never && replies.iter().any(has_no_outcome),
+            Err(_) => repeats == Repeats::OnAnyConnection,
+        };
+        let attempt = repeat_while(says_try_again, || {
+            let mut pipeline = Vec::new();
+            if self.unknown_attempts > unknown_before {
+                pipeline.extend(requests.iter().filter_map(|request| release_of(request)));
+            }
+            pipeline.extend(requests.iter().map(|request| encoded(request)));
+            self.attempt(&pipeline)
+        });
+        let mut replies = attempt.unwrap_or_else(|Gone(why)| panic!("no answer: {why}"));
+        replies.split_off(replies.len() - requests.len())
+    }
+
+    fn attempt(&mut self, pipeline: &[BytesMut]) -> Result<Vec<Reply>, Gone> {
+        let bytes: Vec<&[u8]> = pipeline.iter().map(AsRef::as_ref).collect();
+        let sent = self.try_send_raw(&bytes.concat());
+        let replies: Result<Vec<Reply>, Gone> =
+            sent.and_then(|()| pipeline.iter().map(|_| self.try_receive()).collect());
+        let is_unknown = match &replies {
+            Ok(replies) => replies.iter().any(has_no_outcome) && !replies.iter().all(was_not_applied),
+            Err(_) => true,
+        };
+        self.unknown_attempts += usize::from(is_unknown);
+        if replies.is_err() && self.repeats == Repeats::OnAnyConnection {
+            self.reconnect();
+        }
+        replies
+    }
+
+    /// Replaces the connection with a new one.
+    #[track_caller]
+    pub fn reconnect(&mut self) {
+        let Self { socket, decoder, .. } = Self::connect(self.address);
+        (self.socket, self.decoder) = (socket, decoder);
     }
 
     /// Sends a request, and returns the reply.
@@ -204,6 +287,17 @@ impl Client {
         });
     }
 
+    /// Whether a reply or the end of the connection is waiting in the socket.
+    #[must_use]
+    pub fn has_input(&self) -> bool {
+        let peek = || {
+            self.socket.set_nonblocking(true)?;
+            let peeked = self.socket.peek(&mut [0]);
+            self.socket.set_nonblocking(false).and(peeked)
+        };
+        !peek().is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
+    }
+
     /// The socket itself.
     #[must_use]
     pub const fn socket(&self) -> &TcpStream {
@@ -228,6 +322,27 @@ pub fn encoded<A: AsRef<[u8]>>(args: &[A]) -> BytesMut {
 /// Whether a reply says that the outcome is unknown, or that no node could serve.
 #[must_use]
 pub fn has_no_outcome(reply: &Reply) -> bool {
-    let text = show(reply);
-    text.starts_with("-CLUSTERDOWN ") || text.starts_with("-UNKNOWN ")
+    was_not_applied(reply) || is_error(reply, "UNKNOWN ")
+}
+
+fn was_not_applied(reply: &Reply) -> bool {
+    is_error(reply, "CLUSTERDOWN ")
+}
+
+fn is_error(reply: &Reply, start: &str) -> bool {
+    matches!(reply, Reply::Error(error) if error.as_bytes().starts_with(start.as_bytes()))
+}
+
+/// Returns the request that releases the lock which `request` takes, if it takes one without a request id.
+fn release_of<A: AsRef<[u8]>>(request: &[A]) -> Option<BytesMut> {
+    let [verb, name, owner, options @ ..] = request else {
+        return None;
+    };
+    let has_option = |wanted: &[u8]| options.iter().any(|option| option.as_ref() == wanted);
+    let takes_lock = match verb.as_ref() {
+        b"SET" => has_option(b"NX"),
+        b"LEASE.ACQUIRE" => !has_option(b"REQ"),
+        _ => false,
+    };
+    takes_lock.then(|| encoded(&[b"DELEX".as_slice(), name.as_ref(), b"IFEQ", owner.as_ref()]))
 }

@@ -8,7 +8,7 @@ use std::fmt::Display;
 use std::net::SocketAddr;
 
 pub use ports::{free_address, free_ports};
-pub use trio::{NODES, Trio, others};
+pub use trio::{NODES, STEADY, Trio, others};
 pub use wires::Wires;
 
 /// The arguments that give a node its id and the address on which it listens for peers.

@@ -3,15 +3,20 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use lease_core::machine::MachineVersion;
 use rustix::process::Signal;
 use tempfile::TempDir;
 
 use super::{Wires, free_address, member_arguments, member_list};
-use crate::clock::{Deadline, SOON, wait_until};
+use crate::clock::{Deadline, SOON, repeat_while, wait_until};
 use crate::{Client, Exit, Launch, Node, http, run_command};
 
 /// The ids of the initial nodes.
 pub const NODES: [u64; 3] = [1, 2, 3];
+
+/// The arguments with which a leader stays through a stall of the host. Followers campaign after 3 s of silence, and
+/// still replace a killed leader at once.
+pub const STEADY: [&str; 2] = ["--election-timeout", "2s"];
 
 /// Attempts to form a cluster. One fails if another process takes a port first.
 const TRIES: usize = 20;
@@ -21,6 +26,8 @@ const TRIES: usize = 20;
 pub struct Trio {
     nodes: Vec<Member>,
     wires: Option<Wires>,
+    /// Extra arguments for every start of a node.
+    arguments: &'static [&'static str],
     /// Dropped last, when no node writes to it any more.
     directory: TempDir,
 }
@@ -39,6 +46,21 @@ impl Trio {
     #[must_use]
     pub fn form(order: [u64; 3]) -> Self {
         Self::form_from(order, Self::prepare, Self::spawn)
+    }
+
+    /// Like [`Trio::form`], for a test that needs its leader to stay. Every start of a node has the arguments [`STEADY`].
+    #[must_use]
+    pub fn form_steady() -> Self {
+        Self::form_steady_by(Self::spawn)
+    }
+
+    /// Like [`Trio::form_steady`], but starts each node with `spawn`.
+    pub fn form_steady_by(spawn: impl Fn(&mut Self, u64)) -> Self {
+        let prepare = || Self {
+            arguments: &STEADY,
+            ..Self::prepare()
+        };
+        Self::form_from(NODES, prepare, spawn)
     }
 
     /// Like [`Trio::form`], but starts each node with `spawn`.
@@ -86,6 +108,7 @@ impl Trio {
             directory: tempfile::tempdir().unwrap_or_else(|error| panic!("harness: {error}")),
             nodes: nodes.into(),
             wires: None,
+            arguments: &[],
         }
     }
 
@@ -135,15 +158,29 @@ impl Trio {
 
     /// Waits until a write through this node succeeds.
     pub fn wait_for_write(&self, id: u64) {
-        let mut client = self.client(id);
-        wait_until("a write succeeds", || {
-            (client.say("SET probe 1") == "+OK").then_some(())
-        });
+        assert_eq!(self.client(id).say("SET probe 1"), "+OK", "node {id}");
     }
 
-    /// Runs `lease-store cluster` against a node.
+    /// Waits until the initial nodes serve the commands of the latest state machine version.
+    pub fn wait_for_latest_version(&self) {
+        let latest = f64::from(MachineVersion::LATEST.get());
+        for id in NODES {
+            wait_until("the latest version is active", || {
+                let active = http::metric(self.node(id).admin(), "lease_state_machine_version");
+                active.filter(|active| *active >= latest)
+            });
+        }
+    }
+
+    /// Runs `lease-store cluster` against a node, and repeats it while it [says to try again](Exit::says_try_again).
     #[must_use]
     pub fn cluster_command(&self, id: u64, words: &[&str]) -> Exit {
+        repeat_while(Exit::says_try_again, || self.cluster_command_once(id, words))
+    }
+
+    /// Like [`Trio::cluster_command`], with a single attempt.
+    #[must_use]
+    pub fn cluster_command_once(&self, id: u64, words: &[&str]) -> Exit {
         let admin = format!("http://{}", self.node(id).admin());
         let words = ["cluster"].iter().chain(words).copied();
         run_command(words.chain(["--admin", &admin]))
@@ -178,7 +215,8 @@ impl Trio {
         let member = self.member(id);
         let launch = Launch::in_directory(&self.directory(id))
             .listen(&member.resp.to_string())
-            .args(member_arguments(id, member.peer));
+            .args(member_arguments(id, member.peer))
+            .args(self.arguments);
         if NODES.contains(&id) {
             launch.args(["--cluster", members])
         } else {
@@ -323,10 +361,10 @@ impl Trio {
         self.nodes.iter().map(|member| member.resp).collect()
     }
 
-    /// A new connection to a node.
+    /// A new, [reconnecting](Client::reconnecting) client of a node.
     #[must_use]
     pub fn client(&self, id: u64) -> Client {
-        Client::connect(self.resp(id))
+        Client::connect(self.resp(id)).reconnecting()
     }
 
     /// Waits until these nodes agree that one of them is the leader.
