@@ -4,8 +4,9 @@ use std::fs;
 use std::path::Path;
 
 use tests::clock::wait_until;
-use tests::cluster::{NODES, Trio, free_address, others};
+use tests::cluster::{NODES, STEADY, Trio, free_address, others};
 use tests::proxy::Proxy;
+use tests::sweep::sample;
 
 fn spawn_by_name(trio: &mut Trio, id: u64, orders: &Path) {
     let members = trio
@@ -26,7 +27,7 @@ fn form_by_name() -> (Trio, tempfile::TempPath) {
 
 #[test]
 fn the_last_good_address_is_used_while_dns_fails_is_slow_or_is_wrong() {
-    for fault in ["", "dns slow\ndns 127.0.0.1", "dns 127.0.0.2"] {
+    for fault in sample(1, ["", "dns slow\ndns 127.0.0.1", "dns 127.0.0.2"]) {
         let (mut trio, orders) = form_by_name();
         fs::write(&orders, fault).unwrap();
         // The followers now need new connections to each other.
@@ -80,7 +81,7 @@ fn a_follower_with_a_stale_dns_cache_learns_a_new_address_from_the_leader() {
     spawn(&mut trio, moved);
     trio.wait_until_ready(moved);
     wait_until("the leader reports a healthy cluster", || {
-        let report = trio.cluster_command(leader, &["health"]).stdout;
+        let report = trio.cluster_command_once(leader, &["health"]).stdout;
         report.contains("is healthy").then_some(())
     });
     trio.kill(leader);
@@ -158,7 +159,7 @@ fn a_cluster_that_moved_as_a_whole_reconnects_through_its_list() {
 
 #[test]
 fn a_node_that_missed_a_move_follows_the_moved_member() {
-    let mut trio = Trio::form(NODES);
+    let mut trio = Trio::form_by(NODES, |trio, id| trio.spawn_as(id, trio.launch(id).args(STEADY)));
     let (moved, old_list) = (trio.leader(), trio.members());
     let [absent, other] = others(moved);
     trio.kill(absent);

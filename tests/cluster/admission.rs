@@ -61,11 +61,7 @@ fn replace_host(trio: &Trio, id: u64, informed: u64) -> Node {
 }
 
 fn expect_reply(node: &Node, command: &str, expected: &str) {
-    let reply = wait_until("the node answers", || {
-        let reply = tests::show::show(&node.client().try_call(&tests::resp::words(command)).ok()?);
-        (!reply.starts_with('-')).then_some(reply)
-    });
-    assert_eq!(reply, expected);
+    assert_eq!(node.client().reconnecting().say(command), expected, "{command}");
 }
 
 #[test]
@@ -107,17 +103,15 @@ fn a_replaced_process_makes_no_quorum_with_a_member_that_has_its_address() {
 
 #[test]
 fn a_member_that_has_served_with_a_replaced_process_stops() {
-    let mut trio = Trio::form_by(NODES, spawn);
+    let mut trio = Trio::form_steady_by(spawn);
     let informed = trio.leader();
     let [replaced, stale] = others(informed);
     trio.kill(stale);
     // With the longer log, the old process wins the same election as its successor.
     expect_reply(trio.node(replaced), "SET before 1", "+OK");
     let successor = replace_host(&trio, replaced, informed);
-    wait_until("the successor leads", || {
-        let exit = trio.cluster_command(informed, &["transfer", &replaced.to_string()]);
-        (exit.code == Some(0)).then_some(())
-    });
+    trio.cluster_command(informed, &["transfer", &replaced.to_string()])
+        .expect_clean();
     for _ in 0..10 {
         expect_reply(&successor, "SET job first PX 600000", "+OK");
     }
@@ -206,9 +200,7 @@ fn add_leader_during_absence(trio: &mut Trio) -> u64 {
     trio.cluster_command(leader, &["add", &by_name(trio, 4)])
         .expect_clean();
     trio.wait_until_ready(4);
-    wait_until("the new member leads", || {
-        (trio.cluster_command(leader, &["transfer", "4"]).code == Some(0)).then_some(())
-    });
+    trio.cluster_command(leader, &["transfer", "4"]).expect_clean();
     absent
 }
 

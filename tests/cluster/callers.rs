@@ -6,6 +6,19 @@ use std::thread::{self, JoinHandle};
 
 use tests::Client;
 use tests::cluster::Trio;
+use tests::resp::Gone;
+use tests::show::show;
+
+/// Makes one attempt, and returns its reply. A closed connection counts as `UNKNOWN`, and is replaced.
+pub(crate) fn attempt(client: &mut Client, args: &[&str]) -> String {
+    match client.try_call(args) {
+        Ok(reply) => show(&reply),
+        Err(Gone(why)) => {
+            client.reconnect();
+            format!("-UNKNOWN {why}")
+        }
+    }
+}
 
 /// Running clients.
 pub(crate) struct Callers<T> {
@@ -23,7 +36,7 @@ impl GoesOn {
 }
 
 impl<T: Send + 'static> Callers<T> {
-    /// Starts clients on each of these nodes. Each gets a name that is unique within the round.
+    /// Starts clients on each of these nodes, which repeat no call. Each gets a name that is unique within the round.
     pub(crate) fn of(
         trio: &Trio,
         (nodes, each): (&[u64], usize),
@@ -35,7 +48,7 @@ impl<T: Send + 'static> Callers<T> {
             .iter()
             .flat_map(|node| (0..each).map(move |number| (*node, number)));
         let threads = clients.map(|(node, number)| {
-            let (client, goes_on) = (trio.client(node), GoesOn(Arc::clone(&stop)));
+            let (client, goes_on) = (trio.client(node).without_repeats(), GoesOn(Arc::clone(&stop)));
             thread::spawn(move || work(&goes_on, client, &format!("{round}-{node}-{number}")))
         });
         let threads = threads.collect();

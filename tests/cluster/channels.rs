@@ -2,7 +2,6 @@
 
 use lease_core::wire::Reply;
 use tests::Client;
-use tests::clock::wait_until;
 use tests::cluster::{NODES, Trio, others};
 
 /// Returns a client that is subscribed to `channels`.
@@ -16,16 +15,19 @@ fn listener(trio: &Trio, id: u64, channels: &str) -> Client {
     client
 }
 
-/// Returns the payloads of the next `count` messages.
-fn heard(client: &mut Client, count: usize) -> Vec<String> {
-    let text = |client: &mut Client| match client.receive() {
-        Reply::Push(parts) => match parts.as_slice() {
-            [_, _, Reply::Bulk(text)] => String::from_utf8_lossy(text).into_owned(),
+/// Returns the payloads of the messages before the next one that starts with `last`, and that one.
+fn heard_until(client: &mut Client, last: &str) -> Vec<String> {
+    let mut heard: Vec<String> = Vec::new();
+    while !heard.last().is_some_and(|text| text.starts_with(last)) {
+        heard.push(match client.receive() {
+            Reply::Push(parts) => match parts.as_slice() {
+                [_, _, Reply::Bulk(text)] => String::from_utf8_lossy(text).into_owned(),
+                other => panic!("no message: {other:?}"),
+            },
             other => panic!("no message: {other:?}"),
-        },
-        other => panic!("no message: {other:?}"),
-    };
-    (0..count).map(|_| text(client)).collect()
+        });
+    }
+    heard
 }
 
 #[test]
@@ -39,27 +41,33 @@ fn a_message_and_a_grant_are_heard_once_on_every_node_and_in_one_order_across_a_
         // The reply counts only this node's subscribers.
         assert_eq!(speaker.say(&format!("PUBLISH news {number}")), ":1");
     }
-    assert_eq!(speaker.say("SET lock me NX PX 600000"), "+OK");
+    assert!(
+        speaker
+            .say("LEASE.ACQUIRE lock me 600000 REQ r")
+            .contains("granted")
+    );
     let Reply::Integer(token) = speaker.call("LEASE.TOKEN lock me") else {
         panic!("it is held")
     };
     let mut expected: Vec<String> = (0..20).map(|number| number.to_string()).collect();
     expected.push(format!("granted {token} 0"));
-    for listener in &mut listeners {
-        assert_eq!(heard(listener, 21), expected);
-    }
+    let [mut heard, at_followers @ ..] = listeners
+        .each_mut()
+        .map(|listener| heard_until(listener, "granted"));
+    assert_eq!(at_followers, [heard.clone(), heard.clone()]);
+    // A publish with an unknown outcome is repeated, so its message may arrive twice.
+    assert!(
+        heard.len() <= expected.len() + speaker.unknown_attempts(),
+        "{heard:?}"
+    );
+    heard.dedup();
+    assert_eq!(heard, expected);
+
     let [_, mut at_here, mut at_there] = listeners;
     trio.kill(leader);
-    let mut speaker = trio.client(there);
-    // A publish with an unknown outcome is repeated, so the message may arrive twice.
-    wait_until("it is said", || {
-        match speaker.try_call(&["PUBLISH", "news", "after"]) {
-            Ok(Reply::Integer(_)) => Some(()),
-            _ => None,
-        }
-    });
-    assert_eq!(heard(&mut at_here, 1), ["after"]);
-    assert_eq!(heard(&mut at_there, 1), ["after"]);
+    assert_eq!(trio.client(there).say("PUBLISH news after"), ":1");
+    assert_eq!(heard_until(&mut at_here, "after"), ["after"]);
+    assert_eq!(heard_until(&mut at_there, "after"), ["after"]);
 }
 
 #[test]

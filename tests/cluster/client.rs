@@ -6,14 +6,15 @@ use fence_client::testing::TestKit;
 use fence_client::{AcquireError, FenceClient, Lease, OwnerId};
 use lease_core::wire::{LeaseVerb, Reply};
 use tests::Client;
-use tests::clock::{now, wait_until};
+use tests::clock::{SOON, now, wait_until};
 use tests::cluster::{NODES, Trio, others};
 use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
 
-const TTL: Duration = Duration::from_secs(6);
-/// Longer than a lease lasts without a renewal.
-const HELD_FOR: Duration = Duration::from_secs(7);
+/// Outlasts a failover and a stall of the host together.
+const TTL: Duration = Duration::from_secs(10);
+/// Longer than a lease lasts without a renewal, and than a cluster keeps the queue positions of a silent node.
+const HELD_FOR: Duration = Duration::from_secs(11);
 const WAIT: Duration = Duration::from_secs(120);
 
 /// Returns a runtime for the clients, which run while the test thread kills nodes.
@@ -39,6 +40,7 @@ impl Clients {
     fn connect(&self, owner: &str, endpoints: &str, kit: &TestKit) -> FenceClient {
         let builder = FenceClient::builder()
             .owner(OwnerId::new(owner).unwrap())
+            .operation_timeout(SOON)
             .test_kit(kit);
         self.runtime.block_on(builder.connect(endpoints)).unwrap()
     }
@@ -140,10 +142,9 @@ fn a_wait_at_a_paused_leader_keeps_its_place_at_another_node() {
     trio.pause(leader);
     let stopped_at = now();
     trio.leader_among(&[here, there]);
-    // Wait longer than a cluster keeps the queue positions of a silent node.
     wait_until("the lease was held meanwhile", || {
         assert!(held.is_valid(), "lost: {:?}", held.renewal_failure());
-        (stopped_at.elapsed() > Duration::from_secs(9)).then_some(())
+        (stopped_at.elapsed() > HELD_FOR).then_some(())
     });
     watcher.wait_for_waiters("job", 2);
     clients.release(&held);
@@ -159,6 +160,7 @@ fn a_wait_at_a_paused_leader_keeps_its_place_at_another_node() {
 #[test]
 fn co_holders_and_a_waiter_for_several_names_outlive_a_killed_leader() {
     let mut trio = Trio::form(NODES);
+    trio.wait_for_latest_version();
     let leader = trio.leader();
     let clients = Clients { runtime: runtime() };
     let client = clients.connect("worker", &endpoints(&trio, leader), &TestKit::new());

@@ -1,41 +1,9 @@
 //! Counters and collections on three nodes.
 
-use tests::Client;
 use tests::clock::wait_until;
 use tests::cluster::{NODES, Trio, others};
 
 use crate::recovery::{OFTEN, index};
-
-/// Returns a client that is blocked on the list `queue`.
-fn waiter(trio: &Trio, id: u64) -> Client {
-    let mut client = trio.client(id);
-    client.send("BLPOP other queue 0");
-    // A later call that waits for its whole timeout gives the first one time to block.
-    assert_eq!(trio.client(id).say("BLPOP unused 0.05"), "nil");
-    client
-}
-
-#[test]
-fn blpop_is_woken_through_another_node_and_under_a_new_leader() {
-    let mut trio = Trio::form(NODES);
-    let leader = trio.leader();
-    let [here, there] = others(leader);
-    let mut waiters = NODES.map(|id| waiter(&trio, id));
-    assert_eq!(trio.client(there).say("RPUSH queue 1 2 3 4"), ":4");
-    let mut popped = waiters.each_mut().map(Client::hear);
-    popped.sort();
-    assert_eq!(
-        popped,
-        [1, 2, 3].map(|element| format!(r#"["queue", "{element}"]"#))
-    );
-    assert_eq!(trio.client(here).say("LPOP queue 9"), r#"["4"]"#);
-
-    let mut survivor = waiter(&trio, here);
-    trio.kill(leader);
-    trio.wait_for_write(there);
-    assert_eq!(trio.client(there).say("RPUSH queue 5"), ":1");
-    assert_eq!(survivor.hear(), r#"["queue", "5"]"#);
-}
 
 /// Changes a key of each type.
 fn update(trio: &Trio, id: u64, round: u64) {
@@ -55,7 +23,6 @@ fn update(trio: &Trio, id: u64, round: u64) {
 }
 
 fn contents(trio: &Trio, id: u64) -> [String; 9] {
-    trio.wait_for_write(id);
     let mut client = trio.client(id);
     let reads = [
         "GET counter",
@@ -82,6 +49,7 @@ fn contents(trio: &Trio, id: u64) -> [String; 9] {
 fn collections_and_their_tokens_survive_a_snapshot_a_failover_and_a_restart() {
     let spawn = |trio: &mut Trio, id| trio.spawn_as(id, trio.launch(id).args(OFTEN));
     let mut trio = Trio::form_by(NODES, spawn);
+    trio.wait_for_latest_version();
     let leader = trio.leader();
     let [behind, other] = others(leader);
     update(&trio, other, 1);
@@ -114,5 +82,44 @@ fn collections_and_their_tokens_survive_a_snapshot_a_failover_and_a_restart() {
     for id in NODES {
         trio.wait_until_ready(id);
         assert_eq!(contents(&trio, id), expected, "after the restart");
+    }
+}
+
+/// A push or a pop whose outcome is unknown cannot be repeated.
+mod timed {
+    use tests::Client;
+
+    use super::*;
+
+    /// Returns a client that is blocked on the list `queue`.
+    fn waiter(trio: &Trio, id: u64) -> Client {
+        let mut client = trio.client(id);
+        client.send("BLPOP other queue 0");
+        // A later call that waits for its whole timeout gives the first one time to block.
+        assert_eq!(trio.client(id).say("BLPOP unused 0.05"), "nil");
+        client
+    }
+
+    #[test]
+    fn blpop_is_woken_through_another_node_and_under_a_new_leader() {
+        let mut trio = Trio::form(NODES);
+        trio.wait_for_latest_version();
+        let leader = trio.leader();
+        let [here, there] = others(leader);
+        let mut waiters = NODES.map(|id| waiter(&trio, id));
+        assert_eq!(trio.client(there).say("RPUSH queue 1 2 3 4"), ":4");
+        let mut popped = waiters.each_mut().map(Client::hear);
+        popped.sort();
+        assert_eq!(
+            popped,
+            [1, 2, 3].map(|element| format!(r#"["queue", "{element}"]"#))
+        );
+        assert_eq!(trio.client(here).say("LPOP queue 9"), r#"["4"]"#);
+
+        let mut survivor = waiter(&trio, here);
+        trio.kill(leader);
+        trio.wait_for_write(there);
+        assert_eq!(trio.client(there).say("RPUSH queue 5"), ":1");
+        assert_eq!(survivor.hear(), r#"["queue", "5"]"#);
     }
 }

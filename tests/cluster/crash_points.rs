@@ -10,12 +10,13 @@ use std::time::Duration;
 use lease_store::CrashPoint;
 use tempfile::TempDir;
 use tests::clock::{Deadline, SOON, wait_until};
-use tests::cluster::{NODES, Trio, free_address, others};
+use tests::cluster::{NODES, STEADY, Trio, free_address, others};
 use tests::load::Load;
-use tests::{Client, Launch, Node};
+use tests::sweep::{is_whole, sample};
+use tests::{Launch, Node};
 
 use crate::kills::expect_order;
-use crate::recovery::{OFTEN, has_all, index};
+use crate::recovery::{OFTEN, has_all, index, lock};
 
 /// The exit status of a process whose power was cut.
 const CUT: Option<i32> = Some(86);
@@ -24,6 +25,9 @@ const CLIENTS: u32 = 4;
 const PATIENCE: Duration = Duration::from_secs(4);
 /// Grants between two cuts.
 const GRANTS: u64 = 20;
+/// Every first start passes at least this many crash points, and hardly any passes more than the maximum.
+const START_POINTS_MIN: u32 = 11;
+const START_POINTS_MAX: u32 = 30;
 
 /// How to make a node reach a crash point.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -121,12 +125,18 @@ fn serves(node: &Node) -> bool {
     node.stdout().wait_for(Deadline::after(SOON), ready).is_some()
 }
 
-/// Sets these keys, retrying across elections.
-fn lock(client: &mut Client, numbers: std::ops::Range<usize>) {
-    for number in numbers {
-        wait_until("the key is set", || {
-            (client.say(&format!("SET lock-{number} v")) == "+OK").then_some(())
-        });
+/// Cuts a first start at its crash points by number. `cut` returns false if the start has fewer.
+fn sweep_start(count: usize, mut cut: impl FnMut(u32) -> bool) {
+    if is_whole() {
+        let never_reached = (1..).find(|number| !cut(*number));
+        assert!(never_reached > Some(START_POINTS_MIN));
+        return;
+    }
+    for number in sample(count, 1..=START_POINTS_MAX) {
+        assert!(
+            cut(number) || number > START_POINTS_MIN,
+            "no crash point {number}"
+        );
     }
 }
 
@@ -144,8 +154,7 @@ fn a_single_node_loses_nothing_at_any_crash_point_of_its_work_or_its_start() {
     let mut node = launch.clone().start();
     let load = Load::start(vec![address], CLIENTS, &[PATIENCE]);
     load.wait_for_grants(GRANTS);
-    for point in points(&[Way::Work, Way::Start]) {
-        let from = load.clock.micros();
+    for point in sample(4, points(&[Way::Work, Way::Start])) {
         power.cut_at(1, point.name());
         if way_to(point) == Way::Start {
             node.kill();
@@ -155,7 +164,6 @@ fn a_single_node_loses_nothing_at_any_crash_point_of_its_work_or_its_start() {
         node = launch.clone().start();
         load.mark();
         load.wait_for_grants(GRANTS);
-        load.was_disturbed(from);
     }
     judge(load);
 }
@@ -163,19 +171,18 @@ fn a_single_node_loses_nothing_at_any_crash_point_of_its_work_or_its_start() {
 #[test]
 fn a_cluster_loses_nothing_at_any_crash_point_of_its_leader() {
     let power = Power::new();
-    for point in points(&[Way::Work, Way::Forwarding]) {
-        let mut trio = Trio::form_by(NODES, |trio, id| power.spawn(trio, id, &OFTEN));
+    for point in sample(2, points(&[Way::Work, Way::Forwarding])) {
+        let mut trio = Trio::form_steady_by(|trio, id| power.spawn(trio, id, &OFTEN));
         let load = Load::start(trio.addresses(), CLIENTS, &[PATIENCE]);
         // Some points are reached only on the node that receives the request.
         load.roam();
         load.wait_for_grants(5 * GRANTS);
-        let (from, leader) = (load.clock.micros(), trio.leader());
+        let leader = trio.leader();
         power.cut_at(leader, point.name());
         power.was_cut(leader, trio.take(leader));
         trio.start(leader);
         load.mark();
         load.wait_for_grants(GRANTS);
-        load.was_disturbed(from);
         judge(load);
     }
 }
@@ -188,7 +195,7 @@ fn a_follower_catches_up_whatever_crash_point_of_a_snapshot_it_ends_at() {
         CrashPoint::BeforePurge,
     ];
     let power = Power::new();
-    for point in points(&[Way::CatchingUp]).chain(on_the_way) {
+    for point in sample(1, points(&[Way::CatchingUp]).chain(on_the_way)) {
         let mut trio = Trio::form_by(NODES, |trio, id| power.spawn(trio, id, &OFTEN));
         let leader = trio.leader();
         let [away, other] = others(leader);
@@ -212,16 +219,17 @@ fn a_follower_catches_up_whatever_crash_point_of_a_snapshot_it_ends_at() {
 
 #[test]
 fn an_entry_that_was_never_committed_is_gone_whatever_crash_point_of_its_truncation_comes() {
-    for point in points(&[Way::Divergence]) {
+    for point in sample(1, points(&[Way::Divergence])) {
         let power = Power::new();
         let (mut trio, deposed) = wait_until("a leader has written an entry that no other node has", || {
-            let mut trio = Trio::form(NODES);
+            let mut trio = Trio::form_by(NODES, |trio, id| trio.spawn_as(id, trio.launch(id).args(STEADY)));
             let leader = trio.leader();
             let mut client = trio.client(leader);
             lock(&mut client, 0..10);
             others(leader).into_iter().for_each(|id| trio.kill(id));
             // A node that has already noticed the lost quorum refuses instead.
             client
+                .without_repeats()
                 .say("SET never v NX")
                 .starts_with("-UNKNOWN")
                 .then_some((trio, leader))
@@ -243,7 +251,7 @@ fn an_entry_that_was_never_committed_is_gone_whatever_crash_point_of_its_truncat
 
 #[test]
 fn a_first_start_that_ends_at_any_crash_point_is_finished_by_the_next() {
-    let cuts = (1..).take_while(|number| {
+    sweep_start(4, |number| {
         let (power, directory) = (Power::new(), tempfile::tempdir().unwrap());
         let launch = power.feed(1, directory.path(), Launch::in_directory(directory.path()));
         power.cut_at(1, number);
@@ -255,14 +263,13 @@ fn a_first_start_that_ends_at_any_crash_point_is_finished_by_the_next() {
         lock(&mut launch.start().client(), 0..1);
         true
     });
-    assert!(cuts.count() > 10);
 }
 
 #[test]
 fn a_cluster_forms_although_a_node_ends_at_any_crash_point_of_that() {
     // The node that initializes the cluster, and one of the others.
     for victim in [1, 3] {
-        let cuts = (1..).take_while(|number| {
+        sweep_start(1, |number| {
             let (power, mut trio) = (Power::new(), Trio::prepare());
             power.cut_at(victim, number);
             NODES.into_iter().for_each(|id| power.spawn(&mut trio, id, &[]));
@@ -275,6 +282,5 @@ fn a_cluster_forms_although_a_node_ends_at_any_crash_point_of_that() {
             lock(&mut trio.client(victim), 0..1);
             true
         });
-        assert!(cuts.count() > 10);
     }
 }

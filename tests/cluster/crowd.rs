@@ -32,7 +32,7 @@ mod timed {
     fn a_release_to_a_crowd_of_waiters_costs_no_other_lease_and_no_election() {
         let trio = Trio::form(NODES);
         let leader = trio.leader();
-        let mut writer = trio.client(leader);
+        let mut writer = trio.client(leader).without_repeats();
         let token = granted_token(writer.call("LEASE.LOCK 1 n0 writer 600000 r"));
         let names = Vec::from_iter((0..NAMES).map(|name| format!("n{name}"))).join(" ");
         let count = number("LEASE_TEST_WAITERS", WAITERS);
@@ -48,7 +48,7 @@ mod timed {
             }
         }
         let term = status(&trio, leader, "term");
-        let mut holder = trio.client(others(leader)[0]);
+        let mut holder = trio.client(others(leader)[0]).without_repeats();
         let held = granted_token(holder.call("LEASE.ACQUIRE unrelated holder 2000"));
 
         let slowest = std::thread::scope(|scope| {
@@ -82,7 +82,8 @@ mod timed {
         let trio = Trio::form(NODES);
         let leader = trio.leader();
         let term = status(&trio, leader, "term");
-        let (mut neighbor, mut holder) = (trio.client(leader), trio.client(others(leader)[0]));
+        let mut neighbor = trio.client(leader);
+        let mut holder = trio.client(others(leader)[0]).without_repeats();
         // The write sends the script through the log, and its arguments enlarge its budget.
         let mut script = vec!["EVAL", "redis.call('set', 'k', 1) while true do end", "0"];
         script.extend(["x"; 2_000]);

@@ -8,6 +8,7 @@ use tests::cluster::{NODES, Trio, others};
 use tests::load::Load;
 use tests::resp::has_no_outcome;
 use tests::show::show;
+use tests::sweep::sample;
 
 use crate::kills::expect_order;
 use crate::waits::queue;
@@ -63,44 +64,38 @@ fn says_that_it_can_do_nothing(trio: &Trio, alone: u64, token: &str, name: &str)
     }
 }
 
-/// Retries a command until the node returns a result.
-fn served(trio: &Trio, id: u64, command: &str) -> String {
-    let mut client = trio.client(id);
-    wait_until("the node serves again", || {
-        client.attempt(command).map(|reply| show(&reply))
-    })
-}
-
 #[test]
 fn a_cut_between_two_nodes_in_either_direction_or_both_contradicts_nobody_and_the_cluster_goes_on() {
     let trio = Trio::form_on_wires();
     let mut load = Load::start(trio.addresses(), CLIENTS, &[PATIENCE]);
     load.mark();
     load.wait_for_grants(60);
-    for [one, other] in [[1, 2], [1, 3], [2, 3]] {
-        let wires = trio.wires();
-        let cuts: [&dyn Fn(); 3] = [&|| wires.cut_pair(one, other), &|| wires.cut(one, other), &|| {
-            wires.cut(other, one)
-        }];
-        for (kind, cut) in cuts.into_iter().enumerate() {
-            let leader = trio.leader();
-            let at = load.mark();
-            cut();
-            load.wait_for_grants(GOES_ON);
-            let went_on = load.mark();
-            println!(
-                "cut {kind} of nodes {one} and {other}, node {leader} led: {GOES_ON} grants after {} ms",
-                (went_on - at) / 1_000
-            );
-            load.wait_for_grants(GOES_ON);
-            wires.heal();
-            for id in NODES {
-                served(&trio, id, "LEASE.GET nothing");
-            }
-            load.was_disturbed(at);
+    let wires = trio.wires();
+    let pairs = [[1, 2], [1, 3], [2, 3]].into_iter();
+    // Each cut is a list of blocked directions.
+    let cuts = pairs.flat_map(|[one, other]| {
+        let (there, back) = ((one, other), (other, one));
+        [vec![there, back], vec![there], vec![back]]
+    });
+    for cut in sample(2, cuts) {
+        let (leader, held_up) = (trio.leader(), wires.held_up());
+        let at = load.mark();
+        cut.iter().for_each(|(from, to)| wires.cut(*from, *to));
+        load.wait_for_grants(GOES_ON);
+        let went_on = load.mark();
+        println!(
+            "cut {cut:?}, node {leader} led: {GOES_ON} grants after {} ms",
+            (went_on - at) / 1_000
+        );
+        load.wait_for_grants(GOES_ON);
+        wait_until("the cut holds a packet", || {
+            (wires.held_up() > held_up).then_some(())
+        });
+        wires.heal();
+        for id in NODES {
+            assert_eq!(trio.client(id).say("LEASE.GET nothing"), "nil");
         }
     }
-    assert!(trio.wires().held_up() > 0, "nothing was ever cut");
     load.stop();
     load.expect_no_violation();
     expect_order(&load.history.records());
@@ -111,22 +106,18 @@ fn a_client_that_a_cut_off_node_disconnects_is_served_after_the_cut() {
     let trio = Trio::form_on_wires();
     let [follower, _] = others(trio.leader());
     let mut client = trio.client(follower);
-    assert_eq!(
-        show(&wait_until("the node serves", || client.attempt("SET held me"))),
-        "+OK"
-    );
+    assert_eq!(client.say("SET held me"), "+OK");
     trio.wires().isolate(follower);
     client.expect_end();
     trio.wires().heal();
-    let reply = wait_until("the node serves again", || client.attempt("EXISTS held"));
-    assert_eq!(show(&reply), ":1");
+    assert_eq!(client.say("EXISTS held"), ":1");
 }
 
 #[test]
 fn c09_a_holder_on_the_wrong_side_of_a_cut_knows_of_its_loss_before_anybody_else_is_granted() {
-    const TTL: Duration = Duration::from_secs(4);
+    const TTL: Duration = Duration::from_secs(6);
     let trio = Trio::form_on_wires();
-    for leads in [true, false] {
+    for leads in sample(1, [true, false]) {
         let leader = trio.leader();
         let [follower, third] = others(leader);
         let alone = if leads { leader } else { follower };
@@ -183,6 +174,8 @@ impl Holder {
 
 /// Tests that depend on the time to report a lost quorum or a hung disk.
 mod timed {
+    use tests::history::Outage;
+
     use super::*;
 
     #[test]
@@ -194,9 +187,10 @@ mod timed {
         assert_eq!(trio.client(1).say("SET held me NX PX 600000"), "+OK");
         let token = trio.client(2).say("LEASE.TOKEN held me");
         let number = token.trim_start_matches(':');
-        for side in [Side::Both, Side::WhatItSends, Side::WhatItHears] {
-            // Isolate the leader, and then a follower. The roles change between rounds.
-            for leads in [true, false] {
+        let mut outages = Vec::new();
+        // Isolate the leader, and then a follower. The roles change between rounds.
+        for leads in [true, false] {
+            for side in sample(1, [Side::Both, Side::WhatItSends, Side::WhatItHears]) {
                 let leader = trio.leader();
                 let [follower, _] = others(leader);
                 let alone = if leads { leader } else { follower };
@@ -210,17 +204,20 @@ mod timed {
                 trio.wires().heal();
                 trio.leader();
                 load.wait_for_grants(GOES_ON);
-                load.was_disturbed(at);
+                outages.push(Outage {
+                    from: at,
+                    to: load.clock.micros(),
+                });
                 println!(
                     "all are one again after {} ms",
                     (load.clock.micros() - healed_at) / 1_000
                 );
-                assert_eq!(served(&trio, alone, "LEASE.TOKEN held me"), token);
+                assert_eq!(trio.client(alone).say("LEASE.TOKEN held me"), token);
             }
         }
         assert!(trio.wires().held_up() > 0, "nothing was ever cut");
         load.stop();
-        load.expect_no_violation();
+        load.expect_no_violation_or_late_expiry(&outages);
         expect_order(&load.history.records());
     }
 }

@@ -65,7 +65,7 @@ fn a_held_lease_reconnects_while_dns_fails_or_is_slow() {
     for fault in [FAILS, SLOW] {
         let (node, orders) = (Launch::in_memory().start(), orders(WORKS));
         let job = "echo running; while kill -0 $PPID; do sleep 0.1; done";
-        let arguments = ["lock", "job", "--ttl", "3s", "--", "sh", "-c", job];
+        let arguments = ["lock", "job", "--ttl", "6s", "--", "sh", "-c", job];
         let lock = fence(&node, &orders, "a.test:PORT", &arguments);
         lock.stdout().wait_for_text("running");
         fs::write(&orders, fault).unwrap();

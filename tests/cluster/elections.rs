@@ -7,24 +7,17 @@ use tests::clock::{now, wait_until};
 use tests::cluster::{NODES, Trio, others};
 
 const ELECTIONS: u32 = 5;
-const TTL: Duration = Duration::from_secs(12);
+const TTL: Duration = Duration::from_secs(8);
 /// The published allowance for each leader change, in addition to the time without a leader.
 const LEADER_CHANGE: Duration = Duration::from_millis(200);
 /// The allowance for a commit and for polling, on a busy host.
 const COMMIT: Duration = Duration::from_secs(1);
 
-/// Retries until a request returns a result.
-fn asked<T>(trio: &Trio, id: u64, mut ask: impl FnMut(&mut tests::Client) -> Option<T>) -> T {
-    let mut client = trio.client(id);
-    wait_until("somebody serves", || ask(&mut client))
-}
-
 /// Returns the remaining TTL of the dead holder's lease, or `None` if it is free.
 fn left_of_dead(trio: &Trio, id: u64) -> Option<Duration> {
-    let lease = asked(trio, id, |client| {
-        let reply = client.attempt("LEASE.GET dead")?;
-        Some(GetReply::from_reply(reply).unwrap().lease)
-    });
+    let lease = GetReply::from_reply(trio.client(id).call("LEASE.GET dead"))
+        .unwrap()
+        .lease;
     Some(Duration::from_millis(lease?.remaining_ms.unwrap()))
 }
 
@@ -71,12 +64,8 @@ mod timed {
             let killed_at = now();
             trio.kill(leader);
             let renew = format!("LEASE.RENEW live {token} {ttl_ms}");
-            let mut sent = now();
-            let renewed = asked(&trio, one, |client| {
-                sent = now();
-                let reply = client.attempt(&renew)?;
-                Some(RenewReply::from_reply(reply).unwrap())
-            });
+            let sent = now();
+            let renewed = RenewReply::from_reply(trio.client(one).call(&renew)).unwrap();
             assert!(
                 matches!(renewed, RenewReply::Renewed { .. }),
                 "a lease of {TTL:?} is lost {:?} after its last renewal: {renewed:?}",

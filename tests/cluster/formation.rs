@@ -3,10 +3,11 @@
 use lease_core::wire::Reply;
 use tests::Client;
 use tests::cluster::{NODES, Trio, others};
+use tests::sweep::sample;
 
 #[test]
 fn started_in_any_order_the_nodes_form_one_cluster_and_each_serves_every_command() {
-    for order in [[1, 2, 3], [3, 1, 2]] {
+    for order in sample(1, [[1, 2, 3], [3, 1, 2]]) {
         let trio = Trio::form(order);
         let mut clients = NODES.map(|id| trio.client(id));
         for (number, client) in clients.iter_mut().enumerate() {
@@ -19,7 +20,7 @@ fn started_in_any_order_the_nodes_form_one_cluster_and_each_serves_every_command
         assert!(token.starts_with(':'), "{token}");
         assert_eq!(third.say("LEASE.TOKEN job me"), token);
         assert_eq!(second.say("SET job other NX PX 60000"), "nil");
-        assert_eq!(third.say("DEL job"), ":1");
+        third.expect_effect("DEL job", ":1");
         assert_eq!(first.say("GET job"), "nil");
     }
 }
@@ -72,11 +73,7 @@ fn every_command_is_served(client: &mut Client, name: &str) {
         assert!(!seen.starts_with('-') && seen != "nil", "{read}: {seen}");
     }
     assert_eq!(client.say(&format!("EXISTS {name}")), ":1");
-    assert!(
-        client
-            .say(&format!("LEASE.FORCE {name} test"))
-            .contains("released")
-    );
+    client.expect_effect(&format!("LEASE.FORCE {name} test"), "released");
     assert!(
         client
             .say(&format!("LEASE.RELEASE {name} {token}"))

@@ -4,9 +4,9 @@ use lease_core::wire::Reply;
 use tests::Client;
 use tests::clock::wait_until;
 use tests::cluster::{NODES, Trio, others};
-use tests::show::show;
+use tests::sweep::sample;
 
-use crate::callers::{Callers, GoesOn};
+use crate::callers::{Callers, GoesOn, attempt};
 
 /// Clients per follower. There are enough that some are awaiting a reply whenever the leader is killed.
 const CLIENTS: usize = 8;
@@ -18,26 +18,22 @@ const FLUSHES: usize = 100;
 fn plain_sets_through_followers_survive_the_leader_and_leave_no_orphan() {
     let mut trio = Trio::form(NODES);
     let mut sets = Vec::new();
-    for round in 0..KILLS {
+    for round in sample(1, 0..KILLS) {
         let leader = trio.leader();
         let followers = others(leader);
         let callers = Callers::of(&trio, (&followers, CLIENTS), round, set_keys);
-        trio.kill(leader);
-        let [one, other] = followers;
-        wait_until("the others set again", || {
-            let set = |id| {
-                trio.client(id)
-                    .say(&format!("SET after-{round}-{id} v PX 600000"))
-                    == "+OK"
-            };
-            (set(one) && set(other)).then_some(())
+        let mut watcher = trio.client(leader);
+        wait_until("a client has set several keys", || {
+            (watcher.say(&format!("KEYS {round}-*-2")) != "[]").then_some(())
         });
+        trio.kill(leader);
+        followers.into_iter().for_each(|id| trio.wait_for_write(id));
         sets.extend(callers.stop().into_iter().flatten());
         trio.start(leader);
     }
     let counted = |word: &str| sets.iter().filter(|(_, answer)| answer.starts_with(word)).count();
     let (set, unknown, refused) = (counted("+OK"), counted("-UNKNOWN"), counted("-CLUSTERDOWN"));
-    println!("{KILLS} kills: {set} sets, {unknown} without an answer, {refused} refused");
+    println!("{set} sets, {unknown} without an answer, {refused} refused");
     assert!(
         set > 0 && set + unknown + refused == sets.len(),
         "every other answer is wrong: a key is set once"
@@ -59,8 +55,8 @@ fn set_keys(goes_on: &GoesOn, mut client: Client, name: &str) -> Vec<(String, St
     let mut sets = Vec::new();
     while goes_on.yet() {
         let key = format!("{name}-{}", sets.len());
-        let reply = client.call(&format!("SET {key} me NX PX 600000"));
-        sets.push((key, show(&reply)));
+        let reply = attempt(&mut client, &["SET", &key, "me", "NX", "PX", "600000"]);
+        sets.push((key, reply));
     }
     sets
 }
@@ -74,7 +70,8 @@ fn a_flush_through_a_follower_ends_what_was_set_before_it() {
     let trio = Trio::form_by(NODES, spawn);
     let leader = trio.leader();
     let mut setter = trio.client(leader);
-    for (round, follower) in others(leader).into_iter().cycle().take(FLUSHES).enumerate() {
+    let rounds = others(leader).into_iter().cycle().take(FLUSHES).enumerate();
+    for (round, follower) in sample(25, rounds) {
         assert_eq!(setter.say(&format!("SET key-{round} v")), "+OK");
         // This follower may not have applied the SET yet.
         assert_eq!(trio.client(follower).say("FLUSHDB"), "+OK");

@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 use tests::Client;
-use tests::clock::{now, wait_until};
+use tests::clock::now;
 use tests::cluster::{NODES, Trio, others};
 use tests::show::show;
+use tests::sweep::sample;
 
 use crate::callers::{Callers, GoesOn};
 
@@ -44,7 +45,7 @@ mod timed {
     fn a_leader_that_is_stopped_hands_over_and_nobody_sees_more_than_a_short_gap() {
         let mut trio = Trio::form(NODES);
         let mut gaps = Vec::new();
-        for round in 0..STOPS {
+        for round in sample(1, 0..STOPS) {
             let leader = trio.leader();
             let followers = others(leader);
             let callers = Callers::of(&trio, (&followers, CLIENTS), round, slowest_call);
@@ -54,16 +55,13 @@ mod timed {
             assert!(exit.stderr.contains("leadership transferred"), "{exit:#?}");
             exit.expect_clean();
             trio.leader_among(&followers);
-            wait_until("the others go on", || {
-                let set = |id| trio.client(id).say(&format!("SET after-{round}-{id} v PX 60000")) == "+OK";
-                followers.into_iter().all(set).then_some(())
-            });
+            followers.into_iter().for_each(|id| trio.wait_for_write(id));
             gaps.extend(callers.stop());
             trio.start(leader);
         }
         let worst = gaps.iter().max().unwrap();
         println!(
-            "{STOPS} stops of the leader: the slowest call of {} clients took {} ms",
+            "the slowest call of {} clients took {} ms",
             gaps.len(),
             worst.as_millis()
         );

@@ -6,6 +6,7 @@ use std::time::Duration;
 use tests::clock::{now, wait_until};
 use tests::cluster::{NODES, Trio, free_address, others};
 use tests::http::{self, Request};
+use tests::sweep::sample;
 use tests::{Launch, Node, run_command};
 
 use crate::disks::Disks;
@@ -30,7 +31,7 @@ fn peer_series(name: &str, peer: u64) -> String {
 /// Waits until `cluster health` prints all of `phrases`, and checks that its exit status matches its verdict.
 fn wait_for_report(trio: &Trio, id: u64, phrases: &[&str]) {
     let exit = wait_until(&format!("node {id} reports {phrases:?}"), || {
-        let exit = trio.cluster_command(id, &["health"]);
+        let exit = trio.cluster_command_once(id, &["health"]);
         let is_complete = phrases.iter().all(|phrase| exit.stdout.contains(phrase));
         is_complete.then_some(exit)
     });
@@ -90,12 +91,12 @@ fn every_peer_reports_a_member_with_a_stalled_disk() {
 
 #[test]
 fn the_health_check_fails_as_soon_as_the_quorum_is_lost() {
-    for survivor_leads in [true, false] {
+    for survivor_leads in sample(1, [true, false]) {
         let mut trio = Trio::form(NODES);
         let leader = trio.leader();
         let survivor = if survivor_leads { leader } else { others(leader)[0] };
         others(survivor).into_iter().for_each(|id| trio.kill(id));
-        let exit = trio.cluster_command(survivor, &["health"]);
+        let exit = trio.cluster_command_once(survivor, &["health"]);
         exit.expect_failure(&["cannot reach a quorum"]);
         assert_eq!(exit.code, Some(1));
     }
@@ -144,11 +145,11 @@ fn every_node_counts_expiries_but_not_releases_or_its_replayed_log() {
     for name in ["held", "released", "forced"] {
         assert_eq!(client.say(&format!("SET {name} me PX 600000")), "+OK");
     }
-    assert_eq!(client.say("DEL released"), ":1");
-    assert!(client.say("LEASE.FORCE forced test").contains("released"));
+    client.expect_effect("DEL released", ":1");
+    client.expect_effect("LEASE.FORCE forced test", "released");
     assert_eq!(http::metric(trio.node(leader).admin(), EXPIRED), Some(0.0));
     for name in ["a", "b", "c"] {
-        assert_eq!(client.say(&format!("SET {name} me PX 10")), "+OK");
+        client.expect_effect(&format!("LEASE.ACQUIRE {name} me 10 REQ r"), "granted");
     }
     for id in NODES {
         wait_for_metric(trio.node(id), EXPIRED, 3.0);
@@ -177,7 +178,7 @@ fn a_cut_between_followers_is_degraded() {
     trio.wires().cut_pair(one, other);
     let fault = format!("cannot reach node {one}");
     let exit = wait_until("the cut is the only fault", || {
-        let exit = trio.cluster_command(leader, &["health", "--wait", "300ms"]);
+        let exit = trio.cluster_command_once(leader, &["health", "--wait", "300ms"]);
         let are_up = exit.stdout.matches("): up").count() == NODES.len();
         (are_up && exit.stdout.matches("cannot reach").count() == 2).then_some(exit)
     });
@@ -190,7 +191,7 @@ fn a_cut_between_followers_is_degraded() {
 
 #[test]
 fn followers_with_a_one_way_link_serve_although_only_the_blocked_one_can_be_elected() {
-    for restarted in 0..2 {
+    for restarted in sample(1, 0..2) {
         let mut trio = Trio::form_on_wires();
         let leader = trio.leader();
         let followers @ [open, blocked] = others(leader);

@@ -3,13 +3,14 @@
 use std::fs;
 use std::net::{SocketAddr, TcpListener};
 
-use tests::clock::wait_until;
+use tests::clock::{repeat_while, wait_until};
 use tests::cluster::{NODES, Trio, free_address, member_arguments};
 use tests::{Exit, Launch, Node, http, run_command};
 
 use crate::namespace::isolated;
 
 const ACQUIRE: &str = "SET job me NX PX 600000";
+const CONTEND: &str = "SET job you NX PX 600000";
 
 fn on_network(launch: Launch, resp: SocketAddr, admin: SocketAddr) -> Launch {
     let launch = launch.listen(&format!("0.0.0.0:{}", resp.port()));
@@ -23,7 +24,7 @@ fn init(admin: SocketAddr, arguments: &[&str]) -> Exit {
 
 #[track_caller]
 fn expect_init(admin: SocketAddr, hold_off: &str, outcome: &str) {
-    let exit = init(admin, &["--hold-off", hold_off]);
+    let exit = repeat_while(Exit::says_try_again, || init(admin, &["--hold-off", hold_off]));
     exit.expect_clean();
     assert!(exit.stdout.contains(outcome), "{exit:#?}");
 }
@@ -69,7 +70,7 @@ fn a_single_node_grants_no_held_name_after_a_missing_mount() {
         }
         fs::remove_dir_all(&data).unwrap();
         fs::rename(&unmounted, &data).unwrap();
-        assert_eq!(launch.start().client().say(ACQUIRE), "nil");
+        assert_eq!(launch.start().client().say(CONTEND), "nil");
     });
 }
 
@@ -139,7 +140,7 @@ fn three_nodes_without_a_member_list_become_one_store() {
     for id in [2, 3] {
         trio.cluster_command(1, &["add", &trio.named(id)]).expect_clean();
         trio.wait_until_ready(id);
-        assert_eq!(trio.client(id).say(ACQUIRE), "nil");
+        assert_eq!(trio.client(id).say(CONTEND), "nil");
     }
 }
 

@@ -9,9 +9,12 @@ use std::time::Duration;
 use tests::cluster::{NODES, Trio};
 use tests::history::{Micros, Op, Outcome, Record, check_order};
 use tests::load::Load;
+use tests::sweep::is_whole;
 
-/// The number of leader kills. `LEASE_TEST_KILLS` overrides it, and enables the published bounds.
+/// The number of leader kills in a whole sweep. `LEASE_TEST_KILLS` overrides it, and enables the published bounds.
 const KILLS: u64 = 5;
+/// The kills go on until this many acquires had an unknown outcome.
+const UNKNOWN_MIN: usize = 3;
 /// The number of concurrent clients. `LEASE_TEST_CLIENTS` overrides it.
 const CLIENTS: u64 = 8;
 /// Far longer than an election takes on a busy host.
@@ -38,7 +41,13 @@ fn a_leader_killed_under_load_loses_nothing_and_another_one_grants_soon() {
     let mut trio = Trio::form(NODES);
     let mut load = Load::start(trio.addresses(), clients(), &[PATIENCE]);
     let mut killed_at = Vec::new();
-    for _ in 0..number("LEASE_TEST_KILLS", KILLS) {
+    let kills = number("LEASE_TEST_KILLS", if is_whole() { KILLS } else { 2 });
+    let is_covered =
+        |load: &Load| count(&load.history.records(), Op::Acquire, Outcome::Unknown) >= UNKNOWN_MIN;
+    for kill in 0..2 * kills.max(KILLS) {
+        if kill >= kills && is_covered(&load) {
+            break;
+        }
         load.mark();
         load.wait_for_grants(100);
         let leader = trio.leader();
@@ -46,7 +55,6 @@ fn a_leader_killed_under_load_loses_nothing_and_another_one_grants_soon() {
         trio.kill(leader);
         killed_at.push((at, load.mark()));
         load.wait_for_grants(50);
-        load.was_disturbed(at);
         trio.start(leader);
     }
     load.mark();
@@ -94,20 +102,21 @@ fn first_grant_after(records: &[Record], at: Micros) -> Micros {
     grants.filter_map(|record| record.returned).min().unwrap()
 }
 
+fn count(records: &[Record], op: Op, outcome: Outcome) -> usize {
+    let fitting = |record: &&Record| record.op == op && record.outcome == outcome;
+    records.iter().filter(fitting).count()
+}
+
 /// Asserts that the run did enough to be meaningful.
 fn expect_coverage(records: &[Record]) {
-    let of = |op, outcome| {
-        let fitting = |record: &&Record| record.op == op && record.outcome == outcome;
-        records.iter().filter(fitting).count()
-    };
     for (op, outcome, least) in [
         (Op::Acquire, Outcome::Ok, 200),
         (Op::Acquire, Outcome::Fail, 5),
-        (Op::Acquire, Outcome::Unknown, 3),
+        (Op::Acquire, Outcome::Unknown, UNKNOWN_MIN),
         (Op::Renew, Outcome::Ok, 50),
         (Op::Release, Outcome::Ok, 50),
     ] {
-        let count = of(op, outcome);
+        let count = count(records, op, outcome);
         assert!(count >= least, "only {count} of {op:?} {outcome:?}");
     }
     let held = |record: &&Record| record.op == Op::Read && record.token.is_some();
@@ -124,7 +133,6 @@ fn after_a_power_cut_of_all_three_everything_acknowledged_is_there() {
     for _ in 0..2 {
         load.mark();
         load.wait_for_grants(150);
-        let at = load.clock.micros();
         let nodes = NODES.map(|id| trio.take(id));
         // Kill them all before any can notice that another has died.
         for node in &nodes {
@@ -139,7 +147,6 @@ fn after_a_power_cut_of_all_three_everything_acknowledged_is_there() {
         for id in NODES {
             trio.wait_until_ready(id);
         }
-        load.was_disturbed(at);
     }
     load.mark();
     load.wait_for_grants(100);

@@ -7,7 +7,9 @@ use tests::Client;
 use tests::clock::{now, wait_until};
 use tests::cluster::{NODES, Trio, Wires, others};
 use tests::proxy::Impairment;
-use tests::resp::{encoded, words};
+use tests::resp::{Gone, encoded, words};
+use tests::show::show;
+use tests::sweep::sample;
 
 /// The client timeout in `docs/reference/sentinel.md`.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -18,18 +20,22 @@ fn wait_until_elapsed(since: Instant, time: Duration) {
     wait_until("the time has passed", || (since.elapsed() >= time).then_some(()));
 }
 
-/// Repeats a command until it has a result.
-fn retry(client: &mut Client, command: &str) -> String {
-    wait_until(command, || {
-        Some(client.say(command)).filter(|reply| !reply.starts_with('-'))
-    })
+fn hold(client: &mut Client, key: &str) {
+    assert!(client.say(&format!("DELEX {key} IFEQ A")).starts_with(':'));
+    assert_eq!(client.say(&format!("SET {key} A NX PX 600000")), "+OK");
 }
 
-fn hold(client: &mut Client, key: &str) {
-    wait_until("the lock is acquired", || {
-        retry(client, &format!("DELEX {key} IFEQ A"));
-        (client.say(&format!("SET {key} A NX PX 600000")) == "+OK").then_some(())
-    });
+/// Returns the next reply, or why there is none. A node that is cut off for long closes its connections.
+fn reply_or_end(client: &mut Client) -> String {
+    client
+        .try_receive()
+        .map_or_else(|Gone(why)| why, |reply| show(&reply))
+}
+
+/// Makes the script known to the cluster.
+fn load_release_script(trio: &Trio, client: &mut Client) {
+    trio.wait_for_latest_version();
+    assert_eq!(client.say(&format!("EVAL {RELEASE_SCRIPT} 1 free A")), ":0");
 }
 
 /// Keys, and the commands that end their holds.
@@ -44,11 +50,11 @@ fn releases() -> Vec<(&'static str, Vec<String>)> {
     ]
 }
 
-/// A client that has been served, so that its connection is accepted and idle.
+/// A client that has been served, so that its connection is accepted and idle. It repeats no call.
 fn connected(trio: &Trio, id: u64) -> Client {
     let mut client = trio.client(id);
     assert_eq!(client.say("PING"), "+PONG");
-    client
+    client.without_repeats()
 }
 
 /// Sends releases to `stalled` during a fault, takes the locks again elsewhere, and ends the fault after `lasts`.
@@ -56,11 +62,8 @@ fn expect_new_holds_to_stay(trio: &Trio, stalled: u64, lasts: Duration, begin: i
     let mut elsewhere = trio.client(others(stalled)[0]);
     let mut keys = vec!["closed", "queued", "behind"];
     keys.extend(releases().iter().map(|(key, _)| *key));
+    load_release_script(trio, &mut elsewhere);
     keys.iter().for_each(|key| hold(&mut elsewhere, key));
-    assert_eq!(
-        retry(&mut elsewhere, &format!("EVAL {RELEASE_SCRIPT} 1 free A")),
-        ":0"
-    );
     let mut open: Vec<_> = releases().iter().map(|_| connected(trio, stalled)).collect();
     let (mut closed, mut shared) = (connected(trio, stalled), connected(trio, stalled));
 
@@ -82,12 +85,16 @@ fn expect_new_holds_to_stay(trio: &Trio, stalled: u64, lasts: Duration, begin: i
     wait_until_elapsed(began, lasts);
     end();
 
-    let mut replies = vec![queued.hear(), shared.hear(), shared.hear()];
+    let mut replies = vec![
+        reply_or_end(&mut queued),
+        reply_or_end(&mut shared),
+        reply_or_end(&mut shared),
+    ];
     for ((_, commands), client) in releases().iter().zip(&mut open) {
-        replies.extend(commands.iter().map(|_| client.hear()));
+        replies.extend(commands.iter().map(|_| reply_or_end(client)));
     }
     trio.wait_for_write(stalled);
-    keys.retain(|key| retry(&mut elsewhere, &format!("GET {key}")) != "\"A\"");
+    keys.retain(|key| elsewhere.say(&format!("GET {key}")) != "\"A\"");
     assert!(keys.is_empty(), "lost {keys:?} after the replies {replies:?}");
 }
 
@@ -109,14 +116,14 @@ fn a_release_that_waited_in_a_paused_follower_does_not_end_the_next_hold() {
 
 #[test]
 fn a_release_that_waited_on_a_followers_links_does_not_end_the_next_hold() {
-    for cut in [Wires::isolate, Wires::silence, Wires::deafen] {
-        for lasts in [1_300, 2_500].map(Duration::from_millis) {
-            // After a second partition, a node would close its connections instead of replying.
-            let trio = Trio::form_on_wires();
-            let [follower, _] = others(trio.leader());
-            let (begin, heal) = (|| cut(trio.wires(), follower), || trio.wires().heal());
-            expect_new_holds_to_stay(&trio, follower, lasts, begin, heal);
-        }
+    let cuts = [Wires::isolate, Wires::silence, Wires::deafen].into_iter();
+    let cases = cuts.flat_map(|cut| [1_300, 2_500].map(|ms| (cut, Duration::from_millis(ms))));
+    for (cut, lasts) in sample(1, cases) {
+        // After a second partition, a node would close its connections instead of replying.
+        let trio = Trio::form_on_wires();
+        let [follower, _] = others(trio.leader());
+        let (begin, heal) = (|| cut(trio.wires(), follower), || trio.wires().heal());
+        expect_new_holds_to_stay(&trio, follower, lasts, begin, heal);
     }
 }
 
@@ -134,7 +141,7 @@ fn a_release_that_waited_for_a_lagging_follower_does_not_end_the_next_hold() {
     let trio = Trio::form_on_wires();
     let [lagging, _] = others(trio.leader());
     let mut elsewhere = trio.client(trio.leader());
-    retry(&mut elsewhere, &format!("EVAL {RELEASE_SCRIPT} 1 free A"));
+    load_release_script(&trio, &mut elsewhere);
     trio.wait_for_write(lagging);
     let mut open: Vec<_> = releases().iter().map(|_| connected(&trio, lagging)).collect();
     let mut keys: Vec<_> = releases().iter().map(|(key, _)| *key).collect();
@@ -150,9 +157,9 @@ fn a_release_that_waited_for_a_lagging_follower_does_not_end_the_next_hold() {
 
     let mut replies = Vec::new();
     for ((_, commands), client) in releases().iter().zip(&mut open) {
-        replies.extend(commands.iter().map(|_| client.hear()));
+        replies.extend(commands.iter().map(|_| reply_or_end(client)));
     }
-    keys.retain(|key| retry(&mut elsewhere, &format!("GET {key}")) != "\"A\"");
+    keys.retain(|key| elsewhere.say(&format!("GET {key}")) != "\"A\"");
     assert!(keys.is_empty(), "lost {keys:?} after the replies {replies:?}");
 }
 
@@ -167,15 +174,15 @@ fn an_acquire_that_waited_in_a_paused_node_is_refused_and_its_retry_succeeds() {
     late.send("SET k A NX PX 600000");
     wait_until_elapsed(now(), CLIENT_TIMEOUT);
     hold(&mut elsewhere, "k");
-    retry(&mut elsewhere, "DELEX k IFEQ A");
+    elsewhere.expect_effect("DELEX k IFEQ A", ":1");
     trio.resume(paused);
     for reply in [late.hear(), popper.hear()] {
         assert!(reply.starts_with("-CLUSTERDOWN"), "{reply}");
     }
     let counted = tests::http::metric(trio.node(paused).admin(), "lease_late_writes_total");
     assert!(counted > Some(0.0), "{counted:?}");
-    assert_eq!(retry(&mut elsewhere, "EXISTS k"), ":0");
-    assert_eq!(retry(&mut late, "SET k A NX PX 600000"), "+OK");
+    assert_eq!(elsewhere.say("EXISTS k"), ":0");
+    assert_eq!(late.reconnecting().say("SET k A NX PX 600000"), "+OK");
 }
 
 /// The pipeline is larger than the socket's receive buffer, so most of it reaches the node only after the pause.
@@ -195,7 +202,7 @@ fn a_long_pipeline_that_waited_in_a_paused_node_is_refused_to_its_end() {
         let refused = (0..COMMANDS).filter(|_| late.hear().starts_with("-CLUSTERDOWN"));
         assert_eq!(refused.count(), COMMANDS);
     });
-    assert_eq!(retry(&mut trio.client(other), "EXISTS k"), ":0");
+    assert_eq!(trio.client(other).say("EXISTS k"), ":0");
 }
 
 #[test]
@@ -229,7 +236,7 @@ mod timed {
         let trio = Trio::form_on_wires();
         let [follower, _] = others(trio.leader());
         let mut elsewhere = trio.client(trio.leader());
-        retry(&mut elsewhere, &format!("EVAL {RELEASE_SCRIPT} 1 free A"));
+        load_release_script(&trio, &mut elsewhere);
         let (mut reader, mut holder) = (connected(&trio, follower), connected(&trio, follower));
         let _slow = trio.wires().impair(Impairment::Latency(100));
         (0..3).for_each(|_| assert_eq!(reader.say("EXISTS other"), ":0"));
@@ -266,7 +273,7 @@ mod timed {
         let mut elsewhere = trio.client(other);
         hold(&mut elsewhere, "k");
         let [mut idle, mut popper, mut waiter] = [(); 3].map(|()| connected(&trio, paused));
-        let mut unused = trio.client(paused);
+        let mut unused = trio.client(paused).without_repeats();
         popper.send("BLPOP list 0");
         waiter.send("LEASE.ACQUIRE k B 600000 WAIT 600000");
         wait_until("the waiter is queued", || {
@@ -295,7 +302,7 @@ mod timed {
         const COMMANDS: usize = 20_000;
         let trio = Trio::form(NODES);
         let leader = trio.leader();
-        for id in [leader, others(leader)[0]] {
+        for id in sample(1, [leader, others(leader)[0]]) {
             let mut client = connected(&trio, id);
             let mut socket = client.socket().try_clone().unwrap();
             let pipeline = encoded(&words("SET k v")).repeat(COMMANDS);
@@ -318,7 +325,8 @@ mod timed {
         let trio = Trio::form_on_wires();
         let [follower, _] = others(trio.leader());
         let script = "EVAL return(redis.call('INCR','n')) 0";
-        retry(&mut trio.client(follower), script);
+        trio.wait_for_latest_version();
+        assert!(trio.client(follower).say(script).starts_with(':'));
         // Together they overfill the proposer's queue.
         let mut clients: Vec<_> = (0..6).map(|_| connected(&trio, follower)).collect();
         let _slow = trio.wires().impair(Impairment::Latency(100));

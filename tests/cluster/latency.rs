@@ -50,7 +50,7 @@ struct Measured {
 
 /// Acquires distinct locks, alternating between `SET` and the script, and releases each with a script.
 fn take_and_release(address: SocketAddr, connection: usize, rounds: u64, start: &Barrier) -> Measured {
-    let mut client = Client::connect(address);
+    let mut client = Client::connect(address).without_repeats();
     let mut load = |text: &str| match client.call_args(&["SCRIPT", "LOAD", text]) {
         Reply::Bulk(digest) => String::from_utf8(digest.to_vec()).unwrap(),
         other => panic!("{other:?}"),

@@ -1,6 +1,5 @@
 //! Limits and request id shares are the leader's, whatever the other replicas are configured with.
 
-use tests::clock::wait_until;
 use tests::cluster::{NODES, Trio};
 use tests::http;
 
@@ -8,14 +7,12 @@ use tests::http;
 fn replicas_with_different_settings_enforce_the_leaders_request_id_share() {
     let quotas = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&quotas, "busy: leases=1000\n").unwrap();
-    let trio = Trio::form_by(NODES, |trio, id| {
+    let trio = Trio::form_steady_by(|trio, id| {
         let launch = trio.launch(id).args(["--max-request-ids", &format!("{id}0")]);
         trio.spawn_as(id, launch.env("LEASE_STORE_QUOTAS_FILE", quotas.path()));
     });
     let metric = |id, name| http::metric(trio.node(id).admin(), name);
-    wait_until("shares are in force", || {
-        (metric(1, "lease_state_machine_version")? >= 2.0).then_some(())
-    });
+    trio.wait_for_latest_version();
     let share = u32::try_from(trio.leader()).unwrap() * 5;
     let acquire = |id, name: &str| {
         trio.client(id)

@@ -5,6 +5,7 @@ use std::time::Duration;
 use tests::clock::{now, wait_until};
 use tests::cluster::{NODES, Trio, others};
 use tests::proxy::Impairment;
+use tests::sweep::sample;
 use tests::{Launch, http};
 
 pub(crate) fn status(trio: &Trio, id: u64, field: &str) -> Option<u64> {
@@ -19,7 +20,7 @@ pub(crate) fn status(trio: &Trio, id: u64, field: &str) -> Option<u64> {
 fn assert_stable(trio: &Trio, nodes: &[u64]) {
     let term = status(trio, 1, "term");
     for (value, id) in nodes.iter().cycle().take(5).enumerate() {
-        let mut client = trio.client(*id);
+        let mut client = trio.client(*id).without_repeats();
         assert_eq!(client.say(&format!("SET key {value}")), "+OK");
         for _ in 0..2 {
             assert_eq!(client.say("GET key"), format!("\"{value}\""));
@@ -30,7 +31,7 @@ fn assert_stable(trio: &Trio, nodes: &[u64]) {
 
 #[test]
 fn a_link_too_slow_for_the_election_timeout_is_reported() {
-    for one_way_ms in [140, 400] {
+    for one_way_ms in sample(1, [140, 400]) {
         let trio = Trio::form_on_wires();
         let _slow = trio.wires().impair(Impairment::Latency(one_way_ms));
         let warns = |id: &u64| {
@@ -69,8 +70,9 @@ fn catch_up_at_5_mbit(arguments: &[&str]) {
     for (key, bytes) in std::iter::repeat_n(10_000, 200).chain([1_000_000]).enumerate() {
         assert_eq!(client.say(&format!("SET {key} {}", "v".repeat(bytes))), "+OK");
     }
-    wait_until("the leader has purged what the follower needs", || {
-        (!purge || status(&trio, leader, "purged_index") > missed.map(|index| index + 20)).then_some(())
+    let has_purged = |id| status(&trio, id, "purged_index") > missed.map(|index| index + 20);
+    wait_until("whoever may lead has purged what the follower needs", || {
+        (!purge || others(follower).into_iter().all(has_purged)).then_some(())
     });
     // The reported applied index can lag behind the last reply.
     let goal = status(&trio, leader, "last_index");
@@ -126,7 +128,7 @@ mod timed {
         };
         std::thread::scope(|scope| {
             for holder in 0..8 {
-                let client = trio.client(others(leader)[0]);
+                let client = trio.client(others(leader)[0]).without_repeats();
                 scope.spawn(move || hold(holder, client));
             }
         });

@@ -91,8 +91,5 @@ fn a_cluster_fails_over_after_its_log_readers_have_gone() {
     });
     let leader = trio.leader();
     trio.kill(leader);
-    let mut client = trio.client(others(leader)[0]);
-    wait_until("a write succeeds", || {
-        (client.say("SET a b") == "+OK").then_some(())
-    });
+    trio.wait_for_write(others(leader)[0]);
 }

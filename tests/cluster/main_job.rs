@@ -180,7 +180,7 @@ async fn every_wallet_ends_at_its_exact_sum() {
     let ledger = Service::start(&pooler.uri(&role, &role), options.as_flattened());
     let workers = Workers::new(&nodes, ledger.address());
 
-    let paused = workers.start_paused("42 1s login=10 pause rank-3=500 quest-9=70");
+    let paused = workers.start_paused("42 4s login=10 pause rank-3=500 quest-9=70");
     workers.run([
         ("1 2m login=10 rank-1=2000", "201 201"),
         ("2 2m login=10 rank-2=1000", "201 201"),

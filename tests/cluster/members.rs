@@ -5,10 +5,11 @@ use std::time::Duration;
 use fence_client::{FenceClient, Lease};
 use lease_core::wire::Reply;
 use serde_json::Value;
-use tests::clock::wait_until;
+use tests::clock::{SOON, wait_until};
 use tests::cluster::{NODES, Trio};
 use tests::http::Request;
-use tests::{Client, Exit, Launch, http, run_command};
+use tests::sweep::sample;
+use tests::{Client, Exit, Launch, http, run_command, run_repeating};
 use tokio::task::JoinSet;
 
 use crate::client::runtime;
@@ -52,9 +53,8 @@ fn c18_all_members_are_replaced_one_by_one_while_a_thousand_leases_are_renewed()
         trio.spawn_joining(id);
     }
     let endpoints: Vec<String> = trio.addresses().iter().map(ToString::to_string).collect();
-    let client = runtime
-        .block_on(FenceClient::connect(&endpoints.join(",")))
-        .unwrap();
+    let patient = FenceClient::builder().operation_timeout(SOON);
+    let client = runtime.block_on(patient.connect(&endpoints.join(","))).unwrap();
     let leases = runtime.block_on(acquire_all(&client));
 
     for (old, new) in NODES.into_iter().zip(later) {
@@ -77,9 +77,11 @@ fn c18_all_members_are_replaced_one_by_one_while_a_thousand_leases_are_renewed()
     assert_eq!(voters(&done(&status)), later);
     let mut watcher = trio.client(5);
     let mut highest = 0;
-    for (number, lease) in leases.iter().enumerate() {
-        assert!(lease.is_valid(), "lost: {:?}", lease.renewal_failure());
+    for (number, lease) in sample(50, leases.iter().enumerate()) {
         assert_eq!(token(&mut watcher, &format!("job-{number}")), lease.token().get());
+    }
+    for lease in &leases {
+        assert!(lease.is_valid(), "lost: {:?}", lease.renewal_failure());
         highest = highest.max(lease.token().get());
     }
     let next = runtime
@@ -104,7 +106,7 @@ async fn acquire_all(client: &FenceClient) -> Vec<Lease> {
 
 #[test]
 fn what_would_stop_the_cluster_is_refused_and_says_what_to_do() {
-    let mut trio = Trio::form(NODES);
+    let mut trio = Trio::form_steady();
     let leader = trio.leader();
     let [silent, other] = tests::cluster::others(leader);
     let unknown = trio.cluster_command(other, &["remove", "9"]);
@@ -113,11 +115,11 @@ fn what_would_stop_the_cluster_is_refused_and_says_what_to_do() {
     wait_until("the leader notices the silence", || {
         let cluster = http::get(trio.node(leader).admin(), "/v1/cluster").body;
         let cluster: Value = serde_json::from_str(&cluster).unwrap();
-        let members = cluster["members"].as_array().unwrap().iter();
-        let silence = members.filter_map(|member| member["heard_ms_ago"].as_u64()).max();
+        let mut members = cluster["members"].as_array().unwrap().iter();
+        let silence = members.find(|member| member["node"] == silent)?["heard_ms_ago"].as_u64();
         (silence? > 2_500).then_some(())
     });
-    let stuck = trio.cluster_command(leader, &["remove", &other.to_string()]);
+    let stuck = trio.cluster_command_once(leader, &["remove", &other.to_string()]);
     stuck.expect_failure(&["would lose the quorum", &format!("[{silent}]")]);
     // The silent node can be removed, along with its waiters and its id.
     let gone = trio.cluster_command(other, &["remove", &silent.to_string(), "--json"]);
@@ -167,7 +169,7 @@ fn a_node_that_was_alone_is_joined_by_others_and_keeps_its_leases() {
     let token = node.client().say("LEASE.TOKEN job me");
     let add = |admin: std::net::SocketAddr, named: &str| {
         let admin = format!("http://{admin}");
-        run_command(["cluster", "add", named, "--wait", "25s", "--admin", &admin])
+        run_repeating(&["cluster", "add", named, "--wait", "25s", "--admin", &admin])
     };
     add(node.admin(), "2=127.0.0.1:7").expect_failure(&["does not listen for peers", "--peer-listen"]);
     node.stop();

@@ -4,6 +4,7 @@ use std::net::{SocketAddr, TcpListener};
 use std::process::{Command, Stdio};
 
 use tempfile::TempDir;
+use tests::clock::repeat_while;
 use tests::cluster::{NODES, free_ports};
 use tests::{Client, artifact, launch};
 
@@ -66,6 +67,7 @@ impl OneMachine {
             [127, 0, 0, 1],
             self.first_port + 3 * (node - 1),
         )))
+        .reconnecting()
     }
 }
 
@@ -86,7 +88,10 @@ fn one_command_runs_three_nodes_and_the_next_one_goes_on_with_their_data() {
     assert_eq!(machine.client(3).say("GET job"), "\"me\"");
 
     machine.say(&["kill", "2"]);
-    let status = machine.say(&["status"]);
+    let status = repeat_while(
+        |status: &String| status.contains("no answer"),
+        || machine.say(&["status"]),
+    );
     let runs: Vec<bool> = status
         .lines()
         .map(|line| !line.contains("is not running") && !line.contains("no answer"))

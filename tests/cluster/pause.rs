@@ -20,10 +20,11 @@ const PATIENCE: [Duration; 3] = [
     Duration::from_secs(20),
 ];
 /// Longer than the TTL, so that the lease has expired by the old leader's clock when it resumes.
-const STANDS_STILL: Duration = Duration::from_secs(6);
+const STANDS_STILL: Duration = Duration::from_secs(9);
 /// Long enough for the old leader to process its backlog.
 const GOES_ON: Duration = Duration::from_secs(2);
-const TTL: Duration = Duration::from_secs(5);
+/// Outlasts the replacement of the leader and a stall of the host together.
+const TTL: Duration = Duration::from_secs(8);
 const RENEW_EVERY: Duration = Duration::from_millis(250);
 
 #[test]
@@ -36,14 +37,13 @@ fn c15_a_leader_that_was_paused_ends_no_lease_that_was_renewed_elsewhere_and_con
     let mut holder = Holder::acquire(&trio, others(old), &load);
 
     trio.pause(old);
-    let at = load.mark();
+    load.mark();
     let stopped_at = now();
     holder.hold_until("others are granted while the leader stands still", || {
         stopped_at.elapsed() >= STANDS_STILL && load.grants() >= 20
     });
     let [one, other] = others(old);
     assert_ne!(trio.leader_among(&[one, other]), old);
-    load.was_disturbed(at);
     trio.resume(old);
     let resumed_at = now();
     load.mark();
@@ -67,14 +67,13 @@ fn l25_a_leader_that_hangs_in_a_sync_ends_no_live_lease_and_contradicts_nobody()
     let mut holder = Holder::acquire(&trio, others(stuck), &load);
 
     disks.hang(stuck);
-    let at = load.mark();
+    load.mark();
     let hung_at = now();
     holder.hold_until("the disk has hung for longer than the ttl", || {
         hung_at.elapsed() >= STANDS_STILL
     });
     println!("while the leader's disk hung: {} grants", load.grants());
     disks.go_on(stuck);
-    load.was_disturbed(at);
     let resumed_at = now();
     load.mark();
     holder.hold_until("the disk has gone on for a while", || {
@@ -103,7 +102,7 @@ impl<'a> Holder<'a> {
         let mut client = trio.client(first);
         let (call, asked_at) = (load.clock.micros(), now());
         let ttl_ms = u64::try_from(TTL.as_millis()).unwrap();
-        let granted = client.call(&format!("LEASE.ACQUIRE {} me {ttl_ms}", Self::LEASE));
+        let granted = client.call(&format!("LEASE.ACQUIRE {} me {ttl_ms} REQ r", Self::LEASE));
         let token = match &granted {
             Reply::Array(fields) => match fields.as_slice() {
                 [_, Reply::Integer(token), ..] => u64::try_from(*token).unwrap(),

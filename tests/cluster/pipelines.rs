@@ -5,6 +5,7 @@ use tests::clock::wait_until;
 use tests::cluster::{NODES, Trio, others};
 use tests::proxy::Impairment;
 use tests::resp::{encoded, words};
+use tests::show::show;
 
 fn send(client: &mut Client, commands: &[&str]) {
     let bytes = commands.iter().flat_map(|command| encoded(&words(command)));
@@ -40,20 +41,17 @@ fn reads_that_arrive_together_share_one_read_index() {
 #[test]
 fn reads_of_a_value_that_a_script_makes_large_succeed() {
     let trio = Trio::form(NODES);
+    trio.wait_for_latest_version();
     let mut client = trio.client(others(trio.leader())[0]);
     let value = "v".repeat(500_000);
     assert_eq!(client.say(&format!("SET large {value}")), "+OK");
     for key in ["a", "b", "c"] {
         let copy = format!("EVAL return(redis.call('set',KEYS[1],redis.call('get',KEYS[2]))) 2 {key} large");
         let read = format!("STRLEN {key}");
-        send(
-            &mut client,
-            &[&[copy.as_str()][..], &[read.as_str(); 200]].concat(),
-        );
-        assert_eq!(client.hear(), "+OK");
-        for _ in 0..200 {
-            assert_eq!(client.hear(), ":500000");
-        }
+        let mut pipeline = vec![words(&copy)];
+        pipeline.extend(vec![words(&read); 200]);
+        let replies: Vec<String> = client.call_pipeline(&pipeline).iter().map(show).collect();
+        assert_eq!(replies, [&["+OK"][..], &[":500000"; 200]].concat());
     }
 }
 
@@ -71,7 +69,7 @@ mod timed {
             let leader = trio.leader();
             let [follower, _] = others(leader);
             trio.wait_for_write(follower);
-            let (mut client, mut observer) = (trio.client(follower), trio.client(leader));
+            let (mut client, mut observer) = (trio.client(follower), trio.client(leader).without_repeats());
             observer.call("SET key 0");
             trio.wires().cut(leader, follower);
             send(&mut client, &["SET key 1", "GET key", "SET key 2"]);

@@ -7,7 +7,7 @@ use tests::clock::{now, wait_until};
 use tests::cluster::{NODES, Trio, others};
 use tests::resp::has_no_outcome;
 use tests::resp::{encoded, words};
-use tests::show::show;
+use tests::sweep::sample;
 
 /// A node replies within 2 s. The rest allows for a busy host.
 const ANSWERED_WITHIN: Duration = Duration::from_millis(2_500);
@@ -70,7 +70,7 @@ fn nothing_is_done(trio: &Trio, alone: u64, commands: &[String]) {
 fn goes_on(client: &mut Client, new: &str, plain: &str) {
     // With its request id, an acquire yields one grant, whether or not the first attempt was applied.
     let mut granted = || {
-        let answer = answered(client, &format!("LEASE.ACQUIRE {new} me 600000 REQ r"));
+        let answer = client.say(&format!("LEASE.ACQUIRE {new} me 600000 REQ r"));
         assert!(answer.starts_with("[\"granted\", "), "{answer}");
         answer.split(", ").nth(1).unwrap().to_owned()
     };
@@ -79,13 +79,6 @@ fn goes_on(client: &mut Client, new: &str, plain: &str) {
     wait_until("nobody holds what nobody was told of", || {
         (client.say(&format!("SET {plain} another NX PX 600000")) == "+OK").then_some(())
     });
-}
-
-/// Retries a command until a leader serves it.
-fn answered(client: &mut Client, command: &str) -> String {
-    wait_until("the cluster goes on", || {
-        client.attempt(command).map(|reply| show(&reply))
-    })
 }
 
 /// Tests that depend on the time to report a lost quorum or a hung disk.
@@ -98,7 +91,7 @@ mod timed {
         assert_eq!(trio.client(1).say("SET held me NX PX 600000"), "+OK");
         let mut token = trio.client(2).say("LEASE.TOKEN held me");
         // Isolate the leader first, and then a follower.
-        for follows in [false, true] {
+        for follows in sample(1, [false, true]) {
             let leader = trio.leader();
             let [follower, _] = others(leader);
             let alone = if follows { follower } else { leader };
@@ -131,8 +124,8 @@ mod timed {
             goes_on(&mut trio.client(alone), &new, &plain);
             // The release had an unknown outcome, so it may have been applied.
             let mut client = trio.client(alone);
-            assert_eq!(answered(&mut client, "SET held me PX 600000"), "+OK");
-            token = answered(&mut client, "LEASE.TOKEN held me");
+            assert_eq!(client.say("SET held me PX 600000"), "+OK");
+            token = client.say("LEASE.TOKEN held me");
         }
     }
 }

@@ -6,6 +6,7 @@ use lease_core::wire::LeaderReply;
 use serde_json::Value;
 use tests::clock::{now, wait_until};
 use tests::cluster::{NODES, Trio, others};
+use tests::sweep::sample;
 use tests::{Launch, Node, http};
 
 use crate::disks::Disks;
@@ -60,7 +61,7 @@ mod timed {
     fn an_isolated_follower_or_leader_is_not_ready_until_the_partition_heals() {
         let trio = Trio::form_on_wires();
         let leader = trio.leader();
-        for id in [others(leader)[0], leader] {
+        for id in sample(1, [others(leader)[0], leader]) {
             trio.wires().isolate(id);
             expect_not_ready(trio.node(id), now());
             trio.wires().heal();
@@ -72,7 +73,7 @@ mod timed {
     fn a_node_is_not_ready_while_its_disk_or_a_majority_of_disks_hangs() {
         let disks = Disks::new();
         let trio = disks.form();
-        for case in ["follower", "leader", "majority"] {
+        for case in sample(1, ["follower", "leader", "majority"]) {
             let leader = trio.leader();
             let [first, second] = others(leader);
             let (hung, observed) = match case {
@@ -94,7 +95,7 @@ mod timed {
         let disks = Disks::new();
         let trio = disks.form();
         let leader = trio.leader();
-        for id in [others(leader)[0], leader] {
+        for id in sample(1, [others(leader)[0], leader]) {
             disks.hang(id);
             expect_not_ready(trio.node(id), now());
             disks.go_on(id);
@@ -113,7 +114,7 @@ mod timed {
             .start();
         let applied = || http::metric(node.admin(), "lease_raft_applied_index").unwrap();
         let mut indexes = Vec::new();
-        for fault in ["sync hangs", "write hangs", "sync EIO"] {
+        for fault in sample(2, ["sync hangs", "write hangs", "sync EIO"]) {
             std::fs::write(&orders, fault).unwrap();
             expect_not_ready(&node, now());
             std::fs::write(&orders, "").unwrap();

@@ -21,7 +21,7 @@ fn start_often(trio: &mut Trio, id: u64) {
     trio.spawn_as(id, launch);
 }
 
-fn lock(client: &mut Client, numbers: std::ops::Range<usize>) {
+pub(crate) fn lock(client: &mut Client, numbers: std::ops::Range<usize>) {
     for number in numbers {
         let set = ["SET", &format!("lock-{number}"), "v", "NX"];
         assert_eq!(client.call_args(&set), Reply::OK);
@@ -30,11 +30,11 @@ fn lock(client: &mut Client, numbers: std::ops::Range<usize>) {
 
 #[track_caller]
 pub(crate) fn has_all(client: &mut Client, count: usize) {
-    for number in 0..count {
-        client.send(&format!("GET lock-{number}"));
-    }
-    for number in 0..count {
-        assert_eq!(client.hear(), "\"v\"", "lock-{number} of {count}");
+    let reads: Vec<_> = (0..count)
+        .map(|number| ["GET".to_owned(), format!("lock-{number}")])
+        .collect();
+    for (number, reply) in client.call_pipeline(&reads).into_iter().enumerate() {
+        assert_eq!(reply, Reply::bulk("v"), "lock-{number} of {count}");
     }
 }
 

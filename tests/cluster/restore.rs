@@ -7,13 +7,13 @@ use lease_core::{Fence, FenceToken, LeaseName};
 use reward_ledger::{Claim, ClaimOutcome, Ledger, MemoryStore, RewardEventId};
 use tests::clock::wait_until;
 use tests::cluster::{NODES, Trio, free_address, member_arguments};
-use tests::{Launch, Node, run_command};
+use tests::{Launch, Node, run_command, run_repeating};
 use tokio::runtime::Runtime;
 
 use crate::client::runtime;
 
 const RESOURCE: &str = "lock:reward:player-42";
-const TTL: Duration = Duration::from_secs(2);
+const TTL: Duration = Duration::from_secs(60);
 
 /// The ledger, which survives.
 struct Books {
@@ -67,7 +67,7 @@ fn c32_after_a_restore_into_new_nodes_new_writers_are_let_in_and_old_ones_are_no
         books.reward(&client, rank);
     }
     let follower = tests::cluster::others(trio.leader())[0];
-    let taken = run_command(["backup", file, "--admin", &admin(trio.node(follower))]);
+    let taken = run_repeating(&["backup", file, "--admin", &admin(trio.node(follower))]);
     taken.expect_clean();
     let last = (21..=50).map(|rank| books.reward(&client, rank)).last().unwrap();
     drop(client);
@@ -106,7 +106,7 @@ fn c32_after_a_restore_into_new_nodes_new_writers_are_let_in_and_old_ones_are_no
             .args(["--join"])
             .spawn();
         let named = format!("{id}={peer}");
-        run_command([
+        run_repeating(&[
             "cluster",
             "add",
             &named,

@@ -12,13 +12,17 @@ use tests::Launch;
 use tests::artifact::{old_server_binary, server_binary};
 use tests::clock::{SOON, now, wait_until};
 use tests::cluster::{NODES, Trio, free_address};
+use tests::sweep::is_whole;
 use tokio::task::JoinSet;
+use tokio::time::MissedTickBehavior;
 
 use crate::client::runtime;
 
 const WORKERS: usize = 8;
 const HELD: usize = 50;
 const TTL: Duration = Duration::from_secs(10);
+/// The shortest time between the starts of a worker's rounds, unless sweeps are whole.
+const ROUND: Duration = Duration::from_millis(80);
 
 /// The latest state machine version that the old server supports.
 fn old_version() -> u16 {
@@ -33,7 +37,12 @@ fn old_version() -> u16 {
 async fn work(client: FenceClient, name: String, stop: Arc<AtomicBool>) -> (u64, Duration) {
     let (mut rounds, mut slowest) = (0, Duration::ZERO);
     let mut last = 0;
+    let mut turns = tokio::time::interval(ROUND);
+    turns.set_missed_tick_behavior(MissedTickBehavior::Delay);
     while !stop.load(Ordering::Relaxed) {
+        if !is_whole() {
+            turns.tick().await;
+        }
         let asked_at = now();
         let lease = client.lease(&name).ttl(TTL).acquire().await;
         let lease = lease.unwrap_or_else(|error| panic!("acquire {rounds} of {name}: {error}"));
@@ -77,8 +86,10 @@ fn a_rolling_restart_under_load_shows_clients_no_error_and_costs_no_lease() {
         trio.start(id);
         trio.leader();
     }
+    // Without an old server, the downgrade is only a second rolling restart.
+    let downgrades = old_server_binary() != server_binary() || is_whole();
     // Once a newer state machine version is active, an older release refuses the data.
-    if old_version() >= MachineVersion::LATEST.get() {
+    if downgrades && old_version() >= MachineVersion::LATEST.get() {
         for id in NODES {
             trio.take(id).stop();
             trio.spawn_as(id, trio.launch(id).old_server());

@@ -8,10 +8,13 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use tests::clock::wait_until;
+use lease_core::wire::Reply;
+use tests::clock::{repeat_while, wait_until};
 use tests::cluster::free_ports;
+use tests::resp::words;
+use tests::show::show;
 use tests::tunnel::Tunnel;
-use tests::{Client, Launch, Node, artifact, launch};
+use tests::{Client, Exit, Launch, Node, artifact, launch};
 
 /// Secrets become directories, and `exec` runs locally. The test starts the pods.
 const KUBECTL: &str = r#"
@@ -120,18 +123,24 @@ impl Runbook {
     fn run_lines(&mut self, block: &str) -> String {
         let mut output = String::new();
         for line in block.lines() {
-            let process = self.shell(line);
             if let Some(rest) = line.strip_prefix("start_node ") {
+                let process = self.shell(line);
                 self.nodes
                     .insert(rest.split_once(' ').unwrap().0.parse().unwrap(), process);
             } else {
-                let exit = process.wait();
+                let exit = self.settle(line);
                 assert_eq!(exit.code, Some(0), "{line}\n{exit:#?}");
                 output = exit.stdout;
             }
         }
         self.nodes.values_mut().for_each(Node::wait_until_ready);
         output
+    }
+
+    /// Runs a command, and repeats it if it says to try again or finds the cluster degraded, as it is after a stall.
+    fn settle(&self, line: &str) -> Exit {
+        let is_temporary = |exit: &Exit| exit.says_try_again() || exit.stdout.contains("is degraded");
+        repeat_while(is_temporary, || self.shell(line).wait())
     }
 
     fn take(&mut self, id: u64) -> Node {
@@ -143,10 +152,14 @@ impl Runbook {
             self.nodes.get(&id).unwrap().resp(),
             &self.path("lease-certs/ca.pem"),
         );
-        let mut client = Client::connect(tunnel.address());
         let password = fs::read_to_string(self.path("password")).unwrap();
-        assert_eq!(client.say(&format!("AUTH {}", password.trim())), "+OK");
-        wait_until(command, || client.say(command).starts_with(reply).then_some(()));
+        let pipeline = [vec!["AUTH", password.trim()], words(command)];
+        let mut client = Client::connect(tunnel.address()).reconnecting();
+        wait_until(command, || {
+            let replies = client.call_pipeline(&pipeline);
+            assert_eq!(replies.first(), Some(&Reply::OK));
+            show(replies.last()?).starts_with(reply).then_some(())
+        });
     }
 
     /// Runs the unit's `ExecStart` with its `Environment`, and these settings for the cluster.
@@ -325,7 +338,7 @@ fn the_kubernetes_lost_volume_recipe_works_as_written() {
     let manifest = document("deploy/kubernetes.yaml");
     let (_, pre_stop) = manifest.split_once("command: [").unwrap();
     let pre_stop = pre_stop.split_once(']').unwrap().0.replace(',', "");
-    book.shell(&pre_stop).wait().expect_clean();
+    book.settle(&pre_stop).expect_clean();
 
     book.take(1).kill();
     fs::remove_dir_all(book.path("volume-1")).unwrap();

@@ -7,18 +7,19 @@ use std::time::{Duration, Instant};
 
 use lease_core::wire::{AcquireReply, RenewReply, Reply};
 use tests::Client;
-use tests::clock::{SOON, now, wait_until, wait_within};
+use tests::clock::{SOON, now, wait_within};
 use tests::cluster::{NODES, Trio, others};
 use tests::resp::encoded;
 use tests::resp::has_no_outcome;
 use tests::show::show;
+use tests::sweep::is_whole;
 
 use crate::kills::number;
 
 /// `LEASE_TEST_LEASES` overrides this.
 const LEASES: u64 = 2_000;
 /// `LEASE_TEST_TTL_S` overrides this.
-const TTL_S: u64 = 12;
+const TTL_S: u64 = 6;
 /// The leases per renewal command. `PIPELINE` commands are sent before the first reply is read.
 const BATCH: usize = 200;
 const PIPELINE: usize = 25;
@@ -161,25 +162,24 @@ fn live(trio: &Trio, id: u64) -> usize {
     line.unwrap_or_else(|| panic!("{metrics}")).parse().unwrap()
 }
 
-/// With renewals stopped, returns how long after the last deadline all leases are gone.
-fn freed_after(trio: &Trio, id: u64, fleet: &Fleet) -> Duration {
+/// With renewals stopped, checks how long after the last deadline all leases are gone.
+fn expect_freed_in_time(trio: &Trio, id: u64, fleet: &Fleet) {
     let last = fleet.held.iter().map(|held| held.asked_at).max().unwrap();
     let left = (ttl() + SOON).saturating_sub(last.elapsed());
     wait_within(left, "all leases have expired", || {
         (live(trio, id) == 0).then_some(())
     });
-    last.elapsed().saturating_sub(ttl())
+    let freed = last.elapsed().saturating_sub(ttl());
+    println!("all renewals stopped: all are free {freed:?} after the last one's time");
+    assert!(freed < FREED_WITHIN, "{freed:?}");
 }
 
-#[test]
-fn c40_a_fleet_of_leases_is_renewed_in_time_and_freed_in_time_also_through_a_leader_kill() {
-    let mut trio = Trio::form(NODES);
-    let count = leases();
+fn expect_renewal_and_expiry(trio: &Trio) {
     let leader = trio.leader();
     let mut client = trio.client(leader);
     let began = now();
-    let mut fleet = Fleet::acquire(&mut client, "first", count);
-    println!("{count} leases taken in {:?}", began.elapsed());
+    let mut fleet = Fleet::acquire(&mut client, "first", leases());
+    println!("{} leases taken in {:?}", leases(), began.elapsed());
     let until = now() + ttl() * 3 / 2;
     let longest = fleet.live_until(&mut client, "one and a half ttls have passed", || now() >= until);
     println!(
@@ -187,19 +187,19 @@ fn c40_a_fleet_of_leases_is_renewed_in_time_and_freed_in_time_also_through_a_lea
         fleet.oldest
     );
     fleet.expect_all_held();
-    let freed = freed_after(&trio, leader, &fleet);
-    println!("all renewals stopped: all are free {freed:?} after the last one's time");
-    assert!(freed < FREED_WITHIN, "{freed:?}");
+    expect_freed_in_time(trio, leader, &fleet);
+}
 
-    let mut fleet = Fleet::acquire(&mut client, "second", count);
+fn expect_renewal_and_expiry_through_a_leader_kill(trio: &mut Trio) {
+    let leader = trio.leader();
+    let mut client = trio.client(leader);
+    let mut fleet = Fleet::acquire(&mut client, "second", leases());
     fleet.renew_due(&mut client);
     trio.kill(leader);
     let killed_at = now();
     let [one, other] = others(leader);
     let mut client = trio.client(one);
-    wait_until("another leader grants", || {
-        (client.say("SET probe me NX PX 60000") == "+OK").then_some(())
-    });
+    assert_eq!(client.say("SET probe me NX PX 60000"), "+OK");
     let grants_after = killed_at.elapsed();
     let until = now() + ttl();
     let longest = fleet.live_until(&mut client, "a ttl has passed", || now() >= until);
@@ -210,9 +210,21 @@ fn c40_a_fleet_of_leases_is_renewed_in_time_and_freed_in_time_also_through_a_lea
     );
     fleet.expect_all_held();
     assert!(grants_after < GRANTS_WITHIN, "{grants_after:?}");
-    assert_eq!(client.say("DEL probe"), ":1");
+    client.expect_effect("DEL probe", ":1");
     trio.leader_among(&[one, other]);
-    let freed = freed_after(&trio, one, &fleet);
-    println!("all renewals stopped: all are free {freed:?} after the last one's time");
-    assert!(freed < FREED_WITHIN, "{freed:?}");
+    expect_freed_in_time(trio, one, &fleet);
+}
+
+/// Tests that bound the time until a renewal, an expiry and an election.
+mod timed {
+    use super::*;
+
+    #[test]
+    fn c40_a_fleet_of_leases_is_renewed_in_time_and_freed_in_time_also_through_a_leader_kill() {
+        let mut trio = Trio::form(NODES);
+        if is_whole() || std::env::var_os("LEASE_TEST_LEASES").is_some() {
+            expect_renewal_and_expiry(&trio);
+        }
+        expect_renewal_and_expiry_through_a_leader_kill(&mut trio);
+    }
 }

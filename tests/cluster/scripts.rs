@@ -1,14 +1,13 @@
 //! Scripts on three nodes: they are replicated, run exactly once, and work through followers while leaders die.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread;
-
 use lease_core::wire::Reply;
 use tests::clock::{now, wait_until};
 use tests::cluster::{NODES, Trio, others};
 use tests::show::show;
+use tests::sweep::sample;
 use tests::{Client, http};
+
+use crate::callers::{Callers, GoesOn, attempt};
 
 /// Increments a long-lived counter, which reveals any duplicate execution.
 const RAISE: &str = "local seen = redis.call('get', KEYS[1]) if not seen then seen = 0 end \
@@ -65,15 +64,11 @@ fn a_script_that_one_node_was_given_is_known_to_all_and_outlives_the_leader() {
     trio.kill(leader);
     // A loaded script is replicated, so it need not be reloaded as it would after a Redis failover.
     for client in [&mut one, &mut other] {
-        wait_until("there is a leader", || {
-            let said = client.say(&format!("EVALSHA {extend} 1 lock me 600000"));
-            assert!(!said.starts_with("-NOSCRIPT"), "{said}");
-            (said == ":1").then_some(())
-        });
+        assert_eq!(client.say(&format!("EVALSHA {extend} 1 lock me 600000")), ":1");
         assert_eq!(client.say(&format!("EVALSHA {UNKNOWN} 1 lock me")), NO_SCRIPT);
     }
     assert_eq!(one.say(&format!("EVALSHA {release} 1 lock another")), ":0");
-    assert_eq!(one.say(&format!("EVALSHA {release} 1 lock me")), ":1");
+    one.expect_effect(&format!("EVALSHA {release} 1 lock me"), ":1");
     assert_eq!(other.say("EXISTS lock"), ":0");
 
     // A flush applies to all nodes, and clients that have the source load it again.
@@ -112,7 +107,7 @@ fn a_script_through_a_follower_that_changes_nothing_costs_no_entry() {
     // Allow for the leader's one tick per second, and for storing the second script once.
     let own = 2 * (began.elapsed().as_secs() + 1);
     assert!(more < LOOKS as u64 / 8 + own, "{more} entries for {LOOKS} looks");
-    assert_eq!(other.say(&format!("EVALSHA {release} 1 lock me")), ":1");
+    other.expect_effect(&format!("EVALSHA {release} 1 lock me"), ":1");
     assert_eq!(
         one.say("EXISTS lock"),
         ":0",
@@ -120,13 +115,13 @@ fn a_script_through_a_follower_that_changes_nothing_costs_no_entry() {
     );
 }
 
-/// Increments a client's own key until stopped, and returns the replies in order.
-fn raise_until(stop: &AtomicBool, mut client: Client, key: &str) -> Vec<String> {
+/// Increments a client's own key until stopped, and returns the key and the replies in order.
+fn raise(goes_on: &GoesOn, mut client: Client, key: &str) -> (String, Vec<String>) {
     let mut answers = Vec::new();
-    while !stop.load(Ordering::Relaxed) {
-        answers.push(show(&client.call_args(&["EVAL", RAISE, "1", key, "600000"])));
+    while goes_on.yet() {
+        answers.push(attempt(&mut client, &["EVAL", RAISE, "1", key, "600000"]));
     }
-    answers
+    (key.to_owned(), answers)
 }
 
 /// Asserts that each successful call added one, each call with an unknown outcome at most one, and no other call any.
@@ -156,31 +151,26 @@ fn expect_each_once(answers: &[String], key: &str) -> (u64, u64) {
 fn scripts_through_followers_are_done_once_while_leaders_are_killed() {
     let mut trio = Trio::form(NODES);
     let (mut raised, mut unknown) = (0, 0);
-    for round in 0..KILLS {
+    for round in sample(1, 0..KILLS) {
         let leader = trio.leader();
         let followers = others(leader);
-        let stop = Arc::new(AtomicBool::new(false));
-        let clients = (0..CLIENTS * followers.len()).map(|number| {
-            let client = trio.client(*followers.get(number % followers.len()).unwrap());
-            let stop = Arc::clone(&stop);
-            thread::spawn(move || {
-                let key = format!("{round}-{number}");
-                (raise_until(&stop, client, &key), key)
-            })
+        let callers = Callers::of(&trio, (&followers, CLIENTS), round, raise);
+        let mut watcher = trio.client(leader);
+        wait_until("a client has raised its key several times", || {
+            let raised = watcher.say(&format!("GET {round}-{}-0", followers[0]));
+            raised
+                .trim_matches('"')
+                .parse::<u64>()
+                .ok()
+                .filter(|raised| *raised > 2)
         });
-        let clients: Vec<_> = clients.collect();
         trio.kill(leader);
         for id in followers {
-            let mut client = trio.client(id);
-            wait_until("the others are served again", || {
-                let key = format!("after-{round}-{id}");
-                let said = client.call_args(&["EVAL", RAISE, "1", &key, "600000"]);
-                matches!(said, Reply::Integer(_)).then_some(())
-            });
+            let key = format!("after-{round}-{id}");
+            let said = trio.client(id).call_args(&["EVAL", RAISE, "1", &key, "600000"]);
+            assert!(matches!(said, Reply::Integer(_)), "{said:?}");
         }
-        stop.store(true, Ordering::Relaxed);
-        for client in clients {
-            let (answers, key) = client.join().unwrap();
+        for (key, answers) in callers.stop() {
             let (last, of_client) = expect_each_once(&answers, &key);
             let stands = trio.client(followers[0]).say(&format!("GET {key}"));
             let stands = stands.trim_matches('"').parse::<u64>().unwrap_or_default();
@@ -193,6 +183,6 @@ fn scripts_through_followers_are_done_once_while_leaders_are_killed() {
         }
         trio.start(leader);
     }
-    println!("{KILLS} kills: raised {raised} times, {unknown} without an answer");
+    println!("raised {raised} times, {unknown} without an answer");
     assert!(raised > 0);
 }

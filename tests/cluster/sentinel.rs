@@ -3,13 +3,14 @@
 use std::net::SocketAddr;
 
 use lease_core::wire::Reply;
-use tests::clock::{now, wait_until};
-use tests::cluster::{NODES, Trio, free_address, others};
+use tests::clock::{now, repeat_while, wait_until};
+use tests::cluster::{NODES, STEADY, Trio, free_address, others};
 use tests::show::show;
 use tests::tunnel::{Certificates, Tunnel};
 use tests::{Client, Launch};
 
 use crate::namespace::isolated;
+use crate::waits::queue;
 
 const GET_MASTER: &str = "SENTINEL get-master-addr-by-name lease-store";
 /// The password is `test`.
@@ -24,6 +25,13 @@ fn wait_until_named(client: &mut Client, master: SocketAddr) {
     wait_until("the node names the master", || {
         (client.say(GET_MASTER) == address_reply(master)).then_some(())
     });
+}
+
+/// Waits until the node names a master, which it does not for a moment after a stall, and checks which.
+#[track_caller]
+fn expect_named(client: &mut Client, master: SocketAddr) {
+    let named = repeat_while(|named| named == "nil", || client.say(GET_MASTER));
+    assert_eq!(named, address_reply(master));
 }
 
 /// Waits until all nodes name the leader, and returns it.
@@ -85,12 +93,12 @@ fn wait_for_sentinels(client: &mut Client, expected: &[String]) {
 
 #[test]
 fn all_nodes_name_the_leader_and_announce_its_successor_when_it_is_killed() {
-    let mut trio = Trio::form(NODES);
+    let mut trio = Trio::form_steady();
     let leader = agreed_master(&trio);
     let (old, followers) = (trio.resp(leader), others(leader));
     let mut client = trio.client(followers[0]);
     assert_eq!(
-        records(&mut client, "SENTINEL MASTERS"),
+        repeat_while(Vec::is_empty, || records(&mut client, "SENTINEL MASTERS")),
         [format!("{old} master")]
     );
     assert!(
@@ -110,7 +118,7 @@ fn all_nodes_name_the_leader_and_announce_its_successor_when_it_is_killed() {
         .map(|subscriber| switched_from(subscriber, old));
     println!("announced {} ms after the kill", killed_at.elapsed().as_millis());
     assert_eq!(new, [trio.resp(trio.leader()); 2]);
-    assert_eq!(client.say(GET_MASTER), address_reply(new[0]));
+    expect_named(&mut client, new[0]);
     let expected = others(followers[0]).map(|id| {
         let flags = if id == leader {
             "s_down,sentinel,disconnected"
@@ -127,7 +135,7 @@ fn all_nodes_name_the_leader_and_announce_its_successor_when_it_is_killed() {
 fn a_frozen_leader_is_replaced_and_names_its_successor_when_it_resumes() {
     isolated(|| {
         // On a wildcard address, a node is announced under the host of its peer address.
-        let mut trio = Trio::form(NODES);
+        let mut trio = Trio::form_steady();
         for id in NODES {
             trio.kill(id);
             let listen = format!("0.0.0.0:{}", trio.resp(id).port());
@@ -142,28 +150,31 @@ fn a_frozen_leader_is_replaced_and_names_its_successor_when_it_resumes() {
         assert_eq!(new, trio.resp(trio.leader_among(&others(leader))));
         trio.resume(leader);
         assert_eq!(switched_from(&mut subscribers[0], trio.resp(leader)), new);
-        assert_eq!(at_leader.say(GET_MASTER), address_reply(new));
+        expect_named(&mut at_leader, new);
     });
 }
 
 #[test]
 fn a_partitioned_leader_names_nobody_and_disconnects_its_clients_until_it_is_back() {
-    let trio = Trio::form_on_wires();
+    let trio = Trio::form_on_wires_with(&STEADY);
     let leader = agreed_master(&trio);
-    let (old, mut idle, mut waiter) = (trio.resp(leader), trio.client(leader), trio.client(leader));
+    let (old, mut idle) = (trio.resp(leader), trio.client(leader));
     assert_eq!(idle.say("SET job holder"), "+OK");
-    waiter.send("LEASE.ACQUIRE job waiter 60000 WAIT 600000 REQ r");
-    idle.wait_for_waiters("job", 1);
+    let mut waiter = queue(&trio, leader, "job waiter 60000 WAIT 600000 REQ r", 1, &mut idle);
     let [mut inside, mut outside] = [leader, others(leader)[0]].map(|id| subscribe(trio.client(id)));
 
     trio.wires().isolate(leader);
     let new = switched_from(&mut outside, old);
     assert_eq!(inside.hear(), down_event(old));
     assert!(waiter.hear().starts_with("-UNKNOWN"));
+    // A stall of the host before the partition announces the master as down once more.
+    while let Ok(event) = inside.try_receive() {
+        assert_eq!(show(&event), down_event(old));
+    }
     for mut client in [waiter, idle, inside] {
         client.expect_end();
     }
-    let mut late = trio.client(leader);
+    let mut late = trio.client(leader).without_repeats();
     assert_eq!(late.say(GET_MASTER), "nil");
     assert_eq!(late.say("SENTINEL MASTERS"), "[]");
     assert!(
@@ -208,7 +219,7 @@ fn a_user_without_permissions_follows_a_failover_over_tls_on_both_listeners() {
     std::fs::write(&users, USERS).unwrap();
     let second = NODES.map(|_| free_address());
     let second = |id: u64| second[usize::try_from(id).unwrap() - 1];
-    let mut trio = Trio::form_by(NODES, |trio, id| {
+    let mut trio = Trio::form_steady_by(|trio, id| {
         let launch = trio.launch(id).args(certificates.of_node(id));
         let launch = launch.env("LEASE_STORE_SENTINEL_LISTEN", second(id).to_string());
         trio.spawn_as(id, launch.env("LEASE_STORE_USERS_FILE", &users));
@@ -216,7 +227,8 @@ fn a_user_without_permissions_follows_a_failover_over_tls_on_both_listeners() {
     let mut tunnels = Vec::new();
     let mut login = |address| {
         let tunnel = Tunnel::to(address, &certificates.authority());
-        let mut client = Client::connect(tunnel.address());
+        // The second listener closes new connections while it names no master.
+        let mut client = Client::connect(tunnel.address()).reconnecting();
         tunnels.push(tunnel);
         assert!(client.say(GET_MASTER).starts_with("-NOAUTH"));
         assert_eq!(client.say("AUTH nobody test"), "+OK");
@@ -245,9 +257,10 @@ fn a_user_without_permissions_follows_a_failover_over_tls_on_both_listeners() {
     let mut sentinel = login(second(here));
     assert_eq!(sentinel.say("ROLE"), r#"["sentinel", ["lease-store"]]"#);
     assert!(sentinel.say("HELLO 2").contains(r#""mode", "sentinel""#));
-    let info = sentinel.say("INFO");
+    let address = format!("address={old}");
+    let info = repeat_while(|info: &String| !info.contains(&address), || sentinel.say("INFO"));
     assert!(
-        info.contains("redis_mode:sentinel") && info.contains(&format!("address={old}")),
+        info.contains("redis_mode:sentinel") && info.contains(&address),
         "{info}"
     );
     assert!(
@@ -264,11 +277,13 @@ fn a_user_without_permissions_follows_a_failover_over_tls_on_both_listeners() {
     trio.kill(leader);
     for mut subscriber in subscribers {
         let new = switched_from(&mut subscriber, old);
-        assert_eq!(sentinel.say(GET_MASTER), address_reply(new));
+        expect_named(&mut sentinel, new);
     }
+    // The end of a stall of the host is announced too.
+    let event = std::iter::repeat_with(|| client.hear()).find(|event| !event.contains(r#""-sdown""#));
     assert!(
-        client
-            .hear()
+        event
+            .unwrap()
             .starts_with(r#"["pmessage", "[-+]sdown", "+sdown", "master "#)
     );
 }
@@ -281,7 +296,7 @@ fn the_second_listener_closes_new_connections_without_a_quorum() {
         trio.spawn_as(id, trio.launch(id).args(arguments.iter().filter(|_| id == 1)));
     });
     agreed_master(&trio);
-    assert_eq!(Client::connect(second).say("PING"), "+PONG");
+    assert_eq!(Client::connect(second).reconnecting().say("PING"), "+PONG");
     trio.kill(2);
     trio.kill(3);
     wait_until("no master is named", || {

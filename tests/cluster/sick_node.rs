@@ -10,6 +10,7 @@ use tests::holders::Holders;
 use tests::proxy::Impairment;
 use tests::resp::words;
 use tests::show::show;
+use tests::sweep::sample;
 use tests::{Client, http};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -78,8 +79,10 @@ struct Outcome {
     closed_clients: Vec<u64>,
 }
 
-/// `fault` makes the given node sick for [`SICK_SECONDS`].
-fn expect_only_the_leader_to_suffer(fault: impl Fn(&Trio, u64) + Sync) {
+/// Makes the given node sick for [`SICK_SECONDS`].
+type Fault = fn(&Trio, u64);
+
+fn expect_only_the_leader_to_suffer(fault: Fault) {
     let trio = Trio::form_on_wires();
     let holders = Holders::acquire("held", &trio.addresses()).unwrap();
     let sick = trio.leader();
@@ -123,29 +126,24 @@ mod timed {
     use super::*;
 
     #[test]
-    fn a_leader_whose_peer_traffic_is_held_most_of_the_time_costs_no_lease() {
-        expect_only_the_leader_to_suffer(|trio, sick| {
-            stutter(|| trio.wires().isolate(sick), || trio.wires().heal());
-        });
-    }
-
-    #[test]
-    fn a_leader_with_a_round_trip_of_500_ms_costs_no_lease() {
-        expect_only_the_leader_to_suffer(|trio, sick| {
+    fn a_leader_that_is_distant_or_is_cut_off_or_stopped_most_of_the_time_costs_no_lease() {
+        let distant = |trio: &Trio, sick| {
             let _slow = trio.wires().impair_node(sick, Impairment::Latency(250));
             wait_until_time(now() + SICK_SECONDS * SECOND);
-        });
-    }
-
-    #[test]
-    fn a_leader_that_is_stopped_most_of_the_time_costs_no_lease() {
-        expect_only_the_leader_to_suffer(|trio, sick| stutter(|| trio.pause(sick), || trio.resume(sick)));
+        };
+        let cut_off = |trio: &Trio, sick| stutter(|| trio.wires().isolate(sick), || trio.wires().heal());
+        let stopped = |trio: &Trio, sick| stutter(|| trio.pause(sick), || trio.resume(sick));
+        let faults: [(&str, Fault); 3] = [("distant", distant), ("cut off", cut_off), ("stopped", stopped)];
+        for (name, fault) in sample(1, faults) {
+            println!("the leader is {name}");
+            expect_only_the_leader_to_suffer(fault);
+        }
     }
 
     #[test]
     fn a_leader_whose_links_drop_large_packets_is_replaced_and_costs_no_lease() {
         let (runtime, value) = (crate::client::runtime(), "x".repeat(2_000));
-        for through_leader in [true, false] {
+        for through_leader in sample(1, [true, false]) {
             let trio = Trio::form_on_wires();
             let sick = trio.leader();
             let [one, other] = others(sick);

@@ -4,7 +4,7 @@ use std::fs;
 
 use lease_core::wire::AcquireReply;
 use tests::clock::wait_until;
-use tests::cluster::{NODES, Trio};
+use tests::cluster::{NODES, STEADY, Trio};
 use tests::{Client, Launch};
 
 fn acquire(client: &mut Client, name: &str, ttl_ms: u64) -> u64 {
@@ -18,7 +18,7 @@ fn acquire(client: &mut Client, name: &str, ttl_ms: u64) -> u64 {
 
 #[test]
 fn tokens_keep_increasing_when_a_prefix_moves_to_an_older_cluster() {
-    let mut destination = Trio::form(NODES);
+    let mut destination = Trio::form_by(NODES, |trio, id| trio.spawn_as(id, trio.launch(id).args(STEADY)));
     let resident = acquire(&mut destination.client(1), "lock:asia:1", 600_000);
     let directory = tempfile::tempdir().unwrap();
     let users = directory.path().join("users");

@@ -2,7 +2,6 @@
 
 use lease_core::wire::{AcquireReply, Reply};
 use tests::Client;
-use tests::clock::wait_until;
 use tests::cluster::{NODES, Trio, others};
 use tests::resp::has_no_outcome;
 
@@ -24,10 +23,7 @@ fn c21_fifty_clients_of_a_follower_that_lags_are_each_refused_once_with_the_hold
     assert_eq!(here.say("SET job before NX PX 600000"), "+OK");
     let before = token(&mut here, "before");
     // The follower sees the release, and then nothing more.
-    assert!(
-        here.say(&format!("LEASE.RELEASE job {before}"))
-            .contains("released")
-    );
+    here.expect_effect(&format!("LEASE.RELEASE job {before}"), "released");
     let mut there = trio.client(lags);
     assert_eq!(there.say("LEASE.GET job"), "nil");
     let mut clients: Vec<Client> = (0..CLIENTS).map(|_| trio.client(lags)).collect();
@@ -41,16 +37,12 @@ fn c21_fifty_clients_of_a_follower_that_lags_are_each_refused_once_with_the_hold
 
     let mut named = 0;
     for (number, client) in clients.iter_mut().enumerate() {
-        let first = client.receive();
-        // Retry if the reply has no outcome.
-        let reply = match has_no_outcome(&first) {
-            false => {
+        let reply = match client.try_receive() {
+            Ok(first) if !has_no_outcome(&first) => {
                 named += 1;
                 first
             }
-            true => wait_until("the follower knows its leader", || {
-                client.attempt(&format!("LEASE.ACQUIRE job p{number} 60000 REQ r{number}"))
-            }),
+            _ => client.call(&format!("LEASE.ACQUIRE job p{number} 60000 REQ r{number}")),
         };
         match AcquireReply::from_reply(reply).unwrap() {
             AcquireReply::Held { token, owner, .. } => {

@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 use tests::clock::wait_until;
 use tests::cluster::{NODES, Trio, others};
 use tests::service::Service;
-use tests::{Launch, run_command};
+use tests::sweep::sample;
+use tests::{Launch, run_command, run_repeating};
 
 /// `path` and everything below it.
 fn tree(path: &Path) -> Vec<PathBuf> {
@@ -53,7 +54,7 @@ fn store_data_and_backups_are_private() {
     fs::set_permissions(data.join("log"), fs::Permissions::from_mode(0o755)).unwrap();
     let node = Launch::in_directory(&data).start();
     assert_private(&data);
-    run_command([
+    run_repeating(&[
         "backup",
         backup.to_str().unwrap(),
         "--admin",
@@ -78,7 +79,7 @@ mod timed {
 
     #[test]
     fn a_survivors_directory_restores_with_its_token_floor_and_hold_off() {
-        for snapshot_after in ["1000", "1000000"] {
+        for snapshot_after in sample(1, ["1000", "1000000"]) {
             let mut trio =
                 Trio::form_on_wires_with(&["--snapshot-after", snapshot_after, "--entries-kept", "1"]);
             let [survivor, _] = others(trio.leader());

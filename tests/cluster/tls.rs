@@ -38,9 +38,14 @@ fn a_cluster_forms_over_tls_serves_and_survives_its_leader() {
     let mut trio = form(&certificates);
     let authority = certificates.authority();
     let tunnels = NODES.map(|id| Tunnel::to(trio.resp(id), &authority));
-    let mut client = Client::connect(tunnels[0].address());
+    let mut client = Client::connect(tunnels[0].address()).reconnecting();
     assert_eq!(client.say("SET lock:a me NX PX 60000"), "+OK");
-    assert_eq!(Client::connect(tunnels[1].address()).say("GET lock:a"), "\"me\"");
+    assert_eq!(
+        Client::connect(tunnels[1].address())
+            .reconnecting()
+            .say("GET lock:a"),
+        "\"me\""
+    );
     let leader = leader(&trio, &certificates);
     let status = Command::new(artifact::server_binary())
         .args(["cluster", "status", "--admin"])
@@ -52,10 +57,8 @@ fn a_cluster_forms_over_tls_serves_and_survives_its_leader() {
     assert!(status.status.success(), "{status:?}");
     trio.kill(leader);
     let other = NODES.iter().position(|id| *id != leader).unwrap();
-    let mut client = Client::connect(tunnels[other].address());
-    wait_until("the others go on", || {
-        (client.say("GET lock:a") == "\"me\"").then_some(())
-    });
+    let mut client = Client::connect(tunnels[other].address()).reconnecting();
+    assert_eq!(client.say("GET lock:a"), "\"me\"");
 }
 
 fn leader(trio: &Trio, certificates: &Certificates) -> u64 {
@@ -72,7 +75,7 @@ fn a_peer_with_the_certificate_of_another_node_or_authority_is_refused_and_the_r
     let (certificates, others) = (Certificates::new(), Certificates::new());
     let mut trio = form(&certificates);
     let tunnel = Tunnel::to(trio.resp(1), &certificates.authority());
-    let mut client = Client::connect(tunnel.address());
+    let mut client = Client::connect(tunnel.address()).reconnecting();
     trio.take(3).stop();
     for (wrong, said) in [
         (
@@ -119,8 +122,8 @@ fn clients_and_peers_use_separate_certificates_and_metrics_report_their_expiry()
         trio.spawn_as(id, launch.env("LEASE_STORE_TLS_KEY", &identity.key));
     });
     let resp = Tunnel::to(trio.resp(1), &authority);
-    let mut client = Client::connect(resp.address());
-    wait_until("a write", || (client.say("SET a b") == "+OK").then_some(()));
+    let mut client = Client::connect(resp.address()).reconnecting();
+    assert_eq!(client.say("SET a b"), "+OK");
     let admin = Tunnel::to(trio.node(1).admin(), &authority);
     for (installed, in_use) in [(1_000, 4_000_000_000_u64), (4_100_000_000, 4_100_000_000)] {
         install(installed);

@@ -5,7 +5,9 @@ use std::time::Duration;
 use lease_core::wire::Reply;
 use tests::Client;
 use tests::clock::{now, wait_until};
-use tests::cluster::{NODES, Trio, others};
+use tests::cluster::{Trio, others};
+use tests::resp::has_no_outcome;
+use tests::show::show;
 
 fn token(client: &mut Client, name: &str, owner: &str) -> i64 {
     match client.call(&format!("LEASE.TOKEN {name} {owner}")) {
@@ -29,12 +31,24 @@ fn granted(client: &mut Client) -> i64 {
 /// Requests a lease at node `id`, and returns once that node knows that the request is queued.
 pub(crate) fn queue(trio: &Trio, id: u64, arguments: &str, count: i64, watcher: &mut Client) -> Client {
     let name = arguments.split(' ').next().unwrap();
+    let request = format!("LEASE.ACQUIRE {arguments}");
     let mut client = trio.client(id);
-    client.send(&format!("LEASE.ACQUIRE {arguments}"));
-    watcher.wait_for_waiters(name, count);
-    // The leader answers forwarded writes in order. If it failed before its answer, the request would get UNKNOWN.
-    wait_until("a later write is answered", || {
-        trio.client(id).say("INCR queued").starts_with(':').then_some(())
+    client.send(&request);
+    wait_until(&format!("{count} wait for {name}"), || {
+        let is_queued = watcher.waiters(name) == Some(count);
+        if is_queued {
+            // The leader answers forwarded writes in order. If it failed before its answer, the request would get UNKNOWN.
+            trio.wait_for_write(id);
+        }
+        if !client.has_input() {
+            return is_queued.then_some(());
+        }
+        if let Ok(reply) = client.try_receive() {
+            assert!(has_no_outcome(&reply), "{request}: {}", show(&reply));
+        }
+        client.reconnect();
+        client.send(&request);
+        None
     });
     client
 }
@@ -42,7 +56,7 @@ pub(crate) fn queue(trio: &Trio, id: u64, arguments: &str, count: i64, watcher: 
 #[test]
 fn c24_a_wait_at_a_follower_outlives_the_leader_and_is_granted_when_the_lease_ends() {
     const TTL: Duration = Duration::from_secs(5);
-    let mut trio = Trio::form(NODES);
+    let mut trio = Trio::form_steady();
     let leader = trio.leader();
     let [here, there] = others(leader);
     let mut watcher = trio.client(there);
@@ -64,11 +78,7 @@ fn c24_a_wait_at_a_follower_outlives_the_leader_and_is_granted_when_the_lease_en
 
     let holder = token(&mut watcher, "released", "holder");
     assert_eq!(watcher.waiters("released"), Some(1), "it still stands there");
-    assert!(
-        watcher
-            .say(&format!("LEASE.RELEASE released {holder}"))
-            .contains("released")
-    );
+    watcher.expect_effect(&format!("LEASE.RELEASE released {holder}"), "released");
     let next = granted(&mut on_release);
     assert!(next > second && next > holder);
     assert_eq!(token(&mut watcher, "released", "next"), next);
@@ -76,7 +86,7 @@ fn c24_a_wait_at_a_follower_outlives_the_leader_and_is_granted_when_the_lease_en
 
 #[test]
 fn a_waiter_of_the_killed_leader_comes_back_to_its_place_under_its_request_id() {
-    let mut trio = Trio::form(NODES);
+    let mut trio = Trio::form_steady();
     let leader = trio.leader();
     let [here, there] = others(leader);
     let mut watcher = trio.client(there);
@@ -88,24 +98,14 @@ fn a_waiter_of_the_killed_leader_comes_back_to_its_place_under_its_request_id() 
     trio.kill(leader);
     first.expect_end();
     trio.leader();
-    let mut first = trio.client(there);
-    first.send("LEASE.ACQUIRE job first 60000 WAIT 60000 REQ r");
     // Its queue position is kept until its node is known to be lost. A caller that returns later joins at the end.
-    watcher.wait_for_waiters("job", 2);
+    let mut first = queue(&trio, there, "job first 60000 WAIT 60000 REQ r", 2, &mut watcher);
     wait_until("it waits at the other node", || {
         (parked(&trio, there) == 1).then_some(())
     });
-    assert!(
-        watcher
-            .say(&format!("LEASE.RELEASE job {holder}"))
-            .contains("released")
-    );
+    watcher.expect_effect(&format!("LEASE.RELEASE job {holder}"), "released");
     let token_of_first = granted(&mut first);
-    assert!(
-        watcher
-            .say(&format!("LEASE.RELEASE job {token_of_first}"))
-            .contains("released")
-    );
+    watcher.expect_effect(&format!("LEASE.RELEASE job {token_of_first}"), "released");
     assert!(granted(&mut second) > token_of_first);
 }
 
@@ -113,7 +113,7 @@ fn a_waiter_of_the_killed_leader_comes_back_to_its_place_under_its_request_id() 
 fn c23_a_waiter_whose_node_is_lost_holds_nobody_up() {
     /// A node counts as lost after 5 s of silence, which is checked every second.
     const NOTICED_WITHIN: Duration = Duration::from_secs(15);
-    let mut trio = Trio::form(NODES);
+    let mut trio = Trio::form_steady();
     let leader = trio.leader();
     let [lost, here] = others(leader);
     let mut watcher = trio.client(leader);
@@ -131,11 +131,7 @@ fn c23_a_waiter_whose_node_is_lost_holds_nobody_up() {
         killed_at.elapsed()
     );
     assert!(killed_at.elapsed() < NOTICED_WITHIN);
-    assert!(
-        watcher
-            .say(&format!("LEASE.RELEASE job {holder}"))
-            .contains("released")
-    );
+    watcher.expect_effect(&format!("LEASE.RELEASE job {holder}"), "released");
     assert!(granted(&mut behind) > holder);
     let history = watcher.say("LEASE.HISTORY job");
     assert!(!history.contains("\"ghost\""), "never granted: {history}");

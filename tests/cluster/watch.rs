@@ -19,17 +19,19 @@ fn moves_on(pick: fn(u64) -> u64) {
     wait_until("the watch subscribes", || {
         client.say("PUBSUB CHANNELS").contains("lease:job").then_some(())
     });
-    trio.wires().isolate(alone);
-    wait_until("the watch reports the gap", || {
+    let gaps = || {
         watch
             .stderr()
             .text()
-            .contains("reconnected; events may be missing")
-            .then_some(())
+            .matches("reconnected; events may be missing")
+            .count()
+    };
+    let gaps_before = gaps();
+    trio.wires().isolate(alone);
+    wait_until("the watch reports the gap", || {
+        (gaps() > gaps_before).then_some(())
     });
-    wait_until("a grant", || {
-        (trio.client(second).say("SET job me") == "+OK").then_some(())
-    });
+    assert_eq!(trio.client(second).say("SET job me"), "+OK");
     let exit = watch.wait();
     exit.expect_clean();
     assert!(exit.stdout.starts_with("job\tgranted"), "{exit:?}");

@@ -11,9 +11,8 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use lease_core::wire::Reply;
 use tests::Launch;
-use tests::clock::{eventually, wait_until};
+use tests::clock::eventually;
 use tests::cluster::{NODES, Trio, others};
 use tokio::runtime::Runtime;
 
@@ -52,37 +51,38 @@ async fn use_locks(address: SocketAddr) {
     rslock::use_locks(address).await;
 }
 
-#[test]
-fn redis_rs_fred_and_rslock_take_extend_lose_and_release_locks_at_one_node() {
-    let node = Launch::in_memory().start();
-    runtime().block_on(use_locks(node.resp()));
-}
+/// The libraries repeat no command, so a stall of the host would fail them.
+mod timed {
+    use super::*;
 
-#[test]
-fn locks_of_redis_rs_fred_and_rslock_through_a_follower_outlive_the_leader() {
-    let runtime = runtime();
-    let mut trio = Trio::form(NODES);
-    let leader = trio.leader();
-    let [here, _] = others(leader);
-    let address = trio.resp(here);
-    let (of_redis_rs, of_fred, of_rslock) = runtime.block_on(async {
-        use_locks(address).await;
-        (
-            redis_rs::Held::take(address).await,
-            fred::Held::take(address).await,
-            rslock::Held::take(address).await,
-        )
-    });
-    trio.kill(leader);
-    let mut watcher = trio.client(here);
-    wait_until("somebody leads again", || {
-        let set = watcher.call("SET after the-kill PX 600000");
-        (set == Reply::OK).then_some(())
-    });
-    runtime.block_on(async {
-        of_redis_rs.goes_on().await;
-        of_fred.goes_on().await;
-        of_rslock.goes_on().await;
-        use_locks(address).await;
-    });
+    #[test]
+    fn redis_rs_fred_and_rslock_take_extend_lose_and_release_locks_at_one_node() {
+        let node = Launch::in_memory().start();
+        runtime().block_on(use_locks(node.resp()));
+    }
+
+    #[test]
+    fn locks_of_redis_rs_fred_and_rslock_through_a_follower_outlive_the_leader() {
+        let runtime = runtime();
+        let mut trio = Trio::form(NODES);
+        let leader = trio.leader();
+        let [here, _] = others(leader);
+        let address = trio.resp(here);
+        let (of_redis_rs, of_fred, of_rslock) = runtime.block_on(async {
+            use_locks(address).await;
+            (
+                redis_rs::Held::take(address).await,
+                fred::Held::take(address).await,
+                rslock::Held::take(address).await,
+            )
+        });
+        trio.kill(leader);
+        trio.wait_for_write(here);
+        runtime.block_on(async {
+            of_redis_rs.goes_on().await;
+            of_fred.goes_on().await;
+            of_rslock.goes_on().await;
+            use_locks(address).await;
+        });
+    }
 }

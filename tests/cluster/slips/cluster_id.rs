@@ -8,7 +8,7 @@ use tests::{Launch, Node, http};
 use super::{grow, restore, start_joining};
 
 fn info(node: &Node, field: &str) -> String {
-    let Reply::Bulk(text) = node.client().call("INFO cluster") else {
+    let Reply::Bulk(text) = node.client().reconnecting().call("INFO cluster") else {
         panic!("INFO did not return text");
     };
     let text = String::from_utf8_lossy(&text);

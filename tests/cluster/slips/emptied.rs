@@ -4,6 +4,7 @@ use std::fs;
 
 use lease_store::{ClusterConfig, LeaseStore, StoreConfig};
 use tests::cluster::Trio;
+use tests::sweep::sample;
 
 use super::{
     REJOIN, acquire, alone, expect_held, expect_refused, grow, joining, restore, run_once, start_joining,
@@ -49,16 +50,6 @@ fn as_a_new_store_it_is_quarantined_when_its_peers_return() {
 }
 
 #[test]
-fn without_join_it_never_serves_while_its_peers_are_up() {
-    let mut trio = restored_cluster();
-    let token = acquire(trio.node(1), "job");
-    lose_volume(&mut trio);
-    trio.leader();
-    expect_refused(alone(&trio, 1).spawn(), "an old copy", REJOIN);
-    expect_held(trio.node(2), "job", token);
-}
-
-#[test]
 fn with_join_it_is_refused_under_its_old_id_and_rejoins_under_a_new_one() {
     let mut trio = restored_cluster();
     let token = acquire(trio.node(1), "job");
@@ -76,7 +67,7 @@ fn with_join_it_is_refused_under_its_old_id_and_rejoins_under_a_new_one() {
 
 #[test]
 fn with_or_without_join_it_does_not_elect_a_peer_that_missed_a_grant() {
-    for launch in [joining, alone] {
+    for launch in sample(1, [joining, alone]) {
         let mut trio = restored_cluster();
         trio.kill(3);
         let token = acquire(trio.node(1), "job");
@@ -103,8 +94,19 @@ fn restored_again_it_stops_because_its_peers_still_have_a_quorum() {
     expect_held(trio.node(2), "job", token);
 }
 
+/// A new node listens for its former peers only briefly.
 mod timed {
     use super::*;
+
+    #[test]
+    fn without_join_it_never_serves_while_its_peers_are_up() {
+        let mut trio = restored_cluster();
+        let token = acquire(trio.node(1), "job");
+        lose_volume(&mut trio);
+        trio.leader();
+        expect_refused(alone(&trio, 1).spawn(), "an old copy", REJOIN);
+        expect_held(trio.node(2), "job", token);
+    }
 
     #[test]
     fn embedded_it_never_serves_while_its_peers_are_up() {

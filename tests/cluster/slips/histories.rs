@@ -1,8 +1,9 @@
 //! Two nodes are restored from snapshots while the third is down, and the third returns with the lost history.
 
 use tests::Exit;
-use tests::clock::{Deadline, SOON, wait_until};
-use tests::cluster::{NODES, Trio, others};
+use tests::clock::{Deadline, SOON};
+use tests::cluster::{Trio, others};
+use tests::sweep::sample;
 
 use super::{REJOIN, VolumeSnapshot, acquire, expect_held, expect_refused};
 
@@ -23,7 +24,7 @@ impl Restored {
 
     /// The same, where `take_down` kills or pauses the third node.
     fn with_third(restarts: [usize; 2], take_down: impl FnOnce(&mut Trio, u64)) -> Self {
-        let mut trio = Trio::form(NODES);
+        let mut trio = Trio::form_steady();
         let third = trio.leader();
         let pair @ [winner, other] = others(third);
         let shorter = VolumeSnapshot::of(trio.directory(other));
@@ -31,10 +32,8 @@ impl Restored {
         expect_held(trio.node(winner), "before", acquire(trio.node(winner), "before"));
         let longer = VolumeSnapshot::of(trio.directory(winner));
 
-        wait_until("leadership is transferred", || {
-            let exit = trio.cluster_command(third, &["transfer", &winner.to_string()]);
-            (exit.code == Some(0)).then_some(())
-        });
+        trio.cluster_command(third, &["transfer", &winner.to_string()])
+            .expect_clean();
         for (id, restarts) in pair.into_iter().zip(restarts) {
             for _ in 0..restarts {
                 trio.take(id).stop();
@@ -110,7 +109,7 @@ fn it_stops_although_it_was_only_paused_and_remembers_the_later_processes() {
 
 #[test]
 fn it_does_not_turn_one_restored_node_against_the_other() {
-    for restarts in [[2, 0], [0, 2]] {
+    for restarts in sample(1, [[2, 0], [0, 2]]) {
         Restored::after(restarts).expect_third_to_stop();
     }
 }

@@ -2,7 +2,6 @@
 
 use std::fs;
 
-use tests::clock::wait_until;
 use tests::cluster::{NODES, Trio};
 
 use super::{
@@ -83,9 +82,7 @@ fn a_grown_cluster_starts_with_a_member_list_and_so_does_a_shrunk_one() {
 
     // The removed nodes keep running.
     for id in ["1", "2"] {
-        wait_until("the node is removed", || {
-            (trio.cluster_command(3, &["remove", id]).code == Some(0)).then_some(())
-        });
+        trio.cluster_command(3, &["remove", id]).expect_clean();
     }
     trio.take(3).stop();
     trio.start(3);

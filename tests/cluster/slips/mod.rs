@@ -14,12 +14,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use lease_core::wire::{AcquireReply, Reply};
+use lease_core::wire::AcquireReply;
 use tests::clock::{Deadline, SOON, wait_until};
 use tests::cluster::{Trio, member_arguments};
-use tests::resp::words;
-use tests::show::show;
-use tests::{Client, Launch, Node, run_command};
+use tests::{Launch, Node, run_command};
 
 /// The growth of the token floor.
 const TOKENS_PER_DAY: u64 = 86_400_000 << 12;
@@ -93,18 +91,11 @@ fn grow(trio: &mut Trio) {
     }
 }
 
-/// Returns `None` if the connection ends, as it does when an overloaded node sends its clients away.
-fn try_call(node: &Node, command: &str) -> Option<Reply> {
-    Client::try_connect(node.resp())
-        .ok()?
-        .try_call(&words(command))
-        .ok()
-}
-
 /// Acquires a lease that outlasts the test, and returns its token.
 fn acquire(node: &Node, name: &str) -> u64 {
+    let mut client = node.client().reconnecting();
     wait_until("the lease is granted", || {
-        let reply = try_call(node, &format!("LEASE.ACQUIRE {name} me 600000 REQ {name}"))?;
+        let reply = client.call(&format!("LEASE.ACQUIRE {name} me 600000 REQ {name}"));
         match AcquireReply::from_reply(reply) {
             Ok(AcquireReply::Granted { token, .. }) => Some(token.get()),
             _ => None,
@@ -114,10 +105,10 @@ fn acquire(node: &Node, name: &str) -> u64 {
 
 #[track_caller]
 fn expect_held(node: &Node, name: &str, token: u64) {
-    let reply = wait_until("the node answers a read", || {
-        let reply = show(&try_call(node, &format!("LEASE.TOKEN {name} me"))?);
-        (!reply.starts_with('-')).then_some(reply)
-    });
+    let reply = node
+        .client()
+        .reconnecting()
+        .say(&format!("LEASE.TOKEN {name} me"));
     assert_eq!(reply, format!(":{token}"));
 }
 

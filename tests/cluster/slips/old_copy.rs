@@ -1,6 +1,5 @@
 //! A member's directory is rolled back, as by a VM snapshot.
 
-use tests::clock::wait_until;
 use tests::cluster::{NODES, Trio, others};
 
 use super::{
@@ -37,10 +36,8 @@ fn it_is_quarantined_under_the_same_leader() {
 #[test]
 fn it_is_quarantined_after_a_leader_change() {
     expect_quarantine(|trio, successor| {
-        wait_until("leadership is transferred", || {
-            let exit = trio.cluster_command(successor, &["transfer", &successor.to_string()]);
-            (exit.code == Some(0)).then_some(())
-        });
+        trio.cluster_command(successor, &["transfer", &successor.to_string()])
+            .expect_clean();
     });
 }
 

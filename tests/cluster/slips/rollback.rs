@@ -4,7 +4,8 @@ use std::fs;
 
 use tests::clock::wait_until;
 use tests::cluster::{NODES, Trio, others};
-use tests::{Launch, run_command};
+use tests::sweep::sample;
+use tests::{Launch, run_repeating};
 
 use super::{REJOIN, TOKENS_PER_DAY, VolumeSnapshot, acquire, expect_held, expect_refused, restore};
 
@@ -26,7 +27,7 @@ fn spawn_with_clock(trio: &mut Trio, id: u64, days_ahead: i64) {
 
 #[test]
 fn tokens_rise_after_all_volumes_are_restored_and_a_wrong_clock_does_not_move_them_far() {
-    for days_ahead in [0, 365, -7_000] {
+    for days_ahead in sample(1, [0, 365, -7_000]) {
         let (mut trio, lost) = rolled_back();
         spawn_with_clock(&mut trio, 1, days_ahead);
         trio.start(2);
@@ -34,9 +35,8 @@ fn tokens_rise_after_all_volumes_are_restored_and_a_wrong_clock_does_not_move_th
         let first = acquire(trio.node(2), "job");
         assert!(first > lost, "{days_ahead} days: {first} after {lost}");
 
-        wait_until("the node with the wrong clock leads", || {
-            (trio.cluster_command(2, &["transfer", "1"]).code == Some(0)).then_some(())
-        });
+        // The node with the wrong clock leads.
+        trio.cluster_command(2, &["transfer", "1"]).expect_clean();
         let second = acquire(trio.node(2), "other");
         assert!(
             first < second && second < lost + TOKENS_PER_DAY,
@@ -53,7 +53,7 @@ fn tokens_rise_after_a_restore_although_two_clocks_were_ahead_during_an_election
     }
     let backup = trio.directory(1).with_extension("backup");
     let admin = format!("http://{}", trio.node(1).admin());
-    run_command(["backup", backup.to_str().unwrap(), "--admin", &admin]).expect_clean();
+    run_repeating(&["backup", backup.to_str().unwrap(), "--admin", &admin]).expect_clean();
     let lost = acquire(trio.node(1), "job");
 
     let directory = trio.directory(1).with_extension("restored");
@@ -81,7 +81,7 @@ fn a_voter_that_starts_late_outvotes_a_clock_that_is_behind() {
 
 #[test]
 fn a_name_that_is_granted_again_by_an_old_copy_and_a_lagging_node_has_a_higher_token() {
-    let mut trio = Trio::form(NODES);
+    let mut trio = Trio::form_steady();
     let leader = trio.leader();
     let [lagging, copied] = others(leader);
     trio.kill(lagging);
@@ -109,13 +109,11 @@ fn a_name_that_is_granted_again_by_an_old_copy_and_a_lagging_node_has_a_higher_t
 
 #[test]
 fn a_volume_from_a_later_term_that_starts_late_does_not_stop_the_serving_majority() {
-    let mut trio = Trio::form(NODES);
+    let mut trio = Trio::form_steady();
     let snapshots = [1, 2].map(|id| VolumeSnapshot::of(trio.directory(id)));
     // More elections than the restored nodes will need.
     for successor in ["1", "2", "1", "2", "1", "3"] {
-        wait_until("leadership is transferred", || {
-            (trio.cluster_command(3, &["transfer", successor]).code == Some(0)).then_some(())
-        });
+        trio.cluster_command(3, &["transfer", successor]).expect_clean();
     }
     acquire(trio.node(3), "lost");
     NODES.into_iter().for_each(|id| trio.kill(id));

@@ -70,7 +70,7 @@ fn a_removal_without_a_quorum_names_the_way_back() {
     let [lost, other] = others(survivor);
     trio.kill(lost);
     trio.kill(other);
-    let exit = trio.cluster_command(survivor, &["remove", &lost.to_string()]);
+    let exit = trio.cluster_command_once(survivor, &["remove", &lost.to_string()]);
     exit.expect_failure(&[
         "Only if a majority is lost for good",
         "lease-store restore",

@@ -7,7 +7,7 @@ use reward_ledger::{Claim, ClaimOutcome, Ledger, MemoryStore, RewardEventId};
 use serde_json::json;
 use tests::cluster::{NODES, Trio, others};
 use tests::http::Request;
-use tests::{Exit, Launch, Node, run_command};
+use tests::{Exit, Launch, Node, run_repeating};
 
 use super::{TOKENS_PER_DAY, acquire, expect_held};
 use crate::client::runtime;
@@ -17,7 +17,7 @@ const FLOOR_LIMIT: u64 = 4_394_660_659_200_000;
 
 fn raise(node: &Node, token: u64) -> Exit {
     let admin = format!("http://{}", node.admin());
-    run_command([
+    run_repeating(&[
         "cluster",
         "raise-token-floor",
         &token.to_string(),

@@ -1,6 +1,9 @@
 //! A load generator: clients that acquire, renew and release leases, and record every attempt in a history.
 //!
 //! A client retries a request of unknown outcome on the next node, with the same request id.
+//!
+//! The clients run at full speed while the test waits for their progress, and just afterward, when it injects a fault.
+//! At other times they rest between requests, unless sweeps are [whole](crate::sweep::is_whole).
 
 mod worker;
 
@@ -27,6 +30,8 @@ const PROMISE: Promise = Promise {
     commit: 1_000_000,
     leader_change: 200_000,
 };
+/// How long the clients stay at full speed after a mark or a wait.
+const HURRY: Micros = 150_000;
 /// The process number of the final reads. Clients count from 1.
 const READER: u32 = 0;
 
@@ -37,7 +42,6 @@ pub struct Load {
     pub history: Arc<History>,
     /// The clock of the history.
     pub clock: Stopwatch,
-    outages: Mutex<Vec<Outage>>,
     shared: Arc<Shared>,
     threads: Vec<JoinHandle<()>>,
 }
@@ -47,7 +51,7 @@ struct Shared {
     state: Mutex<State>,
     /// Signals a change of the counts.
     progressed: Condvar,
-    /// Signals new addresses or a stop.
+    /// Signals new addresses, a hurry or a stop.
     redirected: Condvar,
 }
 
@@ -60,6 +64,8 @@ struct State {
     /// Replies with a known outcome since the mark.
     replies: u64,
     stopped: bool,
+    /// The clients do not rest before this time.
+    hurries_until: Micros,
     /// The percentage of requests before which a client moves to the next node.
     roaming_percent: u64,
 }
@@ -92,7 +98,6 @@ impl Load {
         let mut load = Self {
             history: Arc::new(History::new()),
             clock: Stopwatch::start(),
-            outages: Mutex::default(),
             shared: Arc::default(),
             threads: Vec::new(),
         };
@@ -120,6 +125,8 @@ impl Load {
         let mut state = self.shared.lock();
         (state.grants, state.replies) = (0, 0);
         state.marked_at = self.clock.micros();
+        state.hurries_until = state.marked_at + HURRY;
+        self.shared.redirected.notify_all();
         state.marked_at
     }
 
@@ -140,16 +147,15 @@ impl Load {
     }
 
     fn wait_for(&self, count: u64, what: &str, counter: fn(&State) -> u64) {
+        let mut state = self.shared.lock();
+        state.hurries_until = Micros::MAX;
+        self.shared.redirected.notify_all();
         let progressed = &self.shared.progressed;
-        let waited = progressed.wait_timeout_while(self.shared.lock(), SOON, |state| counter(state) < count);
-        let reached = counter(&waited.unwrap_or_else(PoisonError::into_inner).0);
+        let waited = progressed.wait_timeout_while(state, SOON, |state| counter(state) < count);
+        let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        state.hurries_until = self.clock.micros() + HURRY;
+        let reached = counter(&state);
         assert!(reached >= count, "the clients got {reached} {what} of {count}");
-    }
-
-    /// Records that the cluster may have been unavailable from `from` until now.
-    pub fn was_disturbed(&self, from: Micros) {
-        let to = self.clock.micros();
-        self.outages().push(Outage { from, to });
     }
 
     /// Lets each client finish its request, unless there is no address to send it to, and waits for all.
@@ -164,7 +170,7 @@ impl Load {
     pub fn read_all(&self, address: SocketAddr) -> Vec<(String, LeaseView)> {
         let records = self.history.records().into_iter();
         let resources: BTreeSet<String> = records.map(|record| record.resource).collect();
-        let mut client = Client::connect(address);
+        let mut client = Client::connect(address).reconnecting();
         let mut held = Vec::new();
         for resource in resources {
             let call = self.clock.micros();
@@ -186,16 +192,27 @@ impl Load {
         held
     }
 
-    /// Reads every lease on every node, and checks the whole history, including its expiry times.
+    /// Reads every lease on every node, and checks the whole history against the rules that hold through any pause.
     #[track_caller]
     pub fn expect_no_violation(&self) {
+        // Cluster time stands still while the host stalls, which it may do at any time.
+        self.expect_no_violation_or_late_expiry(&[Outage {
+            from: 0,
+            to: Micros::MAX,
+        }]);
+    }
+
+    /// Like [`Load::expect_no_violation`], and checks that leases expire in time if the cluster was unavailable only
+    /// during `outages`. A test that calls this belongs in a module `timed`.
+    #[track_caller]
+    pub fn expect_no_violation_or_late_expiry(&self, outages: &[Outage]) {
         let addresses = self.shared.lock().addresses.clone();
         for address in addresses {
             self.read_all(address);
         }
         let records = self.history.records();
         let mut violations = check(&records, REQUESTS_REMEMBERED);
-        let (about_times, judged) = check_times(&records, &self.outages(), PROMISE);
+        let (about_times, judged) = check_times(&records, outages, PROMISE);
         violations.extend(about_times);
         let lines: Vec<String> = violations.iter().take(20).map(ToString::to_string).collect();
         assert!(
@@ -206,10 +223,6 @@ impl Load {
             lines.join("\n")
         );
         assert!(judged.ends > 0 && judged.told > 0, "{judged:?}");
-    }
-
-    fn outages(&self) -> MutexGuard<'_, Vec<Outage>> {
-        self.outages.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -7,13 +7,14 @@ use std::time::Duration;
 use lease_core::FenceToken;
 use lease_core::wire::{AcquireReply, ReleaseReply, RenewReply, Reply};
 
-use super::{Load, Shared, owner_prefix, seed};
+use super::{Load, Shared, State, owner_prefix, seed};
 use crate::clock::{Deadline, SOON, Stopwatch};
 use crate::history::{History, Op, Outcome, Record};
 use crate::random::Random;
 use crate::resp::has_no_outcome;
 use crate::resp::{Client, encoded};
 use crate::show::show;
+use crate::sweep::is_whole;
 
 /// The number of names that only one client uses.
 const OWN: u64 = 4;
@@ -24,6 +25,8 @@ const LONG_MS: u64 = 600_000;
 const SHORT_MS: u64 = 3_000;
 /// The delay before the next node is tried.
 const RETRY_AFTER: Duration = Duration::from_millis(10);
+/// The time between two requests of a client that is in no hurry.
+const REST: Duration = Duration::from_millis(150);
 
 /// What a client does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -72,7 +75,11 @@ impl Worker {
     }
 
     pub(super) fn run(mut self) {
+        let rests = !is_whole();
         while !self.shared.lock().stopped {
+            if rests {
+                self.rest();
+            }
             if self.role == Role::PlainSet {
                 self.set();
                 continue;
@@ -94,6 +101,12 @@ impl Worker {
                 Some(token) => self.release(&resource, token),
             }
         }
+    }
+
+    fn rest(&self) {
+        let is_calm = |state: &mut State| !state.stopped && self.clock.micros() > state.hurries_until;
+        let redirected = &self.shared.redirected;
+        drop(redirected.wait_timeout_while(self.shared.lock(), REST, is_calm));
     }
 
     const fn ttl_ms(&self) -> u64 {
