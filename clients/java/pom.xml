@@ -89,6 +89,7 @@
           <proc>none</proc>
           <compilerArgs>
             <arg>-Xlint:all</arg>
+            <arg>-Xdoclint:all/protected,-missing</arg>
             <arg>-Werror</arg>
           </compilerArgs>
         </configuration>

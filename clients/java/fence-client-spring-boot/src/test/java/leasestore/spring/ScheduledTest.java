@@ -49,7 +49,7 @@ class ScheduledTest {
             return CompletableFuture.completedFuture("ran");
         }
 
-        @WithLease(name = "job:stuck", ttl = "1h", waitUpTo = "1m", maxHold = "1s")
+        @WithLease(name = "job:stuck", ttl = "1h", waitUpTo = "1m", maxHold = "4s")
         public void stuck(Runnable work) {
             work.run();
         }

@@ -181,7 +181,7 @@ class CheckoutTest extends WalletFixture {
     @EnabledIfEnvironmentVariable(named = "PGBOUNCER_URL", matches = ".+")
     void pgBouncerNeedsNoOptions() throws SQLException {
         try (var pooled = new HikariDataSource()) {
-            pooled.setJdbcUrl(System.getenv("PGBOUNCER_URL"));
+            pooled.setJdbcUrl(Databases.urlOf(System.getenv("PGBOUNCER_URL"), database));
             pooled.setMaximumPoolSize(3);
             Checkout checkout = Ledger.create(client, pooled).schema(schema.name()).checkout(new FixedGateway("a", APPROVED, null),
                 (tx, order) -> tx.query("SELECT 5", row -> new Price("EUR", row.getLong(1))).stream().findFirst(),

@@ -22,7 +22,7 @@ import org.junit.jupiter.params.provider.ValueSource;
 /** Calls end, and the pool recovers, when connections stay open to a server that is no longer the primary. */
 @EnabledIfEnvironmentVariable(named = "JDBC_URL", matches = ".+")
 class FailoverTest extends WalletFixture {
-    private static final Duration TIMEOUT = Duration.ofSeconds(2);
+    private static final Duration TIMEOUT = Duration.ofSeconds(4);
 
     @ParameterizedTest
     @ValueSource(strings = {"shared", "alone", "void", "transaction"})

@@ -148,7 +148,7 @@ class GrantTest extends WalletFixture {
     void pgBouncerNeedsNoOptions() {
         for (long id : List.of(player, player + 1)) {
             try (var pooled = new HikariDataSource()) {
-                pooled.setJdbcUrl(System.getenv("PGBOUNCER_URL"));
+                pooled.setJdbcUrl(Databases.urlOf(System.getenv("PGBOUNCER_URL"), database));
                 pooled.setMaximumPoolSize(1);
                 Ledger tested = Ledger.create(client, pooled).schema(schema.name());
                 for (int quest = 0; quest < 8; quest++) {

@@ -5,7 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import com.zaxxer.hikari.HikariDataSource;
 import java.io.ByteArrayOutputStream;
 import java.io.PrintStream;
-import java.util.UUID;
+import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.locks.LockSupport;
 import java.util.function.BooleanSupplier;
@@ -16,22 +16,23 @@ import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeAll;
 
-/** A store, and a new ledger in the PostgreSQL server at JDBC_URL. The schema's name needs quoting. */
+/** A store, and a database with a new ledger. The schema's name needs quoting. */
 abstract class LedgerFixture {
     static TestStore store;
     static FenceClient client;
     static HikariDataSource pool;
+    static String database;
     static Schema schema;
     static Ledger ledger;
 
     @BeforeAll
     static void install() {
         store = TestStore.start();
-        client = FenceClient.connect(store.address());
-        schema = new Schema("A \"b\" 'c' \\ ?; " + UUID.randomUUID());
+        client = FenceClient.builder(store.address()).operationTimeout(Duration.ofMinutes(1)).connect();
+        database = Databases.createWithLedger();
+        schema = Databases.SCHEMA;
         pool = newPool(3);
         ledger = Ledger.create(client, pool).schema(schema.name());
-        ledger.installSchema();
         sql("CREATE TABLE written (name text)");
     }
 
@@ -42,15 +43,15 @@ abstract class LedgerFixture {
 
     @AfterAll
     static void remove() {
-        sql("DROP SCHEMA " + schema.quoted() + " CASCADE");
         pool.close();
+        Databases.drop(database);
         client.close();
         store.close();
     }
 
     static HikariDataSource newPool(int size) {
         var created = new HikariDataSource();
-        created.setJdbcUrl(System.getenv("JDBC_URL"));
+        created.setJdbcUrl(Databases.urlOf(System.getenv("JDBC_URL"), database));
         created.setMaximumPoolSize(size);
         created.setConnectionInitSql("SET search_path = " + schema.quoted());
         return created;

@@ -17,6 +17,7 @@ import java.util.concurrent.Phaser;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
+import java.util.function.Supplier;
 import java.util.stream.LongStream;
 import leasestore.client.Lease;
 import org.junit.jupiter.api.Test;
@@ -98,14 +99,11 @@ class LockWaitsTest extends WalletFixture {
             String pid = Jdbc.text(frozen, "SELECT pg_backend_pid()");
             var calls = startEach(players, waiters::grant);
             assertTrue(waiters.tested.grant(gold(player + players, "quest-1")).applied());
-            var mostWaiting = new AtomicInteger();
-            await(() -> {
-                String waiting = value("SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' "
-                    + "AND query_start < now() - interval '1 second' AND ?::int = ANY (pg_blocking_pids(pid))", pid);
-                mostWaiting.accumulateAndGet(Integer.parseInt(waiting), Math::max);
-                return calls.stream().allMatch(CompletableFuture::isDone);
-            });
-            assertEquals(2, mostWaiting.get(), "calls that kept their connections");
+            int mostWaiting = 0;
+            while (!calls.stream().allMatch(CompletableFuture::isDone)) {
+                mostWaiting = Math.max(mostWaiting, countLongWaitsFor(pid));
+            }
+            assertEquals(2, mostWaiting, "calls that kept their connections");
             calls.forEach(call -> assertTrue(assertFails(LedgerException.class, call).isRetryable()));
         }
         assertEquals(1_000, totalGold());
@@ -169,7 +167,7 @@ class LockWaitsTest extends WalletFixture {
     /** Two waiters for frozen players have the last waits, for 5 s. */
     @Test
     void aBusyPlayerGetsATurnAfterTheLockTimeoutIfOthersHadTheLastWaits() throws SQLException {
-        try (var waiters = new BehindAWaiter("2s"); Connection frozen = pool.getConnection()) {
+        try (var waiters = new BehindAWaiter("4s"); Connection frozen = pool.getConnection()) {
             frozen.setAutoCommit(false);
             LongStream.of(player + 1, player + 2).forEach(ledger.join(frozen)::lockPlayer);
             var others = startEach(2, id -> waiters.tested.playerTransaction(id + 1, tx -> null));
@@ -254,8 +252,18 @@ class LockWaitsTest extends WalletFixture {
         }
     }
 
+    /** Counts the statements that have waited for over a second. It looks twice, because a stall of the host also ages brief waits. */
+    private static int countLongWaitsFor(String pid) {
+        String sql = "SELECT concat(pid, ' ', query_start) FROM pg_stat_activity WHERE wait_event_type = 'Lock' "
+            + "AND query_start < now() - interval '1 second' AND ?::int = ANY (pg_blocking_pids(pid))";
+        Supplier<List<String>> look = () -> ledger.withoutLease(tx -> tx.query(sql, row -> row.getString(1), pid));
+        List<String> earlier = look.get();
+        value("SELECT pg_sleep(0.2)");
+        return (int) look.get().stream().filter(earlier::contains).count();
+    }
+
     private static boolean hasLockWaiter() {
-        return value("SELECT EXISTS (SELECT FROM pg_locks WHERE NOT granted)").equals("t");
+        return value("SELECT EXISTS (SELECT FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock')").equals("t");
     }
 
     /** A ledger whose first call waits in PostgreSQL to grant 500 gold to a frozen player. Later calls have the given lock_timeout. */

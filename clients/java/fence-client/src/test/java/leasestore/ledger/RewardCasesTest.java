@@ -105,8 +105,9 @@ class RewardCasesTest {
     }
 
     static Stream<Arguments> cases() {
-        Case[] cases = JSON.readValue(Path.of("../../../reward-ledger/tests/data/reward-cases.json"), Case[].class);
-        return Stream.of(Balances.values()).flatMap(balances -> Stream.of(cases)
+        Case[] all = JSON.readValue(Path.of("../../../reward-ledger/tests/data/reward-cases.json"), Case[].class);
+        List<Case> cases = Sweep.sample(8, List.of(all));
+        return Stream.of(Balances.values()).flatMap(balances -> cases.stream()
             .filter(each -> balances == Balances.KEPT || !"kept_balances".equals(each.needs))
             .map(each -> Arguments.of(Named.of(each.name, each), balances)));
     }

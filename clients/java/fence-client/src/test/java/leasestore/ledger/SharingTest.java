@@ -116,11 +116,12 @@ class SharingTest extends WalletFixture {
         sql("CREATE TABLE guild AS SELECT generate_series(0, 199) AS id, 0::bigint AS gold; ALTER TABLE guild ADD PRIMARY KEY (id)");
         onWalletWrite("UPDATE guild SET gold = gold + NEW.balance WHERE id = abs(hashint8(NEW.player) % 200)");
         long firstNumber = ledger.grant(gold(0, "before-guilds")).claimId();
-        startEach(4, id -> grantToMany(player + (id - player) * 1_500, 1_500)).forEach(run -> assertEquals(1_500, run.join()));
+        int each = Sweep.isWhole() ? 1_500 : 500;
+        startEach(4, id -> grantToMany(player + (id - player) * each, each)).forEach(run -> assertEquals(each, run.join()));
         long drawn = ledger.grant(gold(0, "after-guilds")).claimId() - firstNumber;
-        assertEquals(6_000 * 500, totalGold());
-        assertEquals("3000000", value("SELECT sum(gold) FROM guild"));
-        assertTrue(drawn < 2 * 6_000, drawn + " claim numbers were drawn");
+        assertEquals(4 * each * 500, totalGold());
+        assertEquals(Integer.toString(4 * each * 500), value("SELECT sum(gold) FROM guild"));
+        assertTrue(drawn < 2 * 4 * each, drawn + " claim numbers were drawn");
     }
 
     /** Returns the number of grants that a new ledger applied. */

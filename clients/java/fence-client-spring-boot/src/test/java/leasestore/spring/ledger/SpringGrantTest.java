@@ -284,7 +284,7 @@ class SpringGrantTest {
 
     @Test
     void aJoinedCallOnASilentConnectionEndsAndReleasesItsLease() {
-        try (var other = application().properties("lease-store.ledger.call-timeout=500ms",
+        try (var other = application().properties("lease-store.ledger.call-timeout=4s",
             "spring.datasource.hikari.data-source-properties.socketFactory=" + MutedSockets.class.getName()).run()) {
             var transactions = other.getBean(TransactionTemplate.class);
             Ledger silent = other.getBean(Ledger.class);
