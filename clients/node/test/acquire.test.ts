@@ -8,7 +8,7 @@ import { Watchdog } from "../src/leases/watchdog.js";
 import { Task } from "../src/runtime/task.js";
 import { Attempts } from "../src/transport/attempts.js";
 import { CallError } from "../src/transport/connection.js";
-import { blockEventLoop, fixture, LONG, lossOf, waitUntil } from "./fixture.js";
+import { blockEventLoop, fixture, LONG, lossOf, RENEWED, waitUntil } from "./fixture.js";
 
 const PATIENT = { ttlMs: LONG, waitMs: Infinity };
 
@@ -23,9 +23,9 @@ test("a wait that ends reports the holder", async (t) => {
 test("a wait longer than the TTL gives a valid lease, and holds up no renewal", async (t) => {
     const { client, other, relay, waiters } = await fixture(t);
     const first = await other.acquire("a", PATIENT);
-    const waiting = client.acquire("a", { ttlMs: 3000, waitMs: LONG });
+    const waiting = client.acquire("a", { ttlMs: RENEWED, waitMs: LONG });
     await waiters("a", 1);
-    const renewed = await client.acquire("b", { ttlMs: 4000 });
+    const renewed = await client.acquire("b", { ttlMs: RENEWED });
     await waitUntil(() => relay.count("LEASE.MRENEW") > 3);
     await first.release();
     assert.deepEqual([(await waiting).isValid, renewed.isValid], [true, true]);
@@ -142,7 +142,7 @@ test("a server at its connection limit costs neither a lease nor a wait", async 
     relay.onReply = (reply) => (replies += reply);
     const first = await other.acquire("a", PATIENT);
     const waiting = client.acquire("a", PATIENT);
-    const renewed = await client.acquire("b", { ttlMs: 4000 });
+    const renewed = await client.acquire("b", { ttlMs: RENEWED });
     await waitUntil(() => relay.count("LEASE.MRENEW") > 1);
     await waitUntil(() => replies.includes("max number of clients reached"));
     await first.release();
@@ -172,7 +172,7 @@ test("close ends the waits, leaves plain leases to expire, and closes every conn
 
 test("a renewal that is answered during close does not release a plain lease", async (t) => {
     const { client, relay, warnings } = await fixture(t);
-    const lease = await client.acquire("a", { ttlMs: 6000 });
+    const lease = await client.acquire("a", { ttlMs: RENEWED });
     let closing: Promise<void> | undefined;
     // Scoped work keeps the connections open.
     await client.runScoped("scoped", PATIENT, async () => {

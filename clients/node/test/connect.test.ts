@@ -125,7 +125,8 @@ test("each new connection reads the CA file, and keeps the last good one", async
     const relay = new Relay(store.address);
     t.after(() => relay.close());
     const warnings: Error[] = [];
-    const options = { requestTimeoutMs: 60_000, tls: { caFile }, onWarning: (error: Error) => warnings.push(error) };
+    const timeouts = { requestTimeoutMs: 60_000, operationTimeoutMs: 60_000 };
+    const options = { ...timeouts, tls: { caFile }, onWarning: (error: Error) => warnings.push(error) };
     await using client = await FenceClient.connect(await relay.listen(), options);
     const reconnect = (): Promise<boolean> => {
         relay.breakConnections();

@@ -12,6 +12,8 @@ import { type ClientOptions, FenceClient, type LeaseHandle, type LeaseLostError,
 
 /** Longer than any test, so that nothing passes because a lease expired or a wait ended. */
 export const LONG = 600_000;
+/** A lease with this TTL is renewed after 2 s, and outlasts a stall of the host at any point. */
+export const RENEWED = 6000;
 const WAIT_MS = 60_000;
 
 export async function waitUntil(condition: () => unknown): Promise<void> {

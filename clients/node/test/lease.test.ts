@@ -6,7 +6,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { LeaseHeldError, LeaseLostError } from "../src/index.js";
 import { Hold } from "../src/leases/hold.js";
 import { leaseRequest } from "../src/options.js";
-import { blockEventLoop, fixture, LONG, lossOf, waitUntil } from "./fixture.js";
+import { blockEventLoop, fixture, LONG, lossOf, RENEWED, waitUntil } from "./fixture.js";
 
 test("a lease excludes others until its release, and the next token is higher", async (t) => {
     const { client, other, stored } = await fixture(t);
@@ -82,7 +82,7 @@ test("thousands of leases are renewed in a few batches", async (t) => {
 
 test("a forced release aborts the signal, and withLease rejects with the loss", async (t) => {
     const { client, redis } = await fixture(t);
-    const work = client.withLease("a", { ttlMs: 4000 }, async ({ signal }) => {
+    const work = client.withLease("a", { ttlMs: RENEWED }, async ({ signal }) => {
         await redis.call("LEASE.FORCE", "a", "stuck");
         await sleep(LONG, undefined, { signal });
     });
@@ -136,7 +136,7 @@ test("the loss is reported with a renewal in flight, and says why", async (t) =>
 
 test("a renewal's reply that is read after the deadline revives nothing, and the lease is released", async (t) => {
     const { client, relay } = await fixture(t);
-    const lease = await client.acquire("a", { ttlMs: 6000 });
+    const lease = await client.acquire("a", { ttlMs: RENEWED });
     relay.onReply = (reply) => {
         // The reply is in the client's socket when the event loop stops.
         if (reply.includes("renewed")) blockEventLoop(lease.remainingMs + 5);
@@ -158,7 +158,7 @@ test("no renewal is sent after release is called, even if the release fails", as
 
 test("maxHoldMs ends a lease that is still being renewed", async (t) => {
     const { client, isFree } = await fixture(t);
-    const lease = await client.acquire("a", { ttlMs: LONG, maxHoldMs: 1000 });
+    const lease = await client.acquire("a", { ttlMs: LONG, maxHoldMs: 1000, waitMs: LONG });
     assert.ok(lease.remainingMs <= 1000);
     assert.equal((await lossOf(lease)).reason, "max-hold");
     await assert.rejects(lease.release(), LeaseLostError);
@@ -167,8 +167,8 @@ test("maxHoldMs ends a lease that is still being renewed", async (t) => {
 
 test("the name expires at the maximum hold, and is not released under the work", async (t) => {
     const { client, relay, redis, isFree } = await fixture(t);
-    const work = client.withLease("a", { ttlMs: LONG, maxHoldMs: 3000 }, async (lease) => {
-        assert.ok((await redis.pttl("a")) <= 4000, "the holder might freeze now");
+    const work = client.withLease("a", { ttlMs: LONG, maxHoldMs: 5000 }, async (lease) => {
+        assert.ok((await redis.pttl("a")) <= 6000, "the holder might freeze now");
         await isFree("a");
         assert.equal(lease.isValid, false);
         assert.deepEqual([relay.count("LEASE.RENEW"), relay.count("LEASE.RELEASE")], [1, 0]);
@@ -191,7 +191,7 @@ test("the minimum hold outlasts the release, the TTL and the client", async (t) 
 
 test("several names are granted together, lost together and released together", async (t) => {
     const { client, other, redis, stored } = await fixture(t);
-    const lease = await client.acquire(["b", "a"], { ttlMs: 4000 });
+    const lease = await client.acquire(["b", "a"], { ttlMs: RENEWED });
     const [a, b] = [(await stored("a"))?.token, (await stored("b"))?.token];
     assert.deepEqual(lease.fences, [
         { name: "a", token: a },

@@ -2,13 +2,13 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { blockEventLoop, fixture, LONG, lossOf, waitUntil } from "./fixture.js";
+import { blockEventLoop, fixture, LONG, lossOf, RENEWED, waitUntil } from "./fixture.js";
 
 test("close renews the lease until the work has returned its result", async (t) => {
     const { client, relay, stored } = await fixture(t, { closeTimeoutMs: LONG });
     let closing: Promise<unknown> | undefined;
     let isClosed = false;
-    const result = await client.withLease("a", { ttlMs: 4000 }, async (lease) => {
+    const result = await client.withLease("a", { ttlMs: RENEWED }, async (lease) => {
         closing = client.close().then(() => (isClosed = true));
         await waitUntil(() => relay.count("LEASE.MRENEW") > 0);
         assert.deepEqual([lease.isValid, (await stored("a"))?.token, isClosed], [true, lease.token, false]);
@@ -89,7 +89,7 @@ test("close waits for the work when another client's work awaits it", async (t) 
 
 test("a late renewal does not release the lease under its work", async (t) => {
     const { client, relay } = await fixture(t);
-    const work = client.withLease("a", { ttlMs: 3000 }, async (lease) => {
+    const work = client.withLease("a", { ttlMs: RENEWED }, async (lease) => {
         relay.onReply = (reply) => {
             if (reply.includes("renewed")) blockEventLoop(lease.remainingMs + 5);
         };

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { LeaseHeldError, type LeaseOptions } from "../src/index.js";
-import { blockEventLoop, fixture, LONG, waitUntil } from "./fixture.js";
+import { blockEventLoop, fixture, LONG, RENEWED, waitUntil } from "./fixture.js";
 
 const PATIENT = { ttlMs: LONG, waitMs: Infinity };
 
@@ -135,7 +135,7 @@ test("a polyfill's signal aborts a wait", async (t) => {
 test("a lease is renewed and a wait ends under mock timers", async (t) => {
     const { client, relay } = await fixture(t);
     t.mock.timers.enable();
-    await client.acquire("a", { ttlMs: 4000 });
+    await client.acquire("a", { ttlMs: RENEWED });
     await new Promise<void>((resolve) => {
         relay.onReply = (reply) => {
             if (reply.includes("renewed")) resolve();
@@ -175,8 +175,8 @@ test("acquires in flight are bounded, a release passes the others, and their que
 
 test("a slow loop that starts calls does not use up the TTL of the first", async (t) => {
     const { other } = await fixture(t);
-    const first = other.acquire("a", { ttlMs: 2000 });
-    blockEventLoop(2000);
+    const first = other.acquire("a", { ttlMs: 4000 });
+    blockEventLoop(4000);
     assert.ok((await first).isValid);
 });
 
