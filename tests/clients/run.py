@@ -83,15 +83,15 @@ def prepare_node():
         call("npm", "install", *options, *packages, cwd=folder)
 
 
-def prepare_go():
-    def go(verb, *arguments):
-        # Unoptimized code without cgo or debug information builds much faster.
-        quick = ["-gcflags=all=-N -l -dwarf=false", "-ldflags=-s", "-buildvcs=false"]
-        call("env", "CGO_ENABLED=0", "GOGC=400", "go", verb, *quick, *arguments, cwd=HERE / "go")
+def go(verb, *arguments):
+    # Unoptimized code without cgo or debug information builds much faster.
+    quick = ["-gcflags=all=-N -l -dwarf=false", "-ldflags=-s", "-buildvcs=false"]
+    call("env", "CGO_ENABLED=0", "GOGC=400", "go", verb, *quick, *arguments, cwd=HERE / "go")
 
+
+def prepare_go():
     go("build", "-o", WORK / "go/probe", "./probe")
     go("test", "-c", "-vet=off", "-o", WORK / "go/locks", ".")
-    go("vet", "./...")
 
 
 def lint_python_and_node():
@@ -175,6 +175,16 @@ LANGUAGES = {
 }
 
 
+def lints_of(names):
+    """The Java compiler and PHP's syntax check are their languages' linters."""
+    lints = {name: LANGUAGES[name].prepare for name in ("java", "php") if name in names}
+    if "go" in names:
+        lints["go"] = partial(go, "vet", "./...")
+    if {"python", "node"} <= set(names):
+        lints["ruff and eslint"] = lint_python_and_node
+    return lints
+
+
 def in_parallel(jobs):
     """Runs all jobs to their end, prints the output of each in one piece, and exits if any failed."""
 
@@ -197,9 +207,10 @@ def in_parallel(jobs):
 def main(step, *names):
     os.environ["NODE_PATH"] = str(WORK / "node/node_modules")
     languages = {name: LANGUAGES[name] for name in names}
-    if step == "prepare":
-        lint = {"ruff and eslint": lint_python_and_node} if {"python", "node"} <= set(names) else {}
-        in_parallel({name: language.prepare for name, language in languages.items()} | lint)
+    if step == "lint":
+        in_parallel(lints_of(names))
+    elif step == "prepare":
+        in_parallel({name: language.prepare for name, language in languages.items()})
     elif step == "locks":
         with cluster() as nodes:
             in_parallel({name: partial(call, *each.locks, nodes=nodes) for name, each in languages.items()})
@@ -211,7 +222,7 @@ def main(step, *names):
         if probes := {name: probe for each in languages.values() for name, probe in each.probes.items()}:
             failover.run(probes)
     else:
-        sys.exit(f"unknown step {step}; use prepare, locks, suites or failover")
+        sys.exit(f"unknown step {step}; use lint, prepare, locks, suites or failover")
 
 
 if __name__ == "__main__":
