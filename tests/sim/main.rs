@@ -11,6 +11,7 @@ use std::time::Duration;
 use tests::sim::{
     Coverage, Fault, Length, Plan, Run, Safeguard, Scene, Sickness, missing, play, run, run_recorded,
 };
+use tests::sweep::{is_whole, sample};
 
 /// Each seed takes some seconds of an unoptimised build. `LEASE_SIM_SEEDS=A..B` runs others.
 const SEEDS: Range<u64> = 0..8;
@@ -35,9 +36,33 @@ fn seeds() -> Range<u64> {
     range.unwrap_or_else(|| panic!("LEASE_SIM_SEEDS={given:?} is no range of seeds A..B"))
 }
 
+/// Returns the seeds that `LEASE_SIM_SEEDS` names, or else a sample of the usual ones.
+fn sampled_seeds() -> Vec<u64> {
+    if seeds() == SEEDS {
+        sample(1, SEEDS)
+    } else {
+        seeds().collect()
+    }
+}
+
 #[track_caller]
 fn expect_played(scene: Scene) {
-    for seed in TIMINGS {
+    expect_each_played([scene]);
+}
+
+/// A sweep of these scenes and all timings.
+#[track_caller]
+fn expect_each_played(scenes: impl IntoIterator<Item = Scene>) {
+    let with_timings = |scene| TIMINGS.map(move |seed| (seed, scene));
+    for (seed, scene) in sample(1, scenes.into_iter().flat_map(with_timings)) {
+        expect_played_with(seed, scene);
+    }
+}
+
+/// A sweep for a test in `tests/mutants/rules.md`. Its sample is always the first timing, which detects the mutant.
+#[track_caller]
+fn expect_played_for_mutant(scene: Scene) {
+    for seed in TIMINGS.filter(|seed| *seed == TIMINGS.start || is_whole()) {
         expect_played_with(seed, scene);
     }
 }
@@ -66,73 +91,69 @@ fn l20_a_node_without_the_newest_entries_is_never_elected() {
 
 #[test]
 fn callers_of_a_dead_node_block_later_waiters_until_it_is_declared_lost() {
-    expect_played(Scene::DeadNode);
+    expect_played_for_mutant(Scene::DeadNode);
 }
 
 #[test]
 fn callers_of_a_dead_node_are_gone_as_soon_as_its_next_incarnation_begins() {
-    expect_played(Scene::NextLife);
+    expect_played_for_mutant(Scene::NextLife);
 }
 
 #[test]
 fn a_leader_that_is_cut_off_answers_no_read_from_what_it_knows() {
-    expect_played(Scene::CutOffReads);
+    expect_played_for_mutant(Scene::CutOffReads);
 }
 
 #[test]
 fn an_addition_that_is_lost_with_its_leader_is_not_called_done_and_can_be_made_again() {
-    expect_played(Scene::CutOffChange);
+    expect_played_for_mutant(Scene::CutOffChange);
 }
 
 #[test]
 fn a_deposed_leader_ends_no_lease_by_its_own_clock() {
-    expect_played(Scene::CutOffExpiry);
+    expect_played_for_mutant(Scene::CutOffExpiry);
 }
 
 #[test]
 fn a_killed_leader_is_replaced_in_one_election_before_the_election_timeout() {
-    expect_played(Scene::KilledLeader);
+    expect_played_for_mutant(Scene::KilledLeader);
 }
 
 #[test]
 fn reset_connections_and_one_refused_follower_do_not_depose_a_live_leader() {
-    expect_played(Scene::FalseAlarms);
+    expect_played_for_mutant(Scene::FalseAlarms);
 }
 
 #[test]
 fn a_leader_whose_traffic_is_held_costs_no_holder_its_lease() {
     for ms in [700, 900] {
-        expect_played(Scene::SickLeader(Sickness::Held(ms)));
+        expect_played_for_mutant(Scene::SickLeader(Sickness::Held(ms)));
     }
 }
 
 #[test]
 fn a_leader_with_slow_links_costs_no_holder_its_lease() {
-    for ms in [500, 1_000] {
-        expect_played(Scene::SickLeader(Sickness::Distant(ms)));
-    }
+    expect_each_played([500, 1_000].map(Sickness::Distant).map(Scene::SickLeader));
 }
 
 #[test]
 fn a_leader_that_is_stopped_repeatedly_costs_no_holder_its_lease() {
-    for ms in [700, 900, 950] {
-        expect_played(Scene::SickLeader(Sickness::Stopped(ms)));
-    }
+    expect_each_played([700, 900, 950].map(Sickness::Stopped).map(Scene::SickLeader));
 }
 
 #[test]
 fn a_successor_that_inherits_the_delay_is_replaced_too() {
-    expect_played(Scene::MovingDelay);
+    expect_played_for_mutant(Scene::MovingDelay);
 }
 
 #[test]
 fn a_leader_that_answers_pings_but_cannot_commit_is_replaced() {
-    expect_played(Scene::StuckEntry);
+    expect_played_for_mutant(Scene::StuckEntry);
 }
 
 #[test]
 fn no_leader_is_replaced_when_all_links_are_slow() {
-    expect_played(Scene::AllLinksSlow);
+    expect_played_for_mutant(Scene::AllLinksSlow);
 }
 
 #[test]
@@ -152,17 +173,17 @@ fn a_disk_that_fails_while_a_node_waits_for_a_leader_is_reported_as_the_cause() 
 
 #[test]
 fn copies_of_running_nodes_do_not_affect_the_cluster() {
-    expect_played(Scene::Copies);
+    expect_played_for_mutant(Scene::Copies);
 }
 
 #[test]
 fn a_copy_cannot_stand_in_for_a_stopped_member() {
-    expect_played(Scene::CopyOfStoppedMember);
+    expect_played_for_mutant(Scene::CopyOfStoppedMember);
 }
 
 #[test]
 fn a_replaced_process_that_keeps_running_is_part_of_no_quorum() {
-    expect_played(Scene::ReplacedProcess);
+    expect_played_for_mutant(Scene::ReplacedProcess);
 }
 
 #[test]
@@ -172,37 +193,37 @@ fn a_member_that_missed_a_replacement_learns_of_it_from_its_peers() {
 
 #[test]
 fn a_member_that_the_successor_cannot_reach_learns_of_it_from_pongs() {
-    expect_played(Scene::ReplacedOutOfReach);
+    expect_played_for_mutant(Scene::ReplacedOutOfReach);
 }
 
 #[test]
 fn followers_take_over_although_one_has_a_stale_address_for_the_other() {
-    expect_played(Scene::StaleAddress);
+    expect_played_for_mutant(Scene::StaleAddress);
 }
 
 #[test]
 fn followers_take_over_although_one_cannot_call_the_other() {
-    expect_played(Scene::OneWayLink);
+    expect_played_for_mutant(Scene::OneWayLink);
 }
 
 #[test]
 fn tokens_rise_after_all_disks_are_rolled_back() {
-    expect_played(Scene::AllRolledBack);
+    expect_played_for_mutant(Scene::AllRolledBack);
 }
 
 #[test]
 fn a_late_voter_corrects_a_floor_from_a_slow_clock() {
-    expect_played(Scene::LateVoter);
+    expect_played_for_mutant(Scene::LateVoter);
 }
 
 #[test]
 fn tokens_rise_when_a_rolled_back_and_a_lagging_follower_take_over() {
-    expect_played(Scene::FollowerRolledBack);
+    expect_played_for_mutant(Scene::FollowerRolledBack);
 }
 
 #[test]
 fn a_wrong_clock_stops_no_election_and_moves_no_token_ahead() {
-    expect_played(Scene::WrongClock);
+    expect_played_for_mutant(Scene::WrongClock);
 }
 
 #[test]
@@ -241,7 +262,7 @@ fn the_same_seed_twice_takes_the_same_steps() {
         ..Plan::default()
     };
     // One of these seeds has long faults.
-    for seed in [12, 13] {
+    for seed in sample(1, [12, 13]) {
         let (one, other) = (run_recorded(seed, &plan), run_recorded(seed, &plan));
         assert_eq!(one.trace, other.trace, "seed {seed}");
         assert_eq!(one.hash, other.hash, "seed {seed}");
@@ -261,11 +282,13 @@ fn clocks_that_differ_by_more_than_clients_assume_are_caught() {
     assert!(caught, "nothing was seen of clocks that go wrong by a fifth");
 }
 
+/// Tries runs with `seconds` of faults until one breaks `rule`.
 #[track_caller]
-fn expect_broken(without: Safeguard, rule: &str) {
+fn expect_broken(without: Safeguard, rule: &str, seconds: u64) {
     let plan = Plan {
         without: Some(without),
         faults: vec![Fault::CrashLedger, Fault::SlowLedger],
+        safety: Length::Time(Duration::from_secs(seconds)),
         ..Plan::default()
     };
     let breaks = |seed| run(seed, &plan).wrong.iter().any(|wrong| wrong.starts_with(rule));
@@ -274,17 +297,17 @@ fn expect_broken(without: Safeguard, rule: &str) {
 
 #[test]
 fn a_ledger_without_fencing_is_seen_to_accept_falling_tokens() {
-    expect_broken(Safeguard::Fencing, "F1");
+    expect_broken(Safeguard::Fencing, "F1", 6);
 }
 
 #[test]
 fn a_ledger_without_the_unique_key_is_seen_to_pay_twice() {
-    expect_broken(Safeguard::UniqueKey, "C1");
+    expect_broken(Safeguard::UniqueKey, "C1", 6);
 }
 
 #[test]
 fn a_ledger_without_the_barrier_is_seen_to_lose_receipts() {
-    expect_broken(Safeguard::Barrier, "C2");
+    expect_broken(Safeguard::Barrier, "C2", 20);
 }
 
 #[test]
