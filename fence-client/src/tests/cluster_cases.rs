@@ -5,14 +5,6 @@ use super::*;
 use crate::lease::release::Released;
 use crate::{LossReason, OwnerId};
 
-fn quick() -> ClientBuilder {
-    FenceClient::builder()
-        .connect_timeout(ms(500))
-        .request_timeout(ms(300))
-        .operation_timeout(ms(3_000))
-        .backoff(ms(5), ms(40))
-}
-
 /// Two nodes of one cluster.
 async fn two() -> (FakeServer, FakeServer) {
     let one = FakeServer::start(None).await;
@@ -28,8 +20,8 @@ fn list(servers: &[&FakeServer]) -> String {
 #[tokio::test]
 async fn a_holder_whose_node_loses_its_leader_renews_at_the_next_one() {
     let (one, other) = two().await;
-    let client = quick().connect(&list(&[&one, &other])).await.unwrap();
-    let lease = client.lease("l").ttl(ms(3_000)).acquire().await.unwrap();
+    let client = unhurried().connect(&list(&[&one, &other])).await.unwrap();
+    let lease = client.lease("l").ttl(STALL_PROOF_TTL).acquire().await.unwrap();
     eventually("renewed", || one.store.seen(LeaseVerb::RenewMany) >= 1).await;
     let before = one.store.seen(LeaseVerb::RenewMany);
     one.set(Mode::NoLeader);
@@ -57,7 +49,7 @@ async fn the_node_that_leads_is_preferred_and_a_wrong_hint_costs_nothing() {
     let (follower, leader) = two().await;
     follower.claim(1, Some(2), 5);
     leader.claim(2, Some(2), 5);
-    let client = quick().connect(&list(&[&follower, &leader])).await.unwrap();
+    let client = unhurried().connect(&list(&[&follower, &leader])).await.unwrap();
     for _ in 0..10_000 {
         let lease = client.lease("l").try_acquire().await.unwrap();
         lease.release().await.unwrap();

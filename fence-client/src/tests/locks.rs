@@ -2,7 +2,7 @@
 
 use tokio::task::JoinSet;
 
-use super::real_store::{Real, TTL};
+use super::real_store::Real;
 use super::*;
 use crate::{AcquireError, Leaders, Lease};
 
@@ -35,7 +35,7 @@ async fn the_loss_of_one_name_stops_the_work(real: &Real) {
     kit.lose_next_answer(LeaseVerb::Acquire);
     let leases = client
         .leases(["a", "b"])
-        .ttl(TTL * 3)
+        .ttl(STALL_PROOF_TTL)
         .acquire_all()
         .await
         .unwrap();
@@ -79,7 +79,7 @@ async fn an_abandoned_request_leaves_nothing(real: &Real) {
 
 async fn co_holders_have_one_fence_and_their_own_leases(real: &Real) {
     let (client, kit) = real.client().await;
-    let read = || client.lease("season").shared().ttl(TTL * 3).acquire();
+    let read = || client.lease("season").shared().ttl(STALL_PROOF_TTL).acquire();
     let (first, second) = (read().await.unwrap(), read().await.unwrap());
     assert_eq!(first.fence(), second.fence());
     assert_eq!(second.reenter().unwrap().fence(), first.fence());
@@ -151,7 +151,7 @@ async fn suite(real: Real) {
     real.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn locks_work_on_the_embedded_store() {
     Box::pin(suite(Real::embedded().await)).await;
 }

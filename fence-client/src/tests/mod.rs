@@ -33,6 +33,26 @@ fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
 }
 
+/// A TTL in real time. Two thirds of it are left at each renewal, which outlasts a stall of the host.
+const STALL_PROOF_TTL: Duration = Duration::from_secs(6);
+
+/// For tests of timeouts, in real time.
+fn quick() -> ClientBuilder {
+    FenceClient::builder()
+        .connect_timeout(ms(500))
+        .request_timeout(ms(300))
+        .operation_timeout(ms(3_000))
+        .backoff(ms(5), ms(40))
+}
+
+/// For the other tests in real time. A stall of the host ends none of its timeouts.
+fn unhurried() -> ClientBuilder {
+    quick()
+        .connect_timeout(ms(30_000))
+        .request_timeout(ms(30_000))
+        .operation_timeout(ms(30_000))
+}
+
 /// A client with its own clock and faults.
 struct Side {
     client: FenceClient,

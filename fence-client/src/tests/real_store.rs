@@ -11,7 +11,7 @@ use crate::lease::release::Released;
 use crate::{EndReason, HistoryEvent, LeaseName};
 
 /// Short, since these tests run in real time; long enough for a machine that is busy with other tests.
-pub(super) const TTL: Duration = Duration::from_millis(1_000);
+const TTL: Duration = Duration::from_millis(1_000);
 
 pub(crate) enum Real {
     Embedded(LeaseStore),
@@ -38,10 +38,7 @@ impl Real {
 
     pub(crate) async fn client(&self) -> (FenceClient, TestKit) {
         let kit = TestKit::new();
-        let builder = FenceClient::builder()
-            .test_kit(&kit)
-            .request_timeout(ms(1_000))
-            .backoff(ms(5), ms(40));
+        let builder = unhurried().test_kit(&kit);
         let client = match self {
             Self::Embedded(store) => builder.embedded(store.clone()).unwrap(),
             Self::Server(server) => builder.connect(&server.ready().resp.to_string()).await.unwrap(),

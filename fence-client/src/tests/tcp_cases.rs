@@ -5,19 +5,11 @@ use crate::error::{AcquireError, ConnectError};
 use crate::lease::release::Released;
 use crate::transport::error::CallError;
 
-fn quick() -> ClientBuilder {
-    FenceClient::builder()
-        .connect_timeout(ms(500))
-        .request_timeout(ms(300))
-        .operation_timeout(ms(3_000))
-        .backoff(ms(5), ms(40))
-}
-
 #[tokio::test]
 async fn the_first_server_that_answers_is_taken() {
     let (dead, server) = (FakeServer::start(None).await, FakeServer::start(None).await);
     dead.set(Mode::Down);
-    let client = quick()
+    let client = unhurried()
         .connect(&format!("{},{}", dead.address, server.address))
         .await
         .unwrap();
@@ -43,7 +35,7 @@ async fn nobody_there_is_an_error_that_names_the_address() {
 #[tokio::test]
 async fn a_missing_or_wrong_password_fails_at_once_and_the_right_one_works() {
     let server = FakeServer::start(Some("secret")).await;
-    for builder in [quick(), quick().password("guess")] {
+    for builder in [unhurried(), unhurried().password("guess")] {
         let error = builder.connect(&server.address).await.unwrap_err();
         assert!(!error.is_retryable());
         assert!(matches!(
@@ -53,7 +45,11 @@ async fn a_missing_or_wrong_password_fails_at_once_and_the_right_one_works() {
             }
         ));
     }
-    let client = quick().password("secret").connect(&server.address).await.unwrap();
+    let client = unhurried()
+        .password("secret")
+        .connect(&server.address)
+        .await
+        .unwrap();
     client
         .lease("l")
         .acquire()
@@ -67,8 +63,8 @@ async fn a_missing_or_wrong_password_fails_at_once_and_the_right_one_works() {
 #[tokio::test]
 async fn s4_a_client_whose_connections_are_cut_comes_back_by_itself_and_loses_nothing() {
     let server = FakeServer::start(None).await;
-    let client = quick().connect(&server.address).await.unwrap();
-    let lease = client.lease("l").ttl(ms(3_000)).acquire().await.unwrap();
+    let client = unhurried().connect(&server.address).await.unwrap();
+    let lease = client.lease("l").ttl(STALL_PROOF_TTL).acquire().await.unwrap();
     server.set(Mode::Down);
     server.connections(|count| count == 0).await;
     server.set(Mode::Up);
@@ -84,7 +80,7 @@ async fn s4_a_client_whose_connections_are_cut_comes_back_by_itself_and_loses_no
 #[tokio::test]
 async fn c26_a_dropped_wait_closes_its_connection_and_leaves_no_waiter() {
     let server = FakeServer::start(None).await;
-    let client = quick().connect(&server.address).await.unwrap();
+    let client = unhurried().connect(&server.address).await.unwrap();
     let held = client.lease("l").ttl(ms(60_000)).acquire().await.unwrap();
     server.connections(|count| count == 1).await;
     {
@@ -105,10 +101,7 @@ async fn c26_a_dropped_wait_closes_its_connection_and_leaves_no_waiter() {
 #[tokio::test]
 async fn a_watch_notices_a_paused_server() {
     let server = FakeServer::start(None).await;
-    let mut watch = quick()
-        .connect_timeout(ms(30_000))
-        .watch(&server.address, "l")
-        .unwrap();
+    let mut watch = unhurried().watch(&server.address, "l").unwrap();
     watch.begin().await.unwrap();
     server.set(Mode::Silent);
     tokio::time::pause();
@@ -119,12 +112,7 @@ async fn a_watch_notices_a_paused_server() {
 #[tokio::test]
 async fn requests_of_many_callers_share_one_connection() {
     let server = FakeServer::start(None).await;
-    let client = quick()
-        .request_timeout(ms(30_000))
-        .operation_timeout(ms(30_000))
-        .connect(&server.address)
-        .await
-        .unwrap();
+    let client = unhurried().connect(&server.address).await.unwrap();
     let acquired = futures_util::future::join_all((0..500).map(|number| {
         let client = client.clone();
         async move { client.lease(format!("l{number}")).ttl(ms(60_000)).acquire().await }

@@ -90,7 +90,9 @@ async fn k2_a_valid_handle_holds_the_lease_whatever_fails() {
     let first = std::env::var("FENCE_SEED")
         .ok()
         .and_then(|seed| seed.parse().ok());
-    let seeds = first.map_or_else(|| (0..24).map(|_| jitter() >> 1).collect(), |seed| vec![seed]);
+    let is_whole = std::env::var("LEASE_TEST_SAMPLE").is_ok_and(|sample| sample == "all");
+    let count = if is_whole { 24 } else { 6 };
+    let seeds = first.map_or_else(|| (0..count).map(|_| jitter() >> 1).collect(), |seed| vec![seed]);
     for seed in &seeds {
         println!("replay: FENCE_SEED={seed} cargo test -p fence-client k2_a_valid_handle");
         grants += run(*seed, CountedFrom::Send, ms(20)).await.unwrap();

@@ -5,6 +5,7 @@
     reason = "callers run beside the store, on tokio and its paused clock; every other answer fails a test"
 )]
 
+use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::time::Duration;
 
 use lease_core::wire::{AcquireCommand, AcquireReply, LossReason, ReleaseReply, RenewCommand, RenewReply};
@@ -79,7 +80,31 @@ pub(crate) async fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
     }
 }
 
-#[tokio::test]
+/// Makes Tokio's clock count only the time in which this process runs, so that a stall of the host ends no timeout.
+///
+/// A test with real sockets or files calls this first. It cannot simply pause the clock, which would jump to the next
+/// timer during each wait for them.
+pub(crate) fn ignore_stalls() {
+    const TICK: Duration = Duration::from_millis(2);
+    tokio::time::pause();
+    let (tick, mut ticks) = tokio::sync::mpsc::channel(1);
+    let (runtime_is_alive, runtime_ended) = sync_channel::<()>(0);
+    // A paused clock does not jump while a blocking task runs.
+    drop(tokio::task::spawn_blocking(move || {
+        while runtime_ended.recv_timeout(TICK) == Err(RecvTimeoutError::Timeout) {
+            // A busy runtime misses the tick.
+            let _ = tick.try_send(());
+        }
+    }));
+    drop(tokio::spawn(async move {
+        let _runtime_is_alive = runtime_is_alive;
+        while ticks.recv().await.is_some() {
+            tokio::time::advance(TICK).await;
+        }
+    }));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_lease_is_exclusive_renewed_released_and_reacquired_with_a_higher_token() {
     let store = in_memory().await;
     let first = granted(&store.acquire(DB, ask("a", "x", 60_000)).await.unwrap());
@@ -131,7 +156,7 @@ async fn a_lease_is_exclusive_renewed_released_and_reacquired_with_a_higher_toke
     store.shutdown().await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_waiting_caller_is_granted_at_the_release_and_gets_the_reason_of_a_force() {
     let store = in_memory().await;
     let first = granted(&store.acquire(DB, ask("a", "x", 60_000)).await.unwrap());
@@ -174,7 +199,7 @@ async fn a_waiting_caller_is_granted_at_the_release_and_gets_the_reason_of_a_for
     store.shutdown().await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn many_callers_at_once_get_different_tokens_in_few_entries() {
     let store = in_memory().await;
     let callers: Vec<_> = (0..256)
@@ -198,7 +223,7 @@ async fn many_callers_at_once_get_different_tokens_in_few_entries() {
     store.shutdown().await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_retry_gets_its_token_again_and_a_cancelled_request_never_a_grant() {
     let store = in_memory().await;
     let command = with_request("r1", ask("a", "x", 60_000));
@@ -221,7 +246,7 @@ async fn a_retry_gets_its_token_again_and_a_cancelled_request_never_a_grant() {
     store.shutdown().await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn other_handles_report_a_shutdown() {
     let store = in_memory().await;
     let other = store.clone();

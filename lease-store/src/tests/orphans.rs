@@ -7,7 +7,7 @@ use lease_core::machine::LeaseKey;
 
 use super::*;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_plain_grant_whose_caller_is_gone_is_released_and_one_with_a_request_id_stays() {
     let store = in_memory().await;
     for (lease, request) in [("plain", None), ("named", Some("r"))] {
@@ -36,7 +36,7 @@ async fn a_plain_grant_whose_caller_is_gone_is_released_and_one_with_a_request_i
     store.shutdown().await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_caller_in_line_that_leaves_is_passed_over() {
     let store = in_memory().await;
     let holder = granted(&store.acquire(DB, ask("a", "x", 60_000)).await.unwrap());
@@ -58,6 +58,7 @@ async fn a_caller_in_line_that_leaves_is_passed_over() {
 /// A clean shutdown leaves no orphans.
 #[tokio::test]
 async fn what_nobody_can_use_any_more_is_released_before_the_node_stops() {
+    ignore_stalls();
     let directory = tempfile::tempdir().unwrap();
     let open =
         || LeaseStore::start(StoreConfig::in_directory(directory.path()).token_floor(TokenFloor::At(0)));
@@ -83,6 +84,7 @@ async fn what_nobody_can_use_any_more_is_released_before_the_node_stops() {
 /// C26: whatever the moment at which an acquire is dropped, no holder and no waiter stays behind.
 #[tokio::test]
 async fn c26_an_acquire_dropped_at_any_moment_leaves_nothing_behind() {
+    ignore_stalls();
     let store = in_memory().await;
     for polls in 0..300_usize {
         let wait_ms = if polls % 2 == 0 { 0 } else { 60_000 };

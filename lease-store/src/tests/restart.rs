@@ -10,6 +10,7 @@ async fn open(directory: &std::path::Path, floor: TokenFloor) -> LeaseStore {
 
 #[tokio::test]
 async fn a_restart_keeps_leases_requests_and_tokens() {
+    ignore_stalls();
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path(), TokenFloor::At(0)).await;
     let held = granted(
@@ -42,6 +43,7 @@ async fn a_restart_keeps_leases_requests_and_tokens() {
 
 #[tokio::test]
 async fn each_start_of_a_single_voter_issues_above_all_that_an_older_copy_can_have_issued() {
+    ignore_stalls();
     let directory = tempfile::tempdir().unwrap();
     let copy = tempfile::tempdir().unwrap();
     open(directory.path(), TokenFloor::WallClock)
@@ -84,6 +86,7 @@ fn copy_directory(from: &std::path::Path, to: &std::path::Path) {
 
 #[tokio::test]
 async fn a_second_store_on_the_same_directory_is_refused_and_names_it() {
+    ignore_stalls();
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path(), TokenFloor::At(0)).await;
     let refused = LeaseStore::start(StoreConfig::in_directory(directory.path()))
@@ -101,6 +104,7 @@ async fn a_second_store_on_the_same_directory_is_refused_and_names_it() {
 
 #[tokio::test]
 async fn dropping_the_last_handle_frees_the_directory() {
+    ignore_stalls();
     let directory = tempfile::tempdir().unwrap();
     drop(open(directory.path(), TokenFloor::At(0)).await);
     // The log is synced on the way, which may take long on a busy disk.

@@ -7,7 +7,7 @@ use lease_core::Database;
 use super::restore::RestoreError;
 use super::*;
 use crate::tests::recorded::recorded;
-use crate::tests::{ask, granted, in_memory};
+use crate::tests::{ask, granted, ignore_stalls, in_memory};
 use crate::{LeaseStore, StoreConfig, TokenFloor};
 
 async fn grant(store: &LeaseStore, asked: lease_core::wire::AcquireCommand) -> u64 {
@@ -40,6 +40,7 @@ fn an_empty_backup_has_the_recorded_bytes() {
 
 #[tokio::test]
 async fn a_backup_that_was_cut_or_changed_is_refused() {
+    ignore_stalls();
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("backup");
     let store = in_memory().await;
@@ -63,6 +64,7 @@ async fn a_backup_that_was_cut_or_changed_is_refused() {
 
 #[tokio::test]
 async fn c32_a_restored_store_is_empty_holds_grants_off_and_issues_above_the_backup() {
+    ignore_stalls();
     let directory = tempfile::tempdir().unwrap();
     let (path, target) = (directory.path().join("backup"), directory.path().join("new"));
     let before = in_memory().await;
@@ -121,6 +123,7 @@ async fn c32_a_restored_store_is_empty_holds_grants_off_and_issues_above_the_bac
 
 #[tokio::test]
 async fn an_interrupted_restore_prevents_a_start_and_can_be_repeated() {
+    ignore_stalls();
     let directory = tempfile::tempdir().unwrap();
     let (path, target) = (directory.path().join("backup"), directory.path().join("new"));
     let before = in_memory().await;

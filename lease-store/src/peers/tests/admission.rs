@@ -50,6 +50,7 @@ async fn served(caller: PeerIdentity, own_address: &str, server: &str) -> (bool,
 
 #[tokio::test]
 async fn only_the_process_at_the_members_address_is_served() {
+    ignore_stalls();
     let original = member(1);
     let (recorded, _original) = serve(original.clone(), &[]).await;
     let (elsewhere, _elsewhere) = serve(member(3), &[]).await;
@@ -62,6 +63,7 @@ async fn only_the_process_at_the_members_address_is_served() {
 
 #[tokio::test]
 async fn a_caller_that_is_not_found_may_only_replicate_and_only_if_it_has_moved() {
+    ignore_stalls();
     let (recorded, _stranger) = serve(PeerIdentity::in_cluster(1, 0xD2), &[]).await;
     let (elsewhere, _elsewhere) = serve(member(3), &[]).await;
     let (server, _server) = serve(member(2), &[(1, &recorded)]).await;
@@ -72,6 +74,7 @@ async fn a_caller_that_is_not_found_may_only_replicate_and_only_if_it_has_moved(
 /// Node 2 cannot reach the address, because the listener is gone by then.
 #[tokio::test]
 async fn a_caller_that_has_found_itself_is_served_only_by_a_node_that_never_reached_the_member() {
+    ignore_stalls();
     let (recorded, stop) = serve(member(1), &[]).await;
     let (informed, _informed) = serve(member(2), &[(1, &recorded)]).await;
     assert_eq!(served(member(1), &recorded, &informed).await, (false, false));
@@ -98,6 +101,7 @@ async fn a_caller_that_has_found_itself_is_served_only_by_a_node_that_never_reac
 
 #[tokio::test]
 async fn neither_a_copy_nor_a_check_of_one_interrupts_a_members_probe() {
+    ignore_stalls();
     let pair = Pair::start().await;
     let address = pair.address.to_string();
     let probe = async |peers: &TcpPeers, words: &'static str| {
@@ -128,6 +132,7 @@ async fn neither_a_copy_nor_a_check_of_one_interrupts_a_members_probe() {
 
 #[tokio::test]
 async fn a_restarted_peer_can_be_called_as_soon_as_it_has_been_served() {
+    ignore_stalls();
     // A refused handshake starts the longest pause.
     let (recorded, stop) = serve(PeerIdentity::in_cluster(1, 0xD2), &[]).await;
     let own = member(2);
@@ -151,6 +156,7 @@ async fn a_restarted_peer_can_be_called_as_soon_as_it_has_been_served() {
 
 #[tokio::test]
 async fn an_unlisted_caller_may_replicate_only_if_it_has_found_itself_where_that_is_possible() {
+    ignore_stalls();
     let (own, newcomer) = (member(2), member(1));
     let (server, _server) = serve(own.clone(), &[]).await;
     let (address, _newcomer) = serve(newcomer.clone(), &[]).await;
@@ -164,6 +170,7 @@ async fn an_unlisted_caller_may_replicate_only_if_it_has_found_itself_where_that
 
 #[tokio::test]
 async fn a_process_that_another_member_has_admitted_is_served_and_its_copy_is_not() {
+    ignore_stalls();
     let original = member(1);
     let (recorded, stop) = serve(original.clone(), &[]).await;
     let witness = peers_of(&member(3), &[(1, &recorded)]);
@@ -199,6 +206,7 @@ async fn a_process_that_another_member_has_admitted_is_served_and_its_copy_is_no
 
 #[tokio::test]
 async fn a_running_process_that_was_replaced_at_its_address_is_not_readmitted() {
+    ignore_stalls();
     let (former, current, own) = (member(1), member(1), member(2));
     let (recorded, _current) = serve(current.clone(), &[]).await;
     let peers = peers_of(&own, &[(1, &recorded)]);
@@ -231,6 +239,7 @@ fn sighting_of(identity: &PeerIdentity) -> Sighting {
 /// Node 1 finds only a stranger at the address of node 2.
 #[tokio::test]
 async fn reverse_connections_carry_calls_until_their_process_is_replaced() {
+    ignore_stalls();
     let (own, former, current) = (member(1), member(2), member(2));
     let (recorded, _stranger) = serve(PeerIdentity::in_cluster(2, 0xD2), &[]).await;
     let peers = peers_of(&own, &[(2, &recorded)]);
@@ -253,6 +262,7 @@ async fn reverse_connections_carry_calls_until_their_process_is_replaced() {
 /// The copy claims to have moved, which is enough for its own Raft messages to be served.
 #[tokio::test]
 async fn the_reverse_connection_of_a_copy_is_closed() {
+    ignore_stalls();
     let (recorded, _stranger) = serve(PeerIdentity::in_cluster(1, 0xD2), &[]).await;
     let (server, _server) = serve(member(2), &[(1, &recorded)]).await;
     let copy = peers_of(&member(1), &[(2, &server)]);
@@ -266,6 +276,7 @@ async fn the_reverse_connection_of_a_copy_is_closed() {
 /// Node 1 keeps its connections open and silent, as they appear after its host has failed.
 #[tokio::test]
 async fn reverse_connections_are_replaced_if_the_peer_stays_blocked() {
+    ignore_stalls();
     let listener = TcpListener::bind(SocketAddr::from(ANY_PORT)).await.unwrap();
     let own = member(2);
     let peers = peers_of(&own, &[(1, &listener.local_addr().unwrap().to_string())]);
@@ -296,6 +307,7 @@ async fn reverse_connections_are_replaced_if_the_peer_stays_blocked() {
 
 #[tokio::test]
 async fn an_unlisted_caller_is_checked_at_the_address_that_it_states() {
+    ignore_stalls();
     let (own, newcomer) = (member(2), member(1).with_incarnation(1));
     let (server, _server) = serve(own.clone(), &[]).await;
     let (address, _newcomer) = serve(newcomer.clone(), &[]).await;
@@ -308,6 +320,7 @@ async fn an_unlisted_caller_is_checked_at_the_address_that_it_states() {
 /// Node 2 has a stale address, at which the former process answers.
 #[tokio::test]
 async fn a_successors_call_rules_out_the_former_process_only_on_a_starting_node() {
+    ignore_stalls();
     let (former, successor, recorded, _former) = contested(1).await;
     for is_serving in [false, true] {
         let own = member(2).with_incarnation(1);
@@ -339,6 +352,7 @@ async fn contested(node: u64) -> (PeerIdentity, PeerIdentity, String, watch::Sen
 
 #[tokio::test]
 async fn only_a_third_members_pong_dismisses_a_rival() {
+    ignore_stalls();
     let (original, rival, recorded, _original) = contested(1).await;
     for (source, is_served) in [
         (Source::OwnLog, false),
@@ -358,6 +372,7 @@ async fn only_a_third_members_pong_dismisses_a_rival() {
 
 #[tokio::test]
 async fn rivals_of_a_majority_are_dismissed() {
+    ignore_stalls();
     let (original, first_rival, first, _first) = contested(1).await;
     let (_, second_rival, second, _second) = contested(3).await;
     let (elsewhere, _elsewhere) = serve(member(4), &[]).await;
@@ -374,6 +389,7 @@ async fn rivals_of_a_majority_are_dismissed() {
 
 #[tokio::test]
 async fn a_replaced_process_may_only_replicate_and_only_to_a_node_whose_own_log_has_its_successor() {
+    ignore_stalls();
     let (former, _, recorded, _former) = contested(1).await;
     let copy = member(1).with_incarnation(1);
     copy.set_registered();
@@ -401,6 +417,7 @@ async fn a_replaced_process_may_only_replicate_and_only_to_a_node_whose_own_log_
 
 #[tokio::test]
 async fn a_replaced_process_shows_its_log_beside_the_connection_of_its_successor() {
+    ignore_stalls();
     let (former, successor, recorded, _former) = contested(1).await;
     let own = member(2);
     let peers = peers_of(&own, &[(1, &recorded)]);

@@ -8,6 +8,7 @@ use crate::peers::transport::Source;
 
 #[tokio::test]
 async fn an_open_connection_ends_when_its_process_is_replaced() {
+    ignore_stalls();
     let pair = Pair::of(member(1), member(2).with_incarnation(1)).await;
     let replace = async {
         pair.ask("connected").await.unwrap();
@@ -27,6 +28,7 @@ async fn an_open_connection_ends_when_its_process_is_replaced() {
 
 #[tokio::test]
 async fn only_a_process_that_has_served_under_an_earlier_incarnation_is_refused() {
+    ignore_stalls();
     for (incarnation, is_registered, counts) in [
         (1, true, false),
         (1, false, true),
@@ -49,6 +51,7 @@ async fn only_a_process_that_has_served_under_an_earlier_incarnation_is_refused(
 /// The relay accepts only the connection of the pings.
 #[tokio::test]
 async fn a_lane_that_cannot_connect_is_noticed_before_it_is_needed() {
+    ignore_stalls();
     let mut pair = Pair::start().await;
     let relay = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = relay.local_addr().unwrap().to_string();

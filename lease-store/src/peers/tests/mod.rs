@@ -22,6 +22,7 @@ use super::tcp_client::TcpPeers;
 use super::tcp_server::TcpServer;
 use super::transport::{Kind, Lane, PeerError, PeerHandler, PeerTransport, Refusal};
 use crate::runtime::{AsyncRuntime, Instant as _, Rt, Tokio};
+use crate::tests::ignore_stalls;
 
 const CLUSTER: u64 = 0xC1;
 const LONG: Duration = Duration::from_secs(20);

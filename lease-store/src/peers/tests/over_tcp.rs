@@ -11,6 +11,7 @@ use crate::tests::eventually;
 
 #[tokio::test]
 async fn a_call_is_answered_and_its_caller_known() {
+    ignore_stalls();
     let pair = Pair::start().await;
     assert_eq!(pair.ask("hello").await.unwrap(), "hello");
     assert_eq!(pair.ask("who").await.unwrap(), "1");
@@ -24,6 +25,7 @@ async fn a_call_is_answered_and_its_caller_known() {
 
 #[tokio::test]
 async fn bodies_up_to_the_bound_of_their_lane_travel_and_longer_ones_do_not_leave() {
+    ignore_stalls();
     let pair = Pair::start().await;
     for length in [0, 1, 16 * 1_024, 16 * 1_024 + 1, 5_000_000] {
         let body = Bytes::from(vec![7; length]);
@@ -49,6 +51,7 @@ async fn bodies_up_to_the_bound_of_their_lane_travel_and_longer_ones_do_not_leav
 
 #[tokio::test]
 async fn a_slow_call_holds_up_no_other_of_its_lane() {
+    ignore_stalls();
     let pair = Pair::start().await;
     let slow = pair.ask("wait");
     let others = async {
@@ -67,6 +70,7 @@ async fn a_slow_call_holds_up_no_other_of_its_lane() {
 
 #[tokio::test]
 async fn many_calls_at_once_each_get_their_own_answer() {
+    ignore_stalls();
     let pair = Pair::start().await;
     let calls = (0..200_u32).map(|number| {
         let body = Bytes::from(number.to_string());
@@ -80,6 +84,7 @@ async fn many_calls_at_once_each_get_their_own_answer() {
 
 #[tokio::test]
 async fn a_lane_that_is_full_fails_calls_at_once_and_says_that_they_did_not_leave() {
+    ignore_stalls();
     let pair = Pair::start().await;
     // Each call is polled once and the lane's task does not run in between, so the mailbox fills.
     let mut calls: Vec<_> = (0..300).map(|_| Box::pin(pair.ask("x"))).collect();
@@ -102,6 +107,7 @@ async fn a_lane_that_is_full_fails_calls_at_once_and_says_that_they_did_not_leav
 
 #[tokio::test]
 async fn a_kind_is_served_on_its_own_lane_only() {
+    ignore_stalls();
     let pair = Pair::start().await;
     let body = Bytes::from_static(b"x");
     for (lane, kind) in [
@@ -128,6 +134,7 @@ async fn a_kind_is_served_on_its_own_lane_only() {
 
 #[tokio::test]
 async fn a_node_without_a_cluster_sends_probes_alone_until_it_joins() {
+    ignore_stalls();
     let caller = PeerIdentity::new(1);
     let pair = Pair::of(caller.clone(), member(2)).await;
     let probe = pair
@@ -152,6 +159,7 @@ async fn a_node_without_a_cluster_sends_probes_alone_until_it_joins() {
 
 #[tokio::test]
 async fn every_call_reports_an_endpoint_that_is_not_a_peer() {
+    ignore_stalls();
     let pair = Pair::of(PeerIdentity::in_cluster(1, 0xD2), member(2)).await;
     for _ in 0..2 {
         let refused = pair.ask("hello").await.unwrap_err();
@@ -183,6 +191,7 @@ async fn every_call_reports_an_endpoint_that_is_not_a_peer() {
 
 #[tokio::test]
 async fn a_peer_that_nobody_introduced_is_not_called_and_the_latest_address_is_dialled() {
+    ignore_stalls();
     let pair = Pair::start().await;
     let peers = TcpPeers::new(member(1), BTreeMap::new());
     let unknown = request(&peers, "hello", LONG).await.unwrap_err();
@@ -203,6 +212,7 @@ async fn a_peer_that_nobody_introduced_is_not_called_and_the_latest_address_is_d
 
 #[tokio::test]
 async fn a_server_that_stops_drops_what_it_serves_and_is_reached_again_when_it_is_back() {
+    ignore_stalls();
     let Pair {
         address,
         echo,
@@ -237,6 +247,7 @@ async fn a_server_that_stops_drops_what_it_serves_and_is_reached_again_when_it_i
 
 #[tokio::test]
 async fn a_transport_that_stops_fails_what_waits_and_what_comes() {
+    ignore_stalls();
     let pair = Pair::start().await;
     let stopping = async {
         eventually("it is served", || pair.echo.served.load(Ordering::Acquire) == 1).await;
@@ -279,6 +290,7 @@ async fn closed(mut stream: TcpStream) {
 
 #[tokio::test]
 async fn hostile_bytes_end_their_connection_and_no_other() {
+    ignore_stalls();
     let pair = Pair::start().await;
     assert_eq!(pair.ask("hello").await.unwrap(), "hello");
     let mut stranger = TcpStream::connect(pair.address).await.unwrap();
@@ -308,6 +320,7 @@ async fn hostile_bytes_end_their_connection_and_no_other() {
 
 #[tokio::test]
 async fn a_caller_that_floods_is_read_only_as_fast_as_it_is_served() {
+    ignore_stalls();
     let pair = Pair::start().await;
     let mut stream = connected(&pair, Lane::Request).await;
     let (read, write) = stream.split();
@@ -341,6 +354,7 @@ async fn a_caller_that_floods_is_read_only_as_fast_as_it_is_served() {
 
 #[tokio::test]
 async fn a_newer_connection_of_a_lane_takes_the_place_of_the_older() {
+    ignore_stalls();
     let pair = Pair::start().await;
     let older = connected(&pair, Lane::Append).await;
     let _newer = connected(&pair, Lane::Append).await;

@@ -34,6 +34,7 @@ fn peers_at(address: SocketAddr) -> TcpPeers {
 
 #[tokio::test]
 async fn a_peer_that_says_nothing_costs_each_call_its_own_time_and_then_its_connection() {
+    ignore_stalls();
     let (address, connections) = mute().await;
     let peers = peers_at(address);
     let within = Duration::from_millis(75);
@@ -57,6 +58,7 @@ async fn a_peer_that_says_nothing_costs_each_call_its_own_time_and_then_its_conn
 
 #[tokio::test]
 async fn one_that_accepts_and_never_introduces_itself_is_given_up_and_nothing_was_sent() {
+    ignore_stalls();
     // The kernel accepts the connections, but nothing reads them.
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let peers = peers_at(listener.local_addr().unwrap());
@@ -89,6 +91,7 @@ async fn one_that_accepts_and_never_introduces_itself_is_given_up_and_nothing_wa
 #[tokio::test]
 async fn a_caller_that_never_introduces_itself_is_hung_up_on() {
     use tokio::io::AsyncReadExt as _;
+    ignore_stalls();
     let pair = Pair::start().await;
     let mut stream = TcpStream::connect(pair.address).await.unwrap();
     let mut told = Vec::new();
@@ -135,6 +138,7 @@ impl Cable {
 
 #[tokio::test]
 async fn a_connection_that_is_dead_without_a_word_is_replaced_and_the_next_calls_pass() {
+    ignore_stalls();
     let pair = Pair::start().await;
     let cable = Cable::to(pair.address).await;
     let peers = peers_at(cable.address);
@@ -144,27 +148,23 @@ async fn a_connection_that_is_dead_without_a_word_is_replaced_and_the_next_calls
     assert!(failed > 0);
 }
 
-/// A stall of half a second would close the connection.
-mod timed {
-    use super::*;
-
-    #[tokio::test]
-    async fn a_peer_that_is_late_keeps_its_connection_and_its_late_answer_is_nobodys() {
-        let pair = Pair::start().await;
-        // On a busy host, so short a time can pass before the request is sent.
-        let late = loop {
-            let error = request(&pair.peers, "wait", Duration::from_millis(20))
-                .await
-                .unwrap_err();
-            if error.may_have_applied() {
-                break error;
-            }
-        };
-        assert!(matches!(late, PeerError::NoAnswer { .. }), "{late}");
-        pair.echo.go_on.notify_one();
-        for _ in 0..10 {
-            assert_eq!(pair.ask("next").await.unwrap(), "next");
+#[tokio::test]
+async fn a_peer_that_is_late_keeps_its_connection_and_its_late_answer_is_nobodys() {
+    ignore_stalls();
+    let pair = Pair::start().await;
+    // On a busy host, so short a time can pass before the request is sent.
+    let late = loop {
+        let error = request(&pair.peers, "wait", Duration::from_millis(20))
+            .await
+            .unwrap_err();
+        if error.may_have_applied() {
+            break error;
         }
-        assert_eq!(pair.echo.served.load(Ordering::Acquire), 11);
+    };
+    assert!(matches!(late, PeerError::NoAnswer { .. }), "{late}");
+    pair.echo.go_on.notify_one();
+    for _ in 0..10 {
+        assert_eq!(pair.ask("next").await.unwrap(), "next");
     }
+    assert_eq!(pair.echo.served.load(Ordering::Acquire), 11);
 }

@@ -12,7 +12,7 @@ use super::super::node::{NodeConfig, TransferError};
 use super::counter::{Node, add, adds, snapshot_everything};
 use super::trio::{Lead, NODES, Trio};
 use crate::runtime::{AsyncRuntime, Rt, Tokio};
-use crate::tests::eventually;
+use crate::tests::{eventually, ignore_stalls};
 
 const fn as_it_is(_: &mut NodeConfig) {}
 
@@ -36,6 +36,7 @@ async fn add_ones(node: &Node, lead: &Lead, count: u64) -> u64 {
 
 #[tokio::test]
 async fn three_nodes_elect_one_leader_and_all_apply_what_it_proposes() {
+    ignore_stalls();
     let trio = Trio::over_tcp(as_it_is).await;
     let (leader, lead) = trio.leader(&NODES).await;
     let sum = add_ones(&trio.running[&leader].node, &lead, 50).await;
@@ -56,6 +57,7 @@ async fn three_nodes_elect_one_leader_and_all_apply_what_it_proposes() {
 
 #[tokio::test]
 async fn the_others_go_on_without_their_leader_and_it_catches_up_when_it_is_back() {
+    ignore_stalls();
     let mut trio = Trio::over_tcp(as_it_is).await;
     let (first, lead) = trio.leader(&NODES).await;
     add_ones(&trio.running[&first].node, &lead, 10).await;
@@ -72,6 +74,7 @@ async fn the_others_go_on_without_their_leader_and_it_catches_up_when_it_is_back
 
 #[tokio::test]
 async fn all_nodes_stopped_and_started_again_have_everything() {
+    ignore_stalls();
     let mut trio = Trio::over_tcp(as_it_is).await;
     let (leader, lead) = trio.leader(&NODES).await;
     let sum = add_ones(&trio.running[&leader].node, &lead, 25).await;
@@ -92,6 +95,7 @@ async fn all_nodes_stopped_and_started_again_have_everything() {
 
 #[tokio::test]
 async fn a_follower_that_was_away_for_long_catches_up_by_a_snapshot_without_new_writes() {
+    ignore_stalls();
     let mut trio = Trio::over_tcp(short_logs).await;
     let (leader, lead) = trio.leader(&NODES).await;
     let away = others(leader)[0];
@@ -160,6 +164,7 @@ async fn a_follower_that_was_away_for_long_catches_up_by_a_snapshot_without_new_
 
 #[tokio::test]
 async fn a_reader_elsewhere_sees_what_was_acknowledged_before_its_barrier() {
+    ignore_stalls();
     let trio = Trio::over_tcp(as_it_is).await;
     let (leader, lead) = trio.leader(&NODES).await;
     for round in 1..=20 {
@@ -181,6 +186,7 @@ async fn a_reader_elsewhere_sees_what_was_acknowledged_before_its_barrier() {
 
 #[tokio::test]
 async fn a_leader_hands_over_to_the_named_node_unless_that_is_unreachable() {
+    ignore_stalls();
     let mut trio = Trio::over_tcp(as_it_is).await;
     let (leader, lead) = trio.leader(&NODES).await;
     add_ones(&trio.running[&leader].node, &lead, 5).await;
@@ -279,8 +285,8 @@ async fn cluster_time_continues_from_the_last_timestamp_and_from_when_it_was_app
         let stamped_at = Tokio::now();
         let sum = add(&trio.running[&leader].node, &lead, 1_000 * round, 1).await;
         trio.all_have(sum.unwrap()).await;
-        // No entry is written for a minute. Then leadership moves, in later rounds to a former leader.
-        Tokio::sleep(Duration::from_secs(60)).await;
+        // No entry is written for a while. Then leadership moves, in later rounds to a former leader.
+        Tokio::sleep(Duration::from_secs(3)).await;
         let next = others(leader)[0];
         trio.running[&leader].node.transfer_leader(next).await.unwrap();
         (leader, lead) = trio.leader(&[next]).await;

@@ -9,6 +9,7 @@ use super::counter::{Node, id, in_dir, lead};
 use crate::peers::{Kind, Lane, PeerHandler as _};
 use crate::raft::term::Term;
 use crate::runtime::Tokio;
+use crate::tests::ignore_stalls;
 
 const LEADER: u64 = 2;
 
@@ -40,6 +41,7 @@ async fn append(
 
 #[tokio::test]
 async fn a_node_is_quarantined_only_if_a_current_leader_contradicts_a_committed_entry() {
+    ignore_stalls();
     // The node has committed two entries of term 50. Each entry is given as its term and its position, counted from those.
     for (term, previous, entry, commit, is_quarantined) in [
         (60, (50, 0), Some((60, 1)), None, true),
@@ -86,6 +88,7 @@ async fn a_node_is_quarantined_only_if_a_current_leader_contradicts_a_committed_
 
 #[tokio::test]
 async fn a_node_without_a_leader_is_quarantined_if_its_later_log_lacks_a_committed_entry() {
+    ignore_stalls();
     // The log has one entry of term 40 and one of term 50. The leader of term 40 has committed up to a position.
     for (position, is_quarantined) in [(0, false), (1, true), (5, true)] {
         let dir = tempfile::tempdir().unwrap();
@@ -113,6 +116,7 @@ async fn a_node_without_a_leader_is_quarantined_if_its_later_log_lacks_a_committ
 
 #[tokio::test]
 async fn a_leader_does_not_learn_of_a_later_term_of_its_own() {
+    ignore_stalls();
     let dir = tempfile::tempdir().unwrap();
     let (node, _) = in_dir(dir.path()).await;
     lead(&node).await;

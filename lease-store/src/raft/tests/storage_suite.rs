@@ -63,7 +63,7 @@ impl StoreBuilder<CounterTypes, LogStore, Machine, tempfile::TempDir> for OnDisk
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn openrafts_suite_passes_in_memory() {
     Suite::test_all(InMemory).await.unwrap();
 }
