@@ -50,6 +50,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let leases = a
         .leases(["player:1", "player:2"])
         .ttl(1.secs())
+        .wait(30.secs())
         .acquire_all()
         .await?;
     println!("A locks players 1 and 2, sees that player 1 has the sword, and pauses");

@@ -4,6 +4,7 @@ use lease_core::wire::Reply;
 use tests::Client;
 use tests::redis_server::Redis;
 use tests::resp::words;
+use tests::sweep::sample;
 
 use crate::users::Guarded;
 
@@ -79,7 +80,7 @@ fn every_pair_of_rules_grants_what_it_grants_in_redis() {
         other => panic!("{other:?}"),
     });
     let nodes = [lines.concat(), listed.collect()].map(|file| Guarded::with(&file));
-    for (user, line) in lines.iter().enumerate() {
+    for (user, line) in sample(80, lines.iter().enumerate()) {
         let expected = access(&mut theirs, user);
         for guarded in &nodes {
             assert_eq!(access(&mut guarded.node.client(), user), expected, "{line}");

@@ -164,33 +164,6 @@ fn a_change_needs_the_password_and_is_refused_from_another_origin() {
 }
 
 #[test]
-fn peers_that_send_nothing_take_few_connections_and_hold_up_no_shutdown() {
-    use std::io::Write as _;
-    let node = Launch::in_memory().start();
-    let connect = || std::net::TcpStream::connect(node.admin()).unwrap();
-    let mut refused: Vec<_> = (0..64).map(|_| connect()).collect();
-    for socket in &mut refused {
-        socket
-            .write_all(b"GET /v1/backup HTTP/1.1\r\nhost: x\r\n\r\n")
-            .unwrap();
-        socket.peek(&mut [0]).unwrap();
-    }
-    let mut half: Vec<_> = (0..32).map(|_| connect()).collect();
-    for socket in &mut half {
-        socket.write_all(b"GET /healthz HT").unwrap();
-    }
-    let _silent: Vec<_> = (0..40).map(|_| connect()).collect();
-    assert_eq!(
-        http::get(node.admin(), "/healthz").status,
-        200,
-        "a probe replaces the oldest connection"
-    );
-    let deadline = Deadline::after(Duration::from_secs(4));
-    node.stop();
-    assert!(deadline.left().is_some(), "half a request holds the shutdown up");
-}
-
-#[test]
 fn half_a_request_is_cut_off_in_time() {
     use std::io::{Read as _, Write as _};
     let node = Launch::in_memory().start();
@@ -219,4 +192,36 @@ fn a_request_that_is_no_http_harms_nobody() {
     }
     assert_eq!(http::get(node.admin(), "/healthz").status, 200);
     node.stop();
+}
+
+/// Tests that bound the time of a stop.
+mod timed {
+    use super::*;
+
+    #[test]
+    fn peers_that_send_nothing_take_few_connections_and_hold_up_no_shutdown() {
+        use std::io::Write as _;
+        let node = Launch::in_memory().start();
+        let connect = || std::net::TcpStream::connect(node.admin()).unwrap();
+        let mut refused: Vec<_> = (0..64).map(|_| connect()).collect();
+        for socket in &mut refused {
+            socket
+                .write_all(b"GET /v1/backup HTTP/1.1\r\nhost: x\r\n\r\n")
+                .unwrap();
+            socket.peek(&mut [0]).unwrap();
+        }
+        let mut half: Vec<_> = (0..32).map(|_| connect()).collect();
+        for socket in &mut half {
+            socket.write_all(b"GET /healthz HT").unwrap();
+        }
+        let _silent: Vec<_> = (0..40).map(|_| connect()).collect();
+        assert_eq!(
+            http::get(node.admin(), "/healthz").status,
+            200,
+            "a probe replaces the oldest connection"
+        );
+        let deadline = Deadline::after(Duration::from_secs(4));
+        node.stop();
+        assert!(deadline.left().is_some(), "half a request holds the shutdown up");
+    }
 }

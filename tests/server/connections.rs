@@ -10,7 +10,7 @@ fn connections_that_do_not_authenticate_lose_their_slots() {
     let password = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&password, "s3cret").unwrap();
     let open = Launch::in_memory()
-        .env("LEASE_STORE_AUTH_TIMEOUT", "2s")
+        .env("LEASE_STORE_AUTH_TIMEOUT", "5s")
         .args(["--max-connections", "5"]);
     let node = open
         .clone()

@@ -8,7 +8,7 @@ use tests::effort::Effort;
 use tests::random::Random;
 use tests::{Launch, http};
 
-/// The number of fuzzed requests in the default run.
+/// The number of fuzzed requests in a whole sweep.
 const CASES: u64 = 20_000;
 
 const VALUE_BYTES_MAX: usize = 4_096;

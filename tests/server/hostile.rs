@@ -387,7 +387,7 @@ fn clients_that_never_read_are_bounded_together() {
     let ask = || {
         let mut client = node.client();
         client.send(&format!("MGET{}", " big".repeat(30)));
-        let is_answered = client.socket().read(&mut [0]).unwrap() == 1;
+        let is_answered = client.socket().take(1).read_to_end(&mut Vec::new()).unwrap() == 1;
         is_answered.then_some(client)
     };
     let answered: Vec<Client> = (0..DEAF).filter_map(|_| ask()).collect();

@@ -226,7 +226,7 @@ fn send_large_set(client: &mut Client, mib: usize) {
 }
 
 #[test]
-fn an_oversized_request_of_any_size_gets_a_readable_error_and_takes_no_memory() {
+fn an_oversized_request_gets_a_readable_error_and_takes_no_memory() {
     let node = Launch::in_memory().start();
     let mut client = node.client();
     let before = node.resident_bytes();
@@ -245,10 +245,7 @@ fn an_oversized_request_of_any_size_gets_a_readable_error_and_takes_no_memory() 
         "{refused}"
     );
     assert_eq!(client.say("DBSIZE"), ":0");
-    send_large_set(&mut client, 512);
     assert!(node.resident_bytes() < before + (64 << 20));
-    assert_eq!(client.hear(), "-ERR Protocol error: invalid bulk length");
-    client.expect_end();
 }
 
 #[test]
@@ -341,5 +338,21 @@ fn a_losing_command_in_a_pipeline_has_seen_the_commands_before_it() {
         for (command, answer) in story {
             assert_eq!(client.hear(), answer, "{command}");
         }
+    }
+}
+
+/// After a protocol error, the server discards input only until the client is silent for a second.
+mod timed {
+    use super::*;
+
+    #[test]
+    fn a_request_too_large_to_skip_gets_a_readable_error_and_takes_no_memory() {
+        let node = Launch::in_memory().start();
+        let mut client = node.client();
+        let before = node.resident_bytes();
+        send_large_set(&mut client, 512);
+        assert!(node.resident_bytes() < before + (64 << 20));
+        assert_eq!(client.hear(), "-ERR Protocol error: invalid bulk length");
+        client.expect_end();
     }
 }

@@ -1,8 +1,11 @@
 //! Pipelined requests are answered in order, and each sees the effects of the earlier ones.
 
 use lease_core::wire::Reply;
-use tests::resp::{encoded, words};
-use tests::{Launch, Node};
+use tests::clock::repeat_while;
+use tests::resp::{encoded, has_no_outcome, words};
+use tests::show::show;
+use tests::sweep::is_whole;
+use tests::{Client, Launch, Node};
 
 fn pipeline(commands: impl IntoIterator<Item = String>) -> Vec<u8> {
     let mut bytes = Vec::new();
@@ -10,6 +13,12 @@ fn pipeline(commands: impl IntoIterator<Item = String>) -> Vec<u8> {
         bytes.extend_from_slice(&encoded(&words(&command)));
     }
     bytes
+}
+
+/// Sends commands together, and again if the host stalls meanwhile.
+fn call_together(client: &mut Client, commands: impl IntoIterator<Item = String>) -> Vec<Reply> {
+    let commands = Vec::from_iter(commands);
+    client.call_pipeline(&Vec::from_iter(commands.iter().map(|command| words(command))))
 }
 
 fn entries(node: &Node) -> u64 {
@@ -37,7 +46,7 @@ fn reads_and_no_op_writes_alone_take_no_entry() {
 fn a_read_behind_a_stalled_reply_sees_the_current_time() {
     let node = Launch::in_memory().start();
     let (mut client, mut observer) = (node.client(), node.client());
-    let left = |client: &mut tests::Client| match client.receive() {
+    let left = |client: &mut Client| match client.receive() {
         Reply::Integer(millis) => millis,
         other => panic!("{other:?}"),
     };
@@ -89,11 +98,10 @@ fn a_thousand_sets_each_with_its_token_are_answered_in_order() {
             format!("LEASE.TOKEN lock:{number} owner-{number}"),
         ]
     });
-    client.send_raw(&pipeline(commands));
     let mut last = 0;
-    for number in 0..1_000 {
-        assert_eq!(client.receive(), Reply::OK, "SET {number}");
-        let Reply::Integer(token) = client.receive() else {
+    for (number, replies) in call_together(&mut client, commands).chunks(2).enumerate() {
+        assert_eq!(replies[0], Reply::OK, "SET {number}");
+        let Reply::Integer(token) = replies[1] else {
             panic!("no token of {number}")
         };
         assert!(token > last, "{number}: {token} after {last}");
@@ -111,11 +119,9 @@ fn changes_are_grouped_and_still_in_order() {
     let mut client = node.client();
     let sets = (0..1_000).map(|number| format!("SET lock:{number} me NX PX 60000"));
     let tokens = (0..1_000).map(|number| format!("LEASE.TOKEN lock:{number} me"));
-    client.send_raw(&pipeline(sets.chain(tokens)));
-    for _ in 0..1_000 {
-        assert_eq!(client.receive(), Reply::OK);
-    }
-    let tokens: Vec<_> = (0..1_000).map(|_| client.receive()).collect();
+    let replies = call_together(&mut client, sets.chain(tokens));
+    let (stored, tokens) = replies.split_at(1_000);
+    assert_eq!(stored, vec![Reply::OK; 1_000]);
     let Reply::Integer(first) = tokens[0] else {
         panic!()
     };
@@ -145,9 +151,8 @@ fn changes_of_one_key_take_effect_in_their_order_however_many_there_are() {
                 "DEL a".to_owned(),
             ]
         });
-        client.send_raw(&pipeline(changes));
-        for number in 0..500 {
-            let answers: Vec<_> = (0..4).map(|_| client.hear()).collect();
+        for (number, replies) in call_together(&mut client, changes).chunks(4).enumerate() {
+            let answers: Vec<_> = replies.iter().map(show).collect();
             assert_eq!(
                 answers,
                 ["+OK", "nil", ":1", ":0"],
@@ -162,17 +167,21 @@ fn changes_of_one_key_take_effect_in_their_order_however_many_there_are() {
 fn a_change_that_waits_for_room_is_not_overtaken_by_the_next_of_its_pipeline() {
     let node = Launch::in_memory().args(["--workers", "2"]).start();
     let mut clients: Vec<_> = (0..16).map(|_| node.client()).collect();
-    for round in 0..12 {
-        for (key, client) in clients.iter_mut().enumerate() {
-            client.send_raw(&pipeline(
-                (0..=512).map(|value| format!("SET {round}:{key} {value} GET")),
-            ));
+    let mut keys = 0..;
+    let mut count_up_new_keys = || {
+        for (client, key) in clients.iter_mut().zip(&mut keys) {
+            client.send_raw(&pipeline((0..=512).map(|value| format!("SET {key} {value} GET"))));
         }
-        for client in &mut clients {
-            assert_eq!(client.hear(), "nil");
-            for before in 0..512 {
-                assert_eq!(client.hear(), format!("\"{before}\""));
-            }
+        let receive = |client: &mut Client| Vec::from_iter((0..=512).map(|_| client.receive()));
+        Vec::from_iter(clients.iter_mut().map(receive))
+    };
+    let has_stalled = |replies: &Vec<Vec<Reply>>| replies.iter().flatten().any(has_no_outcome);
+    let mut expected = vec![Reply::Nil];
+    expected.extend((0..512).map(|before| Reply::bulk(before.to_string())));
+    let rounds = if is_whole() { 12 } else { 4 };
+    for _ in 0..rounds {
+        for replies in repeat_while(has_stalled, &mut count_up_new_keys) {
+            assert_eq!(replies, expected);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Pub/sub: published messages and lease events.
 
 use lease_core::wire::Reply;
-use tests::clock::wait_until;
+use tests::clock::{Deadline, SOON};
 use tests::{Client, Launch};
 
 fn push(words: &[&str]) -> String {
@@ -107,10 +107,10 @@ fn a_subscriber_that_does_not_read_is_cut_off_and_holds_up_nobody() {
     let message = vec![b'm'; 256 * 1_024];
     let before = node.resident_bytes();
     // Messages are delivered until the socket buffers and the mailbox are full. The subscriber is then disconnected.
-    wait_until("it is cut off", || {
-        let heard = speaker.call_args(&[b"PUBLISH".as_slice(), b"news", &message]);
-        (heard == Reply::Integer(0)).then_some(())
-    });
+    let deadline = Deadline::after(SOON);
+    while speaker.call_args(&[b"PUBLISH".as_slice(), b"news", &message]) != Reply::Integer(0) {
+        assert!(deadline.left().is_some(), "the subscriber is never cut off");
+    }
     assert_eq!(speaker.say("PING"), "+PONG");
     let grown = node.resident_bytes().saturating_sub(before);
     assert!(

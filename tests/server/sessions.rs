@@ -95,11 +95,11 @@ fn a_pipeline_is_answered_in_the_protocol_of_each_place_in_it() {
 fn read_until(mut socket: &std::net::TcpStream, end: &[u8]) -> String {
     use std::io::Read as _;
     let mut read = Vec::new();
-    let mut bytes = [0; 4_096];
+    let mut byte = [0];
     while !read.ends_with(end) {
-        let count = socket.read(&mut bytes).unwrap();
-        assert!(count > 0, "{}", read.escape_ascii());
-        read.extend_from_slice(&bytes[..count]);
+        let result = socket.read_exact(&mut byte);
+        assert!(result.is_ok(), "{result:?} after {}", read.escape_ascii());
+        read.extend(byte);
     }
     String::from_utf8(read).unwrap()
 }

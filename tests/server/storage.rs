@@ -8,29 +8,23 @@ use std::process::Command;
 
 use lease_core::wire::Reply;
 use rustix::process::Signal;
-use tests::resp::{Gone, encoded};
+use tests::resp::{Gone, encoded, has_no_outcome};
 use tests::show::show;
 use tests::{Client, Exit, Launch, Node, http};
 
-/// Acquires locks until the node stops replying, and returns the acknowledged names.
+/// Acquires locks until the node closes the connection, and returns the acknowledged names.
 fn lock_until_it_stops(client: &mut Client, prefix: &str, value: &str) -> Vec<String> {
     let mut acknowledged = Vec::new();
-    loop {
-        let name = format!("{prefix}-{}", acknowledged.len());
+    for number in 0..100_000 {
+        let name = format!("{prefix}-{number}");
         match client.try_call(&["SET", &name, value, "NX", "PX", "600000"]) {
             Ok(Reply::Simple(_)) => acknowledged.push(name),
-            Ok(other) => {
-                let told = show(&other);
-                assert!(
-                    told.starts_with("-UNKNOWN ") || told.starts_with("-CLUSTERDOWN "),
-                    "{told}"
-                );
-                return acknowledged;
-            }
+            // A stall of the host has the same reply as the fault.
+            Ok(other) => assert!(has_no_outcome(&other), "{}", show(&other)),
             Err(Gone(_)) => return acknowledged,
         }
-        assert!(acknowledged.len() < 100_000, "the fault never came");
     }
+    panic!("the fault never came");
 }
 
 /// Asserts that the node stopped by itself with a storage error that contains `words`.

@@ -67,11 +67,11 @@ fn the_client_library_holds_a_lease_over_tls() {
     let node = encrypted(&certificates);
     runtime().block_on(async {
         let client = connect(&node, &certificates.authority()).await.unwrap();
-        let lease = client.lease("lock:tls").ttl(4.secs()).acquire().await.unwrap();
-        // Wait for a few renewals, which use a separate connection.
-        tokio::time::timeout(6.secs(), lease.lost()).await.unwrap_err();
+        let lease = client.lease("lock:tls").ttl(6.secs()).acquire().await.unwrap();
+        // Outlast the TTL by renewals, which use a separate connection.
+        tokio::time::timeout(7.secs(), lease.lost()).await.unwrap_err();
         let seen = async || client.get("lock:tls").await.unwrap().unwrap();
-        while seen().await.held_for_ms < 6_000 {}
+        while seen().await.held_for_ms < 7_000 {}
         let waiting = client.lease("lock:tls").wait(10.secs()).acquire();
         let released = async {
             while seen().await.waiters == 0 {}

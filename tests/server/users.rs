@@ -195,11 +195,13 @@ fn c42_the_client_library_reports_revoked_credentials() {
         let lease = client
             .lease("lock:reward:2")
             .ttl(2.secs())
+            .wait(30.secs())
             .acquire()
             .await
             .unwrap();
         std::fs::write(&guarded.file, "").unwrap();
         guarded.node.signal(Signal::HUP);
+        guarded.wait_for_log("reloaded credentials");
         tokio::time::timeout(Duration::from_secs(30), lease.lost())
             .await
             .unwrap();

@@ -85,29 +85,6 @@ fn a_waiter_whose_connection_is_cut_is_not_granted_and_the_next_is() {
 }
 
 #[test]
-fn a_waiter_with_a_request_id_comes_back_to_its_place() {
-    let (node, mut holder) = held(60_000);
-    let mut first = node.client();
-    first.send("LEASE.ACQUIRE a first 60000 WAIT 60000 REQ r");
-    holder.wait_for_waiters("a", 1);
-    let mut second = node.client();
-    second.send("LEASE.ACQUIRE a second 60000 WAIT 60000");
-    holder.wait_for_waiters("a", 2);
-    drop(first);
-    let mut again = node.client();
-    again.send("LEASE.ACQUIRE a first 60000 WAIT 60000 REQ r");
-    assert_eq!(
-        holder.waiters("a"),
-        Some(2),
-        "whether it is back already or its place is kept"
-    );
-    assert_eq!(holder.say("DEL a"), ":1");
-    assert!(again.hear().starts_with("[\"granted\", "));
-    assert_eq!(owner(&mut holder), "\"first\"");
-    drop(second);
-}
-
-#[test]
 fn a_wait_moves_to_the_connection_that_asked_last() {
     let (node, mut holder) = held(60_000);
     let mut old = node.client();
@@ -213,4 +190,32 @@ fn a_waiter_that_closes_its_sending_half_gives_its_place_up() {
     waiter.expect_end();
     assert_eq!(holder.say("DEL a"), ":1");
     assert_eq!(owner(&mut holder), "nil");
+}
+
+/// The place of a disconnected waiter is kept for only two seconds.
+mod timed {
+    use super::*;
+
+    #[test]
+    fn a_waiter_with_a_request_id_comes_back_to_its_place() {
+        let (node, mut holder) = held(60_000);
+        let mut first = node.client();
+        first.send("LEASE.ACQUIRE a first 60000 WAIT 60000 REQ r");
+        holder.wait_for_waiters("a", 1);
+        let mut second = node.client();
+        second.send("LEASE.ACQUIRE a second 60000 WAIT 60000");
+        holder.wait_for_waiters("a", 2);
+        drop(first);
+        let mut again = node.client();
+        again.send("LEASE.ACQUIRE a first 60000 WAIT 60000 REQ r");
+        assert_eq!(
+            holder.waiters("a"),
+            Some(2),
+            "whether it is back already or its place is kept"
+        );
+        assert_eq!(holder.say("DEL a"), ":1");
+        assert!(again.hear().starts_with("[\"granted\", "));
+        assert_eq!(owner(&mut holder), "\"first\"");
+        drop(second);
+    }
 }

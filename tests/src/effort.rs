@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::clock::Deadline;
+use crate::sweep::is_whole;
 
 /// A fixed number of cases, or as many as fit in `LEASE_FUZZ_SECONDS`.
 #[derive(Debug)]
@@ -13,7 +14,7 @@ pub struct Effort {
 }
 
 impl Effort {
-    /// Allows `cases` cases, unless the environment sets a duration.
+    /// Allows `cases` cases in a whole sweep and a fifth of them otherwise, unless the environment sets a duration.
     #[must_use]
     pub fn of(cases: u64) -> Self {
         let asked = std::env::var("LEASE_FUZZ_SECONDS").ok();
@@ -22,7 +23,7 @@ impl Effort {
             seconds.unwrap_or_else(|_| panic!("harness: LEASE_FUZZ_SECONDS is {asked}, no number"))
         });
         Self {
-            cases,
+            cases: if is_whole() { cases } else { cases / 5 },
             deadline: seconds.map(|seconds| Deadline::after(Duration::from_secs(seconds))),
             begun: 0,
         }

@@ -183,11 +183,13 @@ fn sequence(random: &mut Random) -> Vec<Vec<String>> {
 /// Runs commands on empty keys of both servers, and panics at the first reply that differs.
 #[track_caller]
 fn compare(clients: &mut [Client; 2], commands: &[Vec<String>], way: (Protocol, Pipelined), context: &str) {
-    let [ours, theirs] = clients.each_mut().map(|client| {
-        client.call(&format!("HELLO {}", way.0.number()));
+    let begin = |client: &mut Client, protocol: Protocol| {
+        client.call(&format!("HELLO {}", protocol.number()));
         client.call(&format!("DEL {}", KEYS.join(" ")));
-        answers(client, commands, way)
-    });
+    };
+    let [ours, theirs] = clients
+        .each_mut()
+        .map(|client| answers(client, begin, commands, way));
     for (at, command) in commands.iter().enumerate() {
         let [ours, theirs] = [&ours[at], &theirs[at]].map(|reply| {
             let reply = String::from_utf8_lossy(reply);
@@ -221,7 +223,7 @@ fn generated_sequences_on_collections_match_redis() {
     // Redis checks the timeouts of BLPOP only this often per second.
     assert_eq!(clients[1].say("CONFIG SET hz 500"), "+OK");
     let (base, is_version_8) = (Random::seed(1), redis.is_version_8());
-    for number in 0..sequences() {
+    for number in sequences() {
         let random = &mut Random::new(base.wrapping_mul(1_000_000) + number);
         let protocol = *random.choose(&[Protocol::Resp2, Protocol::Resp3]);
         let way = (protocol, *random.choose(&[Pipelined::No, Pipelined::Yes]));

@@ -7,7 +7,7 @@ use tests::fence::{fence, fence_under};
 use tests::{Launch, Node};
 
 use super::lock::lock;
-use super::run;
+use super::{SHORT_TTL, run};
 
 /// Prints its process id and keeps running, without holding the test's pipes open.
 const WORKER: &str = "sh -c 'echo worker=$$; exec sleep 100 >/dev/null 2>&1'";
@@ -62,7 +62,7 @@ fn a_signal_ends_every_process_group_of_the_job() {
 fn a_loss_kills_every_process_group_of_the_job() {
     let node = Launch::in_memory().start();
     for script in scripts() {
-        let running = fence(node.resp(), lock(&["--ttl", "3s"], &script));
+        let running = fence(node.resp(), lock(&["--ttl", SHORT_TTL], &script));
         let worker = printed(&running, "worker");
         run(&node, "force job --reason test").expect_clean();
         assert_eq!(running.wait().code, Some(124), "{script}");

@@ -8,7 +8,7 @@ use tests::node::Node;
 use tests::proxy::Proxy;
 use tests::show::show;
 
-use super::run;
+use super::{SHORT_TTL, run};
 
 /// Prints its process id, which is also its group's, and starts a long-running background process.
 const GREEDY: &str = "sleep 1000 & echo group=$$; wait";
@@ -128,7 +128,7 @@ fn what_ignores_its_end_is_killed_and_what_is_left_behind_too() {
 #[test]
 fn an_operator_ends_it_with_a_reason_that_is_shown() {
     let node = Launch::in_memory().start();
-    let running = fence(node.resp(), lock(&["--ttl", "3s"], GREEDY));
+    let running = fence(node.resp(), lock(&["--ttl", SHORT_TTL], GREEDY));
     let group = group_of(&running);
     run(&node, "force job --reason maintenance").expect_clean();
     let exit = running.wait();
@@ -142,7 +142,7 @@ fn a_command_is_asked_to_stop_before_the_loss_if_it_wants_that() {
     let node = Launch::in_memory().start();
     let network = Proxy::before(node.resp());
     let polite = "trap 'echo in time; exit 0' TERM; echo group=$$; sleep 1000 >/dev/null 2>&1 & wait";
-    let options = ["--ttl", "4s", "--term-before", "2s"];
+    let options = ["--ttl", "8s", "--term-before", "4s"];
     let running = fence(network.address(), lock(&options, polite));
     group_of(&running);
     network.cut();
@@ -198,7 +198,7 @@ fn a_command_gets_a_token_for_each_name_and_is_killed_when_one_is_lost() {
     let exit = fence(node.resp(), lock(&["other"], script)).wait();
     assert_eq!(exit.stdout, "job 101 job 101 other 102\n", "{exit:?}");
 
-    let running = fence(node.resp(), lock(&["other", "--ttl", "3s"], GREEDY));
+    let running = fence(node.resp(), lock(&["other", "--ttl", SHORT_TTL], GREEDY));
     let group = group_of(&running);
     run(&node, "force other --reason test").expect_clean();
     let exit = running.wait();

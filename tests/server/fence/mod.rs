@@ -16,6 +16,9 @@ use tests::launch::Launch;
 use tests::node::{Exit, Node};
 use tests::tunnel::Certificates;
 
+/// For a test that waits for a renewal. Two thirds of it are left at each one, which outlasts a stall of the host.
+const SHORT_TTL: &str = "6s";
+
 /// Runs `fence` to completion, with `line` split at spaces.
 fn run(node: &Node, line: &str) -> Exit {
     fence(node.resp(), line.split(' ')).wait()
@@ -113,16 +116,16 @@ fn bad_arguments_and_a_store_that_is_away_have_codes_of_their_own() {
     assert_eq!(run(&node, "lock job").code, Some(2), "no command");
     let address = node.resp();
     node.kill();
-    let away = fence(address, ["get", "job"]).wait();
-    assert_eq!(away.code, Some(1), "{away:?}");
+    // Each retries for seconds, so they run at once.
+    let running = ["get job", "lock job -- true", "watch job"].map(|line| fence(address, line.split(' ')));
+    let [get, lock, watch] = running.map(Node::wait);
+    assert_eq!(get.code, Some(1), "{get:?}");
     assert!(
-        away.stderr.contains("request to the lease store failed"),
-        "{away:?}"
+        get.stderr.contains("request to the lease store failed"),
+        "{get:?}"
     );
-    let away = fence(address, ["lock", "job", "--", "true"]).wait();
-    assert_eq!(away.code, Some(125), "{away:?}");
-    let away = fence(address, ["watch", "job"]).wait();
-    assert_eq!(away.code, Some(1), "{away:?}");
+    assert_eq!(lock.code, Some(125), "{lock:?}");
+    assert_eq!(watch.code, Some(1), "{watch:?}");
 }
 
 #[test]

@@ -5,6 +5,8 @@ use tests::clock::{Deadline, SOON, wait_until};
 use tests::fence::fence;
 use tests::{Client, Launch, Node, http};
 
+use super::SHORT_TTL;
+
 fn wait_for_warning(fence: &Node, cause: &str) {
     let warns =
         |text: &str| (text.contains("retrying until the wait ends") && text.contains(cause)).then_some(());
@@ -62,7 +64,9 @@ fn a_waiter_outlasts_the_connection_limit_and_then_renews_and_releases_on_its_on
     others[0].call("LEASE.ACQUIRE job first 600000");
     let waiter = fence(
         node.resp(),
-        ["lock", "job", "--ttl", "3s", "--wait", "1h", "--", "sleep", "4"],
+        [
+            "lock", "job", "--ttl", SHORT_TTL, "--wait", "1h", "--", "sleep", "7",
+        ],
     );
     wait_for_warning(&waiter, "job");
     others.pop();

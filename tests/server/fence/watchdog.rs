@@ -10,7 +10,7 @@ use tests::{Launch, Node};
 use tokio::runtime::{Builder, Runtime};
 use tracing_subscriber::util::SubscriberInitExt as _;
 
-use super::run;
+use super::{SHORT_TTL, run};
 
 /// A full device, a closed reader, a full pipe and a file size limit.
 const BROKEN_STDERR: [&str; 4] = [
@@ -24,26 +24,28 @@ const JOB: &str = "echo running; while kill -0 $PPID; do sleep 0.1; done";
 
 #[test]
 fn the_command_is_killed_although_the_loss_cannot_be_logged() {
-    for fault in BROKEN_STDERR {
-        let node = Launch::in_memory().start();
-        let network = Proxy::before(node.resp());
-        let start = |name, server| {
-            let directory = tempfile::tempdir().unwrap();
-            let scratch = format!("SCRATCH={}", directory.path().display());
-            let script = format!("cd \"$SCRATCH\"; exec 9>&2; {fault}; exec \"$0\" \"$@\"");
-            let wrapper = [scratch.as_str(), "FENCE_LOG=warn", "sh", "-c", &script];
-            let arguments = ["lock", name, "--ttl", "3s", "--", "sh", "-c", JOB];
-            let fence = fence_under(&wrapper, server, arguments);
-            fence.stdout().wait_for_text("running");
-            (fence, directory)
-        };
-        let running = [start("forced", node.resp()), start("cut", network.address())];
-        run(&node, "force forced --reason maintenance").expect_clean();
-        network.cut();
-        for (fence, _directory) in running {
-            // The job holds the output open, so this waits for its end too.
-            assert_eq!(fence.wait().code, Some(124), "{fault}");
-        }
+    let node = Launch::in_memory().start();
+    let network = Proxy::before(node.resp());
+    let start = |name: &str, server, fault| {
+        let directory = tempfile::tempdir().unwrap();
+        let scratch = format!("SCRATCH={}", directory.path().display());
+        let script = format!("cd \"$SCRATCH\"; exec 9>&2; {fault}; exec \"$0\" \"$@\"");
+        let wrapper = [scratch.as_str(), "FENCE_LOG=warn", "sh", "-c", &script];
+        let arguments = ["lock", name, "--ttl", SHORT_TTL, "--", "sh", "-c", JOB];
+        let fence = fence_under(&wrapper, server, arguments);
+        fence.stdout().wait_for_text("running");
+        (fence, fault, directory)
+    };
+    let mut running = Vec::new();
+    for (number, fault) in BROKEN_STDERR.into_iter().enumerate() {
+        running.push(start(&format!("cut-{number}"), network.address(), fault));
+        running.push(start(&format!("forced-{number}"), node.resp(), fault));
+        run(&node, &format!("force forced-{number} --reason maintenance")).expect_clean();
+    }
+    network.cut();
+    for (fence, fault, _directory) in running {
+        // The job holds the output open, so this waits for its end too.
+        assert_eq!(fence.wait().code, Some(124), "{fault}");
     }
 }
 
@@ -84,7 +86,7 @@ fn all_leases_are_lost_when_the_watchdog_panics() {
         let client = client.unwrap();
         let acquire = |name, seconds| client.lease(name).ttl(Duration::from_secs(seconds)).acquire();
         let other = acquire("other", 3_600).await.unwrap();
-        let forced = acquire("forced", 3).await.unwrap();
+        let forced = acquire("forced", 6).await.unwrap();
         let subscriber = tracing_subscriber::fmt()
             .with_writer(|| -> std::io::Sink { panic!("injected") })
             .set_default();

@@ -10,6 +10,7 @@ use lease_core::wire::Reply;
 use tests::random::Random;
 use tests::redis_server::Redis;
 use tests::resp::encoded;
+use tests::sweep::sample;
 use tests::{Client, Launch};
 
 use crate::admin::metrics;
@@ -102,9 +103,11 @@ fn scripts_of_all_shapes_answer_and_leave_what_they_do_in_redis() {
     let Some((mut both, _node, _redis)) = both(41) else {
         return;
     };
+    let mut seeds = Random::new(both.random.bits());
     for script in corpus::scripts() {
         let text = script.text.as_str();
-        for round in 0..ROUNDS {
+        for (round, seed) in sample(10, (0..ROUNDS).map(|round| (round, seeds.bits()))) {
+            both.random = Random::new(seed);
             both.state();
             let count = 1 + usize::try_from(both.random.below(3)).unwrap();
             let keys = &["a", "b", "c"][..count];
@@ -181,6 +184,16 @@ fn expression(random: &mut Random, depth: u64) -> String {
     }
 }
 
+fn program(random: &mut Random) -> String {
+    let (a, b) = (expression(random, 3), expression(random, 3));
+    match random.below(4) {
+        0 => format!("local x = {a}\nreturn {{x, {b}}}"),
+        1 => format!("if {a} then return {b} else return {a} end"),
+        2 => format!("local t = {{}} for i = 1, 3 do t[#t + 1] = {a} end return {{#t, {b}}}"),
+        _ => format!("return {a}"),
+    }
+}
+
 /// Whether two replies are alike. Errors may differ in variable names, which this server does not keep.
 fn is_alike(ours: &Reply, theirs: &Reply) -> bool {
     match (ours, theirs) {
@@ -205,14 +218,7 @@ fn programs_put_together_at_random_answer_what_they_answer_in_redis() {
     let Some((mut both, _node, _redis)) = both(42) else {
         return;
     };
-    for _ in 0..PROGRAMS {
-        let (a, b) = (expression(&mut both.random, 3), expression(&mut both.random, 3));
-        let text = match both.random.below(4) {
-            0 => format!("local x = {a}\nreturn {{x, {b}}}"),
-            1 => format!("if {a} then return {b} else return {a} end"),
-            2 => format!("local t = {{}} for i = 1, 3 do t[#t + 1] = {a} end return {{#t, {b}}}"),
-            _ => format!("return {a}"),
-        };
+    for text in sample(300, (0..PROGRAMS).map(|_| program(&mut both.random))) {
         let request = ["EVAL", &text, "2", "a", "b", "token-1", "10"];
         let (ours, theirs) = (both.ours.call_args(&request), both.theirs.call_args(&request));
         let shows_nan = matches!(&ours, Reply::Bulk(text) if text.windows(3).any(|window| window == b"nan"));

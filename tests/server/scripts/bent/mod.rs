@@ -20,7 +20,7 @@ use self::machine::{Call, Key, Machine};
 use self::words::Bender;
 use super::{agree, corpus};
 
-/// The number of scripts in the default run.
+/// The number of scripts in a whole sweep.
 const CASES: u64 = 3_000;
 /// A key with a shorter TTL could expire during the comparison.
 const SOON_MS: i64 = 60_000;
