@@ -8,6 +8,7 @@ use lease_core::wire::LeaseVerb;
 use proptest::prelude::*;
 use reward_ledger::testing::Protection;
 use reward_ledger::{Claim, ClaimOutcome, Receipt, RewardEventId};
+use tests::sweep::is_whole;
 
 use crate::books::{applied, hold_exactly, stale};
 use crate::desk::{Desk, Place};
@@ -166,7 +167,11 @@ fn run<T>(test: impl Future<Output = T>) -> T {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 32, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig {
+        cases: if is_whole() { 32 } else { 8 },
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    })]
 
     /// C36: two active writers in any order, with any interleaving between a lease check and its write.
     #[test]

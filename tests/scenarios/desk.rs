@@ -91,7 +91,8 @@ impl Home {
                 }
             }
             Place::Postgres => {
-                Self::Postgres(in_real_time(async { PostgresServer::shared().await.database().await }).await)
+                let create = async { PostgresServer::shared().await.database_with_public_ledger().await };
+                Self::Postgres(in_real_time(create).await)
             }
         })
     }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use reward_ledger::testing::Protection;
 use tests::child;
+use tests::sweep::is_whole;
 
 use crate::books::{applied, broken, granted_twice, hold_exactly, replayed};
 use crate::desk::{Home, Opening, Place, Point};
@@ -114,8 +115,14 @@ async fn s07_after_a_kill_before_the_commit_the_retry_is_the_first_grant() {
 #[tokio::test]
 async fn s07_wherever_the_worker_is_killed_the_retry_ends_in_one_whole_grant() {
     child::run_if_child(child_main);
+    // The tests above cover the other points.
+    let points: &[Point] = if is_whole() {
+        &Point::ALL
+    } else {
+        &[Point::Written]
+    };
     for place in Place::durable() {
-        for point in Point::ALL {
+        for &point in points {
             let home = claimed_and_killed_at(point, place).await;
             let ledger = home.open(Opening::usual()).await;
             let told = claim(&ledger, gold(fence(101), rank_3()).attempt("message-7")).await;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use examples::outside::Switches;
 use reward_ledger::{Claim, PublishPolicy, Publisher, RewardEventId, Territory};
+use tests::sweep::is_whole;
 
 use crate::books::applied;
 use crate::desk::{Desk, Home, Opening, Place, Point};
@@ -17,7 +18,12 @@ const PLAYERS: i64 = 12;
 
 /// Starts a publisher with a short backoff, and a timeout that is long enough for a busy host.
 fn publisher(ledger: &Desk, items: &OutsideServer) -> Publisher {
+    publisher_with_timeout(ledger, items, Duration::from_secs(5))
+}
+
+fn publisher_with_timeout(ledger: &Desk, items: &OutsideServer, timeout: Duration) -> Publisher {
     let policy = PublishPolicy::builder(Duration::from_secs(3_600))
+        .request_timeout(timeout)
         .backoff(Duration::from_millis(5), Duration::from_millis(50))
         .poll_every(Duration::from_millis(10));
     ledger.publish(items.target(), policy.build().unwrap(), Territory::everything())
@@ -97,6 +103,7 @@ async fn l10_a_row_that_is_written_while_the_outbox_looks_empty_is_delivered_aft
 /// L11: three workers drain the same rows while more arrive and replies are lost.
 #[tokio::test]
 async fn l11_parallel_drains_and_retries_deliver_once_and_in_each_players_order() {
+    let weeks = if is_whole() { 30 } else { 6 };
     for place in Place::all() {
         let (ledger, items) = (place.ledger().await, OutsideServer::of_items().await);
         items.switch(Switches {
@@ -104,15 +111,17 @@ async fn l11_parallel_drains_and_retries_deliver_once_and_in_each_players_order(
             no_status: true,
             ..Switches::default()
         });
-        grant(&ledger, 0..10).await;
+        grant(&ledger, 0..weeks / 3).await;
         let mut publishers = Vec::new();
         for _ in 0..3 {
             let worker = ledger.of_another_worker(Opening::usual()).await;
-            publishers.push((publisher(&worker, &items), worker));
+            // Each lost reply costs a whole timeout. A needless timeout is only one more retry.
+            let publisher = publisher_with_timeout(&worker, &items, Duration::from_millis(500));
+            publishers.push((publisher, worker));
         }
-        grant(&ledger, 10..30).await;
+        grant(&ledger, weeks / 3..weeks).await;
         let (first, _) = publishers.first().unwrap();
-        all_arrive_in_order(&ledger, first, &items, 30).await;
+        all_arrive_in_order(&ledger, first, &items, weeks).await;
     }
 }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 use fence_client::{Lease, LossReason};
 use reward_ledger::testing::Protection;
 use reward_ledger::{Claim, ClaimBuilder, ClaimOutcome};
+use tests::sweep::sample;
 
 use crate::books::{applied, broken, granted_twice, hold_exactly, stale};
 use crate::desk::{Desk, Place};
@@ -57,7 +58,7 @@ fn without_token(_: &Lease) -> ClaimBuilder {
 #[tokio::test(start_paused = true)]
 async fn s01_a_holder_that_was_paused_past_its_lease_is_refused_and_shown_the_receipt() {
     for place in Place::all() {
-        for pause_ms in [5_001, 5_100, 30_000] {
+        for pause_ms in sample(1, [5_001, 5_100, 30_000]) {
             let stage = Stage::on(place).await;
             let told = a_pauses(&stage, Duration::from_millis(pause_ms), with_token).await;
             let first = applied(told.b);

@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use reward_ledger::testing::{Protection, Protections};
 use reward_ledger::{Claim, Ledger, OpenError, RewardEventId, SledConfig, SledStore};
+use tests::sweep::sample;
 use tests::{artifact, child};
 
 use crate::books::applied;
@@ -241,8 +242,10 @@ fn whichever_sync_of_a_start_fails_the_error_names_the_disk_and_nothing_panics()
         child.wait().unwrap();
         said.unwrap_or_else(|| panic!("a panic or another error after {spared} syncs")) == OPENED
     };
-    let of_old = (0..100).find(|spared| opens(dir.path(), *spared));
-    let of_new = (0..100).find(|spared| opens(tempfile::tempdir().unwrap().path(), *spared));
+    // The last count spares every sync of a start.
+    let counts = || sample(25, 0..99).into_iter().chain([99]);
+    let of_old = counts().find(|spared| opens(dir.path(), *spared));
+    let of_new = counts().find(|spared| opens(tempfile::tempdir().unwrap().path(), *spared));
     assert!(
         of_old.min(of_new) > Some(5),
         "harness: it opened after {of_old:?} and {of_new:?} syncs"

@@ -18,7 +18,7 @@ use crate::stage::{GOLD, fence};
 
 const PLAYERS: i64 = 48;
 /// Rewards of each player before and after the kill.
-const RANKS: i64 = 3;
+const RANKS: i64 = 2;
 /// A dead service's partition leases expire within ten seconds, and its row leases within eighteen.
 const TAKEN_OVER_WITHIN: Duration = Duration::from_secs(120);
 

@@ -7,13 +7,16 @@ use std::time::Duration;
 use lease_core::{Fence, FenceToken};
 use reward_ledger::{Claim, Health, Ledger, RewardEventId};
 use tests::clock::{Deadline, SOON};
+use tests::sweep::is_whole;
 
 use crate::books::applied;
 use crate::desk::Place;
 use crate::stage::{GOLD, name};
 
-/// `LEDGER_SOAK_SECONDS` overrides this.
+/// The duration of a whole sweep. `LEDGER_SOAK_SECONDS` overrides it.
 const SECONDS: u64 = 3;
+/// The claims that each thread makes, however short the run is.
+const CLAIMS_MIN: u64 = 15;
 const THREADS: i64 = 8;
 /// Reads per claim. As in the original report, there are hundreds of reads and dozens of claims per second.
 const READS_EACH: u64 = 8;
@@ -28,7 +31,7 @@ fn event(player: i64, number: u64) -> RewardEventId {
 async fn claim_and_read(ledger: &Ledger, player: i64, until: Deadline) -> u64 {
     let fence = Fence::new(name(&format!("lock:soak:{player}")), FenceToken::new(1).unwrap());
     let mut number = 0;
-    while until.left().is_some() {
+    while number < CLAIMS_MIN || until.left().is_some() {
         let claim = Claim::builder(fence.clone(), player, event(player, number), GOLD).item("gold");
         applied(ledger.claim(claim.build().unwrap()).await.unwrap());
         for back in 0..READS_EACH {
@@ -43,7 +46,8 @@ async fn claim_and_read(ledger: &Ledger, player: i64, until: Deadline) -> u64 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn l18_reads_beside_claims_from_many_threads_never_hang_and_lose_nothing() {
-    let seconds = std::env::var("LEDGER_SOAK_SECONDS").map_or(SECONDS, |text| text.parse().unwrap());
+    let usual = if is_whole() { SECONDS } else { 0 };
+    let seconds = std::env::var("LEDGER_SOAK_SECONDS").map_or(usual, |text| text.parse().unwrap());
     for place in Place::durable() {
         let ledger = place.ledger().await;
         let until = Deadline::after(Duration::from_secs(seconds));
@@ -62,7 +66,6 @@ async fn l18_reads_beside_claims_from_many_threads_never_hang_and_lose_nothing()
             .unwrap_or_else(|_| panic!("{place:?}: it hangs"))
             .into_iter()
             .sum();
-        assert!(claims >= THREADS.unsigned_abs(), "{place:?}: {claims}");
         let health = ledger.ask(async |ledger| ledger.health()).await;
         assert!(matches!(health, Health::Serving), "{place:?}: {health:?}");
         let report = ledger.audit().await;
