@@ -14,13 +14,13 @@ import {
 import { FenceClient, Ledger } from "fence-client";
 
 import { type AppStore, handleNotification, syncPurchase } from "./app-store.js";
-import { newId, servers } from "./fixture.js";
+import { newId, PATIENT, servers } from "./fixture.js";
 import { createGame, goldOf } from "./game.js";
 
 const APP = { bundleId: "com.example", environment: Environment.LOCAL_TESTING };
 
 const game = await createGame();
-const client = await FenceClient.connect(servers);
+const client = await FenceClient.connect(servers, PATIENT);
 const ledger = new Ledger(client, game.url);
 after(() => client.close());
 

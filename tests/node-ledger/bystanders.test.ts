@@ -7,8 +7,11 @@ import { BlockedError, Ledger } from "fence-client";
 
 import { client, newId, open } from "./fixture.js";
 import { createGame, emptyDatabase, goldOf, holdLock, newPlayers, quest, sessionsOf, until } from "./game.js";
+import { IS_WHOLE } from "./sweep.js";
 
 const CHECKS_TIMES = process.env.LEASE_TEST_CHECK_TIMES === "1";
+/** More calls than the 256 that a ledger admits at once. */
+const BURST = IS_WHOLE ? 1000 : 300;
 const game = await createGame();
 const ledger = new Ledger(client, game.url, { waitMs: Infinity });
 
@@ -23,15 +26,15 @@ async function promptly(t: TestContext, work: () => Promise<unknown>): Promise<v
     if (CHECKS_TIMES) assert(elapsedMs <= 2000);
 }
 
-test("the wallet rejects the first of 1,000 grants, and a rerun completes it", async () => {
-    const [banned, ...others] = newPlayers(1000);
+test("the wallet rejects the first grant of a burst, and a rerun completes it", async () => {
+    const [banned, ...others] = newPlayers(BURST);
     await game.pool.query("INSERT INTO banned VALUES ($1)", [banned]);
     const rejection = { name: "WalletRejectedError", message: new RegExp(`player ${banned}:`) };
     await Promise.all([assert.rejects(ledger.grant(quest(banned)), rejection), grantAll(others)]);
-    assert.equal(await goldOf(game, banned, ...others), 999 * 500);
+    assert.equal(await goldOf(game, banned, ...others), (BURST - 1) * 500);
     await game.pool.query("DELETE FROM banned");
     await grantAll([banned, ...others]);
-    assert.equal(await goldOf(game, banned, ...others), 1000 * 500);
+    assert.equal(await goldOf(game, banned, ...others), BURST * 500);
 });
 
 test("a deferred constraint fails only its own grant", async (t) => {
@@ -87,14 +90,14 @@ test("ten players' locked rows do not fill a pool of ten, and their calls can be
 });
 
 test("a burst holds few leases while it waits for the pool", async (t) => {
-    const players = newPlayers(CHECKS_TIMES ? 20_000 : 1500);
+    const players = newPlayers(CHECKS_TIMES ? 20_000 : 1.5 * BURST);
     const bursting = open(t, { connectionString: game.url, max: 1 });
     await bursting.grant(quest());
     let isBusy = true;
     const busy = bursting.withoutLease(() => until(() => !isBusy));
     await until(async () => (await sessionsOf(game, "state = 'idle in transaction'")) > 0);
     const burst = Promise.all(players.map((player) => bursting.grant(quest(player))));
-    await promptly(t, () => grantAll([players[256], players[1499]]));
+    await promptly(t, () => grantAll([players[256], players[1.5 * BURST - 1]]));
     isBusy = false;
     await busy;
     await promptly(t, () => grantAll([players[255]]));

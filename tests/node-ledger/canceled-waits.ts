@@ -6,7 +6,7 @@ import type { TestContext } from "node:test";
 import { type Attempt, FenceClient, Ledger } from "fence-client";
 
 import type { Driver, Joinable } from "./driver.js";
-import { newId, servers } from "./fixture.js";
+import { newId, PATIENT, servers } from "./fixture.js";
 import { quest, sword, until } from "./game.js";
 import type { Pair } from "./postgres-pair.js";
 
@@ -121,7 +121,7 @@ function assertEach<T>(runs: Run[], values: T[], expected: (run: Run) => T, stag
 /** Makes every kind of call on every driver in one failover. */
 export async function assertNothingIsLost(t: TestContext, pair: Pair, drivers: Record<string, Connect>): Promise<void> {
     // Each payment creates its checkout again, which causes a warning.
-    const client = FenceClient.create(servers, { onWarning: () => undefined });
+    const client = FenceClient.create(servers, { ...PATIENT, onWarning: () => undefined });
     t.after(() => client.close());
     const open = new Set<Pick<Run, "driver" | "ledger">>();
     const closeAll = async (): Promise<void> => {

@@ -14,7 +14,7 @@ import {
     StaleTokenError,
 } from "fence-client";
 
-import { client, credit, creditsOf, ledger, newId, open, pool, relay, servers, url } from "./fixture.js";
+import { client, credit, creditsOf, ledger, newId, open, PATIENT, pool, relay, servers, url } from "./fixture.js";
 
 type Callbacks = Partial<Pick<CheckoutGateway, "charge" | "status"> & Omit<CheckoutSettings, "gateway">>;
 
@@ -111,7 +111,10 @@ test("the open attempt of a cancelled order is looked up, but not charged", asyn
 test("a gateway's exception is logged and counted", async (t) => {
     const warnings: string[] = [];
     const metrics: string[] = [];
-    const logging = await FenceClient.connect(servers, { onWarning: ({ message }) => warnings.push(message) });
+    const logging = await FenceClient.connect(servers, {
+        ...PATIENT,
+        onWarning: ({ message }) => warnings.push(message),
+    });
     t.after(() => logging.close());
     const on = new Ledger(logging, url, { onMetric: (call) => metrics.push(`${call.operation} ${call.outcome}`) });
     await pay(newId(), { charge: () => Promise.reject(new TypeError("a typo")) }, on);
@@ -134,7 +137,7 @@ for (const reply of ["INSERT 0 1\0", "COMMIT\0"]) {
 }
 
 test("a payment finishes during close()", async () => {
-    const closing = await FenceClient.connect(servers);
+    const closing = await FenceClient.connect(servers, PATIENT);
     const price = (): typeof PRICE => {
         void closing.close();
         return PRICE;

@@ -1,6 +1,6 @@
 // Mixes refusals, lost requests and replies, pauses, key expiry, repeated clicks, changed cards, reordered webhooks,
 // refunds, disputes, a second gateway and an operator. Each buyer then leaves, and only the sweep continues.
-// CHECKOUT_SEEDS sets the number of orders.
+// CHECKOUT_SEEDS sets the number of orders. All of them run with LEASE_TEST_SAMPLE=all.
 
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
@@ -22,11 +22,12 @@ import { startService } from "./mixed-processes.js";
 import { INDETERMINATE, REFUSALS } from "./stripe-errors.js";
 import { client, game, ledger, Sale } from "./stripe-fixture.js";
 import { DAY_MS, HOUR_MS } from "./stripe-mock.js";
+import { IS_WHOLE, sample } from "./sweep.js";
 
 type Pick = <T>(choices: readonly T[]) => T;
 type Action = () => Promise<unknown>;
 
-const SEEDS = Number(process.env.CHECKOUT_SEEDS ?? 40);
+const SEEDS = Array.from({ length: Number(process.env.CHECKOUT_SEEDS ?? 40) }, (_, index) => index + 1);
 const STEPS = 10;
 const CARDS = ["visa", "mastercard", "declined", "challenge", "debit"];
 const TOLERATED = [StaleTokenError, LeaseLostError, WalletRejectedError, NotGrantedError, Stripe.errors.StripeAPIError];
@@ -230,7 +231,7 @@ async function assertEnded(sale: Sale): Promise<"charged" | "listed" | "payable"
 
 test("no order is charged twice, every attempt ends or is listed, and an uncharged order can be paid", async () => {
     const [states, ends] = [new Set<string>(), new Set<string>()];
-    for (let seed = 1; seed <= SEEDS; seed++) {
+    for (const seed of sample(5, SEEDS)) {
         const [sale, pick] = [await Sale.open(), picker(seed)];
         const second = secondCheckout(sale, pick);
         try {
@@ -249,6 +250,7 @@ test("no order is charged twice, every attempt ends or is listed, and an uncharg
         for (const state of await sale.states()) states.add(state);
         await sale.end();
     }
+    if (!IS_WHOLE) return;
     assert.deepEqual(states, new Set([...FINAL, "expired", "pending", "unknown", "unrecorded"]));
     assert.deepEqual(ends, new Set(["charged", "listed", "payable"]));
     assert.deepEqual([...judgements].sort(), ["second approved", "second failed", "stripe approved", "stripe failed"]);

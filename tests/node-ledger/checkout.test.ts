@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { type CheckoutCalls, FenceClient, type CheckoutGateway, LeaseHeldError, Ledger, WalletRejectedError } from "fence-client";
 import pg from "pg";
 
-import { newId, ODD_SCHEMA, open, servers, url } from "./fixture.js";
+import { newId, ODD_SCHEMA, open, PATIENT, servers, url } from "./fixture.js";
 import { emptyDatabase, goldOf } from "./game.js";
 import { client, game, ledger, Sale, withSale } from "./stripe-fixture.js";
 import { stripeGateway } from "./stripe-gateway.js";
@@ -95,7 +95,10 @@ withSale("the webhook of each further charge contradicts the approval, unless th
 
 test("a webhook of an attempt that the ledger lacks is logged and counted", async (t) => {
     const events: string[] = [];
-    const logging = await FenceClient.connect(servers, { onWarning: ({ message }) => events.push(message) });
+    const logging = await FenceClient.connect(servers, {
+        ...PATIENT,
+        onWarning: ({ message }) => events.push(message),
+    });
     t.after(() => logging.close());
     const on = new Ledger(logging, url, { onMetric: (call) => events.push(`${call.operation} ${call.outcome}`) });
     await otherCheckout({}, undefined, on).notify({ order: newId(), attemptId: "erased" });
@@ -235,7 +238,10 @@ withSale("a second checkout without a kind does not report the first one's payme
 
 test("a second checkout with the same gateway and kind causes one warning", async (t) => {
     const warnings: string[] = [];
-    const logging = await FenceClient.connect(servers, { onWarning: ({ message }) => warnings.push(message) });
+    const logging = await FenceClient.connect(servers, {
+        ...PATIENT,
+        onWarning: ({ message }) => warnings.push(message),
+    });
     t.after(() => logging.close());
     const on = new Ledger(logging, url);
     for (const kind of [undefined, "topup", undefined, undefined]) otherCheckout({}, kind, on);

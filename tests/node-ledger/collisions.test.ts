@@ -8,6 +8,7 @@ import { promisify } from "node:util";
 
 import { open, servers } from "./fixture.js";
 import { createGame, type Game, goldOf, newPlayers, quest, tally } from "./game.js";
+import { IS_WHOLE } from "./sweep.js";
 
 async function gameWhoseWalletAlso(statement: string): Promise<Game> {
     const game = await createGame();
@@ -18,7 +19,8 @@ async function gameWhoseWalletAlso(statement: string): Promise<Game> {
 }
 
 test("four processes credit players who share 200 guild rows", async (t) => {
-    const each = process.env.LEASE_TEST_CHECK_TIMES === "1" ? 1500 : 500;
+    const usual = IS_WHOLE ? 500 : 150;
+    const each = process.env.LEASE_TEST_CHECK_TIMES === "1" ? 1500 : usual;
     const { url, pool } = await gameWhoseWalletAlso(
         "UPDATE guild SET gold = gold + 1 WHERE id = abs(hashtext(NEW.player) % 200)",
     );

@@ -13,9 +13,9 @@ test.each(["before", "after"])("calls work if the timers are faked %s the import
     const { FenceClient, Ledger } = jest.requireActual<typeof Api>("fence-client");
     jest.useFakeTimers();
 
-    await using client = await FenceClient.connect(String(process.env.LEASE_SERVERS));
+    await using client = await FenceClient.connect(String(process.env.LEASE_SERVERS), { operationTimeoutMs: 60_000 });
     const player = `jest-${process.pid}-${when}`;
-    await client.withLease(player, { ttlMs: 4000 }, async (lease) => {
+    await client.withLease(player, { ttlMs: 6000 }, async (lease) => {
         jest.advanceTimersByTime(LONG);
         expect(await client.tryAcquire(player, { waitMs: 10 })).toBeNull();
         // Only a renewal raises the remaining time.

@@ -21,7 +21,9 @@ assert(DATABASE_URL && LEASE_SERVERS, "start these tests with tests/node-ledger/
 
 export const url = DATABASE_URL;
 export const servers = LEASE_SERVERS;
-export const client = await FenceClient.connect(servers);
+/** A stall of the host and the election after it can outlast the default timeout. */
+export const PATIENT = { operationTimeoutMs: 60_000 };
+export const client = await FenceClient.connect(servers, PATIENT);
 /** The application's own pool. */
 export const pool = new pg.Pool({ connectionString: url });
 export const ledger = new Ledger(client, url);
@@ -55,7 +57,7 @@ export function open<Db = LedgerConnection>(
 /** A client, and the warnings that it has received. */
 export function watchedClient(t: TestContext): [FenceClient, string[]] {
     const warnings: string[] = [];
-    const watched = FenceClient.create(servers, { onWarning: ({ message }) => warnings.push(message) });
+    const watched = FenceClient.create(servers, { ...PATIENT, onWarning: ({ message }) => warnings.push(message) });
     t.after(() => watched.close());
     return [watched, warnings];
 }

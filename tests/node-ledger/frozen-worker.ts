@@ -14,7 +14,7 @@ export interface Requests {
 }
 
 const { servers, url, requests, isFrozen } = workerData as Requests;
-const client = await FenceClient.connect(servers);
+const client = await FenceClient.connect(servers, { operationTimeoutMs: 60_000 });
 const ledger = new Ledger(client, url, { ttlMs: 600_000 });
 
 for (const players of requests) {

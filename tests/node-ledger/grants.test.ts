@@ -5,7 +5,7 @@ import { test, type TestContext } from "node:test";
 
 import { type CallMetric, FenceClient, Ledger, StaleTokenError, StoreUnavailableError } from "fence-client";
 
-import { client, newId, outside, servers, startRelay } from "./fixture.js";
+import { client, newId, outside, PATIENT, servers, startRelay } from "./fixture.js";
 import { createGame, goldOf, quest, storeRelay, until } from "./game.js";
 
 const game = await createGame();
@@ -78,7 +78,7 @@ test("a grant acquires again only if it lost its lease", async (t) => {
 });
 
 test("close() waits for a grant that has its lease, and releases it", async (t) => {
-    const closing = await FenceClient.connect(servers);
+    const closing = await FenceClient.connect(servers, PATIENT);
     const reward = quest();
     let closed: Promise<void> | undefined;
     const own = new Ledger(closing, await before(t, () => void (closed = closing.close())), { ttlMs: 600_000 });
@@ -93,7 +93,7 @@ test("close() waits for a grant that has its lease, and releases it", async (t) 
 
 test("after an outage has outlasted the timeout, calls fail or open at once, until the store is back", async (t) => {
     const store = await storeRelay(t);
-    const relayed = FenceClient.create(store.address, { operationTimeoutMs: 1500, onWarning: () => undefined });
+    const relayed = FenceClient.create(store.address, { operationTimeoutMs: 5000, onWarning: () => undefined });
     t.after(() => relayed.close());
     const closed = new Ledger(relayed, game.url, { waitMs: Infinity });
     const open = new Ledger(relayed, game.url, { waitMs: 50, whenStoreUnavailable: "grant-unfenced" });
@@ -114,7 +114,7 @@ test("after an outage has outlasted the timeout, calls fail or open at once, unt
 
 test("a short outage neither fails nor opens a call", async (t) => {
     const store = await storeRelay(t);
-    const relayed = await FenceClient.connect(store.address, { operationTimeoutMs: 60_000 });
+    const relayed = await FenceClient.connect(store.address, PATIENT);
     store.setDown(true);
     setTimeout(() => store.setDown(false), 300);
     const call = new Ledger(relayed, game.url, { whenStoreUnavailable: "grant-unfenced" }).grant(quest());

@@ -5,7 +5,7 @@
 import { FenceClient, Ledger } from "fence-client";
 
 const [store, url, first, count] = process.argv.slice(2);
-const client = await FenceClient.connect(store);
+const client = await FenceClient.connect(store, { operationTimeoutMs: 60_000 });
 const ledger = new Ledger(client, url);
 const players = Array.from({ length: Number(count) }, (_, n) => `member-${Number(first) + n}`);
 const results = await Promise.allSettled(

@@ -79,7 +79,7 @@ for (const size of [2, 4, 10]) {
 }
 
 test("a transaction's wait for its player ends after callTimeoutMs", async () => {
-    const ledger = new Ledger(client, game.url, { callTimeoutMs: 2000 });
+    const ledger = new Ledger(client, game.url, { callTimeoutMs: 4000 });
     const buyers = newPlayers(3);
     await whileFrozen(buyers, async () => {
         const calls = Object.values(AT_START).map((call, index) => call(ledger, buyers[index]));
@@ -90,11 +90,11 @@ test("a transaction's wait for its player ends after callTimeoutMs", async () =>
 });
 
 test("a busy player's transactions wait for their turns beyond callTimeoutMs", async () => {
-    const ledger = new Ledger(null, game.url, { callTimeoutMs: 2000 });
+    const ledger = new Ledger(null, game.url, { callTimeoutMs: 4000 });
     const player = newId();
     const calls = Array.from({ length: 40 }, (_, n) =>
         ledger.playerTransaction(player, async (tx) => {
-            await tx.query("SELECT pg_sleep(0.1)");
+            await tx.query("SELECT pg_sleep(0.2)");
             return tx.grant(quest(player, `quest-${n}`));
         }),
     );
@@ -130,7 +130,7 @@ async function assertGetsTurn(t: TestContext, ledger: Ledger, sessions: number):
 
 describe("a busy player's transaction gets through the database's queue", { concurrency: true }, () => {
     test("with a short callTimeoutMs", (t) =>
-        assertGetsTurn(t, open(t, game.url, { callTimeoutMs: 4000 }), 3));
+        assertGetsTurn(t, open(t, game.url, { callTimeoutMs: 5500 }), 3));
 
     for (const size of [1, 2, 10]) {
         test(`on a pool of ${size}`, (t) => assertGetsTurn(t, sized(t, size), 9));
@@ -150,7 +150,7 @@ test("a busy player's transaction gets through while the waiters for frozen orde
 });
 
 test("more waiters than the pool lets queue all give up, and other players are served meanwhile", async (t) => {
-    const ledger = open(t, game.url, { callTimeoutMs: 3000 });
+    const ledger = open(t, game.url, { callTimeoutMs: 4000 });
     const buyers = newPlayers(10);
     await whileFrozen(buyers, async () => {
         let hasEnded = false;

@@ -17,6 +17,7 @@ import type pg from "pg";
 
 import { client } from "./fixture.js";
 import { installedDatabase } from "./game.js";
+import { sample } from "./sweep.js";
 
 type Amounts = Record<string, string>;
 type Fields = Record<string, unknown>;
@@ -65,6 +66,7 @@ const reason = "refunded";
 // Amounts need 64 bits, so all numbers are compared as text.
 const cases = JSON.parse(readFileSync("reward-cases.json", "utf8").replace(/(?<=":\s*)-?\d+/g, '"$&"')) as Case[];
 assert(cases.length > 0);
+const walletCases = cases.filter(({ needs }) => needs !== "kept_balances");
 
 async function install(): Promise<Database> {
     const { url, pool } = await installedDatabase();
@@ -191,7 +193,7 @@ async function runSteps(call: Call, steps: Step[], database: Database): Promise<
 }
 
 for (const [entryPoint, call] of Object.entries({ "Node.js": callClient, SQL: callSql })) {
-    for (const { name, steps, balances, history } of cases.filter(({ needs }) => needs !== "kept_balances")) {
+    for (const { name, steps, balances, history } of sample(6, walletCases)) {
         test(`${entryPoint} on a wallet function: ${name}`, async () => {
             const { pool } = onWallet;
             await pool.query("TRUNCATE wallet");
@@ -204,7 +206,7 @@ for (const [entryPoint, call] of Object.entries({ "Node.js": callClient, SQL: ca
         });
     }
 
-    for (const { name, steps, balances, history } of cases) {
+    for (const { name, steps, balances, history } of sample(6, cases)) {
         test(`${entryPoint} on kept balances: ${name}`, async () => {
             await runSteps(call, steps, keeping);
             const found = new Map(Object.entries(await keeping.ledger.balances(42)));

@@ -5,14 +5,14 @@ import { after, test } from "node:test";
 import { type AttemptState, type CheckoutCalls, type CheckoutReport, FenceClient, Ledger } from "fence-client";
 import type Stripe from "stripe";
 
-import { newId, servers } from "./fixture.js";
+import { newId, PATIENT, servers } from "./fixture.js";
 import { createGame } from "./game.js";
 import { createCheckout, handleWebhook } from "./shop.js";
 import { DAY_MS, StripeMock } from "./stripe-mock.js";
 
 export const game = await createGame();
 /** Each lost reply would print a warning. */
-export const client = await FenceClient.connect(servers, { onWarning: () => undefined });
+export const client = await FenceClient.connect(servers, { ...PATIENT, onWarning: () => undefined });
 export const ledger = new Ledger(client, game.url);
 after(() => client.close());
 

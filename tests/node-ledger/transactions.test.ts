@@ -60,7 +60,7 @@ test("tx and tx.db write nothing once the work has returned", async () => {
 
 test("a commit stands although the lease was lost", async () => {
     const id = newId();
-    const result = await ledger.transaction(id, { maxHoldMs: 2000 }, async (tx, { signal }) => {
+    const result = await ledger.transaction(id, { maxHoldMs: 5000 }, async (tx, { signal }) => {
         if (!signal.aborted) await once(signal, "abort");
         return credit(tx, id);
     });

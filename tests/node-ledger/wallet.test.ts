@@ -6,7 +6,7 @@ import { test } from "node:test";
 
 import { type CallMetric, FenceClient, Ledger } from "fence-client";
 
-import { client, ledger as walletless, newId, servers } from "./fixture.js";
+import { client, ledger as walletless, newId, PATIENT, servers } from "./fixture.js";
 import { commitsOf, createGame, goldOf, newPlayers, quest, sword, tally } from "./game.js";
 
 const game = await createGame();
@@ -63,7 +63,10 @@ test("a refund fails while the wallet is broken, and succeeds after the repair",
 test("a rejected reversal is returned, logged and counted, also at a repeat", async (t) => {
     const warnings: Error[] = [];
     const metrics: CallMetric[] = [];
-    const logged = FenceClient.create(servers, { onWarning: (warning) => warnings.push(warning) });
+    const logged = FenceClient.create(servers, {
+        ...PATIENT,
+        onWarning: (warning) => warnings.push(warning),
+    });
     t.after(() => logged.close());
     const observed = new Ledger(logged, game.url, { onMetric: (metric) => metrics.push(metric) });
     const { player, event } = quest();
