@@ -282,13 +282,12 @@ fn clocks_that_differ_by_more_than_clients_assume_are_caught() {
     assert!(caught, "nothing was seen of clocks that go wrong by a fifth");
 }
 
-/// Tries runs with `seconds` of faults until one breaks `rule`.
 #[track_caller]
-fn expect_broken(without: Safeguard, rule: &str, seconds: u64) {
+fn expect_broken(without: Safeguard, rule: &str) {
     let plan = Plan {
         without: Some(without),
         faults: vec![Fault::CrashLedger, Fault::SlowLedger],
-        safety: Length::Time(Duration::from_secs(seconds)),
+        safety: Length::Time(Duration::from_secs(6)),
         ..Plan::default()
     };
     let breaks = |seed| run(seed, &plan).wrong.iter().any(|wrong| wrong.starts_with(rule));
@@ -297,17 +296,17 @@ fn expect_broken(without: Safeguard, rule: &str, seconds: u64) {
 
 #[test]
 fn a_ledger_without_fencing_is_seen_to_accept_falling_tokens() {
-    expect_broken(Safeguard::Fencing, "F1", 6);
+    expect_broken(Safeguard::Fencing, "F1");
 }
 
 #[test]
 fn a_ledger_without_the_unique_key_is_seen_to_pay_twice() {
-    expect_broken(Safeguard::UniqueKey, "C1", 6);
+    expect_broken(Safeguard::UniqueKey, "C1");
 }
 
 #[test]
 fn a_ledger_without_the_barrier_is_seen_to_lose_receipts() {
-    expect_broken(Safeguard::Barrier, "C2", 20);
+    expect_broken(Safeguard::Barrier, "C2");
 }
 
 #[test]
