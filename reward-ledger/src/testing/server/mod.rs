@@ -3,6 +3,7 @@
 //! PostgreSQL must be installed (on Debian, the package `postgresql`). Under root, the server runs as the user
 //! `postgres`.
 
+mod databases;
 mod pair;
 mod pgbouncer;
 
@@ -49,6 +50,8 @@ pub struct PostgresServer {
     keeper: Option<Child>,
     /// Over TCP, where it listens there; its socket is named after it, too.
     port: Option<u16>,
+    /// Whether many tests use it.
+    is_shared: bool,
 }
 
 impl PostgresServer {
@@ -67,10 +70,25 @@ impl PostgresServer {
                 dir: dir.into(),
                 keeper: None,
                 port: None,
+                is_shared: true,
             },
-            None => Self::start(&[]).await.expect("a PostgreSQL server"),
+            None => Self::start_shared().await.expect("a PostgreSQL server"),
         };
         SHARED.get_or_init(find_or_start).await
+    }
+
+    /// Starts a server for many short tests, which other processes can use through [`SHARED_SERVER_VARIABLE`].
+    ///
+    /// # Errors
+    /// As [`PostgresServer::start`].
+    ///
+    /// # Cancel safety
+    /// As [`PostgresServer::start`].
+    pub async fn start_shared() -> io::Result<Self> {
+        // Autovacuum would start a worker every minute for the database of each finished test.
+        let mut server = Self::start(&[("autovacuum", "off")]).await?;
+        server.is_shared = true;
+        Ok(server)
     }
 
     /// Starts a server with these additional settings.
@@ -210,45 +228,10 @@ impl PostgresServer {
             dir,
             keeper: Some(keeper),
             port,
+            is_shared: false,
         };
         wait_until_it_answers(&server.url(USER), &server.dir).await?;
         Ok(server)
-    }
-
-    /// Creates an empty database and returns its connection string.
-    ///
-    /// # Panics
-    /// If it cannot be created.
-    ///
-    /// # Cancel safety
-    /// Safe.
-    #[expect(clippy::expect_used, reason = "a test cannot go on without its database")]
-    pub async fn database(&self) -> String {
-        let client = connect(&self.url(USER)).await.expect("the server answers");
-        // A transaction id is unique among all the processes that share the server.
-        let unique = client.query_one("SELECT txid_current()", &[]).await;
-        let name = format!("test_{}", unique.expect("the server answers").get::<_, i64>(0));
-        let make = format!("CREATE DATABASE {name} TEMPLATE template0");
-        client.batch_execute(&make).await.expect("a database can be made");
-        self.url(&name)
-    }
-
-    /// Like [`PostgresServer::database`], with an empty ledger in the schema `ledger`.
-    ///
-    /// # Panics
-    /// If either cannot be created.
-    ///
-    /// # Cancel safety
-    /// Safe.
-    #[expect(clippy::expect_used, reason = "a test cannot go on without its database")]
-    pub async fn database_with_ledger(&self) -> String {
-        let url = self.database().await;
-        let config = crate::PostgresConfig::builder(&url)
-            .build()
-            .expect("the URL is valid");
-        let installed = crate::PostgresStore::install_schema(config).await;
-        installed.expect("the owner migrates");
-        url
     }
 
     /// Triggers an immediate shutdown and a restart with crash recovery. Does not wait for either.
@@ -299,32 +282,6 @@ impl PostgresServer {
     #[must_use]
     pub fn uri(&self, role: &str, database: &str) -> String {
         socket_uri(&self.dir, self.port.unwrap_or(5432), role, database)
-    }
-
-    /// Creates a migrated database and a role with only DML on its tables and `USAGE, SELECT` on its sequences. Returns
-    /// the name of both.
-    ///
-    /// # Panics
-    /// If either cannot be created.
-    ///
-    /// # Cancel safety
-    /// Safe.
-    #[expect(clippy::expect_used, reason = "a test cannot go on without its database")]
-    pub async fn restricted_database(&self) -> String {
-        let url = self.database().await;
-        let (_, name) = url.rsplit_once('=').expect("the URL ends with the name");
-        drop(
-            crate::PostgresStore::for_test(&url)
-                .await
-                .expect("the owner migrates"),
-        );
-        let grants = format!(
-            "CREATE ROLE {name} LOGIN; REVOKE CREATE ON SCHEMA public FROM PUBLIC; \
-             GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA public TO {name}; \
-             GRANT USAGE, SELECT ON ALL SEQUENCES IN SCHEMA public TO {name}"
-        );
-        execute(&url, &grants).await.expect("the role is created");
-        name.to_owned()
     }
 }
 

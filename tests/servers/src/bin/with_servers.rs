@@ -109,7 +109,7 @@ async fn start_shared_postgres(command: &mut Command) -> Result<PostgresServer> 
         tempfile::env::override_temp_dir(Path::new(IN_MEMORY))
             .map_err(|_| "the temporary directory is already set")?;
     }
-    let server = PostgresServer::start(&[]).await?;
+    let server = PostgresServer::start_shared().await?;
     command.env(SHARED_SERVER_VARIABLE, server.socket_dir());
     Ok(server)
 }
