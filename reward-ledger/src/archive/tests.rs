@@ -2,6 +2,7 @@
 
 use proptest::prelude::*;
 use serde_json::{Value, json};
+use test_servers::sweep::sample;
 
 use super::{Exporter, ImportError, import};
 use crate::json::{self, Fields, read_archived, write_archived};
@@ -80,7 +81,7 @@ async fn a_missing_repeated_replaced_or_moved_line_is_refused_in_both_formats() 
     let from_postgresql = lines.join("\n");
     for export in [OLD.to_owned(), current().await] {
         let lines: Vec<_> = export.lines().collect();
-        for at in 0..lines.len() {
+        for at in sample(4, 0..lines.len()) {
             let mut damaged = vec![lines.clone(); 2];
             damaged[0].remove(at);
             damaged[1].insert(at, lines[at]);

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
 use hyper::service::Service as _;
@@ -97,10 +98,10 @@ fn request() -> impl Strategy<Value = (&'static str, Vec<u8>)> {
     })
 }
 
-async fn post(state: &State, path: &str, body: Vec<u8>) -> (u16, Value) {
+async fn post(router: &Router, path: &str, body: Vec<u8>) -> (u16, Value) {
     let request = Request::post(path).header("content-type", "application/json");
     let request = request.body(Body::from(body)).unwrap();
-    let answer = TowerToHyperService::new(routes(state.clone()))
+    let answer = TowerToHyperService::new(router.clone())
         .call(request)
         .await
         .unwrap();
@@ -122,10 +123,11 @@ tls: None,
                 access: Arc::new(Access::LoopbackOnly),
                 metrics: Arc::new(Metrics::new(REQUESTS_MAX)),
             };
+            let router = routes(state.clone());
             for (path, body) in requests().iter().take(2) {
-                assert_eq!(post(&state, path, body.to_string().into_bytes()).await.0, 201);
+                assert_eq!(post(&router, path, body.to_string().into_bytes()).await.0, 201);
             }
-            let (status, answer) = post(&state, path, body).await;
+            let (status, answer) = post(&router, path, body).await;
             (status, answer, state.ledger.audit().await.unwrap())
         });
         prop_assert!(status < 500, "{} {}", status, answer);

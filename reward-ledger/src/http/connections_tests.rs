@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use test_servers::clock::eventually;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
@@ -55,11 +56,14 @@ async fn serve(patience: Patience) -> Running {
 
 /// A connection that has sent an authorized request: it has its place.
 async fn connected(address: SocketAddr) -> TcpStream {
+    try_to_connect(address).await.unwrap()
+}
+
+async fn try_to_connect(address: SocketAddr) -> Option<TcpStream> {
     let mut peer = TcpStream::connect(address).await.unwrap();
     let authorized = b"GET /v1/outbox HTTP/1.1\r\nhost: localhost\r\n\r\n";
-    peer.write_all(&[authorized, HEALTH].concat()).await.unwrap();
-    assert!(served(&mut peer).await);
-    peer
+    peer.write_all(&[authorized, HEALTH].concat()).await.ok()?;
+    served(&mut peer).await.then_some(peer)
 }
 
 /// Whether an answer begins with 200; the whole of it is read.
@@ -113,7 +117,8 @@ async fn a_peer_that_sends_no_request_or_half_of_one_is_sent_away() {
     let mut slow = TcpStream::connect(running.address).await.unwrap();
     slow.write_all(&HEALTH[..20]).await.unwrap();
     assert!(is_closed(slow).await);
-    let idle = connected(running.address).await;
+    // A stall of the host can delay the first request for too long.
+    let idle = eventually("a request is served", || try_to_connect(running.address)).await;
     assert!(is_closed(idle).await, "also between two requests");
 }
 

@@ -1,6 +1,7 @@
 //! Runs `tests/data/reward-cases.json` over HTTP.
 
 use serde_json::{Value, json};
+use test_servers::sweep::sample;
 
 use super::Access;
 use super::tests::{Running, serve};
@@ -99,7 +100,7 @@ async fn check_balances(service: &Running, case: &Case) {
 
 #[tokio::test]
 async fn the_cases_hold_over_http_in_memory_and_on_sled() {
-    for case in Case::all() {
+    for case in sample(6, Case::all()) {
         let dir = tempfile::tempdir().unwrap();
         for ledger in [
             Ledger::in_memory(),
@@ -120,7 +121,7 @@ async fn the_cases_hold_over_http_on_postgres_with_the_manuals_wallet() {
     let url = PostgresServer::shared().await.database_with_ledger().await;
     let service = serve(Ledger::on_postgres(&url).await.unwrap(), Access::LoopbackOnly).await;
     register_wallet(&url).await;
-    for case in Case::on_wallet() {
+    for case in sample(6, Case::on_wallet()) {
         run(&service, &case).await;
         check_and_clear(&url, &case).await;
     }
@@ -135,7 +136,7 @@ async fn the_cases_hold_over_http_on_postgres_with_kept_balances() {
     let ledger = Ledger::on_postgres(&url).await.unwrap();
     ledger.keep_balances().await.unwrap();
     let service = serve(ledger.clone(), Access::LoopbackOnly).await;
-    for case in Case::all() {
+    for case in sample(6, Case::all()) {
         run(&service, &case).await;
         check_balances(&service, &case).await;
         case.check_balances(&ledger).await;

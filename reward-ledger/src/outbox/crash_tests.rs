@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use lease_core::{Fence, FenceToken, LeaseName};
 use tempfile::TempDir;
+use test_servers::sweep::sample;
 
 use super::{Answer, PublishPolicy, Publisher, Status, Target, TargetFuture, Territory};
 use crate::audit::{AuditReport, Expectations, OutsideRecords, Violation};
@@ -135,8 +136,7 @@ async fn publish_everything(dir: &Path) {
             break;
         }
         // Open rows and nothing to lease: those of a publisher that died.
-        let more =
-            publisher.published_until(|published| published.idle_rounds > idle || published.delivered > 0);
+        let more = publisher.published_until(|published| published.idle_rounds > idle);
         let _ = tokio::time::timeout(Duration::from_millis(50), more).await;
     }
     publisher.stop().await;
@@ -169,11 +169,7 @@ async fn open(dir: &Path, url: Option<&str>, crash: &Arc<CrashPoint>) -> Ledger 
         }
         Ok(())
     });
-    Ledger::open(
-        PostgresStore::for_test_with(config.build().unwrap())
-            .await
-            .unwrap(),
-    )
+    Ledger::open(PostgresStore::open_with(config.build().unwrap()).await.unwrap())
 }
 
 fn claim(player: i64, event: usize) -> Claim {
@@ -196,7 +192,9 @@ impl Scene {
     async fn on_each_store() -> impl Iterator<Item = Self> {
         let mut urls = vec![None];
         if installed_or_skip() {
-            urls.push(Some(PostgresServer::shared().await.database().await));
+            urls.push(Some(
+                PostgresServer::shared().await.database_with_public_ledger().await,
+            ));
         }
         urls.into_iter().map(|url| Self {
             dir: tempfile::tempdir().unwrap(),
@@ -239,7 +237,7 @@ impl Scene {
 #[tokio::test]
 async fn l30_wherever_a_publisher_is_killed_everything_is_done_once_and_in_order() {
     crash::run_if_child(child_main);
-    for point in POINTS {
+    for point in sample(2, POINTS) {
         for scene in Scene::on_each_store().await {
             let place = scene.url.as_deref().unwrap_or("sled");
             let mut killed = 0;

@@ -8,6 +8,7 @@ use std::future::{pending, ready};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use test_servers::sweep::sample;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::tests::{claim, ledger};
@@ -130,13 +131,14 @@ async fn backlog(players: u64, events: &[&str]) -> Ledger {
 #[tokio::test(start_paused = true)]
 async fn a_slow_target_gets_each_row_once_at_its_full_speed() {
     let many = ["a", "b", "c", "d", "e", "f", "g", "h"];
-    for (players, each, workers, takes_ms) in [
+    let loads = [
         (400, 1, 1, 30),
         (4_000, 1, 1, 30),
         (100, 8, 1, 30),
         (400, 1, 1, 250),
         (400, 1, 4, 500),
-    ] {
+    ];
+    for (players, each, workers, takes_ms) in sample(2, loads) {
         let (ledger, server) = (
             backlog(players, &many[..each]).await,
             Server::new(workers, takes_ms),
@@ -198,7 +200,8 @@ async fn a_rate_limited_target_is_not_flooded() {
 
 #[tokio::test(start_paused = true)]
 async fn the_listen_backlog_of_a_single_threaded_target_does_not_overflow() {
-    for (rows, takes_ms) in [(400, 30), (4_000, 30), (400, 20), (400, 100)] {
+    let loads = [(400, 30), (4_000, 30), (400, 20), (400, 100)];
+    for (rows, takes_ms) in sample(1, loads) {
         let (ledger, server) = (backlog(rows, &["backlog"]).await, Server::new(1, takes_ms));
         let took = delivered_in(&server.publisher(&ledger, defaults()), rows).await;
         assert_eq!(server.requests(), rows, "{takes_ms} ms each");
@@ -221,7 +224,8 @@ async fn a_target_that_has_become_distant_gets_many_requests_at_once() {
 
 #[tokio::test(start_paused = true)]
 async fn blocked_players_delay_nobody_else() {
-    for (event, players) in [("forbidden", 20), ("forbidden", 200), ("busy", 20), ("hangs", 20)] {
+    let blocked = [("forbidden", 20), ("forbidden", 200), ("busy", 20), ("hangs", 20)];
+    for (event, players) in sample(2, blocked) {
         let (ledger, server) = (backlog(players, &[event, "a"]).await, Server::new(256, 10));
         let publisher = server.publisher(&ledger, defaults());
         sleep(Duration::from_secs(11)).await;

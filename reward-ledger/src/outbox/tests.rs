@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use lease_core::{Fence, FenceToken, LeaseName};
+use test_servers::sweep::sample;
 use tokio::time::Instant;
 
 use super::run::Tokio;
@@ -276,7 +277,8 @@ async fn a_row_of_unknown_outcome_is_only_asked_about_past_the_horizon() {
 /// An outage that is shorter than the horizon: nothing is given up, and the order of each player is kept.
 #[tokio::test(start_paused = true)]
 async fn after_an_outage_of_hours_everything_is_delivered_in_order() {
-    for (mood, hours) in [(Mood::Busy, 11), (Mood::Silent, 11), (Mood::Unreachable, 24 * 3)] {
+    let outages = [(Mood::Busy, 11), (Mood::Silent, 11), (Mood::Unreachable, 24 * 3)];
+    for (mood, hours) in sample(1, outages) {
         let (ledger, target) = (ledger(), Arc::new(MemoryTarget::new()));
         target.be(mood);
         for event in ["a", "b", "c"] {

@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use test_servers::sweep::sample;
+
 use super::tests::Case;
 use crate::limits::PAGE_ROWS_MAX;
 use crate::store::schema::Key;
@@ -22,7 +24,7 @@ fn gold_key(player: i64) -> Vec<u8> {
 
 #[tokio::test]
 async fn the_cases_hold_on_sled_after_a_restart() {
-    for case in Case::all() {
+    for case in sample(6, Case::all()) {
         let dir = tempfile::tempdir().unwrap();
         let rewards = open(dir.path()).await;
         case.run(rewards.ledger()).await;

@@ -3,6 +3,7 @@
 use futures_util::future::{join, join_all};
 use proptest::prelude::Rng as _;
 use proptest::test_runner::{RngAlgorithm, TestRng};
+use test_servers::sweep::{is_whole, sample};
 
 use crate::core::Protections;
 use crate::store::SimulatedStore;
@@ -177,7 +178,7 @@ async fn sync_or_lose(store: &SimulatedStore, dice: &mut Dice, lost: &mut usize)
 #[tokio::test]
 async fn notices_in_every_order_end_at_the_highest_share_despite_power_cuts() {
     let mut lost = 0;
-    for seed in 0..8 {
+    for seed in sample(2, 0..8) {
         let (store, mut dice) = (SimulatedStore::new(Protections::ALL), Dice::new(seed));
         let ledger = Ledger::open(store.clone());
         let (kept, ()) = join(ledger.keep_balances(), async {
@@ -191,7 +192,8 @@ async fn notices_in_every_order_end_at_the_highest_share_despite_power_cuts() {
         store.sync();
         assert_clean(&ledger).await;
     }
-    assert!(lost > 100, "only {lost} commits were lost");
+    let least = if is_whole() { 100 } else { 0 };
+    assert!(lost > least, "only {lost} commits were lost");
 }
 
 mod on_sled {

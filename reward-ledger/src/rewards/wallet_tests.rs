@@ -30,8 +30,8 @@ pub(crate) async fn check_and_clear(url: &str, case: &Case) {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn an_existing_ledger_in_public_gets_no_second_one() {
-    let url = PostgresServer::shared().await.database().await;
-    let earlier = Rewards::unfenced(Ledger::open(PostgresStore::for_test(&url).await.unwrap()));
+    let url = PostgresServer::shared().await.database_with_public_ledger().await;
+    let earlier = Rewards::unfenced(Ledger::open(PostgresStore::open(&url).await.unwrap()));
     earlier.grant(42, "pack", [("gold", 500)]).await.unwrap();
     let rewards = Rewards::unfenced(Ledger::on_postgres(&url).await.unwrap());
     assert!(rewards.get(42, "pack").await.unwrap().is_some());

@@ -2,6 +2,7 @@
 
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
+use test_servers::sweep::is_whole;
 
 /// Lengths that lie, as rows and their keys write them.
 pub(crate) const LENGTHS: &[&[u8]] = &[
@@ -29,12 +30,17 @@ pub(crate) const JSON: &[&[u8]] = &[
     b"\xff",
 ];
 
-/// So many cases, and as many again for each second in `LEASE_FUZZ_SECONDS`: they take about one.
+/// So many cases, and as many again for each second in `LEASE_FUZZ_SECONDS`: they take about one. Without that variable, a
+/// fifth of them run unless sweeps run whole.
 pub(crate) fn cases(usual: u32) -> ProptestConfig {
     let seconds = std::env::var("LEASE_FUZZ_SECONDS").ok();
-    let times = seconds.map_or(1, |seconds| seconds.parse::<u32>().unwrap().max(1));
+    let cases = match seconds {
+        Some(seconds) => usual.saturating_mul(seconds.parse::<u32>().unwrap().max(1)),
+        None if is_whole() => usual,
+        None => usual / 5,
+    };
     ProptestConfig {
-        cases: usual.saturating_mul(times),
+        cases,
         ..ProptestConfig::default()
     }
 }

@@ -5,6 +5,8 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 
+use test_servers::clock::wait_until;
+
 use crate::testing::server::skip;
 
 const FENCE: &str = include_str!("../../sql/mariadb.sql");
@@ -57,7 +59,13 @@ impl Server {
             .stdin(Stdio::piped())
             .spawn()
             .unwrap();
-        Self { dir, keeper }
+        let server = Self { dir, keeper };
+        // Looking for the socket costs far less than starting a client.
+        wait_until("MariaDB has a socket or has failed", || {
+            let log = fs::read_to_string(server.dir.join("log")).unwrap_or_default();
+            (server.dir.join("socket").exists() || log.contains("Aborting")).then_some(())
+        });
+        server
     }
 
     fn session(&self) -> Session {

@@ -1,6 +1,7 @@
 //! Every order of starts, reports and judgements for one order with two attempts and two lease holders.
 //!
 //! The search tries each step in each reachable state until it finds no new state, so it covers sequences of any length.
+//! On sled and PostgreSQL, a sample of random sequences takes its place unless sweeps run whole.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -140,6 +141,31 @@ async fn check_every_order(ledger: Ledger) {
     assert!(seen.len() > 50, "only {} states were reached", seen.len());
 }
 
+/// Makes the same checks along seeded sequences, unless sweeps run whole.
+#[cfg(any(feature = "sled", feature = "postgres"))]
+async fn check_sampled_orders(ledger: Ledger) {
+    use test_servers::random::Random;
+    use test_servers::sweep::{is_whole, sample};
+
+    if is_whole() {
+        return check_every_order(ledger).await;
+    }
+    let steps = steps();
+    for seed in sample(25, 0..1_000) {
+        let (mut random, order) = (Random::new(seed), format!("order-{seed}"));
+        let mut path = vec![Step::Start(0, 5)];
+        path.extend((0..11).map(|_| *random.choose(&steps)));
+        let (mut before, mut charged) = (Order::default(), Charged::default());
+        for (place, step) in path.iter().enumerate() {
+            send(&ledger, &order, *step, &format!("{place} {step:?}")).await;
+            let after = read(&ledger, &order).await;
+            let checked = check(&before, charged, *step, &after);
+            charged = checked.unwrap_or_else(|rule| panic!("{rule}: {:?} gives {after:?}", &path[..=place]));
+            before = after;
+        }
+    }
+}
+
 /// Sends a request, which may be refused. `order` also names the fenced resource, and its attempts are `ORDER-0` and `ORDER-1`.
 /// `note` differs for each step, so that none is a retry.
 async fn send(ledger: &Ledger, order: &str, step: Step, note: &str) {
@@ -201,7 +227,7 @@ async fn no_order_of_requests_drops_a_charge_in_memory() {
 #[tokio::test]
 async fn no_order_of_requests_drops_a_charge_on_sled() {
     let dir = tempfile::tempdir().unwrap();
-    check_every_order(Ledger::open(crate::store::SledStore::open(dir.path()).unwrap())).await;
+    check_sampled_orders(Ledger::open(crate::store::SledStore::open(dir.path()).unwrap())).await;
 }
 
 #[cfg(feature = "postgres")]
@@ -210,10 +236,10 @@ async fn no_order_of_requests_drops_a_charge_on_sled() {
 async fn no_order_of_requests_drops_a_charge_on_postgresql() {
     let url = crate::testing::server::PostgresServer::shared()
         .await
-        .database()
+        .database_with_public_ledger()
         .await;
-    check_every_order(Ledger::open(
-        crate::store::PostgresStore::for_test(url).await.unwrap(),
+    check_sampled_orders(Ledger::open(
+        crate::store::PostgresStore::open(url).await.unwrap(),
     ))
     .await;
 }

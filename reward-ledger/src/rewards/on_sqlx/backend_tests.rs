@@ -2,7 +2,7 @@
 
 use std::error::Error;
 
-use super::tests::database;
+use super::tests::empty_database;
 use crate::{
     Access, Ledger, RemoteLedger, RewardError, RewardReader, Rewards, Service, SledStore, SqlxLedger,
     VoidResult,
@@ -89,12 +89,12 @@ async fn a_game_runs_on_sled_and_on_a_service() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn a_game_runs_on_both_drivers() {
-    let ledger = SqlxLedger::new(database(2).await.1);
+    let ledger = SqlxLedger::new(empty_database(2).await.1);
     ledger.install_schema().await.unwrap();
     ledger.keep_balances().await.unwrap();
     check(ledger).await;
 
-    let (url, pool) = database(1).await;
+    let (url, pool) = empty_database(1).await;
     SqlxLedger::new(pool).install_schema().await.unwrap();
     check_opened(Ledger::on_postgres(url).await.unwrap()).await;
 }

@@ -14,7 +14,6 @@ const GOLD: [(&str, i64); 1] = [("gold", 500)];
 async fn shop() -> (String, PgPool, Rewards<SqlxLedger>) {
     let (url, pool) = database(1).await;
     let ledger = SqlxLedger::new(pool.clone());
-    ledger.install_schema().await.unwrap();
     ledger.keep_balances().await.unwrap();
     (url, pool, Rewards::unfenced(ledger))
 }

@@ -198,6 +198,8 @@ async fn the_ledgers_own_connections_report_no_such_success_either() {
 #[ignore = "needs PostgreSQL"]
 #[cfg(feature = "server")]
 async fn unsafe_settings_and_a_missing_privilege_are_named_once_and_fail_no_call() {
+    // With a single subscriber, another test's thread can disable an event for this one.
+    let _second = tracing::Dispatch::new(tracing::subscriber::NoSubscriber::default());
     let log = tempfile::NamedTempFile::new().unwrap();
     let subscriber = tracing_subscriber::fmt().with_writer(log.reopen().unwrap());
     let _logging = tracing::subscriber::set_default(subscriber.finish());

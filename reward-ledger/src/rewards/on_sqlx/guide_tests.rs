@@ -6,8 +6,8 @@ use fence_client::FenceClient;
 use fence_client::testing::TestStore;
 use sqlx::PgPool;
 
-use super::tenant_tests::{TENANT, install_ledgers, with_hook};
-use super::tests::{database, wait_for_a_row};
+use super::tenant_tests::{TENANT, database_of_tenants, with_hook};
+use super::tests::{database, empty_database, wait_for_a_row};
 use crate::testing::server::execute;
 use crate::{RewardError, Rewards, SqlxLedger};
 
@@ -36,7 +36,7 @@ fn sendable<F: Send>(future: F) -> F {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn the_guides_transaction_pays_once_on_one_connection() {
-    let ((url, pool), client) = (database(1).await, TestStore::start().await.client());
+    let ((url, pool), client) = (empty_database(1).await, TestStore::start().await.client());
     let early = Rewards::unfenced(SqlxLedger::new(pool.clone()));
     let missing = early.get(42, "quest-9").await.unwrap_err();
     assert!(lease_core::error_chain(&missing).contains("install_schema"));
@@ -80,8 +80,7 @@ async fn the_guides_transaction_locks_the_player_before_its_own_rows() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn the_guides_ledger_pays_the_tenant_of_its_caller() {
-    let ((url, pool), store) = (database(1).await, TestStore::start().await);
-    install_ledgers(&pool).await;
+    let ((url, pool), store) = (database_of_tenants(1).await, TestStore::start().await);
     // Without a tenant, the connection keeps the last one's.
     let hook = "SELECT set_config('search_path', 'TENANT', false) WHERE 'TENANT' <> 'public'";
     let (pool, client) = (with_hook(&pool, hook), store.client());

@@ -6,8 +6,8 @@ use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
 use sqlx::{Connection as _, Executor as _, PgPool};
 use tokio::task::JoinSet;
 
-use super::tenant_tests::{TENANT, install_ledgers, with_hook};
-use super::tests::database;
+use super::tenant_tests::{TENANT, database_of_tenants, with_hook};
+use super::tests::{database, with_pool};
 use crate::testing::server::{PgBouncer, PostgresServer, execute};
 use crate::{RewardOutcome, Rewards, SqlxLedger};
 
@@ -58,7 +58,6 @@ impl Leak {
 async fn shop() -> (String, PgPool, SqlxLedger) {
     let (url, pool) = database(1).await;
     let ledger = SqlxLedger::new(pool.clone());
-    ledger.install_schema().await.unwrap();
     ledger.keep_balances().await.unwrap();
     execute(&url, STRANGERS_TABLE).await.unwrap();
     (url, pool, ledger)
@@ -143,8 +142,7 @@ async fn a_read_shows_no_grant_of_a_leaked_transaction() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn a_grant_keeps_its_tenant_after_another_tenants_leak() {
-    let (url, pool) = database(1).await;
-    install_ledgers(&pool).await;
+    let (url, pool) = database_of_tenants(1).await;
     let pool = with_hook(&pool, "SET search_path = TENANT");
     let rewards = Rewards::unfenced(SqlxLedger::new(pool.clone()));
     TENANT
@@ -180,9 +178,9 @@ async fn a_pool_that_always_begins_a_transaction_must_be_declared() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn without_a_leak_the_first_statement_of_a_call_pays() {
-    let (url, pool) = database(1).await;
+    let url = PostgresServer::shared().await.database_with_public_ledger().await;
+    let (url, pool) = with_pool(url, 1).await;
     let named = SqlxLedger::in_schema(pool.clone(), "public").unwrap();
-    named.install_schema().await.unwrap();
     let wallet = "CREATE TABLE calls (statement text);
         CREATE FUNCTION credit(entry ledger_entry) RETURNS bigint LANGUAGE sql
             AS 'INSERT INTO calls VALUES (current_query()) RETURNING entry.amount';

@@ -8,8 +8,7 @@ use test_servers::random::Random;
 use tokio::task::JoinSet;
 
 use super::leak_tests::{LEAKS, Leak, STRANGERS_TABLE};
-use super::tenant_tests::{TENANT, TENANTS, install_ledgers, with_hook};
-use super::tests::database;
+use super::tenant_tests::{TENANT, TENANTS, database_of_tenants, with_hook};
 use crate::testing::server::execute;
 use crate::{Ledger, PostgresConfig, PostgresStore, RewardBackend, Rewards, SqlxLedger};
 
@@ -65,8 +64,7 @@ async fn play(
 
 /// `open` returns the ledgers of the tenants, from the database's URL or the application's pool.
 async fn check_mix<L: RewardBackend + 'static>(open: impl AsyncFn(&str, &PgPool) -> [L; 2]) {
-    let (url, plain) = database(CONNECTIONS).await;
-    install_ledgers(&plain).await;
+    let (url, plain) = database_of_tenants(CONNECTIONS).await;
     execute(&url, STRANGERS_TABLE).await.unwrap();
     let pool = with_hook(&plain, "SET search_path = TENANT");
     let tenants = Vec::from_iter(TENANTS.into_iter().zip(open(&url, &pool).await));
@@ -127,7 +125,7 @@ async fn each_success_is_in_its_own_wallet_once_with_shared_statements() {
 async fn each_success_is_in_its_own_wallet_once_on_the_ledgers_connections() {
     let open = async |url: &str, tenant: &str| {
         let config = PostgresConfig::builder(url).schema(tenant).build().unwrap();
-        Ledger::open(PostgresStore::for_test_with(config).await.unwrap())
+        Ledger::open(PostgresStore::open_with(config).await.unwrap())
     };
     check_mix(async |url, _| [open(url, TENANTS[0]).await, open(url, TENANTS[1]).await]).await;
 }

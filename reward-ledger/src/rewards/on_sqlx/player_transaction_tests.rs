@@ -18,7 +18,6 @@ const GOLD: [(&str, i64); 1] = [("gold", 500)];
 async fn game(connections: u32) -> (String, PgPool, TestStore, Rewards<SqlxLedger>) {
     let ((url, pool), store) = (database(connections).await, TestStore::start().await);
     let ledger = SqlxLedger::new(pool.clone());
-    ledger.install_schema().await.unwrap();
     ledger.keep_balances().await.unwrap();
     execute(&url, "CREATE TABLE quest (name text)").await.unwrap();
     let rewards = Rewards::new(ledger, store.client());

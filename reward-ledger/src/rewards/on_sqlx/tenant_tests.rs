@@ -5,9 +5,9 @@ use sqlx::postgres::PgPoolOptions;
 use sqlx::{AssertSqlSafe, Executor as _, PgConnection, PgPool};
 use tokio::task::JoinSet;
 
-use super::tests::database;
+use super::tests::{database, with_pool};
 use crate::rewards::wallet_tests::register_wallet;
-use crate::testing::server::execute;
+use crate::testing::server::{PostgresServer, execute};
 use crate::{RewardOutcome, Rewards, SqlxLedger};
 
 const GOLD: [(&str, i64); 1] = [("gold", 500)];
@@ -31,13 +31,15 @@ pub(super) fn with_hook(pool: &PgPool, statement: &'static str) -> PgPool {
         .connect_lazy_with((*pool.connect_options()).clone())
 }
 
-/// Gives each tenant a ledger that keeps balances.
-pub(super) async fn install_ledgers(pool: &PgPool) {
+/// A new database in which each tenant has a ledger that keeps balances, and a pool for it.
+pub(super) async fn database_of_tenants(connections: u32) -> (String, PgPool) {
+    let server = PostgresServer::shared().await;
+    let (url, pool) = with_pool(server.database_with_ledgers(&TENANTS).await, connections).await;
     for tenant in TENANTS {
         let ledger = SqlxLedger::in_schema(pool.clone(), tenant).unwrap();
-        ledger.install_schema().await.unwrap();
         ledger.keep_balances().await.unwrap();
     }
+    (url, pool)
 }
 
 /// Pays players 0 to 7, of whom the even ones are in the north. The first is paid alone, and the others at once.
@@ -68,7 +70,6 @@ async fn check_players(url: &str, query: &str) {
 #[ignore = "needs PostgreSQL"]
 async fn a_grant_reaches_the_wallet_that_the_hook_chose_for_its_task() {
     let (url, pool) = database(2).await;
-    SqlxLedger::new(pool.clone()).install_schema().await.unwrap();
     register_wallet(&url).await;
     for tenant in TENANTS {
         let wallet = format!(
@@ -115,16 +116,14 @@ async fn check_a_ledger_for_each_tenant(url: &str, pool: PgPool) {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn a_call_reaches_the_ledger_that_the_hook_chose_for_its_task() {
-    let (url, pool) = database(2).await;
-    install_ledgers(&pool).await;
+    let (url, pool) = database_of_tenants(2).await;
     check_a_ledger_for_each_tenant(&url, with_hook(&pool, "SET search_path = TENANT")).await;
 }
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn a_tenants_role_needs_no_access_to_the_other_ledgers() {
-    let (url, pool) = database(2).await;
-    install_ledgers(&pool).await;
+    let (url, pool) = database_of_tenants(2).await;
     for tenant in TENANTS {
         // Roles belong to the whole server, which tests share.
         let role = format!("{tenant}_{}", pool.connect_options().get_database().unwrap());

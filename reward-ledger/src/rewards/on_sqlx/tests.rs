@@ -6,6 +6,7 @@ use fence_client::testing::TestStore;
 use sqlx::PgPool;
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
 use test_servers::clock::eventually;
+use test_servers::sweep::sample;
 use tokio::sync::Barrier;
 use tokio::task::JoinSet;
 
@@ -17,9 +18,19 @@ use crate::{Ledger, RewardError, Rewards, SqlxLedger};
 
 const GOLD: [(&str, i64); 1] = [("gold", 500)];
 
+/// A new database without a ledger, and a pool for it.
+pub(super) async fn empty_database(connections: u32) -> (String, PgPool) {
+    with_pool(PostgresServer::shared().await.database().await, connections).await
+}
+
+/// A new database with an empty ledger in the schema `ledger`, and a pool for it.
 pub(super) async fn database(connections: u32) -> (String, PgPool) {
+    let url = PostgresServer::shared().await.database_with_ledger().await;
+    with_pool(url, connections).await
+}
+
+pub(super) async fn with_pool(url: String, connections: u32) -> (String, PgPool) {
     let server = PostgresServer::shared().await;
-    let url = server.database().await;
     let setting = |name: &str| url.split(' ').find_map(|part| part.strip_prefix(name)).unwrap();
     let options = PgConnectOptions::new_without_pgpass()
         .socket(server.socket_dir())
@@ -47,7 +58,6 @@ pub(super) async fn wait_for_a_second_try(url: &str) {
 async fn shop() -> (String, PgPool, Rewards<SqlxLedger>) {
     let (url, pool) = database(2).await;
     let ledger = SqlxLedger::new(pool.clone());
-    ledger.install_schema().await.unwrap();
     register_wallet(&url).await;
     (url, pool, Rewards::new(ledger, TestStore::start().await.client()))
 }
@@ -56,7 +66,7 @@ async fn shop() -> (String, PgPool, Rewards<SqlxLedger>) {
 #[ignore = "needs PostgreSQL"]
 async fn the_cases_hold_on_a_pool_and_in_transactions() {
     let (url, pool, rewards) = shop().await;
-    for case in Case::on_wallet() {
+    for case in sample(6, Case::on_wallet()) {
         for step in &case.steps {
             step.run(&rewards).await;
         }
@@ -74,7 +84,6 @@ async fn the_cases_hold_on_a_pool_and_in_transactions() {
 #[ignore = "needs PostgreSQL"]
 async fn the_cases_hold_with_kept_balances_under_a_role_without_table_privileges() {
     let (url, pool) = database(4).await;
-    SqlxLedger::new(pool.clone()).install_schema().await.unwrap();
     let owner = Ledger::on_postgres(&url).await.unwrap();
     owner.keep_balances().await.unwrap();
     let grants = "GRANT USAGE ON SCHEMA ledger TO pg_monitor; GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA ledger TO pg_monitor";
@@ -89,7 +98,7 @@ async fn the_cases_hold_with_kept_balances_under_a_role_without_table_privileges
         let clear = "SELECT ledger.ledger_clear_for_test(current_database())";
         execute(&url, clear).await.unwrap();
     };
-    for case in Case::all() {
+    for case in sample(6, Case::all()) {
         for step in &case.steps {
             step.run(&rewards).await;
         }
@@ -149,7 +158,6 @@ async fn a_refused_read_or_void_keeps_the_earlier_grants_of_its_transaction() {
 #[ignore = "needs PostgreSQL"]
 async fn every_call_refuses_an_older_schema_until_it_is_upgraded() {
     let (url, pool) = database(2).await;
-    SqlxLedger::new(pool.clone()).install_schema().await.unwrap();
     register_wallet(&url).await;
     let rename = |from, to| format!("ALTER FUNCTION ledger.{from} RENAME TO {to}");
     execute(&url, &rename("ledger_check_schema", "absent"))
@@ -192,7 +200,7 @@ async fn a_grant_to_a_broken_wallet_can_be_retried() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn a_missing_outdated_or_forbidden_schema_is_not_retryable() {
-    let (url, pool) = database(2).await;
+    let (url, pool) = empty_database(2).await;
     let found = Rewards::unfenced(SqlxLedger::new(pool.clone()));
     let named = Rewards::unfenced(SqlxLedger::in_schema(pool.clone(), "game").unwrap());
     let mut errors = vec![
@@ -239,7 +247,7 @@ async fn a_hundred_callers_that_hang_up_share_two_connections() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn a_named_schema_is_quoted_and_a_blocked_void_is_retried() {
-    let (url, pool) = database(2).await;
+    let (url, pool) = empty_database(2).await;
     assert!(SqlxLedger::in_schema(pool.clone(), "").is_err());
     let rewards = Rewards::unfenced(SqlxLedger::in_schema(pool.clone(), "Our \"Game\"").unwrap());
     rewards.ledger().install_schema().await.unwrap();
@@ -295,7 +303,6 @@ async fn one_of_two_transactions_in_a_deadlock_can_retry_and_the_other_commits()
 async fn kept_balances_and_history_are_read_on_a_pool_and_in_a_transaction() {
     let (url, pool) = database(1).await;
     let rewards = Rewards::unfenced(SqlxLedger::new(pool.clone()));
-    rewards.ledger().install_schema().await.unwrap();
     let early = rewards.balances(42).await;
     assert!(matches!(early, Err(RewardError::NoBalances { .. })), "{early:?}");
     for _ in 0..2 {

@@ -5,7 +5,7 @@ use tokio_postgres::types::Type;
 use tokio_postgres::{Client, SimpleQueryMessage};
 
 use super::hazard::until_somebody_waits;
-use super::{gold, is_sound, ledger};
+use super::{database, gold, installed, is_sound, ledger};
 use crate::core::{ClaimOutcome, VoidOutcome};
 use crate::event_id::RewardEventId;
 use crate::ledger::Ledger;
@@ -15,7 +15,7 @@ use crate::types::Reason;
 const UUID: &str = "5f0c4a7e-8a44-4c0e-9a53-0d8f5c9b2a11";
 
 pub(super) async fn opened() -> (String, Ledger, Client) {
-    let url = PostgresServer::shared().await.database().await;
+    let url = database().await;
     let (ledger, session) = (ledger(&url).await, connect(&url).await.unwrap());
     (url, ledger, session)
 }
@@ -194,7 +194,7 @@ async fn a_role_needs_execute_and_nothing_else_also_after_the_schema_is_renamed(
     let generous =
         format!("CREATE ROLE {role}; ALTER DEFAULT PRIVILEGES GRANT EXECUTE ON FUNCTIONS TO {role}");
     execute(&url, &generous).await.unwrap();
-    ledger(&url).await.close().await.unwrap();
+    installed(&url).await.close().await.unwrap();
     let session = connect(&url).await.unwrap();
     session.batch_execute(&format!("SET ROLE {role}")).await.unwrap();
     for call in [

@@ -1,15 +1,15 @@
 //! Corrupts a consistent ledger with SQL, once for each violation that an audit checks.
 
-use super::gold;
+use super::{database, gold};
 use crate::audit::{AuditReport, Expectations, OutsideRecords};
 use crate::core::ClaimOutcome;
 use crate::ledger::Ledger;
 use crate::store::postgres::PostgresStore;
-use crate::testing::server::{PostgresServer, connect};
+use crate::testing::server::connect;
 
 /// Claims 1 and 2 of player 1, claim 3 of player 2; a claim with a lower token, which is shown claim 1.
 async fn sound(url: &str) -> Ledger {
-    let ledger = Ledger::open(PostgresStore::for_test(url).await.unwrap());
+    let ledger = Ledger::open(PostgresStore::open(url).await.unwrap());
     for (player, name) in [(1, "week-1"), (1, "week-2"), (2, "week-1")] {
         let claim = gold(7, player, name).attempt(format!("{player}-{name}"));
         assert!(ledger.claim(claim.build().unwrap()).await.unwrap().is_accepted());
@@ -37,7 +37,7 @@ const NO_KEYS: &str = "ALTER TABLE reward_claim DROP CONSTRAINT reward_claim_onc
      ALTER TABLE payment_attempt DROP CONSTRAINT payment_attempt_one_active";
 
 async fn checks_after(spoil: &str) -> Vec<&'static str> {
-    let url = PostgresServer::shared().await.database().await;
+    let url = database().await;
     let ledger = sound(&url).await;
     assert!(ledger.audit().await.unwrap().is_clean());
     let admin = connect(&url).await.unwrap();
@@ -153,7 +153,7 @@ async fn the_audit_does_not_trust_derived_columns() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn downstream_records_are_compared_with_the_ledger() {
-    let url = PostgresServer::shared().await.database().await;
+    let url = database().await;
     let ledger = sound(&url).await;
     let admin = connect(&url).await.unwrap();
     let deliver =

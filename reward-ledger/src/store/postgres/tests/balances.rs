@@ -1,5 +1,6 @@
 //! The balances that a ledger keeps on PostgreSQL.
 
+use test_servers::sweep::sample;
 use tokio::task::JoinSet;
 use tokio_postgres::Client;
 
@@ -38,7 +39,7 @@ pub(super) async fn keeping() -> (String, Ledger, Client) {
 async fn the_cases_hold_with_kept_balances() {
     let (_, ledger, session) = opened().await;
     ledger.keep_balances().await.unwrap();
-    for case in Case::all() {
+    for case in sample(6, Case::all()) {
         case.run(&ledger).await;
         case.check_balances(&ledger).await;
         let clear = "SELECT ledger_clear_for_test(current_database())";

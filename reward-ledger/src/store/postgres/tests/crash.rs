@@ -6,12 +6,13 @@
 use std::io::{BufRead, BufReader};
 use std::process::Child;
 
-use super::gold;
+use test_servers::sweep::sample;
+
+use super::{database, gold};
 use crate::core::ClaimOutcome;
 use crate::ledger::Ledger;
 use crate::store::postgres::{PostgresConfig, PostgresStage, PostgresStore};
 use crate::testing::crash::{self, Acknowledged, CrashPoint, acknowledge, say};
-use crate::testing::server::PostgresServer;
 
 const URL: &str = "REWARD_LEDGER_CHILD_URL";
 /// Which worker this is, out of those that share the events.
@@ -40,7 +41,7 @@ async fn claim_for_ever(url: &str, worker: u64) {
         .pipelines(worker != 1)
         .build()
         .unwrap();
-    let ledger = Ledger::open(PostgresStore::for_test_with(config).await.unwrap());
+    let ledger = Ledger::open(PostgresStore::open_with(config).await.unwrap());
     let mut callers = tokio::task::JoinSet::new();
     for player in 0..PLAYERS {
         let ledger = ledger.clone();
@@ -108,7 +109,7 @@ fn read(mut child: Child, kill_after: usize) -> Acknowledged {
 }
 
 async fn verify(told: &Acknowledged, url: &str, context: &str) {
-    let ledger = Ledger::open(PostgresStore::for_test(url).await.unwrap());
+    let ledger = Ledger::open(PostgresStore::open(url).await.unwrap());
     told.are_in(&ledger, context).await;
     ledger.close().await.unwrap();
 }
@@ -117,13 +118,14 @@ async fn verify(told: &Acknowledged, url: &str, context: &str) {
 #[ignore = "needs PostgreSQL"]
 async fn whatever_was_acknowledged_survives_a_worker_that_dies_at_each_named_point() {
     crash::run_if_child(child_main);
-    for stage in [
+    let stages = [
         PostgresStage::BeforeTransaction,
         PostgresStage::BeforeWrites,
         PostgresStage::BeforeCommit,
         PostgresStage::AfterCommit,
-    ] {
-        let url = PostgresServer::shared().await.database().await;
+    ];
+    for stage in sample(2, stages) {
+        let url = database().await;
         let mut told = Acknowledged::default();
         for (worker, groups) in [(0, 0), (1, 1), (2, 11)] {
             let crash = format!("{stage}:{groups}");
@@ -138,9 +140,9 @@ async fn whatever_was_acknowledged_survives_a_worker_that_dies_at_each_named_poi
 #[ignore = "needs PostgreSQL"]
 async fn whatever_was_acknowledged_survives_workers_that_are_killed_beside_each_other() {
     crash::run_if_child(child_main);
-    let url = PostgresServer::shared().await.database().await;
+    let url = database().await;
     let mut told = Acknowledged::default();
-    for round in 0..4_usize {
+    for round in sample(2, 0..4_usize) {
         let workers: Vec<_> = (0..3_usize)
             .map(|worker| {
                 let child = spawn_child(&url, (3 * round + worker).try_into().unwrap(), None);

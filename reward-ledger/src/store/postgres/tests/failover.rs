@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use super::{failing, gold, is_sound, ledger};
+use test_servers::clock::eventually;
+
+use super::{database, failing, gold, is_sound, ledger};
 use crate::core::ReversalOutcome;
 use crate::event_id::RewardEventId;
 use crate::ledger::Ledger;
@@ -52,15 +54,11 @@ async fn a_write_that_a_standby_refuses_is_tried_over_a_new_connection() {
 #[ignore = "needs PostgreSQL"]
 async fn a_reversal_whose_connection_is_lost_around_its_commit_is_reported_as_made_once() {
     for stage in [PostgresStage::BeforeCommit, PostgresStage::AfterCommit] {
-        let url = PostgresServer::shared().await.database().await;
+        let url = database().await;
         let granted = ledger(&url).await.claim(gold(1, 42, "a").build().unwrap()).await;
         assert!(granted.unwrap().is_accepted());
         let config = PostgresConfig::builder(&url).on_stage(failing(stage, 1));
-        let ledger = Ledger::open(
-            PostgresStore::for_test_with(config.build().unwrap())
-                .await
-                .unwrap(),
-        );
+        let ledger = Ledger::open(PostgresStore::open_with(config.build().unwrap()).await.unwrap());
         let (event, reason) = (RewardEventId::parse("a").unwrap(), Reason::new("refund").unwrap());
         let told = ledger.reverse(42, &event, reason).await.unwrap();
         assert!(matches!(told, ReversalOutcome::Reversed(_)), "{stage}: {told:?}");
@@ -81,7 +79,14 @@ async fn the_first_calls_of_an_idle_ledger_leave_a_frozen_primary() {
     let [primary, standby] = pair.ports();
     let url =
         format!("postgres://postgres@127.0.0.1:{primary},127.0.0.1:{standby}/postgres?connect_timeout=2");
-    let ledger = ledger(&url).await;
+    let open = || async {
+        match PostgresStore::for_test(&url).await {
+            // A stall of the host can exceed the connection timeout.
+            Err(error) if error.is_retryable() => None,
+            store => Some(store.unwrap()),
+        }
+    };
+    let ledger = Ledger::open(Box::pin(eventually("the store opens", open)).await);
     ledger.keep_balances().await.unwrap();
     let rewards = Rewards::unfenced(ledger.clone());
     rewards.grant(42, "pack", [("gold", 500)]).await.unwrap();

@@ -1,5 +1,6 @@
 //! Work that must not grow with the ledger. It is counted in blocks and rows, not timed.
 
+use test_servers::sweep::sample;
 use tokio_postgres::Client;
 
 use super::application::{opened, refund, run};
@@ -98,7 +99,7 @@ fn quests(numbers: &str) -> String {
 #[ignore = "needs PostgreSQL"]
 async fn a_call_reads_no_more_for_a_long_history_or_a_shared_event() {
     let distinct = claims("1, 2000", "1000000 + n", "'own:' || n") + "ANALYZE";
-    for statistics in ["", "ANALYZE", &distinct] {
+    for statistics in sample(1, ["", "ANALYZE", &distinct]) {
         let (_, _ledger, session) = opened().await;
         session
             .batch_execute(&format!("{SETUP}; {statistics}"))

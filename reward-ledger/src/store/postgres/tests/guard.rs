@@ -3,7 +3,7 @@
 use super::application::run;
 use super::job::expect;
 use super::spend::{AUDIT, BALANCES, BUY, shop};
-use super::{applied, gold, is_sound, ledger};
+use super::{applied, gold, installed, is_sound};
 use crate::testing::server::{PostgresServer, connect};
 
 const GUARD: &str = "SELECT ledger_guard_balance('wallet', 'balance')";
@@ -133,7 +133,7 @@ async fn only_a_named_test_database_is_cleared() {
         ("game_test", "1", "applied"),
     ] {
         run(&admin, &format!("CREATE DATABASE {name}")).await;
-        let ledger = ledger(&server.url(name)).await;
+        let ledger = installed(&server.url(name)).await;
         let steps = [
             (grant, "applied"),
             (

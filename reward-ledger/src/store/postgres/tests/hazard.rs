@@ -1,9 +1,10 @@
 //! Faults of common SQL patterns that the ledger's statements avoid. Each test first shows the common pattern failing.
 
+use test_servers::clock::eventually;
 use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
 
-use super::{gold, is_sound};
+use super::{database, gold, is_sound};
 use crate::core::ClaimOutcome;
 use crate::ledger::Ledger;
 use crate::store::postgres::PostgresStore;
@@ -31,14 +32,16 @@ async fn rows(session: &Client, text: &str) -> usize {
     session.query(text, &[]).await.unwrap().len()
 }
 
-/// Waits until a session stands and waits for another one's lock. By the locks themselves: within a transaction, the
-/// server shows the activity of sessions as it was at the first read.
+/// Waits until a session of this database waits for a lock.
 pub(super) async fn until_somebody_waits(session: &Client) {
     let waiting = "SELECT FROM pg_locks WHERE NOT granted AND pid IN \
         (SELECT pid FROM pg_stat_activity WHERE datname = current_database())";
-    while rows(session, waiting).await == 0 {
-        tokio::task::yield_now().await;
-    }
+    let is_waiting = || async {
+        // Otherwise a transaction sees only the sessions that existed at its first read.
+        run(session, "SELECT pg_stat_clear_snapshot()").await;
+        (rows(session, waiting).await > 0).then_some(())
+    };
+    Box::pin(eventually("a session waits for a lock", is_waiting)).await;
 }
 
 const FENCE_ADVANCE: &str = "INSERT INTO fence VALUES ('lock', $1) ON CONFLICT (resource) \
@@ -122,8 +125,8 @@ async fn for_update_locks_no_missing_row_and_the_upsert_does() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn only_the_last_complete_id_waits_for_an_open_transaction() {
-    let url = PostgresServer::shared().await.database().await;
-    let ledger = Ledger::open(PostgresStore::for_test(&url).await.unwrap());
+    let url = database().await;
+    let ledger = Ledger::open(PostgresStore::open(&url).await.unwrap());
     let writer = connect(&url).await.unwrap();
     let enter = "BEGIN; SELECT reward_begin(true)";
     run(&writer, enter).await;
@@ -285,12 +288,12 @@ mod timed {
     #[tokio::test]
     #[ignore = "needs PostgreSQL"]
     async fn a_fence_that_is_held_for_too_long_fails_the_claim_and_nothing_else() {
-        let url = PostgresServer::shared().await.database().await;
+        let url = database().await;
         let config = crate::store::postgres::PostgresConfig::builder(&url)
             .patience(std::time::Duration::from_secs(2))
             .build()
             .unwrap();
-        let ledger = Ledger::open(PostgresStore::for_test_with(config).await.unwrap());
+        let ledger = Ledger::open(PostgresStore::open_with(config).await.unwrap());
         let first = ledger
             .claim(gold(1, 42, "week-34").build().unwrap())
             .await

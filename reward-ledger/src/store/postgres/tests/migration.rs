@@ -1,11 +1,9 @@
 //! Migrating a database of an older version preserves all of its data.
 
-use std::time::Duration;
-
 use tokio::task::JoinSet;
 
 use super::hazard::until_somebody_waits;
-use super::{gold, is_sound};
+use super::{SHORT_PATIENCE, database, gold, is_sound};
 use crate::ledger::Ledger;
 use crate::store::postgres::link::Link;
 use crate::store::postgres::migrations::{MIGRATIONS, Migration, apply};
@@ -13,19 +11,18 @@ use crate::store::postgres::objects::{RELATIONS, functions};
 use crate::store::postgres::{OpenPostgresError, PostgresConfig, PostgresStore};
 use crate::testing::server::{PostgresServer, connect, execute};
 
-const PATIENCE: Duration = Duration::from_secs(2);
-/// A step that takes longer than [`PATIENCE`].
+/// A step that takes longer than [`SHORT_PATIENCE`].
 const LATER: Migration = Migration {
     version: 9_001,
     name: "later",
     text: "ALTER TABLE reward_claim ADD COLUMN later int NOT NULL DEFAULT 7; \
-        CREATE INDEX reward_claim_later ON reward_claim (later); SELECT pg_sleep(2.2)",
+        CREATE INDEX reward_claim_later ON reward_claim (later); SELECT pg_sleep(4.2)",
 };
 
 /// A database as this version leaves it, with a claim.
 async fn older() -> String {
-    let url = PostgresServer::shared().await.database().await;
-    let ledger = Ledger::open(PostgresStore::for_test(&url).await.unwrap());
+    let url = database().await;
+    let ledger = Ledger::open(PostgresStore::open(&url).await.unwrap());
     let claim = gold(1, 42, "week-34").build().unwrap();
     assert!(ledger.claim(claim).await.unwrap().is_accepted());
     ledger.close().await.unwrap();
@@ -34,7 +31,10 @@ async fn older() -> String {
 
 /// What a program does that knows one migration more.
 async fn migrate(url: &str, more: Migration) -> Result<(), OpenPostgresError> {
-    let config = PostgresConfig::builder(url).patience(PATIENCE).build().unwrap();
+    let config = PostgresConfig::builder(url)
+        .patience(SHORT_PATIENCE)
+        .build()
+        .unwrap();
     let mut link = Link::open(&config).await.unwrap();
     let all = [MIGRATIONS, &[more]].concat();
     apply(&mut link, &config, &all).await
@@ -80,7 +80,7 @@ async fn a_migration_that_fails_leaves_the_database_as_it_was() {
     let admin = connect(&url).await.unwrap();
     let left = "SELECT FROM pg_class WHERE relname = 'half_done'";
     assert!(admin.query(left, &[]).await.unwrap().is_empty());
-    let ledger = Ledger::open(PostgresStore::for_test(&url).await.unwrap());
+    let ledger = Ledger::open(PostgresStore::open(&url).await.unwrap());
     is_sound(&ledger).await;
     assert_eq!(ledger.audit().await.unwrap().claims, 1);
 }

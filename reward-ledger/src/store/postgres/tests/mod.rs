@@ -56,6 +56,9 @@ use crate::testing::server::{PostgresServer, connect};
 use crate::types::{Claim, ClaimBuilder, Receipt};
 use audit::NO_CHECKS;
 
+/// For a test that waits until the store gives up. The test's other calls must still outlast a stall of the host.
+const SHORT_PATIENCE: Duration = Duration::from_secs(4);
+
 pub(super) fn gold(token: u64, player: i64, event: &str) -> ClaimBuilder {
     let name = LeaseName::new(format!("lock:reward:{player}")).unwrap();
     let fence = Fence::new(name, FenceToken::new(token).unwrap());
@@ -67,7 +70,17 @@ pub(super) fn applied(outcome: ClaimOutcome) -> Receipt {
     outcome.receipt().unwrap().clone()
 }
 
+/// The URL of a new database, which has an empty ledger in the schema `public`.
+async fn database() -> String {
+    PostgresServer::shared().await.database_with_public_ledger().await
+}
+
 pub(super) async fn ledger(url: &str) -> Ledger {
+    Ledger::open(PostgresStore::open(url).await.unwrap())
+}
+
+/// Like [`ledger`], but first installs or upgrades it.
+async fn installed(url: &str) -> Ledger {
     Ledger::open(PostgresStore::for_test(url).await.unwrap())
 }
 
@@ -79,13 +92,12 @@ pub(super) async fn is_sound(ledger: &Ledger) {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn the_postgres_store_passes_the_suite() {
-    let server = PostgresServer::shared().await;
     let open = async |protections: Protections| {
-        let config = PostgresConfig::builder(server.database().await)
+        let config = PostgresConfig::builder(database().await)
             .protections(protections)
             .build()
             .unwrap();
-        Ledger::builder(PostgresStore::for_test_with(config).await.unwrap())
+        Ledger::builder(PostgresStore::open_with(config).await.unwrap())
     };
     conformance::check(open).await;
 }
@@ -94,7 +106,7 @@ async fn the_postgres_store_passes_the_suite() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs PostgreSQL"]
 async fn of_sixty_four_callers_of_four_workers_one_is_granted_and_all_get_the_same_bytes() {
-    let url = PostgresServer::shared().await.database().await;
+    let url = database().await;
     let mut callers = tokio::task::JoinSet::new();
     for worker in 0..4 {
         let ledger = ledger(&url).await;
@@ -127,7 +139,7 @@ async fn of_sixty_four_callers_of_four_workers_one_is_granted_and_all_get_the_sa
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs PostgreSQL"]
 async fn one_attempt_id_used_at_once_for_two_events_is_granted_once() {
-    let url = PostgresServer::shared().await.database().await;
+    let url = database().await;
     let workers = [ledger(&url).await, ledger(&url).await];
     for round in 0..20_i64 {
         let told = tokio::join!(
@@ -163,7 +175,7 @@ async fn one_attempt_id_used_at_once_for_two_events_is_granted_once() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs PostgreSQL"]
 async fn workers_that_claim_the_same_events_in_any_order_all_agree() {
-    let url = PostgresServer::shared().await.database().await;
+    let url = database().await;
     let mut callers = tokio::task::JoinSet::new();
     for worker in 0..3_i64 {
         let ledger = ledger(&url).await;
@@ -214,13 +226,13 @@ async fn a_connection_that_is_cut_at_any_stage_is_reopened_and_the_claim_is_gran
         PostgresStage::AfterCommit,
     ];
     for (stage, pipelines) in stages.into_iter().flat_map(|it| [(it, true), (it, false)]) {
-        let url = PostgresServer::shared().await.database().await;
+        let url = database().await;
         let config = PostgresConfig::builder(&url)
             .on_stage(failing(stage, 2))
             .pipelines(pipelines)
             .build()
             .unwrap();
-        let ledger = Ledger::open(PostgresStore::for_test_with(config).await.unwrap());
+        let ledger = Ledger::open(PostgresStore::open_with(config).await.unwrap());
         let claim = gold(1, 42, "week-34").build().unwrap();
         let receipt = applied(ledger.claim(claim.clone()).await.unwrap());
         assert_eq!(
@@ -236,14 +248,14 @@ async fn a_connection_that_is_cut_at_any_stage_is_reopened_and_the_claim_is_gran
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn a_server_that_cannot_be_reached_is_unavailable_and_nothing_was_applied() {
-    let url = PostgresServer::shared().await.database().await;
+    let url = database().await;
     let config = PostgresConfig::builder(&url)
-        .patience(Duration::from_secs(2))
+        .patience(SHORT_PATIENCE)
         .on_stage(failing(PostgresStage::BeforeCommit, u32::MAX))
         .pipelines(true)
         .build()
         .unwrap();
-    let cut_off = Ledger::open(PostgresStore::for_test_with(config).await.unwrap());
+    let cut_off = Ledger::open(PostgresStore::open_with(config).await.unwrap());
     let error = cut_off
         .claim(gold(1, 42, "week-34").build().unwrap())
         .await
@@ -257,7 +269,7 @@ async fn a_server_that_cannot_be_reached_is_unavailable_and_nothing_was_applied(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs PostgreSQL"]
 async fn sessions_that_the_server_ends_are_reopened_under_load() {
-    let url = PostgresServer::shared().await.database().await;
+    let url = database().await;
     let ledger = ledger(&url).await;
     let admin = connect(&url).await.unwrap();
     let mut callers = tokio::task::JoinSet::new();
@@ -295,7 +307,7 @@ async fn many_processes_open_an_empty_database_at_once_and_a_newer_one_is_refuse
     for _ in 0..8 {
         let (url, opened) = (url.clone(), Arc::clone(&opened));
         openers.spawn(async move {
-            let ledger = ledger(&url).await;
+            let ledger = installed(&url).await;
             opened.fetch_add(1, Ordering::SeqCst);
             ledger.close().await.unwrap();
         });
@@ -327,7 +339,7 @@ async fn many_processes_open_an_empty_database_at_once_and_a_newer_one_is_refuse
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn a_row_that_does_not_read_back_is_named_by_the_audit_and_hurts_nobody_else() {
-    let url = PostgresServer::shared().await.database().await;
+    let url = database().await;
     let ledger = ledger(&url).await;
     for player in 1..=3 {
         applied(
@@ -366,7 +378,7 @@ async fn a_row_that_does_not_read_back_is_named_by_the_audit_and_hurts_nobody_el
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn claims_never_read_a_table_whole() {
-    let url = PostgresServer::shared().await.database().await;
+    let url = database().await;
     let ledger = ledger(&url).await;
     for player in 1..=40 {
         applied(
@@ -396,7 +408,7 @@ async fn claims_never_read_a_table_whole() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn an_outbox_row_that_does_not_read_back_holds_up_its_player_alone() {
-    let url = PostgresServer::shared().await.database().await;
+    let url = database().await;
     let ledger = ledger(&url).await;
     for player in 1..=5 {
         applied(ledger.claim(gold(1, player, "a").build().unwrap()).await.unwrap());
@@ -434,7 +446,7 @@ mod timed {
     #[tokio::test]
     #[ignore = "needs PostgreSQL"]
     async fn a_commit_of_which_nothing_can_be_learnt_is_unknown_and_its_retry_gets_the_receipt() {
-        let url = PostgresServer::shared().await.database().await;
+        let url = database().await;
         let config = PostgresConfig::builder(&url)
             .patience(Duration::from_secs(2))
             .on_stage(|stage| match stage {
@@ -446,7 +458,7 @@ mod timed {
             .pipelines(true)
             .build()
             .unwrap();
-        let cut_off = Ledger::open(PostgresStore::for_test_with(config).await.unwrap());
+        let cut_off = Ledger::open(PostgresStore::open_with(config).await.unwrap());
         let claim = gold(1, 42, "week-34").build().unwrap();
         let error = cut_off.claim(claim.clone()).await.unwrap_err();
         assert!(

@@ -2,7 +2,7 @@
 
 use std::error::Error as _;
 
-use super::ledger;
+use super::installed;
 use crate::error::StorageFailure;
 use crate::store::postgres::link::Link;
 use crate::store::postgres::migrations::{MIGRATIONS, apply};
@@ -65,10 +65,12 @@ async fn a_role_that_does_not_own_an_older_ledger_is_sent_to_its_owner() {
 #[ignore = "needs PostgreSQL"]
 async fn a_schema_in_which_every_role_can_create_objects_gets_a_warning() {
     let url = PostgresServer::shared().await.database().await;
+    // With a single subscriber, another test's thread can disable an event for this one.
+    let _second = tracing::Dispatch::new(tracing::subscriber::NoSubscriber::default());
     let log = tempfile::NamedTempFile::new().unwrap();
     let subscriber = tracing_subscriber::fmt().with_writer(log.reopen().unwrap());
     let _logging = tracing::subscriber::set_default(subscriber.finish());
-    ledger(&url).await.close().await.unwrap();
+    installed(&url).await.close().await.unwrap();
     let remedy = "REVOKE CREATE ON SCHEMA public FROM PUBLIC";
     for (change, warnings) in [
         (remedy, 0),

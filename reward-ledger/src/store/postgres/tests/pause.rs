@@ -9,14 +9,14 @@ use tokio::task::JoinSet;
 use tokio_postgres::Client;
 
 use super::hazard::until_somebody_waits;
-use super::{gold, is_sound, ledger};
+use super::{database, gold, is_sound, ledger};
 use crate::clock::Clock;
 use crate::event_id::RewardEventId;
 use crate::ledger::Ledger;
 use crate::outbox::{Answer, PublishPolicy, Publisher, Status, Target, TargetFuture, Territory};
 use crate::store::postgres::{PostgresConfig, PostgresStore};
 use crate::testing::conformance::gateway;
-use crate::testing::server::{PostgresServer, connect, execute};
+use crate::testing::server::{connect, execute};
 use crate::types::{Amount, AttemptId, Delivery, Item, OrderId, PaymentStart, Reason, UnixMillis};
 
 const PAUSE: &str = r#"BEGIN; SELECT FROM ledger_grant(0, 'paused', '{"gold": 5}', 'lock:reward:0', 1)"#;
@@ -51,13 +51,9 @@ async fn void(ledger: &Ledger, player: i64, event: &str) {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn requests_that_wait_for_a_paused_caller_do_not_starve_the_others() {
-    let url = PostgresServer::shared().await.database().await;
+    let url = database().await;
     let config = PostgresConfig::builder(&url).patience(Duration::from_secs(120));
-    let ledger = Ledger::open(
-        PostgresStore::for_test_with(config.build().unwrap())
-            .await
-            .unwrap(),
-    );
+    let ledger = Ledger::open(PostgresStore::open_with(config.build().unwrap()).await.unwrap());
     let paused = connect(&url).await.unwrap();
     paused.batch_execute(PAUSE).await.unwrap();
     let mut blocked = JoinSet::new();
@@ -123,9 +119,9 @@ impl Target for Pausing {
 async fn a_paused_caller_neither_stops_other_deliveries_nor_repeats_one() {
     // The second pause outlasts the row's lease.
     for pause_ms in [0, 60_000] {
-        let url = PostgresServer::shared().await.database().await;
+        let url = database().await;
         let now = Arc::new(AtomicU64::new(1_000_000));
-        let store = PostgresStore::for_test(&url).await.unwrap();
+        let store = PostgresStore::open(&url).await.unwrap();
         let ledger = Ledger::builder(store).clock(SetClock(Arc::clone(&now))).open();
         let session = Arc::new(connect(&url).await.unwrap());
         let players = Arc::new(Mutex::new(Vec::new()));
@@ -164,7 +160,7 @@ async fn a_users_constraint_or_trigger_fails_only_the_claim_that_it_refuses() {
         "CREATE FUNCTION ban() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'banned'; END $$; \
          CREATE TRIGGER ban BEFORE INSERT ON reward_ledger FOR EACH ROW WHEN (NEW.player_id = 0) EXECUTE FUNCTION ban()",
     ] {
-        let url = PostgresServer::shared().await.database().await;
+        let url = database().await;
         let ledger = ledger(&url).await;
         execute(&url, rule).await.unwrap();
         let claims = JoinSet::from_iter((0..=20).map(|player| {

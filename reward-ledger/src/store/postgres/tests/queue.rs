@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use test_servers::sweep::sample;
 use tokio::task::JoinSet;
 use tokio_postgres::Client;
 
 use super::hazard::until_somebody_waits;
-use super::{gold, is_sound, ledger};
+use super::{gold, installed, is_sound, ledger};
 use crate::ledger::Ledger;
 use crate::limits::BATCH_CLAIMS_MAX;
 use crate::store::postgres::migrations::{MIGRATIONS, installer};
@@ -22,7 +23,7 @@ const DELIVER: &str = "UPDATE reward_outbox SET state = 'delivered', due_ms = NU
 
 /// A database in which `rows` wait, `each` to a player.
 async fn waiting(server: &PostgresServer, rows: i64, each: i64) -> (String, Client) {
-    let url = server.database().await;
+    let url = server.database_with_public_ledger().await;
     let (ledger, admin) = (ledger(&url).await, connect(&url).await.unwrap());
     let claims = (0..rows).map(|row| gold(1, row / each, &format!("week-{row}")).build().unwrap());
     for batch in claims.collect::<Vec<_>>().chunks(BATCH_CLAIMS_MAX) {
@@ -78,13 +79,14 @@ async fn the_work_of_a_lease_does_not_grow_with_the_backlog() {
     let server = PostgresServer::start(&[("autovacuum", "off")]).await.unwrap();
     let not_due = "UPDATE reward_outbox SET due_ms = due_ms * 2 WHERE claim_id < 5000";
     let delivered = format!("{DELIVER} WHERE claim_id < 5000");
-    for (what, each, before) in [
+    let backlogs = [
         ("many players", 1, ""),
         ("players with many rows", 20, "ANALYZE"),
         ("one player", BACKLOG, "ANALYZE"),
         ("rows that are not due", 20, not_due),
         ("dead tuples", BACKLOG, delivered.as_str()),
-    ] {
+    ];
+    for (what, each, before) in sample(1, backlogs) {
         let (url, admin) = waiting(&server, BACKLOG, each).await;
         connect(&url).await.unwrap().batch_execute(before).await.unwrap();
         let read_before = entries_read(&admin).await;
@@ -107,14 +109,6 @@ async fn the_work_of_a_lease_does_not_grow_with_the_backlog() {
 async fn a_claim_that_waits_for_the_delivery_of_its_players_last_row_is_found() {
     let (url, admin) = waiting(PostgresServer::shared().await, 1, 1).await;
     let ledger = ledger(&url).await;
-    // The session that is to wait is there before the transaction looks at sessions.
-    assert!(
-        ledger
-            .claim(gold(1, 0, "week-0").build().unwrap())
-            .await
-            .unwrap()
-            .is_accepted()
-    );
     admin.batch_execute(&format!("BEGIN; {DELIVER}")).await.unwrap();
     let (told, ()) = tokio::join!(ledger.claim(gold(1, 0, "next").build().unwrap()), async {
         until_somebody_waits(&admin).await;
@@ -188,7 +182,7 @@ async fn rows_that_waited_before_there_were_heads_are_found() {
          CREATE ROLE older_process; GRANT INSERT ON reward_outbox TO older_process"
     );
     admin.batch_execute(&older).await.unwrap();
-    let ledger = ledger(&url).await;
+    let ledger = installed(&url).await;
     is_sound(&ledger).await;
     let mut ids = Vec::new();
     for _ in 0..2 {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use super::hazard::until_somebody_waits;
-use super::ledger;
+use super::{SHORT_PATIENCE, database};
 use crate::ledger::Ledger;
 use crate::store::postgres::pool::Tries;
 use crate::store::postgres::scan::{Check, Scan, silence};
@@ -16,19 +16,15 @@ use crate::store::postgres::{PostgresConfig, PostgresStore};
 use crate::store::{ArchiveTable, Store as _};
 use crate::testing::server::{PgBouncer, PostgresServer, connect, execute};
 
-const PATIENCE: Duration = Duration::from_secs(2);
 /// Turns a hang into a failure.
 const DEADLINE: Duration = Duration::from_secs(40);
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn an_export_fails_when_its_session_goes_silent() {
-    let url = PostgresServer::shared().await.database().await;
-    ledger(&url).await.close().await.unwrap();
-    let config = PostgresConfig::builder(&url).patience(PATIENCE);
-    let store = PostgresStore::for_test_with(config.build().unwrap())
-        .await
-        .unwrap();
+    let url = database().await;
+    let config = PostgresConfig::builder(&url).patience(SHORT_PATIENCE);
+    let store = PostgresStore::open_with(config.build().unwrap()).await.unwrap();
     let mut snapshot = store.snapshot().await.unwrap();
     let sessions = "SELECT pid::text FROM pg_stat_activity \
         WHERE datname = current_database() AND state = 'idle in transaction' AND query LIKE '%pg_backend_pid%'";
@@ -53,21 +49,16 @@ async fn an_export_fails_when_its_session_goes_silent() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn an_audit_outlasts_its_patience_while_the_server_works_on_it() {
-    let url = PostgresServer::shared().await.database().await;
-    ledger(&url).await.close().await.unwrap();
+    let url = database().await;
     // Each check of the audit's session is a transaction.
     let (count, mut transactions) = watch::channel(0);
     let config = PostgresConfig::builder(&url)
-        .patience(PATIENCE)
+        .patience(SHORT_PATIENCE)
         .on_stage(move |_| {
             count.send_modify(|count| *count += 1);
             Ok(())
         });
-    let ledger = Ledger::open(
-        PostgresStore::for_test_with(config.build().unwrap())
-            .await
-            .unwrap(),
-    );
+    let ledger = Ledger::open(PostgresStore::open_with(config.build().unwrap()).await.unwrap());
     let (holder, observer) = (connect(&url).await.unwrap(), connect(&url).await.unwrap());
     holder.batch_execute("BEGIN; LOCK claim_answer").await.unwrap();
 
@@ -84,10 +75,8 @@ async fn an_audit_outlasts_its_patience_while_the_server_works_on_it() {
 
 /// A store without idle connections for reads, and a scan that waits for its client.
 async fn idle_scan(url: String) -> (PostgresStore, Scan) {
-    let config = PostgresConfig::builder(url).patience(PATIENCE);
-    let store = PostgresStore::for_test_with(config.build().unwrap())
-        .await
-        .unwrap();
+    let config = PostgresConfig::builder(url).patience(SHORT_PATIENCE);
+    let store = PostgresStore::open_with(config.build().unwrap()).await.unwrap();
     let scan = Scan::begin(Arc::clone(&store.reads)).await.unwrap();
     (store, scan)
 }
@@ -142,7 +131,7 @@ async fn only_two_failed_checks_without_a_success_between_them_end_the_wait() {
         failed("third"),
     ]
     .into_iter();
-    let error = silence(PATIENCE, || std::future::ready(checks.next().unwrap())).await;
+    let error = silence(SHORT_PATIENCE, || std::future::ready(checks.next().unwrap())).await;
     let error = describe(error.failure());
     assert!(
         error.ends_with("did not respond in time; last check: third"),
@@ -160,8 +149,7 @@ mod pgbouncer {
         let Some(pooler) = PgBouncer::start_without_prepared_statements(server).await else {
             return;
         };
-        let url = server.database().await;
-        ledger(&url).await.close().await.unwrap();
+        let url = database().await;
         let pooled = pooler.uri("postgres", url.rsplit_once('=').unwrap().1);
         let (_store, scan) = idle_scan(pooled.clone()).await;
         // With the scan, they take all three server connections.

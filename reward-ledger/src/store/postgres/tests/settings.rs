@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{applied, gold, ledger};
+use super::{applied, gold, installed};
 use crate::error::{ClaimError, StoreError};
 use crate::store::postgres::{OpenPostgresError, PostgresConfig, PostgresStore};
 use crate::testing::server::{PostgresServer, connect};
@@ -45,7 +45,7 @@ async fn unsafe_settings_are_refused_and_named() {
 async fn a_server_that_becomes_unsafe_is_refused_from_the_next_claim_on() {
     let server = PostgresServer::start(&[]).await.unwrap();
     let url = server.url("postgres");
-    let ledger = ledger(&url).await;
+    let ledger = installed(&url).await;
     applied(
         ledger
             .claim(gold(1, 42, "week-34").build().unwrap())

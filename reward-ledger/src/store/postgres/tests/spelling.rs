@@ -1,9 +1,11 @@
 //! `ledger_grant` validates and normalizes ids in SQL, and must agree with the library.
 
+use test_servers::sweep::{is_whole, sample};
+
+use super::database;
 use super::differential::{Dice, UUID, seeds};
-use super::ledger;
 use crate::event_id::RewardEventId;
-use crate::testing::server::{PostgresServer, connect};
+use crate::testing::server::connect;
 use crate::types::{Claim, OrderId, PlayerIdType};
 
 /// A player id and an event id made of pieces that the rules treat specially.
@@ -50,13 +52,14 @@ fn spelling(dice: &mut Dice) -> (String, String) {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn sql_accepts_and_normalizes_ids_as_the_library_does() {
-    let url = PostgresServer::shared().await.database().await;
-    let (_ledger, session) = (ledger(&url).await, connect(&url).await.unwrap());
+    let url = database().await;
+    let session = connect(&url).await.unwrap();
     let select = "SELECT canonical, key, reward_event_key($2, canonical, $3), reward_player_has_spellings($1) \
          FROM reward_player($1, $4)";
     let select = session.prepare(select).await.unwrap();
     let (mut dice, mut accepted) = (Dice(seeds().pop().unwrap()), 0);
-    for _ in 0..6_000 {
+    let count = if is_whole() { 6_000 } else { 1_200 };
+    for _ in 0..count {
         let ((player, event), allow_random_look) = (spelling(&mut dice), dice.below(2) == 0);
         // The stricter types accept few ids, so they are drawn less often.
         let id_type: PlayerIdType = dice
@@ -96,14 +99,14 @@ async fn sql_accepts_and_normalizes_ids_as_the_library_does() {
         assert_eq!(actual, expected, "{id_type} {player} {event} {allow_random_look}");
         accepted += u32::from(actual.is_some());
     }
-    assert!((2_000..5_000).contains(&accepted), "{accepted}");
+    assert!((count / 3..count * 5 / 6).contains(&accepted), "{accepted}");
 }
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn sql_treats_every_character_as_the_library_does() {
-    let url = PostgresServer::shared().await.database().await;
-    let (_ledger, session) = (ledger(&url).await, connect(&url).await.unwrap());
+    let url = database().await;
+    let session = connect(&url).await.unwrap();
     let select = session
         .prepare("SELECT reward_event_key($1, '7', true)")
         .await
@@ -113,10 +116,12 @@ async fn sql_treats_every_character_as_the_library_does() {
         !c.is_ascii() && RewardEventId::parse(&id).is_ok_and(|event| event.canonical() == id)
     };
     // The other planes have no cases, normal forms or invisible characters. Unchanged characters share an id.
-    let all = ('\u{1}'..='\u{1ffff}')
+    let others = ('\u{100}'..='\u{1ffff}')
         .chain('\u{2f800}'..='\u{2faff}')
         .chain('\u{e0000}'..='\u{e01ff}');
-    let (plain, special): (Vec<_>, Vec<_>) = all.partition(is_plain);
+    // Most ids consist of the first characters, so those are always checked.
+    let characters = ('\u{1}'..='\u{ff}').chain(sample(3_000, others));
+    let (plain, special): (Vec<_>, Vec<_>) = characters.partition(is_plain);
     let mut unsupported = 0;
     for characters in special.chunks(1).chain(plain.chunks(48)) {
         let id = format!(
@@ -149,8 +154,8 @@ async fn sql_treats_every_character_as_the_library_does() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn sql_normalizes_order_ids_as_the_library_does() {
-    let url = PostgresServer::shared().await.database().await;
-    let (_ledger, session) = (ledger(&url).await, connect(&url).await.unwrap());
+    let url = database().await;
+    let session = connect(&url).await.unwrap();
     let (mut dice, uuid) = (Dice(seeds().pop().unwrap()), UUID.to_uppercase());
     let pieces = [
         "Ord",

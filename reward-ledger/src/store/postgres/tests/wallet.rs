@@ -1,13 +1,11 @@
 //! The wallet function: its registration, its privileges, and the entries that reach it.
 
-use std::time::Duration;
-
 use tokio_postgres::Client;
 
 use super::application::{event, opened, refund, run};
 use super::hazard::until_somebody_waits;
 use super::job::{expect, race};
-use super::{applied, gold, is_sound};
+use super::{SHORT_PATIENCE, applied, gold, is_sound};
 use crate::core::{BatchOutcome, ClaimOutcome};
 use crate::ledger::Ledger;
 use crate::store::Amended;
@@ -135,12 +133,8 @@ async fn a_rejected_or_locked_player_does_not_stop_the_librarys_batch() {
     assert_eq!(run(&session, TOTAL).await, "9500");
     assert_eq!(ledger.get(0, &event("a")).await.unwrap(), None);
 
-    let config = PostgresConfig::builder(&url).patience(Duration::from_secs(3));
-    let impatient = Ledger::open(
-        PostgresStore::for_test_with(config.build().unwrap())
-            .await
-            .unwrap(),
-    );
+    let config = PostgresConfig::builder(&url).patience(SHORT_PATIENCE);
+    let impatient = Ledger::open(PostgresStore::open_with(config.build().unwrap()).await.unwrap());
     run(&session, "BEGIN; SELECT ledger_take_over('lock:player-1', 1)").await;
     assert!(
         impatient

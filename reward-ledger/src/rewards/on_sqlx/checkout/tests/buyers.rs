@@ -6,7 +6,7 @@ use test_servers::clock::eventually;
 
 use super::{Fault, LAG, ORDER, Sale, TABLES};
 use crate::CheckoutOutcome::{Approved, Expired, Failed, Pending, Unknown, Unrecorded};
-use crate::rewards::on_sqlx::tenant_tests::{TENANT, TENANTS, install_ledgers, with_hook};
+use crate::rewards::on_sqlx::tenant_tests::{TENANT, TENANTS, database_of_tenants, with_hook};
 use crate::rewards::on_sqlx::tests::database;
 use crate::testing::server::execute;
 use crate::{PaymentGroup, SqlxLedger};
@@ -113,14 +113,13 @@ async fn nothing_is_charged_inside_a_player_transaction_or_at_a_price_of_zero() 
 #[ignore = "needs PostgreSQL"]
 async fn a_dropped_call_records_nothing_for_another_tenant() {
     for has_one_ledger in [true, false] {
-        let (url, pool) = database(1).await;
-        if has_one_ledger {
-            let ledger = SqlxLedger::new(pool.clone());
-            ledger.install_schema().await.unwrap();
-            ledger.keep_balances().await.unwrap();
+        let (url, pool) = if has_one_ledger {
+            let (url, pool) = database(1).await;
+            SqlxLedger::new(pool.clone()).keep_balances().await.unwrap();
+            (url, pool)
         } else {
-            install_ledgers(&pool).await;
-        }
+            database_of_tenants(1).await
+        };
         for tenant in TENANTS {
             let tables =
                 format!("CREATE SCHEMA IF NOT EXISTS {tenant}; SET search_path = {tenant}; {TABLES}");

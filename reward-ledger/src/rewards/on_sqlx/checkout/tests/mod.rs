@@ -255,7 +255,6 @@ impl Sale {
     async fn open() -> Self {
         let (url, pool) = database(1).await;
         let ledger = SqlxLedger::new(pool.clone());
-        ledger.install_schema().await.unwrap();
         ledger.keep_balances().await.unwrap();
         execute(&url, TABLES).await.unwrap();
         Self::on(url, pool).await

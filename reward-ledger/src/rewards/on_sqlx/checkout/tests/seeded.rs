@@ -5,6 +5,7 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use sha2::{Digest as _, Sha256};
+use test_servers::sweep::{is_whole, sample};
 
 use super::{DAY, Fault, Keyless, LAG, PRICE, Sale, approved, failed};
 use crate::CheckoutOutcome::{self, Approved, Closed, Expired, Failed, Pending, Unknown, Unrecorded};
@@ -284,7 +285,7 @@ async fn no_order_is_charged_twice_every_attempt_ends_and_an_uncharged_order_can
     let (worker, other) = (Worker::new(&sale), Worker::new(&sale));
     let operator = Ledger::on_postgres(&sale.url).await.unwrap();
     let (mut seen, mut judgements) = (HashSet::new(), HashSet::new());
-    for seed in 1..=SEEDS {
+    for seed in sample(10, 1..=SEEDS) {
         sale.sql(&format!(
             "INSERT INTO orders (id, player) VALUES ('{seed}', '{seed}')"
         ))
@@ -322,9 +323,9 @@ async fn no_order_is_charged_twice_every_attempt_ends_and_an_uncharged_order_can
         seen.extend(states);
         judgements.extend(buyer.judgements);
     }
-    assert_eq!(
-        seen,
-        HashSet::from([Approved, Failed, Pending, Unknown, Expired, Unrecorded, Closed])
-    );
-    assert_eq!(judgements.len(), 4, "{judgements:?}");
+    if is_whole() {
+        let all = [Approved, Failed, Pending, Unknown, Expired, Unrecorded, Closed];
+        assert_eq!(seen, HashSet::from(all));
+        assert_eq!(judgements.len(), 4, "{judgements:?}");
+    }
 }

@@ -8,6 +8,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use lease_core::{Fence, FenceToken, LeaseName};
+use test_servers::sweep::sample;
 
 use super::{noise, numbers};
 use crate::core::ClaimOutcome;
@@ -181,8 +182,13 @@ async fn whatever_was_acknowledged_survives_kill_9_at_any_moment() {
     let dir = tempfile::tempdir().unwrap();
     let mut told = Told::default();
     let mut random = numbers(SEED);
+    // The first round is long enough to have refusals, and the last one checks the directory's lock.
+    let chosen = [vec![0, 12], sample(1, 1..12)].concat();
     for round in 0..13 {
         let kill_after = 1 + usize::try_from(random() % 800).unwrap();
+        if !chosen.contains(&round) {
+            continue;
+        }
         let mut child = child_command(dir.path(), round, None).spawn().unwrap();
         told.read(&mut child, |child, acknowledged| {
             // Only once, because the child runs ahead of the kill while this waits for the lock.
@@ -207,7 +213,7 @@ async fn whatever_was_acknowledged_survives_kill_9_at_any_moment() {
 #[tokio::test]
 async fn whatever_was_acknowledged_survives_a_crash_at_each_named_point() {
     crash::run_if_child(child_main);
-    for stage in STAGES {
+    for stage in sample(2, STAGES) {
         let dir = tempfile::tempdir().unwrap();
         let mut told = Told::default();
         for (round, groups) in [(0, 0), (1, 1), (2, 29)] {
@@ -228,7 +234,7 @@ async fn whatever_was_acknowledged_survives_a_crash_at_each_named_point() {
 async fn a_full_disk_stops_the_ledger_and_loses_nothing_acknowledged() {
     crash::run_if_child(child_main);
     // The first limit is reached by the journal.
-    for blocks in [100, 4_200, 8_300, 12_288, 16_500] {
+    for blocks in [100].into_iter().chain(sample(1, [4_200, 8_300, 12_288, 16_500])) {
         let dir = tempfile::tempdir().unwrap();
         let child = child_command(dir.path(), 0, None);
         let mut limited = Command::new("sh");

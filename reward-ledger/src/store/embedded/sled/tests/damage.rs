@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use lease_core::{Fence, FenceToken, LeaseName};
+use test_servers::sweep::{is_whole, sample};
 
 use super::{Image, dir_of, event, image_of, noise, numbers};
 use crate::Rewards;
@@ -172,12 +173,15 @@ async fn assert_survives(image: &Image, export: &str, ending: Ending) {
     let mut names: Vec<PathBuf> = files.map(|(name, _)| name.clone()).collect();
     names.extend(vec![PathBuf::from("sled/db"); names.len()]);
     let seeds = std::env::var("LEASE_LEDGER_SEEDS").map_or(1, |seeds| seeds.parse().unwrap());
-    let mut repairs = 0;
+    let (chosen, mut repairs) = (sample(12, 0..CASES), 0);
     for seed in 0..seeds {
         let mut random = numbers(94 + seed);
-        for name in names.iter().cycle().take(CASES) {
+        for (case, name) in names.iter().cycle().take(CASES).enumerate() {
             let mut damaged = image.clone();
             let context = format!("seed {seed}: {}", damage(&mut damaged, name, &mut random));
+            if !chosen.contains(&case) {
+                continue;
+            }
             // The journal has the only copy of a killed ledger's last commits.
             let is_only_copy = ending == Ending::Killed && name.to_string_lossy().starts_with("journal");
             match assert_whole(dir_of(&damaged).path(), export, &context).await {
@@ -187,10 +191,12 @@ async fn assert_survives(image: &Image, export: &str, ending: Ending) {
             }
         }
     }
-    assert!(
-        repairs > CASES as u64 / 3,
-        "the damage was real: {repairs} repairs"
-    );
+    if is_whole() {
+        assert!(
+            repairs > CASES as u64 / 3,
+            "the damage was real: {repairs} repairs"
+        );
+    }
 }
 
 #[tokio::test]

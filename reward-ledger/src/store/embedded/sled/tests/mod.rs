@@ -27,6 +27,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex};
+use std::time::Duration;
 
 use lease_core::{Fence, FenceToken, LeaseName};
 
@@ -203,6 +204,9 @@ pub(super) fn numbers(mut seed: u64) -> impl FnMut() -> u64 {
         seed >> 33
     }
 }
+
+/// For a test that waits until a writer at its [`Gate`] is reported as stuck. Other steps must outlast a stall of the host.
+pub(super) const STUCK_SOON: Duration = Duration::from_secs(5);
 
 /// A gate that the writer waits at and the test opens.
 #[derive(Debug, Clone, Default)]

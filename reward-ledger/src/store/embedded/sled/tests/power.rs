@@ -11,6 +11,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, mpsc};
 
 use lease_core::{Fence, FenceToken, LeaseName};
+use test_servers::sweep::sample;
 
 use super::{Image, dir_of, event, image_of, numbers};
 use crate::core::{BatchOutcome, Protection, Protections};
@@ -230,6 +231,15 @@ async fn judge(
     Ok(missing)
 }
 
+/// The cuts to check, each as its group and its place among that group's cuts.
+fn choose_cuts(groups: u64) -> Vec<(u64, usize)> {
+    let all = (FIRST_CUT..groups).flat_map(|number| (0..CUTS.len() + 2).map(move |place| (number, place)));
+    let mut chosen = sample(4, all);
+    // This one leaves the fewest pages, so it loses its group.
+    chosen.push((FIRST_CUT, 0));
+    chosen
+}
+
 /// Cuts the power in every group once it is written and not yet synced, until something is broken.
 async fn under_cuts(seed: u64, mode: Mode) -> Fared {
     let dir = tempfile::tempdir().unwrap();
@@ -249,6 +259,7 @@ async fn under_cuts(seed: u64, mode: Mode) -> Fared {
         Mode::Outbox => GROUPS,
         Mode::Balances => FIRST_CUT + 3,
     };
+    let chosen = choose_cuts(groups);
     for number in 0..groups {
         let group = grant_group(&ledger, number).await;
         let [of_journal, of_sled] = syncs_of_group();
@@ -261,7 +272,10 @@ async fn under_cuts(seed: u64, mode: Mode) -> Fared {
             cuts.push((Cut::SomeOfFour(3), &of_journal, earlier));
             cuts.push((Cut::SomeOfFour(3), &of_sled, receipts.len()));
         }
-        for (cut, (before, written), acknowledged) in cuts.into_iter().filter(|_| number >= FIRST_CUT) {
+        for (place, (cut, (before, written), acknowledged)) in cuts.into_iter().enumerate() {
+            if !chosen.contains(&(number, place)) {
+                continue;
+            }
             let (acknowledged, cut_off) = receipts.split_at(acknowledged);
             let left = cut.left(before, written, &mut random);
             let context = format!("seed {seed}, group {number}, {cut:?}");

@@ -8,7 +8,8 @@ use std::sync::{Arc, Mutex};
 
 use super::corrupt::tamper;
 use super::{
-    Gate, Image, assert_paid, continued, dir_of, image_of, killed, mixed, open, open_acting, open_with, pay,
+    Gate, Image, STUCK_SOON, assert_paid, continued, dir_of, image_of, killed, mixed, open, open_acting,
+    open_with, pay,
 };
 use crate::store::embedded::sled::progress::Step;
 use crate::store::embedded::sled::{SledConfig, SledConfigBuilder};
@@ -181,7 +182,7 @@ async fn a_full_disk_at_any_step_of_a_checkpoint_or_a_merge_loses_nothing() {
 async fn grants_continue_during_a_checkpoint_until_the_other_journal_file_is_full() {
     let (dir, gate) = (tempfile::tempdir().unwrap(), Gate::default());
     let held = gate.clone();
-    let config = eager(dir.path());
+    let config = eager(dir.path()).stuck_after(STUCK_SOON);
     let ledger = open_acting(config, Step::SyncingDatabase, move || {
         held.wait_in_writer();
         Ok(())

@@ -7,7 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use super::{Gate, claim, copy_dir, event, grant, open};
+use test_servers::clock::eventually;
+
+use super::{Gate, STUCK_SOON, claim, copy_dir, event, grant, open};
 use crate::core::{ClaimOutcome, Protection, Protections};
 use crate::error::{Certainty, ClaimError, InvalidConfig, OpenError, StorageFailure, StoreError};
 use crate::ledger::Ledger;
@@ -16,8 +18,8 @@ use crate::store::embedded::sled::{SledConfig, SledStore, Stage};
 
 /// A ledger whose writer calls `hook` at each stage.
 fn hooked(dir: &Path, hook: impl Fn(Stage) -> io::Result<()> + Send + Sync + 'static) -> Ledger {
-    let config = SledConfig::builder(dir).on_stage(hook).build().unwrap();
-    Ledger::open(SledStore::open_files(config).unwrap())
+    let config = SledConfig::builder(dir).stuck_after(STUCK_SOON).on_stage(hook);
+    Ledger::open(SledStore::open_files(config.build().unwrap()).unwrap())
 }
 
 #[tokio::test]
@@ -211,9 +213,8 @@ async fn no_answer_leaves_before_the_barrier_is_passed_not_even_a_replay_or_a_re
 }
 
 async fn until_serving(ledger: &Ledger) {
-    while !matches!(ledger.health(), Health::Serving) {
-        tokio::task::yield_now().await;
-    }
+    let is_serving = || async { matches!(ledger.health(), Health::Serving).then_some(()) };
+    eventually("the ledger is serving", is_serving).await;
 }
 
 #[tokio::test]

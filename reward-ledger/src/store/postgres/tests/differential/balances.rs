@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
+use test_servers::sweep::is_whole;
 
-use super::{Dice, seeds};
+use super::{Dice, seeds, steps};
 use crate::rewards::tests::{Cost, Step};
 use crate::store::ItemTotal;
 use crate::testing::server::{PostgresServer, execute};
@@ -166,8 +167,9 @@ async fn sled_and_postgres_keep_balances_alike() {
         let sled = keeping(Ledger::open(SledStore::open(dir.path()).unwrap()), id_type).await;
         let postgres = keeping(Ledger::on_postgres(&url).await.unwrap(), id_type).await;
         let (mut dice, mut seen) = (Dice(seed), BTreeSet::new());
-        for turn in 0..400 {
-            let step = step(&mut dice, seed, turn);
+        let turns = steps(400);
+        for turn in 0..turns {
+            let step = step(&mut dice, seed, turn.into());
             let expected = reply(&step, &sled).await;
             assert_eq!(reply(&step, &postgres).await, expected, "seed {seed}: {step:?}");
             seen.extend(
@@ -183,7 +185,7 @@ async fn sled_and_postgres_keep_balances_alike() {
             check_sql_history(&url, &player, &expected.2, &context).await;
             seen.extend(expected.2.iter().map(|(kind, ..)| format!("history {kind:?}")));
         }
-        for key in (0..140).map(|number| format!("pi_{number}")) {
+        for key in (0..turns / 3 + 8).map(|number| format!("pi_{number}")) {
             let expected = of_source(&sled, &key).await;
             assert_eq!(of_source(&postgres, &key).await, expected, "seed {seed}: {key}");
         }
@@ -192,7 +194,7 @@ async fn sled_and_postgres_keep_balances_alike() {
             report.is_clean() && report.wallet_checked,
             "seed {seed}: {report:?}"
         );
-        if seed == 1 {
+        if seed == 1 && is_whole() {
             for (call, replies) in [
                 ("grant", "applied replayed voided"),
                 ("spend", "applied replayed voided conflict insufficient_balance"),

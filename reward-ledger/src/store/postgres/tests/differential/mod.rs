@@ -13,6 +13,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use lease_core::{Fence, FenceToken, LeaseName};
+use test_servers::sweep::is_whole;
 use tokio_postgres::Client;
 
 use crate::clock::{Clock, SystemClock};
@@ -21,12 +22,13 @@ use crate::event_id::RewardEventId;
 use crate::ledger::Ledger;
 use crate::store::postgres::PostgresStore;
 use crate::store::postgres::decode::signed;
+use crate::store::postgres::tests::database;
 use crate::store::{
     AmendRequest, Amendment, ArchiveTable, LeaseRequest, OutboxQuery, PaymentQuery, PruneRequest, Query,
     SettleRequest, Share, SledStore,
 };
 use crate::testing::conformance::gateway;
-use crate::testing::server::{PostgresServer, connect};
+use crate::testing::server::connect;
 use crate::types::{
     Amount, AttemptId, Claim, ClaimBuilder, ClaimId, Doubt, Item, Note, OrderId, Partition, PaymentResult,
     PaymentStart, PlayerId, PublisherId, Reason, Settlement, UnixMillis, Verdict,
@@ -59,6 +61,11 @@ pub(super) fn seeds() -> Vec<u64> {
         seeds.extend(from.parse::<u64>().unwrap()..to.parse().unwrap());
     }
     seeds
+}
+
+/// How many of a seed's steps run. The first ones of the fixed seeds detect the mutants, so a sample keeps those.
+fn steps(all: u32) -> u32 {
+    if is_whole() { all } else { all / 5 }
 }
 
 /// SplitMix64.
@@ -382,13 +389,10 @@ async fn export(ledger: &Ledger) -> Result<BTreeSet<String>, crate::StoreError> 
 async fn sled_and_postgres_give_the_same_outcomes_and_receipt_bytes() {
     let mut outcomes = BTreeSet::new();
     for seed in seeds() {
-        let (url, dir) = (
-            PostgresServer::shared().await.database().await,
-            tempfile::tempdir().unwrap(),
-        );
+        let (url, dir) = (database().await, tempfile::tempdir().unwrap());
         let clock = SharedClock(Arc::new(AtomicU64::new(SystemClock.now().get())));
         let sled = Ledger::builder(SledStore::open(dir.path()).unwrap());
-        let postgres = Ledger::builder(PostgresStore::for_test(&url).await.unwrap());
+        let postgres = Ledger::builder(PostgresStore::open(&url).await.unwrap());
         let mut pair = Pair {
             sled: sled.allow_unfenced().clock(clock.clone()).open(),
             postgres: postgres.allow_unfenced().clock(clock.clone()).open(),
@@ -401,8 +405,8 @@ async fn sled_and_postgres_give_the_same_outcomes_and_receipt_bytes() {
             outcomes,
         };
         pair.share_clock().await;
-        for step in 0..592 {
-            pair.era = step / 37;
+        for step in 0..steps(592) {
+            pair.era = u64::from(step / 37);
             pair.clock.0.fetch_add(500, Ordering::SeqCst);
             match pair.dice.below(26) {
                 0..=6 => Box::pin(pair.claims()).await,
@@ -416,7 +420,7 @@ async fn sled_and_postgres_give_the_same_outcomes_and_receipt_bytes() {
                 _ => Box::pin(pair.pay()).await,
             }
         }
-        for order in 0..30 {
+        for order in 0..steps(30) {
             Box::pin(pair.check_out(order)).await;
         }
         Box::pin(pair.compare_contents()).await;
@@ -428,5 +432,7 @@ async fn sled_and_postgres_give_the_same_outcomes_and_receipt_bytes() {
          start:Blocked start:Conflict start:Contradicted start:Existing start:Expired start:Stale start:Started \
          state:approved state:closed state:contradicted state:expired state:failed state:mismatched state:pending \
          state:unknown state:unrecorded void:reversed void:voided";
-    assert_eq!(Vec::from_iter(outcomes).join(" "), all);
+    if is_whole() {
+        assert_eq!(Vec::from_iter(outcomes).join(" "), all);
+    }
 }

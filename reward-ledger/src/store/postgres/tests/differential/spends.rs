@@ -7,12 +7,12 @@ use tokio_postgres::Client;
 
 use super::functions::{CONFLICT, STALE};
 use super::grants::request;
-use super::{Dice, PostgresStore, seeds};
+use super::{Dice, PostgresStore, database, seeds};
 use crate::core::spend::{self, Balances, Debt, Refusal};
 use crate::core::spend_tests::Shop;
 use crate::event_id::RewardEventId;
 use crate::ledger::Ledger;
-use crate::testing::server::{PostgresServer, connect};
+use crate::testing::server::connect;
 use crate::types::{Amount, Bundle, Claim, Item, Reason, Receipt};
 
 /// Their byte order differs from the order of jsonb keys and from most collations.
@@ -225,10 +225,10 @@ impl Run {
 #[ignore = "needs PostgreSQL"]
 async fn rust_and_sql_decide_spends_alike() {
     for seed in seeds() {
-        let url = PostgresServer::shared().await.database().await;
+        let url = database().await;
         let mut run = Run {
             shop: Shop::default(),
-            ledger: Ledger::open(PostgresStore::for_test(&url).await.unwrap()),
+            ledger: Ledger::open(PostgresStore::open(&url).await.unwrap()),
             session: connect(&url).await.unwrap(),
             debt: if seed % 2 == 0 {
                 Debt::Allowed
