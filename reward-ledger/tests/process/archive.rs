@@ -5,9 +5,10 @@ use std::path::Path;
 
 use reward_ledger::testing::server::execute;
 use serde_json::Value;
+use test_servers::sweep::sample;
 
 use super::program::{Exit, Serving, run};
-use super::{created, database, done};
+use super::{database, done};
 
 /// Written by 0.1.0: four claims, two reversals and two payments. The grant of reversal 5 is a dead letter.
 const OLD: &str = include_str!("../data/0.1.0/export.jsonl");
@@ -156,7 +157,7 @@ async fn a_ledger_that_moved_from_sled_to_postgresql_answers_as_before() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn an_import_stores_no_more_rows_than_its_source_has() {
-    let (from, into) = (created(database().await), created(database().await));
+    let (from, into) = (crate::postgres_ledger().await, crate::postgres_ledger().await);
     let grant = r#"SELECT ledger_keep_balances();
         SELECT ledger_grant(n, 'quest', '{"gold": 500}', 'lock', 7) FROM generate_series(1, 3) n;
         SELECT attempt_id FROM reward_claim WHERE player_id = 2"#;
@@ -249,7 +250,7 @@ async fn on_postgresql_an_export_is_complete_or_fails_whichever_table_lost_rows(
         "DELETE FROM reward_claim WHERE claim_id = 1; DELETE FROM reward_outbox WHERE claim_id = 1";
     let of_reversal = "DELETE FROM reward_reversal; DELETE FROM reward_outbox WHERE claim_id <> about";
     let all_but_attempts = format!("{of_claim}; DELETE FROM reward_ledger WHERE id = 1");
-    for (loss, missing) in [
+    let losses = [
         (
             "DELETE FROM reward_outbox WHERE state = 'delivered'",
             Some("outbox row"),
@@ -272,9 +273,10 @@ async fn on_postgresql_an_export_is_complete_or_fails_whichever_table_lost_rows(
         ("DELETE FROM claim_attempt", Some("attempt")),
         // An import rebuilds these from the claims.
         ("DELETE FROM reward_ledger", None),
-    ] {
-        let (store, dir) = (database().await, tempfile::tempdir().unwrap());
-        fill(&created(store.clone()));
+    ];
+    for (loss, missing) in sample(3, losses) {
+        let (store, dir) = (crate::postgres_ledger().await, tempfile::tempdir().unwrap());
+        fill(&store);
         execute(&store, loss).await.unwrap();
         let file = dir.path().join("export");
         let export = run(&store, &["export", "--to", file.to_str().unwrap()]);

@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 
 use crate::contradictions::is_conflict;
 use crate::program::{Serving, run};
-use crate::spellings::{on_each_store, pay, post};
+use crate::spellings::{pay, post};
+use crate::stores::on_each_store;
 
 fn top_up(service: &Serving, order: &str, gateway: &str) -> (u16, Value) {
     let body = json!({
@@ -85,8 +86,7 @@ async fn a_charge_is_listed_until_it_is_recorded_or_closed() {
         let service = Serving::start(store);
         charge_two(&service);
         assert!(audit(&service).contains("charged but not recorded: 1 (1)"));
-        // The gauge is omitted while a busy store is slow to respond.
-        assert!((0..60).any(|_| service.get("/metrics").1.contains("payments_unrecorded 1\n")));
+        assert!(service.metrics().contains("payments_unrecorded 1\n"));
         let url = format!("http://{}", service.address);
         assert_eq!(run(&url, &UNRECORDED).stdout, LINE);
         assert_eq!(

@@ -3,10 +3,10 @@
 use reward_ledger::testing::server::execute;
 use serde_json::{Value, json};
 
-use crate::program::{Serving, run};
+use crate::program::Serving;
 use crate::reversals::{gold, on_each_backend, on_each_service};
 use crate::spellings::post;
-use crate::{database, done, refused};
+use crate::{done, refused};
 
 const ROUTES: [&str; 4] = ["claims", "bundles", "each", "all"];
 
@@ -156,8 +156,7 @@ async fn the_receipt_of_a_voided_event_pays_under_no_other() {
 
 /// Runs statements on a new ledger, and checks the text or SQLSTATE that each returns.
 async fn expect_in_sql(steps: &[(&str, &str)]) {
-    let url = database().await;
-    done(&run(&url, &["migrate", "--schema", "ledger"]), "");
+    let url = crate::ledger_in_own_schema().await;
     for (statement, expected) in steps {
         match execute(&url, &format!("SET search_path = ledger; {statement}")).await {
             Ok(rows) => assert_eq!(rows.join(" "), *expected, "{statement}"),

@@ -3,7 +3,8 @@
 use serde_json::{Value, json};
 
 use crate::program::{Serving, run};
-use crate::spellings::{on_each_store, pay, post};
+use crate::spellings::{pay, post};
+use crate::stores::on_each_store;
 
 pub(crate) fn report(service: &Serving, path: &str, result: &str, note: &str) -> (u16, Value) {
     let body =
@@ -25,17 +26,9 @@ pub(crate) fn is_conflict((status, problem): (u16, Value), kind: &str) -> Value 
 
 #[track_caller]
 fn has_unsettled(service: &Serving, count: u64) {
-    // The gauge is omitted while a busy store is slow to respond.
-    let gauge = (0..60).find_map(|_| {
-        let (_, metrics) = service.get("/metrics");
-        let mut lines = metrics.lines();
-        lines.find_map(|line| {
-            line.strip_prefix("reward_ledger_payments_contradicted ")?
-                .parse()
-                .ok()
-        })
-    });
-    assert_eq!(gauge, Some(count));
+    let metrics = service.metrics();
+    let gauge = format!("\nreward_ledger_payments_contradicted {count}\n");
+    assert!(metrics.contains(&gauge), "{metrics}");
 }
 
 #[tokio::test]

@@ -77,10 +77,12 @@ impl Items {
         self.ask(Request::new("PUT", "/faults").json(faults));
     }
 
+    pub(crate) fn wallets(&self) -> Value {
+        self.ask(Request::new("GET", "/wallets"))
+    }
+
     pub(crate) fn gold(&self, player: i64) -> i64 {
-        self.ask(Request::new("GET", "/wallets"))[player.to_string()]["gold"]
-            .as_i64()
-            .unwrap_or(0)
+        self.wallets()[player.to_string()]["gold"].as_i64().unwrap_or(0)
     }
 
     fn ask(&self, request: Request<'_>) -> Value {
@@ -92,12 +94,15 @@ impl Items {
 
 /// Polls until `look` returns `Ok`, and panics with its last `Err` if that never happens.
 pub(crate) fn eventually<T>(mut look: impl FnMut() -> Result<T, String>) -> T {
-    const PAUSE: Duration = Duration::from_millis(50);
-    for _ in 0..2 * SOON.as_millis() / PAUSE.as_millis() {
+    // Most waits are short, and a long one must not keep the service busy.
+    const PAUSE_MAX: Duration = Duration::from_millis(500);
+    let (deadline, mut pause) = (Deadline::after(2 * SOON), Duration::from_millis(20));
+    while deadline.left().is_some() {
         if let Ok(found) = look() {
             return found;
         }
-        thread::park_timeout(PAUSE);
+        thread::park_timeout(pause);
+        pause = PAUSE_MAX.min(pause * 3 / 2);
     }
     look().unwrap()
 }

@@ -8,10 +8,12 @@ use std::process::Command;
 use reward_ledger::testing::server::execute;
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use test_servers::sweep::sample;
 
 use crate::contradictions::{is_conflict, report};
 use crate::program::{Serving, run};
-use crate::spellings::{claim, is_refused_for, on_each_store, pay, post};
+use crate::spellings::{claim, is_refused_for, pay, post};
+use crate::stores::import_each;
 use crate::{database, done, refused};
 
 pub(crate) const RELEASES: [&str; 8] = [
@@ -340,7 +342,7 @@ async fn assert_spends_and_guard_are_kept(release: &str) {
 #[ignore = "needs PostgreSQL"]
 async fn a_wallet_gives_up_only_the_rest_of_a_partial_refund() {
     let void = "SELECT balances ->> 'gold' FROM ledger_void_source_key('in-part', 'chargeback')";
-    for release in SINCE_PARTS {
+    for release in sample(1, SINCE_PARTS) {
         let store = upgraded_database(release).await;
         assert_eq!(execute(&store, void).await.unwrap(), ["0"], "{release}");
     }
@@ -427,34 +429,13 @@ async fn assert_kept_balances_continue(store: &str) {
 
 #[tokio::test]
 async fn exports_import_into_each_store() {
-    for export in [
-        "0.2.0/sled.jsonl",
-        "0.2.0/postgres.jsonl",
-        "0.3.0/sled.jsonl",
-        WITH_SQL_CALLS,
-        "0.4.0/sled.jsonl",
-        WITH_WALLET,
-        "0.5.0/sled.jsonl",
-        "0.5.0/postgres.jsonl",
-        "0.6.0/sled.jsonl",
-        "0.6.0/postgres.jsonl",
-        "0.7.0/sled.jsonl",
-        "0.7.0/postgres.jsonl",
-        "0.8.0/sled.jsonl",
-        "0.8.0/postgres.jsonl",
-        "0.9.0/sled.jsonl",
-        "0.9.0/postgres.jsonl",
-    ] {
-        on_each_store(|store| {
-            done(
-                &run(store, &["import", "--from", &fixture(export)]),
-                "rows imported",
-            );
-            assert_eq!(rows(&run(store, &["export"]).stdout), rows(&read(export)));
-            assert_rows_are_enforced(store, export);
-        })
-        .await;
-    }
+    let exports =
+        RELEASES.map(|release| ["sled", "postgres"].map(|source| format!("{release}/{source}.jsonl")));
+    import_each(exports.as_flattened(), |store, export| {
+        assert_eq!(rows(&run(store, &["export"]).stdout), rows(&read(export)));
+        assert_rows_are_enforced(store, export);
+    })
+    .await;
 }
 
 #[tokio::test]

@@ -46,6 +46,7 @@ mod sheets;
 mod spellings;
 mod spend;
 mod sql_files;
+mod stores;
 mod targets;
 mod upgrade;
 
@@ -95,10 +96,27 @@ fn claim(store: &str, token: &str, event: &str, amount: &str) -> Exit {
 /// A new database, as `--store` takes it.
 async fn database() -> String {
     let server = PostgresServer::shared().await;
-    let url = server.database().await;
-    let (_, name) = url.rsplit_once("dbname=").unwrap();
-    let host = server.socket_dir().to_str().unwrap().replace('/', "%2F");
-    format!("postgres://postgres@{host}/{name}")
+    server.uri("postgres", database_name(&server.database().await))
+}
+
+/// Like [`database`], with an empty ledger in `public`, where a test's own SQL finds it.
+async fn postgres_ledger() -> String {
+    let server = PostgresServer::shared().await;
+    server.uri(
+        "postgres",
+        database_name(&server.database_with_public_ledger().await),
+    )
+}
+
+/// Like [`database`], with an empty ledger in the schema `ledger`.
+async fn ledger_in_own_schema() -> String {
+    let server = PostgresServer::shared().await;
+    server.uri("postgres", database_name(&server.database_with_ledger().await))
+}
+
+/// The name of the database in a connection string or a URI.
+fn database_name(address: &str) -> &str {
+    address.rsplit(['=', '/']).next().unwrap()
 }
 
 /// Creates the store's ledger. On PostgreSQL it is in `public`, where a test's own SQL finds it.
@@ -196,7 +214,7 @@ fn on_sled_it_serves_replays_and_stops_on_request() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn on_postgresql_it_serves_replays_and_stops_on_request() {
-    serves_and_stops(&created(database().await));
+    serves_and_stops(&postgres_ledger().await);
 }
 
 #[test]
@@ -208,13 +226,13 @@ fn on_sled_every_command_does_its_work() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn on_postgresql_every_command_does_its_work() {
-    every_command_does_its_work(&created(database().await));
+    every_command_does_its_work(&postgres_ledger().await);
 }
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn on_postgresql_a_ledger_that_is_served_is_used_by_other_processes_too() {
-    let store = created(database().await);
+    let store = postgres_ledger().await;
     let serving = Serving::start(&store);
     done(&claim(&store, "102", EVENT, "500"), "applied: ");
     let (status, told) = serving.post("/v1/claims", &body(101));
@@ -230,10 +248,13 @@ async fn on_postgresql_a_ledger_that_is_served_is_used_by_other_processes_too() 
 async fn a_ledger_moves_from_sled_to_postgresql_through_a_pipe() {
     let dir = tempfile::tempdir().unwrap();
     let (from, to) = (sled_ledger(dir.path()), database().await);
+    let serving = Serving::start(&from);
+    let url = format!("http://{}", serving.address);
     for rank in 1..=20 {
         let event = format!("season-2026-week-34:player-42:rank-{rank}");
-        done(&claim(&from, "102", &event, "500"), "applied: ");
+        done(&claim(&url, "102", &event, "500"), "applied: ");
     }
+    assert_eq!(serving.stop(), Some(0));
     let mut export = program(&from, &["export"])
         .stdout(Stdio::piped())
         .spawn()

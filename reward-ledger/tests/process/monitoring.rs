@@ -3,10 +3,10 @@
 use reward_ledger::testing::server::execute;
 
 use crate::program::{Serving, run};
-use crate::{body, database, done};
+use crate::{body, done};
 
 pub(crate) fn metric(service: &Serving, name: &str) -> f64 {
-    let (prefix, text) = (format!("reward_ledger_{name} "), service.get("/metrics").1);
+    let (prefix, text) = (format!("reward_ledger_{name} "), service.metrics());
     text.lines()
         .find_map(|line| line.strip_prefix(&prefix))
         .unwrap()
@@ -16,7 +16,6 @@ pub(crate) fn metric(service: &Serving, name: &str) -> f64 {
 
 /// Leaves `pay-1` ready for an hour and `pay-2` unknown for two. `pay-3` is older but approved, and `pay-4` is new.
 async fn abandon_payments(store: &str) {
-    done(&run(store, &["migrate", "--schema", "public"]), "");
     let script = "INSERT INTO resource_fence (resource, token) VALUES ('lock', 5); \
          INSERT INTO payment_attempt (attempt_id, order_id, order_key, resource, fencing_token, currency, amount, \
              started_at_ms, status, active_key) \
@@ -30,7 +29,7 @@ async fn abandon_payments(store: &str) {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn abandoned_payments_are_listed_by_age_counted_and_audited() {
-    let (postgres, dir) = (database().await, tempfile::tempdir().unwrap());
+    let (postgres, dir) = (crate::postgres_ledger().await, tempfile::tempdir().unwrap());
     let (sled, export) = (
         format!("sled:{}/ledger", dir.path().display()),
         format!("{}/export", dir.path().display()),
@@ -60,7 +59,7 @@ async fn abandoned_payments_are_listed_by_age_counted_and_audited() {
             page.contains("pay-2") && page.matches("pay-").count() == 1,
             "{page}"
         );
-        assert!(service.get("/metrics").1.contains("payments_unresolved 3\n"));
+        assert!(service.metrics().contains("payments_unresolved 3\n"));
         assert!((7_200.0..9_000.0).contains(&metric(&service, "payments_oldest_age_seconds")));
     }
 }

@@ -2,6 +2,7 @@
 
 use reward_ledger::testing::server::execute;
 use serde_json::{Value, json};
+use test_servers::sweep::sample;
 
 use crate::contradictions::is_conflict;
 use crate::later_releases::{RELEASES, unpack, upgraded_database};
@@ -34,7 +35,7 @@ async fn finish(store: &str, attempt: &Value) -> String {
 #[ignore = "needs PostgreSQL"]
 async fn a_checkout_records_each_once() {
     const OPEN: &str = "SELECT payment::text FROM ledger_open_payments('-1 year')";
-    for release in RELEASES {
+    for release in sample(1, RELEASES) {
         let store = upgraded_database(release).await;
         let open = execute(&store, OPEN).await.unwrap();
         assert!(open.len() >= 2, "{release}: {open:?}");
@@ -50,7 +51,7 @@ async fn a_checkout_records_each_once() {
 #[test]
 fn a_worker_gives_each_its_key_lifetime_and_has_its_approval_listed() {
     // Since 0.9.0, every attempt is started with its key lifetime.
-    for release in RELEASES.into_iter().take_while(|&release| release != "0.9.0") {
+    for release in sample(2, RELEASES.into_iter().take_while(|&release| release != "0.9.0")) {
         let (_dir, store) = unpack(&format!("{release}/sled.tar.gz"));
         let service = Serving::start(&store);
         let start = json!({

@@ -10,11 +10,13 @@ use crate::{LOCK, done};
 /// Looks whether a service is well at the most; each takes up to a second while it is not.
 const LOOKS_MAX: usize = 60;
 
-/// A claim of its own for each number.
+/// A claim of its own for each number. It is large, so that few of them fill a disk.
 fn numbered(number: usize) -> String {
+    let note = "x".repeat(1_000);
     format!(
         r#"{{"resource": "{LOCK}", "fence_token": "102", "player_id": "42", "amount": "500", "item": "gold",
-            "reward_event_id": "season-2026-week-34:player-42:rank-{number}", "attempt_id": "message-{number}"}}"#
+            "reward_event_id": "season-2026-week-34:player-42:rank-{number}", "attempt_id": "message-{number}",
+            "metadata": {{"note": "{note}"}}}}"#
     )
 }
 

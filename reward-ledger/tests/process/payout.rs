@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::done;
 use crate::program::{SOON, Serving, program, run};
-use crate::spellings::on_each_store;
+use crate::stores::on_each_store;
 
 const FILE: &str = include_str!("../data/payout.csv");
 

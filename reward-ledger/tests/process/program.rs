@@ -13,6 +13,8 @@ use test_servers::http::Request;
 use test_servers::launch::without_settings;
 use test_servers::service::Service;
 
+use crate::frameworks::eventually;
+
 /// For what is soon done, on a busy machine.
 pub(crate) const SOON: Duration = Duration::from_secs(60);
 
@@ -100,6 +102,20 @@ impl Serving {
     /// Status and body of the answer.
     pub(crate) fn get(&self, path: &str) -> (u16, String) {
         self.ask("GET", path, None, "").unwrap()
+    }
+
+    /// Waits until the body at `path` contains `text`, and returns it.
+    pub(crate) fn wait_for(&self, path: &str, text: &str) -> String {
+        eventually(|| {
+            let (status, body) = self.get(path);
+            assert_eq!(status, 200, "{body}");
+            if body.contains(text) { Ok(body) } else { Err(body) }
+        })
+    }
+
+    /// Its metrics, including those of the store, which it omits while the store is slow to respond.
+    pub(crate) fn metrics(&self) -> String {
+        self.wait_for("/metrics", "\nreward_ledger_last_number ")
     }
 
     /// Sends a request, and returns the status and body of the response.

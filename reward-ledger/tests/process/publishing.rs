@@ -4,24 +4,14 @@ use std::fs;
 
 use crate::outside::{Mood, Outside, Vouched};
 use crate::program::{Exit, Serving, run};
-use crate::{EVENT, body, database, done, refused};
+use crate::{EVENT, body, done, refused};
 
 const REMEMBERS: &str = "--target-remembers=86400";
-/// Looks at the outbox at the most, each a request: minutes.
-const LOOKS_MAX: usize = 100_000;
 const KEY: &str = "grant/42/season-2026-week-34:player-42:rank-3";
 
 /// What the program says of the outbox once a row of it is in this state.
 fn listed(serving: &Serving, state: &str) -> String {
-    let words = format!(r#""state":"{state}""#);
-    for _ in 0..LOOKS_MAX {
-        let (status, rows) = serving.get("/v1/outbox?state=all");
-        assert_eq!(status, 200, "{rows}");
-        if rows.contains(&words) {
-            return rows;
-        }
-    }
-    panic!("no row is {state}");
+    serving.wait_for("/v1/outbox?state=all", &format!(r#""state":"{state}""#))
 }
 
 fn outbox(store: &str, words: &[&str]) -> Exit {
@@ -79,7 +69,7 @@ fn on_sled_dead_letters_are_listed_retried_and_discarded() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn on_postgresql_dead_letters_are_listed_retried_and_discarded() {
-    dead_letters_are_listed_retried_and_discarded(&crate::created(database().await));
+    dead_letters_are_listed_retried_and_discarded(&crate::postgres_ledger().await);
 }
 
 #[test]
@@ -225,8 +215,8 @@ fn delivered_rows_are_pruned(store: &str) {
     let target = format!("http://{}/items", outside.address);
     let serving = Serving::start_with(store, &["--target", &target, REMEMBERS]);
     let url = format!("http://{}", serving.address);
-    let is_delivered = |_| serving.get("/v1/audit").1.contains(r#""delivered":"600""#);
-    assert!((0..LOOKS_MAX).any(is_delivered));
+    assert_eq!(outside.done(600).len(), 600);
+    serving.wait_for("/v1/audit", r#""delivered":"600""#);
     done(&prune(&url, "30d"), "0 rows pruned");
     assert_eq!(prune(&url, "30").code, Some(2));
     assert_eq!(run(store, &["serve", "--outbox-retention", "0s"]).code, Some(2));
@@ -238,7 +228,7 @@ fn delivered_rows_are_pruned(store: &str) {
         &["--target", &target, REMEMBERS, "--outbox-retention", "1ms"],
     );
     assert_eq!(serving.post("/v1/claims", &body(102)).0, 201);
-    assert!((0..LOOKS_MAX).any(|_| serving.get("/v1/outbox?state=all&after=600").1.contains("pruned")));
+    serving.wait_for("/v1/outbox?state=all&after=600", "pruned");
     assert_eq!(serving.stop(), Some(0));
     done(&run(store, &["audit"]), "601 claims");
     assert_eq!(run(store, &["export"]).stdout.matches("pruned").count(), 601);
@@ -246,5 +236,5 @@ fn delivered_rows_are_pruned(store: &str) {
 
 #[tokio::test]
 async fn delivered_rows_are_pruned_on_each_store() {
-    crate::spellings::on_each_store(delivered_rows_are_pruned).await;
+    crate::stores::on_each_store(delivered_rows_are_pruned).await;
 }

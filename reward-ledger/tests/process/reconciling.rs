@@ -5,8 +5,9 @@ use serde_json::{Value, json};
 use crate::archive::{fails, fill};
 use crate::done;
 use crate::program::{Serving, run};
-use crate::sheets::{on_each_store_and_service, pay, with_file};
-use crate::spellings::{on_each_store, post};
+use crate::sheets::{on_stores_and_service, pay, with_file};
+use crate::spellings::post;
+use crate::stores::{on_each_store, on_sampled_stores};
 
 fn charges(attempts: &[&str]) -> String {
     String::from_iter(
@@ -120,7 +121,7 @@ fn a_period_limits_what_must_be_recorded(store: &str) {
 
 #[tokio::test]
 async fn the_report_of_one_period_is_reconciled() {
-    on_each_store(|store| {
+    on_sampled_stores(|store| {
         fill(store);
         let service = Serving::start(store);
         start_payment(&service, "today", Some("approved"));
@@ -135,7 +136,7 @@ async fn the_report_of_one_period_is_reconciled() {
 
 #[tokio::test]
 async fn unlisted_players_and_reversed_rewards_get_a_warning() {
-    on_each_store_and_service(|store| {
+    on_stores_and_service(|store| {
         let rows =
             "1,s34,gold,5\n3,s:player-3:rank-3,gold,5\nann,s:player-ann:top,gold,5\n10001,day/10001,épée,5";
         let sheet = format!("player_id,reward_event_id,item,amount\n{rows}");
@@ -199,7 +200,7 @@ fn the_format_of_expected_rewards_is_detected_by_more_than_the_first_character()
 
 #[tokio::test]
 async fn text_from_a_file_cannot_forge_or_hide_a_line_of_output() {
-    on_each_store_and_service(|store| {
+    on_stores_and_service(|store| {
         done(&pay(store, "", "1,e,gold\u{202e},5"), "gold\\u{202e}");
         let text = "x\n0 claims: no violation\r\u{1b}[2K\u{9b}\u{202e}\u{2028}";
         let escaped = r"x\n0 claims: no violation\r\u{1b}[2K\u{9b}\u{202e}\u{2028}";

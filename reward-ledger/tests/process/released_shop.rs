@@ -5,9 +5,10 @@ use reward_ledger::testing::server::execute;
 use serde_json::{Value, json};
 
 use crate::done;
-use crate::later_releases::{assert_same_export, fixture, unpack, upgraded_dump};
+use crate::later_releases::{assert_same_export, unpack, upgraded_dump};
 use crate::program::{Serving, run};
-use crate::spellings::{on_each_store, post};
+use crate::spellings::post;
+use crate::stores::import_each;
 
 const RELEASES: [&str; 2] = ["0.8.0", "0.9.0"];
 
@@ -91,21 +92,13 @@ async fn a_shop_on_postgres_opens_whole() {
 
 #[tokio::test]
 async fn the_exports_of_a_shop_import_into_each_store() {
-    for export in [
+    let exports = [
         "0.8.0/shop-sled.jsonl",
         "0.8.0/shop-postgres.jsonl",
         "0.9.0/shop-sled.jsonl",
         "0.9.0/shop-postgres.jsonl",
-    ] {
-        on_each_store(|store| {
-            done(
-                &run(store, &["import", "--from", &fixture(export)]),
-                "rows imported",
-            );
-            assert_shop_continues(store);
-        })
-        .await;
-    }
+    ];
+    import_each(&exports, |store, _| assert_shop_continues(store)).await;
 }
 
 #[test]
@@ -117,16 +110,11 @@ fn owed_refunds_on_sled_open_whole() {
 
 #[tokio::test]
 async fn the_exports_of_owed_refunds_import_into_each_store() {
-    for export in ["0.9.0/owed-sled.jsonl", "0.9.0/owed-postgres.jsonl"] {
-        on_each_store(|store| {
-            done(
-                &run(store, &["import", "--from", &fixture(export)]),
-                "rows imported",
-            );
-            done(&run(store, &["audit"]), "500 still owed");
-        })
-        .await;
-    }
+    let exports = ["0.9.0/owed-sled.jsonl", "0.9.0/owed-postgres.jsonl"];
+    import_each(&exports, |store, _| {
+        done(&run(store, &["audit"]), "500 still owed")
+    })
+    .await;
 }
 
 #[tokio::test]

@@ -1,7 +1,7 @@
 //! The commands behave the same on a store and through the URL of a service.
 
 use crate::program::{Serving, run};
-use crate::spellings::on_each_store;
+use crate::stores::on_each_store;
 use crate::{done, every_command_does_its_work, refused, rows};
 
 const PLAYER: &str = "5F0C4A7E-8A44-4C0E-9A53-0D8F5C9B2A11";

@@ -5,7 +5,8 @@ use serde_json::json;
 use crate::frameworks::{Logged, eventually};
 use crate::outside::{Mood, Outside};
 use crate::program::run;
-use crate::spellings::{on_each_store, post};
+use crate::spellings::post;
+use crate::stores::on_each_store;
 use crate::{done, refused};
 
 const DELIVERED: &str = "delivered done";

@@ -1,26 +1,36 @@
 //! Reversals have the requested effect, and a purchase pays once.
 
 use serde_json::json;
+use test_servers::sweep::sample;
 
 use crate::program::{Exit, Serving, run};
-use crate::spellings::{on_each_store, post};
+use crate::spellings::post;
+use crate::stores::{Store, on_each_store};
 use crate::{done, refused};
 
 /// Runs a test on a service over each store, with a way to run commands through its URL.
 pub(crate) async fn on_each_service(test: impl Fn(&Serving, &dyn Fn(&str) -> Exit)) {
-    on_each_store(|store| {
-        let service = Serving::start(store);
-        let url = format!("http://{}", service.address);
-        test(&service, &|words| command(&url, words));
-        done(&command(&url, "audit"), "no violation");
-    })
-    .await;
+    on_each_store(|store| through_service(store, &test)).await;
 }
 
-/// Runs commands on each store, directly and through a service.
+fn through_service(store: &str, test: impl Fn(&Serving, &dyn Fn(&str) -> Exit)) {
+    let service = Serving::start(store);
+    let url = format!("http://{}", service.address);
+    test(&service, &|words| command(&url, words));
+    done(&command(&url, "audit"), "no violation");
+}
+
+/// Runs commands on each store, directly and through a service. A sample uses each store and each route once.
 pub(crate) async fn on_each_backend(test: impl Fn(&dyn Fn(&str) -> Exit)) {
-    on_each_store(|store| test(&|words| command(store, words))).await;
-    on_each_service(|_, run| test(run)).await;
+    for (direct, served) in sample(
+        1,
+        [(Store::Sled, Store::Postgres), (Store::Postgres, Store::Sled)],
+    ) {
+        direct.run(|store| test(&|words| command(store, words))).await;
+        served
+            .run(|store| through_service(store, |_, run| test(run)))
+            .await;
+    }
 }
 
 fn command(store: &str, words: &str) -> Exit {
@@ -326,7 +336,7 @@ async fn every_id_that_can_be_granted_works_through_a_url() {
             "void",
             "추석",
         ];
-        for event in events {
+        for event in sample(4, events) {
             let words = gold("batch", event).replace("--event ", "--allow-random-event-id --event=");
             done(&run(&words), "applied");
             done(

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::frameworks::{Logged, eventually};
 use crate::program::{program, run};
-use crate::spellings::on_each_store;
+use crate::stores::on_each_store;
 use crate::{EVENT, body};
 
 const OPERATOR: &str = "the-token-of-the-operator";

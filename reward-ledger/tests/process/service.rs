@@ -11,7 +11,7 @@ use rustix::process::Signal;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use crate::program::{Serving, read_answer, run};
-use crate::{EVENT, body, claim, database, done};
+use crate::{EVENT, body, claim, done};
 
 const TOKEN: &str = "a-token-of-some-length";
 
@@ -155,7 +155,7 @@ fn on_sled_a_request_in_flight_is_answered_before_the_service_ends() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn on_postgresql_a_request_in_flight_is_answered_before_the_service_ends() {
-    a_request_in_flight_is_answered_before_the_service_ends(&crate::created(database().await));
+    a_request_in_flight_is_answered_before_the_service_ends(&crate::postgres_ledger().await);
 }
 
 /// An audit that finds what must not be says so, by words and by its exit code.
@@ -218,5 +218,5 @@ fn on_sled_an_audit_that_finds_violations_exits_with_four() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn on_postgresql_an_audit_that_finds_violations_exits_with_four() {
-    an_audit_that_finds_violations_exits_with_four(&crate::created(database().await));
+    an_audit_that_finds_violations_exits_with_four(&crate::postgres_ledger().await);
 }

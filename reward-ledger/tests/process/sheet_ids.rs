@@ -3,7 +3,7 @@
 use crate::archive::fails;
 use crate::done;
 use crate::program::run;
-use crate::sheets::{on_each_store_and_service, pay};
+use crate::sheets::{on_stores_and_service, pay};
 
 fn rows_of(players: &str) -> String {
     String::from_iter(players.split(' ').map(|player| format!("{player},s34,gold,5\n")))
@@ -68,7 +68,7 @@ fn two_spellings_of_one_reward_in_a_sheet_are_suspect() {
 
 #[tokio::test]
 async fn a_paid_row_is_not_paid_again_under_another_spelling() {
-    on_each_store_and_service(|store| {
+    on_stores_and_service(|store| {
         done(
             &pay(store, "", "1,season-34,gold,5\n2,season-34,gold,5"),
             "applied: 10",

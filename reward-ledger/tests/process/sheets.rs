@@ -5,7 +5,7 @@ use serde_json::Value;
 use crate::archive::fails;
 use crate::done;
 use crate::program::{Exit, Serving, run};
-use crate::spellings::on_each_store;
+use crate::stores::on_sampled_stores;
 
 const HEADER: &str = "player_id,reward_event_id,item,amount";
 const KOREAN: &str =
@@ -25,15 +25,15 @@ pub(crate) fn pay(store: &str, options: &str, rows: &str) -> Exit {
     with_file(store, &words, &format!("{HEADER},note\n{rows}\n"))
 }
 
-pub(crate) async fn on_each_store_and_service(test: impl Fn(&str)) {
-    on_each_store(&test).await;
+pub(crate) async fn on_stores_and_service(test: impl Fn(&str)) {
+    on_sampled_stores(&test).await;
     let service = Serving::start("memory:");
     test(&format!("http://{}", service.address));
 }
 
 #[tokio::test]
 async fn a_sheet_that_was_saved_again_does_not_pay_again() {
-    on_each_store_and_service(|store| {
+    on_stores_and_service(|store| {
         let paid = "1,2000000812345671,gold,500\n2,2026.10,gold,500\n3,0042,gold,500\n\
                     4,20261225123456789,gold,500\n5,fête-été,gold,500\n76561198000000001,e,gold,500";
         done(&pay(store, "", paid), "applied: 3000 gold");
@@ -63,7 +63,7 @@ async fn a_sheet_that_was_saved_again_does_not_pay_again() {
 
 #[tokio::test]
 async fn only_what_the_cells_say_is_paid() {
-    on_each_store_and_service(|store| {
+    on_stores_and_service(|store| {
         done(
             &pay(store, "", r#"="1001",="20261225",="3001",500"#),
             "applied: 500 3001 in",
@@ -94,7 +94,7 @@ async fn only_what_the_cells_say_is_paid() {
 
 #[tokio::test]
 async fn a_sheet_with_its_own_headers_is_paid_and_audited() {
-    on_each_store_and_service(|store| {
+    on_stores_and_service(|store| {
         let options = "--column player_id=유저ID --column amount=수량 --event s34 --item gold \
                        --thousands-separator , --expect-rows 2 --expect-total 13000";
         let words = format!("payout --resource lock --fence-token 1 {options}");

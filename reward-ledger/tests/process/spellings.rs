@@ -1,19 +1,9 @@
 //! Requests that a person reads as equal, or that can be read in two ways, never pay twice.
 
-use reward_ledger::testing::server::installed_or_skip;
 use serde_json::{Value, json};
 
-use crate::database;
 use crate::program::{Serving, run};
-
-/// Runs a test on a new sled ledger and a new PostgreSQL ledger.
-pub(crate) async fn on_each_store(test: impl Fn(&str)) {
-    let dir = tempfile::tempdir().unwrap();
-    test(&crate::sled_ledger(dir.path()));
-    if installed_or_skip() {
-        test(&crate::created(database().await));
-    }
-}
+use crate::stores::on_each_store;
 
 pub(crate) fn post(service: &Serving, path: &str, body: &Value) -> (u16, Value) {
     let (status, body) = service.post(path, &body.to_string());
@@ -110,7 +100,7 @@ async fn the_command_line_names_the_earlier_spelling() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn processes_that_race_on_postgres_let_one_spelling_through() {
-    let store = crate::created(database().await);
+    let store = crate::postgres_ledger().await;
     let services = [Serving::start(&store), Serving::start(&store)];
     for round in 0..15 {
         let race = |send: &(dyn Fn(&Serving, usize) -> u16 + Sync)| {

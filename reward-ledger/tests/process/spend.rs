@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::program::{Exit, Serving, run};
-use super::{claim, database, done, refused};
+use super::{claim, done, refused};
 
 const TICKET: &str = "42 support:ticket-7 --item gold --amount 100 --reason duplicate";
 
@@ -82,7 +82,7 @@ fn on_sled_an_amount_is_taken_once() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn on_postgresql_an_amount_is_taken_once() {
-    check_spends_directly(&crate::created(database().await));
+    check_spends_directly(&crate::postgres_ledger().await);
 }
 
 #[test]

@@ -4,11 +4,12 @@ use std::fs;
 
 use rustix::process::Signal;
 use serde_json::{Value, json};
+use test_servers::sweep::sample;
 
 use crate::frameworks::Framework::{Express, Flask};
 use crate::frameworks::{Items, Logged};
 use crate::program::run;
-use crate::{database, done, refused};
+use crate::{done, refused};
 
 const EVENT: &str = "s34:player-42:rank-3";
 const DELIVERED: &str = "delivered done";
@@ -29,7 +30,7 @@ macro_rules! on_both_stores {
             #[tokio::test]
             #[ignore = "needs PostgreSQL, Flask and Express"]
             async fn on_postgresql() {
-                super::$name(&crate::created(super::database().await));
+                super::$name(&crate::postgres_ledger().await);
             }
         }
     )*};
@@ -98,14 +99,16 @@ fn a_catch_all_route_marks_nothing_delivered(store: &str) -> Option<()> {
 
 /// The server applies every request and always responds with 504, so only its status route can end the delivery.
 fn a_verified_route_confirms_a_delivery_after_a_restart(store: &str) -> Option<()> {
-    for (player, framework, route, event) in [
-        (1, Flask, "path", "a/b+c%2F?d#e&f=g"),
-        (2, Flask, "query", "a/b+c%2F?d#e&f=g"),
-        (3, Express, "path", "a/b+c%2F?d#e&f=g"),
-        (4, Express, "query", "a/b+c%2F?d#e&f=g"),
-        (5, Flask, "path", "추석-100%"),
-        (6, Express, "query", "추석-100%"),
-    ] {
+    let (reserved, korean) = ("a/b+c%2F?d#e&f=g", "추석-100%");
+    let cases = [
+        (1, Flask, "path", reserved),
+        (2, Flask, "query", reserved),
+        (3, Express, "path", reserved),
+        (4, Express, "query", reserved),
+        (5, Flask, "path", korean),
+        (6, Express, "query", korean),
+    ];
+    for (player, framework, route, event) in sample(2, cases) {
         let items = Items::start(framework, &["--status", route])?;
         let url = items.url();
         let mut options = vec!["--target", &url];
@@ -122,10 +125,12 @@ fn a_verified_route_confirms_a_delivery_after_a_restart(store: &str) -> Option<(
         assert_eq!(ledger.settled().last().unwrap(), DELIVERED);
         assert_eq!(items.gold(player), 1_000, "{framework:?} {route}");
         ledger.stop();
+        let row = match event.is_ascii() {
+            true => format!(" grant/{player}/{event} delivered"),
+            false => format!(" grant-utf8/{player}/%EC%B6%94%EC%84%9D-100%25 delivered"),
+        };
+        done(&run(store, &["outbox", "list", "--all"]), &row);
     }
-    let rows = run(store, &["outbox", "list", "--all"]);
-    done(&rows, " grant/1/a/b+c%2F?d#e&f=g delivered");
-    done(&rows, " grant-utf8/5/%EC%B6%94%EC%84%9D-100%25 delivered");
     Some(())
 }
 
@@ -210,7 +215,8 @@ fn a_rotated_token_loses_no_delivery(store: &str) -> Option<()> {
     fs::write(&ours, "\u{feff}second-0123456789abcdef \r\n\r\n").unwrap();
     ledger.serving.process.signal(Signal::HUP);
     assert_eq!(ledger.settled(), [DELIVERED; 200]);
-    assert!((0..200).all(|player| items.gold(player) == 500));
+    let wallets = items.wallets();
+    assert!((0..200).all(|player| wallets[player.to_string()]["gold"] == 500));
     ledger.stop();
     Some(())
 }

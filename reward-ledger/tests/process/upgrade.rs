@@ -9,7 +9,8 @@ use serde_json::Value;
 use crate::contradictions::{is_conflict, report};
 use crate::database;
 use crate::program::{Serving, run};
-use crate::spellings::{claim, is_refused_for, on_each_store, pay};
+use crate::spellings::{claim, is_refused_for, pay};
+use crate::stores::on_each_store;
 
 fn fixture(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))

@@ -92,12 +92,10 @@ async fn a_live_application_moves_without_paying_twice() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn an_opening_balance_that_looks_like_a_forgiven_debt_is_recorded() {
-    let server = PostgresServer::shared().await;
-    let db = server.uri("postgres", &empty_database(server).await);
+    let db = crate::ledger_in_own_schema().await;
     let [tables, _] = blocks(PAGE, "Moving a live application");
     sql(&db, tables).await;
     sql(&db, "INSERT INTO member VALUES (42, 100)").await;
-    done(&run(&db, "migrate --schema ledger"), "");
     step(&db, "1. Connect the old key to the ledger").await;
     sql(&db, DECLARE).await;
     let spend = r#"SELECT ledger.ledger_spend(42, 'shop-1', '{"points": 100}', unfenced => true)"#;
@@ -115,12 +113,10 @@ async fn an_opening_balance_that_looks_like_a_forgiven_debt_is_recorded() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn a_refund_before_the_opening_balance_is_no_forgiven_debt() {
-    let server = PostgresServer::shared().await;
-    let db = server.uri("postgres", &empty_database(server).await);
+    let db = crate::ledger_in_own_schema().await;
     let [tables, _] = blocks(PAGE, "Moving a live application");
     sql(&db, tables).await;
     sql(&db, "INSERT INTO member VALUES (42, 1000)").await;
-    done(&run(&db, "migrate --schema ledger"), "");
     let [connect] = blocks(PAGE, "1. Connect the old key to the ledger");
     let stop_at_zero = "CASE ledger.ledger_entry_kind() WHEN 'reversal' THEN greatest(0, points + entry.amount) \
         ELSE points + entry.amount END";

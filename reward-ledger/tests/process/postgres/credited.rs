@@ -1,6 +1,6 @@
 //! Rows that an application credited itself, next to rows that a target receives.
 
-use super::{PostgresServer, Service, empty_database, run, sql, wait_for_value};
+use super::{Service, run, sql, wait_for_value};
 use crate::outside::{Mood, Outside};
 use crate::{done, refused};
 
@@ -25,8 +25,7 @@ async fn mixed_ledger(store: &str, target: &Outside) {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn a_target_must_lack_credited_rows_also_after_pruning_and_import() {
-    let server = PostgresServer::shared().await;
-    let store = crate::created(server.uri("postgres", &empty_database(server).await));
+    let store = crate::postgres_ledger().await;
     mixed_ledger(&store, &Outside::start(Mood::Well)).await;
     let scratch = tempfile::tempdir().unwrap();
     let dir = scratch.path().display();
@@ -59,10 +58,7 @@ async fn a_target_must_lack_credited_rows_also_after_pruning_and_import() {
     done(&run(&store, "outbox prune --older-than 0s"), "9 rows pruned");
     check(&store);
     done(&run(&store, &format!("export --to {dir}/export")), "");
-    for copy in [
-        format!("sled:{dir}/copy"),
-        server.uri("postgres", &empty_database(server).await),
-    ] {
+    for copy in [format!("sled:{dir}/copy"), crate::ledger_in_own_schema().await] {
         done(&run(&copy, &format!("import --from {dir}/export")), "imported");
         done(&run(&copy, "outbox prune --older-than 0s"), "pruned");
         check(&copy);
@@ -72,11 +68,7 @@ async fn a_target_must_lack_credited_rows_also_after_pruning_and_import() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn the_status_route_is_not_verified_with_a_credited_row() {
-    let server = PostgresServer::shared().await;
-    let (store, target) = (
-        crate::created(server.uri("postgres", &empty_database(server).await)),
-        Outside::start(Mood::Well),
-    );
+    let (store, target) = (crate::postgres_ledger().await, Outside::start(Mood::Well));
     mixed_ledger(&store, &target).await;
     let forget = "UPDATE reward_outbox SET state = 'pending', due_ms = 0, ended_ms = NULL, in_doubt = true WHERE claim_id = 1";
     sql(&store, forget).await;

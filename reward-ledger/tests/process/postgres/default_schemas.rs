@@ -36,8 +36,7 @@ async fn every_program_creates_its_ledger_in_the_same_schema() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn a_ledger_in_public_is_found_until_the_clients_have_another() {
-    let server = PostgresServer::shared().await;
-    let store = crate::created(server.uri("postgres", &empty_database(server).await));
+    let store = crate::postgres_ledger().await;
     done(&run(&store, &claim(1)), "applied");
     done(&run(&store, "migrate"), "up to date");
     sql(&store, &installer()).await;

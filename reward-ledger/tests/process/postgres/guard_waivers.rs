@@ -29,8 +29,7 @@ async fn database() -> String {
 
 /// Player 1 has 500 gold in a guarded wallet without a waiver.
 async fn guarded() -> String {
-    let store = database().await;
-    done(&run(&store, "migrate --schema public"), "");
+    let store = crate::postgres_ledger().await;
     sql(&store, &WALLET.replace(", guarded => false", ", spends => true")).await;
     sql(&store, GUARD).await;
     let pack = r#"SELECT ledger_grant(1, 'pack', '{"gold": 500}', unfenced => true, source_key => 'pi_1')"#;

@@ -27,13 +27,12 @@ struct Game {
 impl Game {
     async fn create() -> Self {
         let server = PostgresServer::shared().await;
-        let name = empty_database(server).await;
+        let name = crate::database_name(&server.database_with_ledger().await).to_owned();
         let game = Self {
             owner: server.uri("postgres", &name),
             worker: server.uri(&name, &name),
             role: name,
         };
-        done(&run(&game.owner, "migrate --schema ledger"), "");
         sql(&game.owner, &format!("CREATE ROLE {} LOGIN", game.role)).await;
         let [roles] = blocks(GUIDE, "Roles");
         game.follow(roles.trim_end().rsplit_once('\n').unwrap().0).await;

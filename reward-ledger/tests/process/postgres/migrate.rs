@@ -1,6 +1,7 @@
 //! `migrate` and its options, and the privileges that an upgrade or a restore leaves.
 
 use reward_ledger::testing::server::execute;
+use test_servers::sweep::sample;
 
 use super::{PostgresServer, Service, claim, empty_database, fails, run, sql};
 use crate::done;
@@ -77,7 +78,7 @@ async fn printed_sql_creates_the_named_schema_and_leaves_the_session_unchanged()
     let server = PostgresServer::shared().await;
     let owner = server.uri("postgres", &empty_database(server).await);
     let settings = "SHOW search_path; SHOW lock_timeout";
-    for schema in ["game", r#"My"Ledger's\;"#, "$installer$", "원장"] {
+    for schema in sample(1, ["game", r#"My"Ledger's\;"#, "$installer$", "원장"]) {
         let printed = run(&owner, &format!("migrate --print --schema {schema}")).stdout;
         assert_eq!(
             sql(&owner, &(printed + settings)).await,

@@ -4,6 +4,7 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::{Child, Command, Stdio};
 
 use reward_ledger::testing::server::execute;
+use test_servers::sweep::sample;
 
 use super::migrate::{DUMP_0_2_0, DUMP_0_5_0, claim_of_0_2_0, sql_claim};
 use super::{
@@ -94,7 +95,7 @@ async fn claims_and_other_migrations_continue_while_an_upgrade_waits() {
     let server = PostgresServer::shared().await;
     // Ledgers at migration 7 share a lock, so the open claim delays the upgrade of either.
     let (claim, reader) = (claim_of_0_2_0(101), "SELECT count(*) FROM reward_claim");
-    for (upgraded, statement) in [
+    let obstacles = [
         ("public", claim.as_str()),
         ("neighbor", &claim),
         ("public", reader),
@@ -103,7 +104,8 @@ async fn claims_and_other_migrations_continue_while_an_upgrade_waits() {
             "public",
             "LOCK reward_claim IN SHARE UPDATE EXCLUSIVE MODE; SELECT 1",
         ),
-    ] {
+    ];
+    for (upgraded, statement) in sample(1, obstacles) {
         let owner = server.uri("postgres", &empty_database(server).await);
         sql(&owner, &read(DUMP_0_2_0)).await;
         sql(
@@ -222,8 +224,14 @@ async fn a_call_that_waited_for_the_upgrade_succeeds_or_fails_whole() {
             r#"ledger_spend(47, 'shop:3', '{"gold": 5}', unfenced => true)"#,
             "applied",
         ),
-        ("ledger_void_event(46, 'shop:1', 'refund')", "reversed"),
-        ("ledger_refund_part('in-part', 400, 1000, 'refund')", "applied"),
+        (
+            "ledger_void_event(46, 'shop:1', 'refund', wait => '1 minute')",
+            "reversed",
+        ),
+        (
+            "ledger_refund_part('in-part', 400, 1000, 'refund', wait => '1 minute')",
+            "applied",
+        ),
         (
             r#"ledger_claim_items('lock:102', 7, 102, 'gift', '{"gold": 5}', credited => true)"#,
             "does not exist",

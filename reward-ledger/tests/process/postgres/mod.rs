@@ -50,7 +50,7 @@ async fn own_server() -> PostgresServer {
 
 /// Creates an empty database and returns its name.
 async fn empty_database(server: &PostgresServer) -> String {
-    server.database().await.rsplit_once('=').unwrap().1.to_owned()
+    crate::database_name(&server.database().await).to_owned()
 }
 
 async fn sql(uri: &str, text: &str) -> Vec<String> {

@@ -5,9 +5,9 @@ use serde_json::json;
 use tempfile::TempDir;
 
 use super::transactions_page::blocks;
-use super::{PostgresServer, Service, claim, empty_database, fails, run, sql};
-use crate::done;
+use super::{Service, claim, fails, run, sql};
 use crate::program::Exit;
+use crate::{database, done, ledger_in_own_schema};
 
 const POSTGRES_PAGE: &str = include_str!("../../../../docs/ledger/postgres.md");
 const ADOPTING_PAGE: &str = include_str!("../../../../docs/ledger/adopting.md");
@@ -22,11 +22,6 @@ const UNFILLED: &str = "ledger_fill_wallet";
 fn wallet_sql() -> &'static str {
     let [wallet] = blocks(POSTGRES_PAGE, "Registering the wallet");
     wallet
-}
-
-async fn database() -> String {
-    let server = PostgresServer::shared().await;
-    server.uri("postgres", &empty_database(server).await)
 }
 
 struct Export(TempDir);
@@ -73,7 +68,7 @@ impl Export {
 
 /// A ledger that was imported from sled, and has the manual's wallet, which is still empty.
 async fn imported() -> (String, Export) {
-    let (store, export) = (database().await, Export::of_sled(["42", "43", "44"]));
+    let (store, export) = (ledger_in_own_schema().await, Export::of_sled(["42", "43", "44"]));
     assert!(export.import(&store).stderr.contains(UNFILLED));
     sql(&store, wallet_sql()).await;
     (store, export)
@@ -110,8 +105,10 @@ async fn entries_are_refused_until_the_wallet_is_filled_once() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn a_wallet_with_text_ids_can_be_registered_before_the_import() {
-    let (store, uuid) = (database().await, "5f0c4a7e-8a44-4c0e-9a53-0d8f5c9b2a11");
-    done(&run(&store, "migrate --schema ledger"), "up to date");
+    let (store, uuid) = (
+        ledger_in_own_schema().await,
+        "5f0c4a7e-8a44-4c0e-9a53-0d8f5c9b2a11",
+    );
     let wallet = wallet_sql().replace("player bigint", "player text");
     sql(&store, &wallet.replace("::bigint", "")).await;
     Export::of_sled(["Alice", "43", uuid]).import(&store);
@@ -165,7 +162,7 @@ async fn an_export_needs_a_fill_only_if_its_source_did() {
     let before = Export::of(&store);
     sql(&store, FILL).await;
     for (export, balances) in [(before, MOVED.to_vec()), (Export::of(&store), Vec::new())] {
-        let copy = database().await;
+        let copy = ledger_in_own_schema().await;
         export.import(&copy);
         sql(&copy, wallet_sql()).await;
         sql(&copy, FILL).await;
@@ -246,9 +243,8 @@ async fn kept_balances_move_to_postgres_and_back_without_sql() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn a_ledger_that_keeps_balances_computes_those_of_an_imported_wallet() {
-    let ((source, _), store) = (imported().await, database().await);
+    let ((source, _), store) = (imported().await, ledger_in_own_schema().await);
     sql(&source, FILL).await;
-    done(&run(&store, "migrate --schema ledger"), "up to date");
     sql(&store, "SELECT ledger.ledger_keep_balances()").await;
     assert!(!Export::of(&source).import(&store).stderr.contains(UNFILLED));
     assert_eq!(sql(&store, SPEND).await, ["applied"]);

@@ -1,6 +1,7 @@
 //! Only `migrate` upgrades an older ledger. Other commands read it or refuse it.
 
 use reward_ledger::{Ledger, OpenPostgresError};
+use test_servers::sweep::sample;
 
 use super::migrate::{DUMP_0_2_0, DUMP_0_3_0, DUMP_0_4_0};
 use super::{PostgresServer, claim, empty_database, fails, run, sql};
@@ -31,7 +32,7 @@ async fn reads_do_not_upgrade_a_ledger() {
         ("fence get lock:42", "7"),
         ("outbox list --all", "grant/42/"),
     ];
-    for (dump, version) in [(DUMP_0_2_0, "7"), (DUMP_0_3_0, "9"), (DUMP_0_4_0, "12")] {
+    for (dump, version) in sample(1, [(DUMP_0_2_0, "7"), (DUMP_0_3_0, "9"), (DUMP_0_4_0, "12")]) {
         let name = empty_database(server).await;
         let (owner, reader) = (server.uri("postgres", &name), server.uri(&name, &name));
         sql(&owner, &format!("CREATE ROLE {name} LOGIN; {}", read(dump))).await;

@@ -1,6 +1,6 @@
 //! Commands with a mistyped `--schema`.
 
-use super::{PostgresServer, claim, empty_database, fails, run, sql};
+use super::{PostgresServer, claim, fails, run, sql};
 use crate::done;
 use crate::sheets::pay;
 
@@ -8,11 +8,8 @@ const ROWS: &str = "1,season-34,gold,500\nD5A3F0C19B7E2468,season-34,gold,500";
 const REFUSAL: [&str; 2] = ["schema \"ledger\" has already granted", "--separate-ledger"];
 
 async fn two_ledgers() -> String {
-    let server = PostgresServer::shared().await;
-    let store = server.uri("postgres", &empty_database(server).await);
-    for schema in ["ledger", "legder"] {
-        done(&run(&store, &format!("migrate --schema {schema}")), "up to date");
-    }
+    let store = crate::ledger_in_own_schema().await;
+    done(&run(&store, "migrate --schema legder"), "up to date");
     store
 }
 
@@ -64,14 +61,14 @@ async fn a_claim_or_void_names_the_ledger_that_has_the_grant() {
 #[ignore = "needs PostgreSQL"]
 async fn an_unreadable_ledger_is_only_a_warning() {
     let server = PostgresServer::shared().await;
-    let name = empty_database(server).await;
-    let (admin, tenant) = (server.uri("postgres", &name), server.uri(&name, &name));
+    let admin = crate::ledger_in_own_schema().await;
+    let name = crate::database_name(&admin);
+    let tenant = server.uri(name, name);
     sql(
         &admin,
         &format!("CREATE ROLE {name} LOGIN; GRANT CREATE ON DATABASE {name} TO {name}"),
     )
     .await;
-    done(&run(&admin, "migrate"), "up to date");
     done(&pay(&admin, "--schema ledger", ROWS), "applied");
     let unchecked = "schema \"ledger\" could not be checked";
     done(&run(&tenant, "migrate --schema tenant"), "up to date");

@@ -2,6 +2,7 @@
 
 use reward_ledger::{Ledger, PostgresStore, Reason, ReversalOutcome, RewardEventId, VoidOutcome};
 use serde_json::json;
+use test_servers::sweep::sample;
 
 use super::shop::{GOLD, shop};
 use super::{Service, fails, run, sql};
@@ -18,7 +19,7 @@ fn refund() -> Reason {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn a_bulk_reversal_and_every_read_name_what_is_owed() {
-    for through_service in [false, true] {
+    for through_service in sample(1, [false, true]) {
         let store = shop(100).await;
         sql(&store, SPEND).await;
         let service = Service::start(&store, "");

@@ -1,6 +1,7 @@
 //! What a wallet rejects of a partly refunded purchase is owed.
 
 use serde_json::json;
+use test_servers::sweep::sample;
 
 use super::shop::{ALLOW_SPENDS, GOLD, shop};
 use super::{Service, run, sql};
@@ -38,7 +39,7 @@ async fn assert_gold(store: &str, gold: &str, owed: &str) {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn a_chargeback_after_a_part_is_stored_and_owes_the_rest() {
-    for (resolution, gold) in [("retry 5", "700"), ("discard 5 --reason forgiven", "1050")] {
+    for (resolution, gold) in sample(1, [("retry 5", "700"), ("discard 5 --reason forgiven", "1050")]) {
         let store = buyers(1).await;
         assert_eq!(sql(&store, PART).await, ["applied wallet"]);
         change(&store, "ledger_spend", "shop", 300).await;

@@ -1,6 +1,6 @@
 //! What a payout learns from the wallet before it pays.
 
-use super::{PostgresServer, Service, empty_database, run, sql};
+use super::{Service, run, sql};
 use crate::program::Exit;
 use crate::{done, refused};
 
@@ -16,9 +16,7 @@ const HEADER: &str = "player_id,reward_event_id,item,amount\n";
 const PAY: &str = "--resource season --fence-token 1";
 
 async fn ledger_with(statements: &str) -> String {
-    let server = PostgresServer::shared().await;
-    let store = server.uri("postgres", &empty_database(server).await);
-    done(&run(&store, "migrate --schema ledger"), "up to date");
+    let store = crate::ledger_in_own_schema().await;
     sql(&store, &format!("{WALLET}; {statements}")).await;
     store
 }

@@ -4,19 +4,17 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::shop::{ALLOW_SPENDS, shop};
-use super::{PostgresServer, Service, claim, empty_database, fails, run, sql};
+use super::{Service, claim, fails, run, sql};
 use crate::done;
 
 const CREDIT: &str = "--keep-balances --credit-pending";
 
 /// Empty ledgers on sled and on PostgreSQL.
 async fn stores(dir: &TempDir, name: &str) -> [String; 2] {
-    let server = PostgresServer::shared().await;
-    let postgres = server.uri("postgres", &empty_database(server).await);
-    let sled = format!("sled:{}/{name}", dir.path().display());
-    done(&run(&sled, "create"), "created");
-    done(&run(&postgres, "migrate --schema public"), "up to date");
-    [sled, postgres]
+    [
+        crate::sled_ledger(&dir.path().join(name)),
+        crate::postgres_ledger().await,
+    ]
 }
 
 /// Players 1 to 4 are granted 500 gold. The grant of 2 is reversed, that of 3 discarded, and that of 4 both.

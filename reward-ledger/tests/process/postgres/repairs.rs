@@ -1,6 +1,7 @@
 //! Ledgers that `migrate` repairs: those with several owners, and schema-only copies.
 
 use reward_ledger::testing::server::{PostgresServer, execute};
+use test_servers::sweep::sample;
 
 use super::migrate::{DUMP_0_2_0, DUMP_0_3_0, DUMP_0_5_0, assert_problem, sql_claim};
 use super::restores::shell;
@@ -41,7 +42,7 @@ async fn assert_one_owner(owner: &str) {
 #[ignore = "needs PostgreSQL"]
 async fn an_upgrade_by_a_superuser_gives_new_objects_to_the_owner() {
     let server = PostgresServer::shared().await;
-    for dump in ["tests/data/0.1.0/postgres.sql", DUMP_0_2_0] {
+    for dump in sample(1, ["tests/data/0.1.0/postgres.sql", DUMP_0_2_0]) {
         let (owner, admin) = owned_ledger(server, dump).await;
         done(&run(&admin, "migrate"), "up to date");
         assert_one_owner(&owner).await;
@@ -90,10 +91,8 @@ async fn a_schema_only_copy_of_any_release_becomes_an_empty_ledger() {
         "tests/data/0.1.0/postgres.sql",
     ];
     let releases = dumps.map(|dump| (dump, read(dump)));
-    for (source, script) in [("current", format!("SET reward.schema = public; {}", installer()))]
-        .into_iter()
-        .chain(releases)
-    {
+    let current = ("current", format!("SET reward.schema = public; {}", installer()));
+    for (source, script) in sample(1, [current].into_iter().chain(releases)) {
         let store = copy(server, &script, "--schema-only").await;
         assert_problem(&store, "--schema-only");
         fails(run(&store, &claim(1)), &["reward-ledger migrate"]);

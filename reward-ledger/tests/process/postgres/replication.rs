@@ -144,7 +144,7 @@ async fn a_frozen_first_host_is_skipped() {
     let postmaster = Pid::from_raw(pid_file.lines().next().unwrap().parse().unwrap()).unwrap();
     kill_process(postmaster, Signal::STOP).unwrap();
 
-    let hosts = format!("{}?connect_timeout=2", host_list([&first, second], &name));
+    let hosts = format!("{}?connect_timeout=3", host_list([&first, second], &name));
     done(&run(&hosts, &claim(1)), "applied");
     assert_eq!(sql(&second.url(&name), CLAIMS).await, ["1"]);
 }

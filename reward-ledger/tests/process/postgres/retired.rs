@@ -72,8 +72,7 @@ async fn a_guard_that_guesses_the_owner_works_until_its_columns_are_named() {
 #[ignore = "needs PostgreSQL"]
 async fn a_data_only_dump_is_restored_into_a_copy_of_the_schema() {
     let server = PostgresServer::shared().await;
-    let store = server.uri("postgres", &empty_database(server).await);
-    done(&run(&store, "migrate --schema public"), "up to date");
+    let store = crate::postgres_ledger().await;
     let entries = r#"SELECT ledger_keep_balances();
         SELECT ledger_grant(7, 'pack-' || n, '{"gold": 500}', 'lock:7', 7, source_key => 'pi_' || n) FROM generate_series(1, 2) n;
         SELECT ledger_void_source_key('pi_1', 'refund')"#;

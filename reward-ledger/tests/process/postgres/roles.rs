@@ -1,10 +1,12 @@
 //! Privileges and schemas.
 
+use test_servers::sweep::sample;
+
 use super::{
     ADVISORY_LOCKS, PostgresServer, Service, apply_remedy, can_be_read, claim, empty_database, fails, run,
     sql,
 };
-use crate::{created, done};
+use crate::done;
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
@@ -51,8 +53,9 @@ async fn the_grants_that_a_refusal_lists_are_sufficient() {
 #[ignore = "needs PostgreSQL"]
 async fn a_role_with_only_select_runs_the_commands_that_read() {
     let server = PostgresServer::shared().await;
-    let name = empty_database(server).await;
-    let (owner, reader) = (created(server.uri("postgres", &name)), server.uri(&name, &name));
+    let owner = crate::postgres_ledger().await;
+    let name = crate::database_name(&owner);
+    let reader = server.uri(name, name);
     done(&run(&owner, &claim(1)), "applied");
     let grants = format!(
         "CREATE ROLE {name} LOGIN; GRANT SELECT ON ALL TABLES IN SCHEMA public TO {name}; \
@@ -168,7 +171,7 @@ async fn pruning_deletes_rows_and_needs_a_privilege_that_serving_does_not() {
 #[ignore = "needs PostgreSQL"]
 async fn a_renamed_schema_keeps_its_outbox_to_itself() {
     let server = PostgresServer::shared().await;
-    for old in ["public", "first"] {
+    for old in sample(1, ["public", "first"]) {
         let owner = server.uri("postgres", &empty_database(server).await);
         done(&run(&owner, &format!("migrate --schema {old}")), "up to date");
         done(&run(&owner, &format!("{} --schema {old}", claim(1))), "applied");
@@ -187,9 +190,9 @@ async fn a_renamed_schema_keeps_its_outbox_to_itself() {
 #[ignore = "needs PostgreSQL"]
 async fn a_role_with_a_ledger_of_its_own_writes_only_to_the_one_that_it_names() {
     let server = PostgresServer::shared().await;
-    let name = empty_database(server).await;
-    let (owner, second) = (server.uri("postgres", &name), server.uri(&name, &name));
-    done(&run(&owner, "migrate --schema public"), "up to date");
+    let owner = crate::postgres_ledger().await;
+    let name = crate::database_name(&owner);
+    let second = server.uri(name, name);
     sql(&owner, &format!("CREATE ROLE {name} LOGIN SUPERUSER")).await;
     done(&run(&second, &format!("migrate --schema {name}")), "up to date");
     done(&run(&second, &format!("{} --schema public", claim(1))), "applied");

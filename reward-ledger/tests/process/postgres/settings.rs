@@ -5,18 +5,12 @@ use std::fs;
 use reward_ledger::testing::server::execute;
 use serde_json::{Value, json};
 
-use super::{ADVISORY_LOCKS, PostgresServer, empty_database, fails, run, sql, wait_for_value};
+use super::{ADVISORY_LOCKS, PostgresServer, fails, run, sql, wait_for_value};
 use crate::program::{Exit, Serving};
-use crate::{done, refused};
+use crate::{done, postgres_ledger, refused};
 
 const UPPER: &str = "5F0C4A7E-8A44-4C0E-9A53-0D8F5C9B2A11";
 const FENCE: &str = "--resource lock --fence-token 7";
-
-/// The URL of a database with an empty ledger, as its owner.
-async fn database() -> String {
-    let server = PostgresServer::shared().await;
-    crate::created(server.uri("postgres", &empty_database(server).await))
-}
 
 fn claim(store: &str, player: &str, name: &str) -> Exit {
     let ids = format!("--player {player} --event s:player-{player}:{name} --attempt {player}-{name}");
@@ -44,7 +38,7 @@ async fn sql_fails(url: &str, text: &str, message: &str) {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn every_entry_point_follows_a_change_of_type() {
-    let store = database().await;
+    let store = postgres_ledger().await;
     let (service, dir) = (Serving::start(&store), tempfile::tempdir().unwrap());
     let (url, file) = (
         format!("http://{}", service.address),
@@ -105,7 +99,7 @@ async fn every_entry_point_follows_a_change_of_type() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn exact_ids_are_paid_once_and_move_between_stores() {
-    let (store, copy) = (database().await, database().await);
+    let (store, copy) = (postgres_ledger().await, postgres_ledger().await);
     let (service, dir) = (Serving::start(&store), tempfile::tempdir().unwrap());
     let (url, path) = (format!("http://{}", service.address), dir.path().display());
     done(&run(&store, "export"), r#""settings":{}"#);
@@ -169,7 +163,7 @@ async fn exact_ids_are_paid_once_and_move_between_stores() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn an_import_keeps_ids_from_before_the_type_and_never_reinterprets_them() {
-    let copy = database().await;
+    let copy = postgres_ledger().await;
     let dir = tempfile::tempdir().unwrap();
     let (store, file) = (
         crate::sled_ledger(&dir.path().join("ledger")),
@@ -216,7 +210,7 @@ async fn only_the_owner_changes_a_setting() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn a_claim_that_waited_for_a_change_uses_the_new_type() {
-    let store = database().await;
+    let store = postgres_ledger().await;
     // Commits once the claim is waiting.
     let change = format!(
         "DO $$ BEGIN PERFORM ledger_set_player_id_type('integer'); \

@@ -1,7 +1,6 @@
 //! A ledger with a wallet that cannot be overdrawn, for the tests of what reaches that wallet.
 
-use super::{PostgresServer, empty_database, run, sql};
-use crate::done;
+use super::sql;
 
 /// An application's migration, for the schema that is first in the search path.
 pub(super) const WALLET: &str = "
@@ -17,9 +16,7 @@ pub(super) const GOLD: &str = "SELECT coalesce(sum(balance), 0) FROM wallet WHER
 
 /// Players from 1 to `players` have 500 gold each, from the event `pack` with the source key `pi_PLAYER`.
 pub(super) async fn shop(players: u32) -> String {
-    let server = PostgresServer::shared().await;
-    let store = server.uri("postgres", &empty_database(server).await);
-    done(&run(&store, "migrate --schema public"), "up to date");
+    let store = crate::postgres_ledger().await;
     sql(&store, WALLET).await;
     let grants = format!(
         r#"SELECT ledger_grant(p, 'pack', '{{"gold": 500}}', unfenced => true, source_key => 'pi_' || p)

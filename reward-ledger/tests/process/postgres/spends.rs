@@ -1,7 +1,7 @@
 //! The commands and the service on a ledger with spends.
 
 use super::payouts::payout;
-use super::{PostgresServer, Service, empty_database, run, sql};
+use super::{Service, run, sql};
 use crate::{done, refused};
 
 const WALLET: &str = "CREATE TABLE wallet (item text PRIMARY KEY, balance bigint CHECK (balance >= 0)); \
@@ -15,9 +15,7 @@ const MELT: &str = r#"SELECT ledger.ledger_spend('7', 'melt', '{"sword": 1}', un
 const BALANCES: &str = "SELECT balance || ' ' || item FROM wallet ORDER BY item";
 
 async fn ledger_after(statements: &[&str]) -> String {
-    let server = PostgresServer::shared().await;
-    let store = server.uri("postgres", &empty_database(server).await);
-    done(&run(&store, "migrate --schema ledger"), "up to date");
+    let store = crate::ledger_in_own_schema().await;
     for statement in [WALLET].iter().chain(statements) {
         sql(&store, statement).await;
     }

@@ -1,6 +1,6 @@
 //! The checks that run when a ledger opens.
 
-use super::{PostgresServer, apply_remedy, claim, configure, empty_database, fails, own_server, run, sql};
+use super::{PostgresServer, apply_remedy, claim, configure, fails, own_server, run, sql};
 use crate::{created, done};
 
 #[test]
@@ -27,9 +27,8 @@ async fn fsync_off_needs_the_named_override() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn synchronous_commit_off_is_refused_and_local_is_a_warning() {
-    let server = PostgresServer::shared().await;
-    let name = empty_database(server).await;
-    let store = created(server.uri("postgres", &name));
+    let store = crate::postgres_ledger().await;
+    let name = crate::database_name(&store);
     let set = |value| format!("ALTER DATABASE {name} SET synchronous_commit = {value}");
     sql(&store, &set("local")).await;
     let exit = run(&store, &claim(1));
@@ -44,8 +43,7 @@ async fn synchronous_commit_off_is_refused_and_local_is_a_warning() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn an_unusable_sequence_is_refused_with_its_repair() {
-    let server = PostgresServer::shared().await;
-    let store = created(server.uri("postgres", &empty_database(server).await));
+    let store = crate::postgres_ledger().await;
     done(&run(&store, &claim(1)), "applied");
     for (player, change) in (2..).zip(["RESTART", "CACHE 20", "INCREMENT 2"]) {
         sql(&store, &format!("ALTER SEQUENCE reward_claim_number {change}")).await;

@@ -158,8 +158,7 @@ async fn the_timeouts_end_a_paused_worker() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn the_examples_with_kept_balances_apply_once() {
-    let uri = crate::database().await;
-    done(&run(&uri, "migrate --schema ledger"), "");
+    let uri = crate::ledger_in_own_schema().await;
     let purchase = r#"SELECT ledger.ledger_keep_balances();
         SELECT ledger.ledger_grant(42, 'gift', '{"free": 30, "paid": 500, "points-2026-11": 9}', unfenced => true);
         SELECT ledger.ledger_grant(42, 'purchase:pi_2', '{"gems": 1000, "sword": 1}', unfenced => true, source_key => 'stripe:pi_2')"#;

@@ -1,63 +1,48 @@
 //! The commands and the service on a ledger with a wallet function.
 
-use super::migration_locks::Transaction;
-use super::{PostgresServer, Service, claim, empty_database, fails, run, sql};
+use super::payouts::payout;
+use super::{Service, claim, fails, run, sql};
+use crate::program::Exit;
 use crate::{done, refused};
 
 const WALLET: &str = "CREATE TABLE wallet (player bigint PRIMARY KEY CONSTRAINT banned CHECK (player <> 1), balance bigint); \
      CREATE FUNCTION credit(entry ledger.ledger_entry) RETURNS bigint LANGUAGE sql AS \
        'INSERT INTO wallet VALUES (entry.player_id::bigint, entry.amount) \
         ON CONFLICT (player) DO UPDATE SET balance = wallet.balance + excluded.balance RETURNING balance'";
+const REGISTER: &str = "SELECT ledger.ledger_set_wallet('credit', guarded => false)";
 const TOTAL: &str = "SELECT coalesce(sum(balance), 0) FROM wallet";
 
 /// A ledger in a schema of its own, next to a wallet that rejects player 1 and is not registered yet.
 async fn ledger_and_wallet() -> String {
-    let server = PostgresServer::shared().await;
-    let store = server.uri("postgres", &empty_database(server).await);
-    done(&run(&store, "migrate --schema ledger"), "up to date");
+    let store = crate::ledger_in_own_schema().await;
     sql(&store, WALLET).await;
     store
 }
 
+/// Pays 1 gold to each of 300 players, which takes two batches.
+fn pay_all(store: &str) -> Exit {
+    let rows = String::from_iter((1..=300).map(|player| format!("{player},spring,gold,1\n")));
+    payout(store, &rows, "--resource season --fence-token 1")
+}
+
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
-async fn a_payout_passes_over_a_rejected_or_locked_player_and_a_rerun_completes_it() {
+async fn a_payout_passes_over_a_rejected_player_and_a_rerun_completes_it() {
     let store = ledger_and_wallet().await;
-    sql(
-        &store,
-        "SELECT ledger.ledger_set_wallet('credit', guarded => false)",
-    )
-    .await;
-    let scratch = tempfile::tempdir().unwrap();
-    let payout = |store: &str, event: &str| {
-        let rows = String::from_iter((1..=1000).map(|player| format!("{player},{event},gold,1\n")));
-        let file = scratch.path().join("payout.csv");
-        std::fs::write(&file, format!("player_id,reward_event_id,item,amount\n{rows}")).unwrap();
-        run(
-            store,
-            &format!("payout {} --resource season --fence-token 1", file.display()),
-        )
-    };
+    sql(&store, REGISTER).await;
     let service = Service::start(&store, "");
     for store in [&format!("http://{}", service.http.address), &store] {
-        let exit = payout(store, "spring");
+        let exit = pay_all(store);
         refused(&exit, "rejected: 1 gold in 1 rows");
         assert!(
             exit.stderr.contains("of player 1: the wallet function") && exit.stderr.contains("banned"),
             "{exit:#?}"
         );
     }
-    assert_eq!(sql(&store, TOTAL).await, ["999"]);
+    assert_eq!(sql(&store, TOTAL).await, ["299"]);
     sql(&store, "ALTER TABLE wallet DROP CONSTRAINT banned").await;
-    done(&payout(&store, "spring"), "applied: 1 gold");
-
-    let paused = Transaction::begin(&store, "SELECT ledger.ledger_take_over('lock:player-1', 1)");
-    let said = fails(payout(&store, "winter"), &["of player 1: not confirmed"]);
-    assert_eq!(said.matches("not confirmed").count(), 1, "{said}");
-    assert_eq!(sql(&store, TOTAL).await, ["1999"]);
-    drop(paused);
-    done(&payout(&store, "winter"), "applied: 1 gold");
-    assert_eq!(sql(&store, TOTAL).await, ["2000"]);
+    done(&pay_all(&store), "applied: 1 gold");
+    assert_eq!(sql(&store, TOTAL).await, ["300"]);
     done(&run(&store, "audit"), "no violation");
 }
 
@@ -65,11 +50,7 @@ async fn a_payout_passes_over_a_rejected_or_locked_player_and_a_rerun_completes_
 #[ignore = "needs PostgreSQL"]
 async fn the_service_logs_why_a_broken_wallet_failed_a_grant() {
     let store = ledger_and_wallet().await;
-    sql(
-        &store,
-        "SELECT ledger.ledger_set_wallet('credit', guarded => false)",
-    )
-    .await;
+    sql(&store, REGISTER).await;
     let service = Service::start(&store, "");
     let grant = r#"{"player_id": "7", "reward_event_id": "quest", "items": {"gold": "5"},
         "resource": "lock:player-7", "fence_token": "1"}"#;
@@ -88,11 +69,7 @@ async fn an_import_credits_nothing_and_keeps_the_wallet() {
     let (store, copy) = (ledger_and_wallet().await, ledger_and_wallet().await);
     let grant = r#"SELECT outcome FROM ledger.ledger_grant(7, 'pack', '{"gold": 500, "gems": 5}', 'lock:player-7', 1,
         source_key => 'pi_1', metadata => '{"store": "web"}')"#;
-    sql(
-        &store,
-        "SELECT ledger.ledger_set_wallet('credit', guarded => false)",
-    )
-    .await;
+    sql(&store, REGISTER).await;
     sql(&store, grant).await;
     let scratch = tempfile::tempdir().unwrap();
     let dir = scratch.path().display();
@@ -112,11 +89,7 @@ async fn an_import_credits_nothing_and_keeps_the_wallet() {
 #[ignore = "needs PostgreSQL"]
 async fn an_imported_pending_row_waits_for_an_operator() {
     let store = ledger_and_wallet().await;
-    sql(
-        &store,
-        "SELECT ledger.ledger_set_wallet('credit', guarded => false)",
-    )
-    .await;
+    sql(&store, REGISTER).await;
     let scratch = tempfile::tempdir().unwrap();
     let dir = scratch.path().display();
     for line in ["create".to_owned(), claim(7), format!("export --to {dir}/export")] {
@@ -130,4 +103,26 @@ async fn an_imported_pending_row_waits_for_an_operator() {
     assert_eq!(sql(&store, TOTAL).await, ["0"]);
     done(&run(&store, "outbox retry 1 --reason unpaid"), "credited");
     assert_eq!(sql(&store, TOTAL).await, ["500"]);
+}
+
+/// The store treats any claim that takes more than a second as slow, and queues it behind the locked player's.
+mod timed {
+    use super::{REGISTER, TOTAL, done, fails, ledger_and_wallet, pay_all, run, sql};
+    use crate::postgres::migration_locks::Transaction;
+
+    #[tokio::test]
+    #[ignore = "needs PostgreSQL"]
+    async fn a_payout_passes_over_a_locked_player_and_a_rerun_completes_it() {
+        let store = ledger_and_wallet().await;
+        sql(&store, "ALTER TABLE wallet DROP CONSTRAINT banned").await;
+        sql(&store, REGISTER).await;
+        let paused = Transaction::begin(&store, "SELECT ledger.ledger_take_over('lock:player-1', 1)");
+        let said = fails(pay_all(&store), &["of player 1: not confirmed"]);
+        assert_eq!(said.matches("not confirmed").count(), 1, "{said}");
+        assert_eq!(sql(&store, TOTAL).await, ["299"]);
+        drop(paused);
+        done(&pay_all(&store), "applied: 1 gold");
+        assert_eq!(sql(&store, TOTAL).await, ["300"]);
+        done(&run(&store, "audit"), "no violation");
+    }
 }
