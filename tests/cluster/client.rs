@@ -23,6 +23,12 @@ pub(crate) fn runtime() -> Runtime {
     builder.worker_threads(2).enable_all().build().unwrap()
 }
 
+/// Connects a client whose calls outlast a failover and a stall of the host together.
+pub(crate) fn patient_client(runtime: &Runtime, endpoints: &str) -> FenceClient {
+    let builder = FenceClient::builder().operation_timeout(SOON);
+    runtime.block_on(builder.connect(endpoints)).unwrap()
+}
+
 /// Returns the addresses of all nodes, starting with `first`.
 fn endpoints(trio: &Trio, first: u64) -> String {
     let [second, third] = others(first);

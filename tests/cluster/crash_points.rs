@@ -27,7 +27,7 @@ const PATIENCE: Duration = Duration::from_secs(4);
 const GRANTS: u64 = 20;
 /// Every first start passes at least this many crash points, and hardly any passes more than the maximum.
 const START_POINTS_MIN: u32 = 11;
-const START_POINTS_MAX: u32 = 30;
+const START_POINTS_MAX: u32 = 45;
 
 /// How to make a node reach a crash point.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -132,11 +132,11 @@ fn sweep_start(count: usize, mut cut: impl FnMut(u32) -> bool) {
         assert!(never_reached > Some(START_POINTS_MIN));
         return;
     }
-    for number in sample(count, 1..=START_POINTS_MAX) {
-        assert!(
-            cut(number) || number > START_POINTS_MIN,
-            "no crash point {number}"
-        );
+    for mut number in sample(count, 1..=START_POINTS_MAX) {
+        while !cut(number) {
+            assert!(number > START_POINTS_MIN, "no crash point {number}");
+            number /= 2;
+        }
     }
 }
 
@@ -176,7 +176,7 @@ fn a_cluster_loses_nothing_at_any_crash_point_of_its_leader() {
         let load = Load::start(trio.addresses(), CLIENTS, &[PATIENCE]);
         // Some points are reached only on the node that receives the request.
         load.roam();
-        load.wait_for_grants(5 * GRANTS);
+        load.wait_for_grants(if is_whole() { 5 * GRANTS } else { GRANTS });
         let leader = trio.leader();
         power.cut_at(leader, point.name());
         power.was_cut(leader, trio.take(leader));

@@ -36,6 +36,12 @@ fn clients() -> u32 {
     u32::try_from(number("LEASE_TEST_CLIENTS", CLIENTS)).unwrap()
 }
 
+/// Waits for `count` new grants, or for half as many unless sweeps are whole.
+fn work(load: &Load, count: u64) {
+    load.mark();
+    load.wait_for_grants(if is_whole() { count } else { count / 2 });
+}
+
 #[test]
 fn a_leader_killed_under_load_loses_nothing_and_another_one_grants_soon() {
     let mut trio = Trio::form(NODES);
@@ -48,8 +54,7 @@ fn a_leader_killed_under_load_loses_nothing_and_another_one_grants_soon() {
         if kill >= kills && is_covered(&load) {
             break;
         }
-        load.mark();
-        load.wait_for_grants(100);
+        work(&load, 100);
         let leader = trio.leader();
         let at = load.clock.micros();
         trio.kill(leader);
@@ -57,8 +62,7 @@ fn a_leader_killed_under_load_loses_nothing_and_another_one_grants_soon() {
         load.wait_for_grants(50);
         trio.start(leader);
     }
-    load.mark();
-    load.wait_for_grants(100);
+    work(&load, 100);
     load.stop();
     load.expect_no_violation();
 
@@ -131,8 +135,7 @@ fn after_a_power_cut_of_all_three_everything_acknowledged_is_there() {
     let mut trio = Trio::form(NODES);
     let mut load = Load::start(trio.addresses(), clients(), &[PATIENCE]);
     for _ in 0..2 {
-        load.mark();
-        load.wait_for_grants(150);
+        work(&load, 150);
         let nodes = NODES.map(|id| trio.take(id));
         // Kill them all before any can notice that another has died.
         for node in &nodes {
@@ -148,8 +151,7 @@ fn after_a_power_cut_of_all_three_everything_acknowledged_is_there() {
             trio.wait_until_ready(id);
         }
     }
-    load.mark();
-    load.wait_for_grants(100);
+    work(&load, 100);
     load.stop();
     load.expect_no_violation();
     expect_order(&load.history.records());

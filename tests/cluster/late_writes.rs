@@ -163,73 +163,73 @@ fn a_release_that_waited_for_a_lagging_follower_does_not_end_the_next_hold() {
     assert!(keys.is_empty(), "lost {keys:?} after the replies {replies:?}");
 }
 
-#[test]
-fn an_acquire_that_waited_in_a_paused_node_is_refused_and_its_retry_succeeds() {
-    let trio = Trio::form(NODES);
-    let [paused, other] = others(trio.leader());
-    let (mut late, mut elsewhere) = (connected(&trio, paused), trio.client(other));
-    let mut popper = connected(&trio, paused);
-    trio.pause(paused);
-    popper.send("BLPOP list 1");
-    late.send("SET k A NX PX 600000");
-    wait_until_elapsed(now(), CLIENT_TIMEOUT);
-    hold(&mut elsewhere, "k");
-    elsewhere.expect_effect("DELEX k IFEQ A", ":1");
-    trio.resume(paused);
-    for reply in [late.hear(), popper.hear()] {
-        assert!(reply.starts_with("-CLUSTERDOWN"), "{reply}");
-    }
-    let counted = tests::http::metric(trio.node(paused).admin(), "lease_late_writes_total");
-    assert!(counted > Some(0.0), "{counted:?}");
-    assert_eq!(elsewhere.say("EXISTS k"), ":0");
-    assert_eq!(late.reconnecting().say("SET k A NX PX 600000"), "+OK");
-}
-
-/// The pipeline is larger than the socket's receive buffer, so most of it reaches the node only after the pause.
-#[test]
-fn a_long_pipeline_that_waited_in_a_paused_node_is_refused_to_its_end() {
-    const COMMANDS: usize = 2_000;
-    let trio = Trio::form(NODES);
-    let [paused, other] = others(trio.leader());
-    let mut late = connected(&trio, paused);
-    trio.pause(paused);
-    let command = encoded(&words(&format!("SET k {}", "v".repeat(1_000))));
-    let mut socket = late.socket().try_clone().unwrap();
-    std::thread::scope(|scope| {
-        scope.spawn(move || socket.write_all(&command.repeat(COMMANDS)).unwrap());
-        wait_until_elapsed(now(), CLIENT_TIMEOUT);
-        trio.resume(paused);
-        let refused = (0..COMMANDS).filter(|_| late.hear().starts_with("-CLUSTERDOWN"));
-        assert_eq!(refused.count(), COMMANDS);
-    });
-    assert_eq!(trio.client(other).say("EXISTS k"), ":0");
-}
-
-#[test]
-fn a_shared_connection_that_is_never_idle_recovers_from_a_pause() {
-    let trio = Trio::form_on_wires();
-    let [paused, _] = others(trio.leader());
-    // Each read takes so long that the next requests arrive during it.
-    let _slow = trio.wires().impair(Impairment::Latency(20));
-    let mut shared = connected(&trio, paused);
-    let mut socket = shared.socket().try_clone().unwrap();
-    let requests = [encoded(&words("GET k")), encoded(&words("SET k v"))].concat();
-    trio.pause(paused);
-    socket.write_all(&requests).unwrap();
-    wait_until_elapsed(now(), CLIENT_TIMEOUT);
-    trio.resume(paused);
-    std::thread::scope(|scope| {
-        let reader = scope.spawn(|| while shared.hear() != "+OK" {});
-        wait_until("a write succeeds", || {
-            socket.write_all(&requests).unwrap();
-            reader.is_finished().then_some(())
-        });
-    });
-}
-
-/// Tests that depend on the absence of stalls and elections.
+/// Tests that depend on the absence of stalls and elections. A node that is paused twice closes its connections.
 mod timed {
     use super::*;
+
+    #[test]
+    fn an_acquire_that_waited_in_a_paused_node_is_refused_and_its_retry_succeeds() {
+        let trio = Trio::form(NODES);
+        let [paused, other] = others(trio.leader());
+        let (mut late, mut elsewhere) = (connected(&trio, paused), trio.client(other));
+        let mut popper = connected(&trio, paused);
+        trio.pause(paused);
+        popper.send("BLPOP list 1");
+        late.send("SET k A NX PX 600000");
+        wait_until_elapsed(now(), CLIENT_TIMEOUT);
+        hold(&mut elsewhere, "k");
+        elsewhere.expect_effect("DELEX k IFEQ A", ":1");
+        trio.resume(paused);
+        for reply in [late.hear(), popper.hear()] {
+            assert!(reply.starts_with("-CLUSTERDOWN"), "{reply}");
+        }
+        let counted = tests::http::metric(trio.node(paused).admin(), "lease_late_writes_total");
+        assert!(counted > Some(0.0), "{counted:?}");
+        assert_eq!(elsewhere.say("EXISTS k"), ":0");
+        assert_eq!(late.reconnecting().say("SET k A NX PX 600000"), "+OK");
+    }
+
+    /// The pipeline is larger than the socket's receive buffer, so most of it reaches the node only after the pause.
+    #[test]
+    fn a_long_pipeline_that_waited_in_a_paused_node_is_refused_to_its_end() {
+        const COMMANDS: usize = 2_000;
+        let trio = Trio::form(NODES);
+        let [paused, other] = others(trio.leader());
+        let mut late = connected(&trio, paused);
+        trio.pause(paused);
+        let command = encoded(&words(&format!("SET k {}", "v".repeat(1_000))));
+        let mut socket = late.socket().try_clone().unwrap();
+        std::thread::scope(|scope| {
+            scope.spawn(move || socket.write_all(&command.repeat(COMMANDS)).unwrap());
+            wait_until_elapsed(now(), CLIENT_TIMEOUT);
+            trio.resume(paused);
+            let refused = (0..COMMANDS).filter(|_| late.hear().starts_with("-CLUSTERDOWN"));
+            assert_eq!(refused.count(), COMMANDS);
+        });
+        assert_eq!(trio.client(other).say("EXISTS k"), ":0");
+    }
+
+    #[test]
+    fn a_shared_connection_that_is_never_idle_recovers_from_a_pause() {
+        let trio = Trio::form_on_wires();
+        let [paused, _] = others(trio.leader());
+        // Each read takes so long that the next requests arrive during it.
+        let _slow = trio.wires().impair(Impairment::Latency(20));
+        let mut shared = connected(&trio, paused);
+        let mut socket = shared.socket().try_clone().unwrap();
+        let requests = [encoded(&words("GET k")), encoded(&words("SET k v"))].concat();
+        trio.pause(paused);
+        socket.write_all(&requests).unwrap();
+        wait_until_elapsed(now(), CLIENT_TIMEOUT);
+        trio.resume(paused);
+        std::thread::scope(|scope| {
+            let reader = scope.spawn(|| while shared.hear() != "+OK" {});
+            wait_until("a write succeeds", || {
+                socket.write_all(&requests).unwrap();
+                reader.is_finished().then_some(())
+            });
+        });
+    }
 
     #[test]
     fn a_distant_follower_accepts_a_release_before_it_has_applied_the_grant() {

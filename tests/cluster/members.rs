@@ -5,14 +5,14 @@ use std::time::Duration;
 use fence_client::{FenceClient, Lease};
 use lease_core::wire::Reply;
 use serde_json::Value;
-use tests::clock::{SOON, wait_until};
+use tests::clock::wait_until;
 use tests::cluster::{NODES, Trio};
 use tests::http::Request;
 use tests::sweep::sample;
 use tests::{Client, Exit, Launch, http, run_command, run_repeating};
 use tokio::task::JoinSet;
 
-use crate::client::runtime;
+use crate::client::{patient_client, runtime};
 use crate::disks::Disks;
 
 const LEASES: usize = 1_000;
@@ -53,8 +53,7 @@ fn c18_all_members_are_replaced_one_by_one_while_a_thousand_leases_are_renewed()
         trio.spawn_joining(id);
     }
     let endpoints: Vec<String> = trio.addresses().iter().map(ToString::to_string).collect();
-    let patient = FenceClient::builder().operation_timeout(SOON);
-    let client = runtime.block_on(patient.connect(&endpoints.join(","))).unwrap();
+    let client = patient_client(&runtime, &endpoints.join(","));
     let leases = runtime.block_on(acquire_all(&client));
 
     for (old, new) in NODES.into_iter().zip(later) {

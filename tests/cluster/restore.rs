@@ -10,7 +10,7 @@ use tests::cluster::{NODES, Trio, free_address, member_arguments};
 use tests::{Launch, Node, run_command, run_repeating};
 use tokio::runtime::Runtime;
 
-use crate::client::runtime;
+use crate::client::{patient_client, runtime};
 
 const RESOURCE: &str = "lock:reward:player-42";
 const TTL: Duration = Duration::from_secs(60);
@@ -41,7 +41,7 @@ impl Books {
     }
 
     fn connect(&self, endpoints: &str) -> FenceClient {
-        self.runtime.block_on(FenceClient::connect(endpoints)).unwrap()
+        patient_client(&self.runtime, endpoints)
     }
 }
 

@@ -16,7 +16,7 @@ use tests::sweep::is_whole;
 use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
 
-use crate::client::runtime;
+use crate::client::{patient_client, runtime};
 
 const WORKERS: usize = 8;
 const HELD: usize = 50;
@@ -67,7 +67,7 @@ fn a_rolling_restart_under_load_shows_clients_no_error_and_costs_no_lease() {
     let mut trio = Trio::form_by(NODES, |trio, id| trio.spawn_as(id, trio.launch(id).old_server()));
     let endpoints: Vec<String> = trio.addresses().iter().map(ToString::to_string).collect();
     let endpoints = endpoints.join(",");
-    let connect = || runtime.block_on(FenceClient::connect(&endpoints)).unwrap();
+    let connect = || patient_client(&runtime, &endpoints);
     let holder = connect();
     let held: Vec<Lease> = (0..HELD)
         .map(|number| {

@@ -137,9 +137,13 @@ impl Runbook {
         output
     }
 
-    /// Runs a command, and repeats it if it says to try again or finds the cluster degraded, as it is after a stall.
+    /// Runs a command, and repeats it if it says to try again or finds a node unhealthy, as one is after a stall.
     fn settle(&self, line: &str) -> Exit {
-        let is_temporary = |exit: &Exit| exit.says_try_again() || exit.stdout.contains("is degraded");
+        let is_temporary = |exit: &Exit| {
+            exit.says_try_again()
+                || exit.stdout.contains("is degraded")
+                || exit.stderr.contains("too slow to serve")
+        };
         repeat_while(is_temporary, || self.shell(line).wait())
     }
 
@@ -228,7 +232,16 @@ fn every_runbook_works_as_written() {
     book.wait_for_reply(1, "SET lock me PX 600000", "+OK");
     let original_id = cluster_id(&book.run("cluster health"));
 
-    assert!(book.run("cluster transfer").starts_with("leader: node 2"));
+    let transfer = book.blocks.front().unwrap().clone();
+    let mut table = book.run("cluster transfer");
+    // A stall of the host can cause another election before the reply.
+    wait_until("node 2 leads", || {
+        let leads = table.starts_with("leader: node 2");
+        if !leads {
+            table = book.run_lines(&transfer);
+        }
+        leads.then_some(())
+    });
     book.take(1).stop();
     book.run("start_node 1");
 

@@ -131,30 +131,6 @@ fn all_nodes_name_the_leader_and_announce_its_successor_when_it_is_killed() {
 }
 
 #[test]
-#[ignore = "needs unshare"]
-fn a_frozen_leader_is_replaced_and_names_its_successor_when_it_resumes() {
-    isolated(|| {
-        // On a wildcard address, a node is announced under the host of its peer address.
-        let mut trio = Trio::form_steady();
-        for id in NODES {
-            trio.kill(id);
-            let listen = format!("0.0.0.0:{}", trio.resp(id).port());
-            trio.spawn_as(id, trio.launch(id).listen(&listen).args(["--insecure"]));
-        }
-        NODES.into_iter().for_each(|id| trio.wait_until_ready(id));
-        let leader = agreed_master(&trio);
-        let mut at_leader = trio.client(leader);
-        let mut subscribers = [leader, others(leader)[0]].map(|id| subscribe(trio.client(id)));
-        trio.pause(leader);
-        let new = switched_from(&mut subscribers[1], trio.resp(leader));
-        assert_eq!(new, trio.resp(trio.leader_among(&others(leader))));
-        trio.resume(leader);
-        assert_eq!(switched_from(&mut subscribers[0], trio.resp(leader)), new);
-        expect_named(&mut at_leader, new);
-    });
-}
-
-#[test]
 fn a_partitioned_leader_names_nobody_and_disconnects_its_clients_until_it_is_back() {
     let trio = Trio::form_on_wires_with(&STEADY);
     let leader = agreed_master(&trio);
@@ -362,4 +338,33 @@ fn a_single_node_names_itself_under_its_configured_name_and_address() {
         let exposed = Launch::in_memory().args(["--sentinel-listen", "0.0.0.0:0"]);
         exposed.run_to_end().expect_failure(&["plain text"]);
     });
+}
+
+/// A node that is paused twice, by the test and by the host, closes its connections.
+mod timed {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs unshare"]
+    fn a_frozen_leader_is_replaced_and_names_its_successor_when_it_resumes() {
+        isolated(|| {
+            // On a wildcard address, a node is announced under the host of its peer address.
+            let mut trio = Trio::form(NODES);
+            for id in NODES {
+                trio.kill(id);
+                let listen = format!("0.0.0.0:{}", trio.resp(id).port());
+                trio.spawn_as(id, trio.launch(id).listen(&listen).args(["--insecure"]));
+            }
+            NODES.into_iter().for_each(|id| trio.wait_until_ready(id));
+            let leader = agreed_master(&trio);
+            let mut at_leader = trio.client(leader);
+            let mut subscribers = [leader, others(leader)[0]].map(|id| subscribe(trio.client(id)));
+            trio.pause(leader);
+            let new = switched_from(&mut subscribers[1], trio.resp(leader));
+            assert_eq!(new, trio.resp(trio.leader_among(&others(leader))));
+            trio.resume(leader);
+            assert_eq!(switched_from(&mut subscribers[0], trio.resp(leader)), new);
+            assert_eq!(at_leader.say(GET_MASTER), address_reply(new));
+        });
+    }
 }
