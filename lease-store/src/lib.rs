@@ -37,11 +37,10 @@
 //! The [modules](#modules) group the rest of the API by topic. Their names can also be imported from the crate root, except
 //! those of `command_line`.
 //!
-//! To embed the store with fewer dependencies, disable the default feature `command-line`. The compiler flag
-//! `--cfg lease_store_no_server` also leaves out [`Server`].
+//! To embed the store with fewer dependencies, disable the default features. [`Server`] needs the feature `server`.
 
 #![cfg_attr(
-    any(lease_store_no_server, not(feature = "command-line")),
+    not(feature = "command-line"),
     allow(
         dead_code,
         unused_imports,
@@ -58,7 +57,7 @@
 
 mod api;
 mod cluster;
-#[cfg(all(feature = "command-line", not(lease_store_no_server)))]
+#[cfg(feature = "command-line")]
 pub mod command_line;
 mod config;
 mod disk;
@@ -70,7 +69,7 @@ pub mod peers;
 pub mod raft;
 #[doc(hidden)]
 pub mod runtime;
-#[cfg(not(lease_store_no_server))]
+#[cfg(feature = "server")]
 mod server;
 #[cfg(any(test, feature = "test-util"))]
 #[doc(hidden)]
@@ -81,7 +80,7 @@ pub use api::start::StartError;
 pub use api::store::{LeaseStore, Store};
 pub use config::{ClusterConfig, StoreConfig};
 pub use node::error::StoreError;
-#[cfg(not(lease_store_no_server))]
+#[cfg(feature = "server")]
 pub use server::{Server, ServerConfig, ServerError};
 
 // Every name is also available at the root. rustdoc shows each glob as one line.
@@ -102,7 +101,7 @@ pub mod failures {
 /// The addresses, TLS, access control and Sentinel settings of a server.
 pub mod listeners {
     pub use crate::config::sentinel::{HostPort, SentinelConfig, SentinelConfigError, ServiceName};
-    #[cfg(not(lease_store_no_server))]
+    #[cfg(feature = "server")]
     pub use crate::server::{
         Encryption, Exposure, Ready,
         access::{PasswordError, UsersError},
