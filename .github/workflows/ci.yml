@@ -63,6 +63,27 @@ jobs:
       - name: Let the cache steps read what root wrote
         run: sudo chown -R --from=root "$USER" "$HOME"
 
+  # Every case of the sweeps, of which a change runs a sample.
+  sweeps:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-latest
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v4
+      - uses: mamba-org/setup-micromamba@v2
+      - run: >-
+          sudo env "PATH=$PATH" "HOME=$HOME" CI=true LEASE_TEST_SAMPLE=all
+          scripts/test rust clients examples timed simulation seeds
+
+  stalls:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+      - uses: mamba-org/setup-micromamba@v2
+      - run: sudo env "PATH=$PATH" "HOME=$HOME" CI=true scripts/test --stalls
+
   soak:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-latest

@@ -149,10 +149,10 @@ simulate() {
 
 run_simulation() {
     tests_in_one_process sim
-    simulate 0 4
+    simulate 0 1
 }
 
-run_seeds() { simulate 4 13; }
+run_seeds() { simulate 1 13; }
 
 prepare_verify() {
     need_python "it installs the link checker" || true
