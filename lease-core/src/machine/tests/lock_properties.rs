@@ -290,8 +290,6 @@ fn case(request: &Request, outcome: &Outcome) -> Option<&'static str> {
 #[test]
 fn grants_are_compatible_complete_fenced_in_order_and_never_late() {
     let mut config = cases(1_000);
-    // Fewer histories would not reach each case often enough.
-    config.cases = config.cases.max(1_000);
     config.failure_persistence = None;
     let histories = config.cases as usize;
     let reached = RefCell::new(Vec::new());

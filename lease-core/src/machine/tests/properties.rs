@@ -10,10 +10,8 @@ use super::words::{reloaded, snapshot_of};
 use crate::machine::{Applied, Command, Effect, EntryBody, LeaseMachine, Operation, Outcome};
 use crate::types::{Attachment, Timestamp};
 
-/// Runs `whole` cases with `LEASE_TEST_SAMPLE=all`, and otherwise a fifth of them. `PROPTEST_CASES` / 256 scales that.
-pub(super) fn cases(whole: u32) -> ProptestConfig {
-    let is_whole = std::env::var("LEASE_TEST_SAMPLE").is_ok_and(|sample| sample == "all");
-    let usual = if is_whole { whole } else { whole / 5 };
+/// So many cases; `PROPTEST_CASES` (256 if unset) makes it more or fewer in proportion.
+pub(super) fn cases(usual: u32) -> ProptestConfig {
     let config = ProptestConfig::default();
     ProptestConfig {
         cases: usual.saturating_mul(config.cases) / 256,

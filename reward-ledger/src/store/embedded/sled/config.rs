@@ -19,8 +19,7 @@ const CACHE_BYTES: u64 = 32 * 1_024 * 1_024;
 const MEMORY_PER_LOG_BYTE: u64 = 2;
 const CACHE_BYTES_MIN: u64 = 1_024 * 1_024;
 /// How long one step of the writer may take, unless said. A barrier takes a millisecond or so; a second is a sick disk.
-/// Unit tests are not optimized, and may run on a host that stalls.
-const STUCK_AFTER: Duration = Duration::from_secs(if cfg!(test) { 60 } else { 5 });
+const STUCK_AFTER: Duration = Duration::from_secs(5);
 const STUCK_AFTER_MIN: Duration = Duration::from_millis(100);
 const STUCK_AFTER_MAX: Duration = Duration::from_secs(600);
 
