@@ -213,6 +213,19 @@ fn assert_removal_is_noticed(member: &Node) {
     });
 }
 
+fn transfer_to_node_2(book: &mut Runbook) {
+    let transfer = book.blocks.front().unwrap().clone();
+    let mut table = book.run("cluster transfer");
+    // A stall of the host can cause another election before the reply.
+    wait_until("node 2 leads", || {
+        let leads = table.starts_with("leader: node 2");
+        if !leads {
+            table = book.run_lines(&transfer);
+        }
+        leads.then_some(())
+    });
+}
+
 #[test]
 #[ignore = "needs OpenSSL"]
 fn every_runbook_works_as_written() {
@@ -232,16 +245,7 @@ fn every_runbook_works_as_written() {
     book.wait_for_reply(1, "SET lock me PX 600000", "+OK");
     let original_id = cluster_id(&book.run("cluster health"));
 
-    let transfer = book.blocks.front().unwrap().clone();
-    let mut table = book.run("cluster transfer");
-    // A stall of the host can cause another election before the reply.
-    wait_until("node 2 leads", || {
-        let leads = table.starts_with("leader: node 2");
-        if !leads {
-            table = book.run_lines(&transfer);
-        }
-        leads.then_some(())
-    });
+    transfer_to_node_2(&mut book);
     book.take(1).stop();
     book.run("start_node 1");
 

@@ -121,6 +121,7 @@ impl Load {
     }
 
     /// Resets the counts of grants and replies, and returns the time.
+    #[expect(clippy::must_use_candidate, reason = "tests also call it only to reset")]
     pub fn mark(&self) -> Micros {
         let mut state = self.shared.lock();
         (state.grants, state.replies) = (0, 0);
@@ -167,6 +168,7 @@ impl Load {
     }
 
     /// Reads every lease that was ever requested, records the reads, and returns the leases that are held.
+    #[expect(clippy::must_use_candidate, reason = "tests also call it only to record")]
     pub fn read_all(&self, address: SocketAddr) -> Vec<(String, LeaseView)> {
         let records = self.history.records().into_iter();
         let resources: BTreeSet<String> = records.map(|record| record.resource).collect();
