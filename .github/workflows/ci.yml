@@ -73,7 +73,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
       - run: >-
           sudo env "PATH=$PATH" "HOME=$HOME" CI=true LEASE_TEST_SAMPLE=all
-          scripts/test rust clients examples timed simulation seeds
+          scripts/test rust clients examples timed simulation postgres-18 seeds
 
   stalls:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'

@@ -8,6 +8,7 @@ use lease_core::wire::{LeaseVerb, Reply};
 use tests::Client;
 use tests::clock::{SOON, now, wait_until};
 use tests::cluster::{NODES, Trio, others};
+use tests::sweep::is_whole;
 use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
 
@@ -23,9 +24,13 @@ pub(crate) fn runtime() -> Runtime {
     builder.worker_threads(2).enable_all().build().unwrap()
 }
 
-/// Connects a client whose calls outlast a failover and a stall of the host together.
+/// Connects a client whose calls outlast a failover and a stall of the host together. When sweeps are whole, it has the
+/// default timeout instead, which must outlast the failover alone.
 pub(crate) fn patient_client(runtime: &Runtime, endpoints: &str) -> FenceClient {
-    let builder = FenceClient::builder().operation_timeout(SOON);
+    let mut builder = FenceClient::builder();
+    if !is_whole() {
+        builder = builder.operation_timeout(SOON);
+    }
     runtime.block_on(builder.connect(endpoints)).unwrap()
 }
 

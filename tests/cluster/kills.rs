@@ -36,10 +36,10 @@ fn clients() -> u32 {
     u32::try_from(number("LEASE_TEST_CLIENTS", CLIENTS)).unwrap()
 }
 
-/// Waits for `count` new grants, or for half as many unless sweeps are whole.
+/// Waits for `count` new grants.
 fn work(load: &Load, count: u64) {
     load.mark();
-    load.wait_for_grants(if is_whole() { count } else { count / 2 });
+    load.wait_for_grants(count);
 }
 
 #[test]

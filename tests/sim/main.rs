@@ -38,7 +38,7 @@ fn seeds() -> Range<u64> {
 
 /// Returns the seeds that `LEASE_SIM_SEEDS` names, or else a sample of the usual ones.
 fn sampled_seeds() -> Vec<u64> {
-    if seeds() == SEEDS {
+    if std::env::var_os("LEASE_SIM_SEEDS").is_none() {
         sample(1, SEEDS)
     } else {
         seeds().collect()

@@ -97,7 +97,10 @@ async fn c26_an_acquire_dropped_at_any_moment_leaves_nothing_behind() {
             }
             tokio::task::yield_now().await;
         }
-        if let Some(reply) = answer {
+        // An acquire that does not wait can arrive before the last dropped one is released.
+        let must_be_granted =
+            |reply: &AcquireReply| wait_ms > 0 || !matches!(reply, AcquireReply::Held { .. });
+        if let Some(reply) = answer.filter(must_be_granted) {
             store.release(DB, name("a"), granted(&reply)).await.unwrap();
         }
         drop(acquire);
