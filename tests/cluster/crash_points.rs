@@ -202,7 +202,7 @@ fn a_follower_catches_up_whatever_crash_point_of_a_snapshot_it_ends_at() {
         trio.kill(away);
         lock(&mut trio.client(leader), 0..1);
         let (missed, mut locks) = (index(&trio, leader, "applied_index"), 1);
-        wait_until("whoever may lead has purged what the follower needs", || {
+        wait_until("each possible leader has purged what the follower needs", || {
             lock(&mut trio.client(leader), locks..locks + 10);
             locks += 10;
             let has_purged = |id| index(&trio, id, "purged_index") > missed;

@@ -71,7 +71,7 @@ fn catch_up_at_5_mbit(arguments: &[&str]) {
         assert_eq!(client.say(&format!("SET {key} {}", "v".repeat(bytes))), "+OK");
     }
     let has_purged = |id| status(&trio, id, "purged_index") > missed.map(|index| index + 20);
-    wait_until("whoever may lead has purged what the follower needs", || {
+    wait_until("each possible leader has purged what the follower needs", || {
         (!purge || others(follower).into_iter().all(has_purged)).then_some(())
     });
     // The reported applied index can lag behind the last reply.

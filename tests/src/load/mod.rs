@@ -197,7 +197,7 @@ impl Load {
     /// Reads every lease on every node, and checks the whole history against the rules that hold through any pause.
     #[track_caller]
     pub fn expect_no_violation(&self) {
-        // Cluster time stands still while the host stalls, which it may do at any time.
+        // Cluster time is paused while the host stalls, which it may do at any time.
         self.expect_no_violation_or_late_expiry(&[Outage {
             from: 0,
             to: Micros::MAX,
