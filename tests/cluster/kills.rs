@@ -157,3 +157,44 @@ fn after_a_power_cut_of_all_three_everything_acknowledged_is_there() {
     expect_order(&load.history.records());
     expect_coverage(&load.history.records());
 }
+
+mod timed {
+    use tests::Launch;
+    use tests::cluster::{free_address, others};
+    use tests::history::Outage;
+
+    use super::*;
+
+    #[test]
+    fn a_single_node_that_is_killed_delays_expiries_only_while_it_is_down() {
+        let (directory, address) = (tempfile::tempdir().unwrap(), free_address());
+        let launch = Launch::in_directory(directory.path()).listen(&address.to_string());
+        let node = launch.clone().start();
+        let mut load = Load::start(vec![address], clients(), &[PATIENCE]);
+        work(&load, 200);
+        let from = load.clock.micros();
+        node.kill();
+        let _node = launch.start();
+        work(&load, 50);
+        let to = load.clock.micros();
+        work(&load, 200);
+        load.stop();
+        load.expect_no_violation_or_late_expiry(&[Outage { from, to }]);
+    }
+
+    #[test]
+    fn a_new_cluster_serves_each_first_attempt_and_a_follower_keeps_its_clients_when_the_leader_is_killed() {
+        let mut trio = Trio::form(NODES);
+        let mut clients = NODES.map(|id| (id, trio.client(id).without_repeats()));
+        for (id, client) in &mut clients {
+            assert_eq!(client.say(&format!("SET lock-{id} me NX PX 600000")), "+OK");
+        }
+        let leader = trio.leader();
+        trio.kill(leader);
+        others(leader).into_iter().for_each(|id| trio.wait_for_write(id));
+        for (id, client) in clients.iter_mut().filter(|(id, _)| *id != leader) {
+            assert_eq!(client.say(&format!("GET lock-{id}")), "\"me\"");
+            assert_eq!(client.say(&format!("DEL lock-{id}")), ":1");
+        }
+    }
+}

@@ -170,7 +170,7 @@ async fn a_wait_and_a_campaign_outlast_an_outage_a_lost_leader_and_a_full_store(
         begin(&store, &a.kit);
         let (waiting, election) = (a.client.lease("l").wait(ms(3_600_000)), a.client.election("e"));
         let (lease, leadership, ()) = tokio::join!(waiting.acquire(), election.campaign(""), async {
-            tokio::time::sleep(ms(100_000)).await;
+            tokio::time::sleep(ms(600_000)).await;
             end(&store, &a.kit);
         });
         assert!(lease.unwrap().is_valid() && leadership.unwrap().lease().is_valid());

@@ -105,11 +105,11 @@ async fn c26_an_acquire_dropped_at_any_moment_leaves_nothing_behind() {
         }
         drop(acquire);
     }
-    eventually("all leases end", || {
-        store.stats().leases == 0 && store.stats().waiters == 0
+    // The last acquire is registered as a caller before the statistics show its grant or its wait.
+    eventually("no caller, holder or waiter is left", || {
+        store.parked_callers() == 0 && store.stats().leases == 0 && store.stats().waiters == 0
     })
     .await;
-    assert_eq!(store.parked_callers(), 0);
     granted(&store.acquire(DB, ask("a", "y", 1_000)).await.unwrap());
     store.shutdown().await.unwrap();
 }

@@ -35,7 +35,8 @@ pub(crate) async fn on_each_store(test: impl Fn(&str)) {
 
 /// Like [`on_each_store`], for a rule that lies above the store. A sample uses only one of them.
 pub(crate) async fn on_sampled_stores(test: impl Fn(&str)) {
-    for store in sample(1, [Store::Sled, Store::Postgres]) {
+    let postgres = installed_or_skip().then_some(Store::Postgres);
+    for store in sample(1, [Store::Sled].into_iter().chain(postgres)) {
         store.run(&test).await;
     }
 }

@@ -1,5 +1,7 @@
 //! Chooses the cases that a sweep runs. A sweep is a test that repeats one check for many cases.
 
+use std::panic::Location;
+
 use crate::random::Random;
 
 /// Holds `all`, or the seed of the samples.
@@ -37,8 +39,16 @@ impl Selection {
 
 /// Returns a seeded sample of `count` cases in their order, or all of them with `LEASE_TEST_SAMPLE=all`.
 #[must_use]
+#[track_caller]
 pub fn sample<T>(count: usize, cases: impl IntoIterator<Item = T>) -> Vec<T> {
-    Selection::from_environment().of(count, cases)
+    let selection = match Selection::from_environment() {
+        Selection::All => Selection::All,
+        // Otherwise, all sweeps of one length would run the cases at the same positions.
+        Selection::Sample { seed } => Selection::Sample {
+            seed: seed.wrapping_add(Location::caller().line().into()),
+        },
+    };
+    selection.of(count, cases)
 }
 
 /// Whether sweeps run all of their cases. A check of a whole sweep's coverage applies only then.

@@ -75,7 +75,9 @@ pub(super) async fn claims_of_many_players_beside_each_other_all_arrive(open: Le
 pub(super) async fn an_audit_beside_claims_finds_nothing(open: LedgerBuilder) {
     type Work<'a> = Pin<Box<dyn Future<Output = ()> + 'a>>;
     let ledger = &open.open();
-    let works = (0..400_i64).map(|number| -> Work<'_> {
+    let is_whole = std::env::var("LEASE_TEST_SAMPLE").is_ok_and(|sample| sample == "all");
+    let count: i64 = if is_whole { 1_200 } else { 400 };
+    let works = (0..count).map(|number| -> Work<'_> {
         if number % 50 == 0 {
             return Box::pin(is_sound(ledger));
         }

@@ -258,29 +258,35 @@ async fn a_call_that_waited_for_the_upgrade_succeeds_or_fails_whole() {
     );
 }
 
-#[tokio::test]
-#[ignore = "needs PostgreSQL"]
-async fn an_upgrade_displaces_a_slow_autovacuum_without_blocking_claims() {
-    let server = own_server().await;
-    let owner = server.uri("postgres", "postgres");
-    sql(&owner, &read(DUMP_0_2_0)).await;
-    // Migration 8 alters this table. Its vacuum would take minutes.
-    let bloat = "ALTER TABLE reward_outbox_pruned SET (fillfactor = 10, \
-           autovacuum_vacuum_cost_delay = 100, autovacuum_vacuum_cost_limit = 1); \
-         INSERT INTO reward_outbox_pruned SELECT n, n, 0 FROM generate_series(1, 30000) n; DELETE FROM reward_outbox_pruned";
-    sql(&owner, bloat).await;
-    configure(&server, "autovacuum_naptime", "1s").await;
-    let locks = "FROM pg_locks WHERE relation = 'reward_outbox_pruned'::regclass";
-    wait_for_value(&owner, &format!("SELECT count(*) {locks}"), "1").await;
+/// The server cancels the autovacuum within one particular second of the upgrade's wait. If a stall skips that second, the
+/// upgrade waits for the autovacuum to finish.
+mod timed {
+    use super::*;
 
-    let prolonged = format!("SET deadlock_timeout = '5min'; {}", installer());
-    let (canceled, ()) = tokio::join!(execute(&owner, &prolonged), async {
-        wait_for_value(&owner, &format!("SELECT count(*) {locks} AND NOT granted"), "1").await;
-        let without_waiting = format!("SET lock_timeout = '10s'; {}", claim_of_0_2_0(101));
-        assert_eq!(sql(&owner, &without_waiting).await, ["applied"]);
-        let cancel = format!("SELECT pg_cancel_backend(pid) {locks} AND NOT granted");
-        assert_eq!(sql(&owner, &cancel).await, ["t"]);
-    });
-    assert!(canceled.is_err());
-    migrate(&owner, "public").await;
+    #[tokio::test]
+    #[ignore = "needs PostgreSQL"]
+    async fn an_upgrade_displaces_a_slow_autovacuum_without_blocking_claims() {
+        let server = own_server().await;
+        let owner = server.uri("postgres", "postgres");
+        sql(&owner, &read(DUMP_0_2_0)).await;
+        // Migration 8 alters this table. Its vacuum would take minutes.
+        let bloat = "ALTER TABLE reward_outbox_pruned SET (fillfactor = 10, \
+               autovacuum_vacuum_cost_delay = 100, autovacuum_vacuum_cost_limit = 1); \
+             INSERT INTO reward_outbox_pruned SELECT n, n, 0 FROM generate_series(1, 30000) n; DELETE FROM reward_outbox_pruned";
+        sql(&owner, bloat).await;
+        configure(&server, "autovacuum_naptime", "1s").await;
+        let locks = "FROM pg_locks WHERE relation = 'reward_outbox_pruned'::regclass";
+        wait_for_value(&owner, &format!("SELECT count(*) {locks}"), "1").await;
+
+        let prolonged = format!("SET deadlock_timeout = '5min'; {}", installer());
+        let (canceled, ()) = tokio::join!(execute(&owner, &prolonged), async {
+            wait_for_value(&owner, &format!("SELECT count(*) {locks} AND NOT granted"), "1").await;
+            let without_waiting = format!("SET lock_timeout = '10s'; {}", claim_of_0_2_0(101));
+            assert_eq!(sql(&owner, &without_waiting).await, ["applied"]);
+            let cancel = format!("SELECT pg_cancel_backend(pid) {locks} AND NOT granted");
+            assert_eq!(sql(&owner, &cancel).await, ["t"]);
+        });
+        assert!(canceled.is_err());
+        migrate(&owner, "public").await;
+    }
 }

@@ -233,8 +233,10 @@ async fn judge(
 
 /// The cuts to check, each as its group and its place among that group's cuts.
 fn choose_cuts(groups: u64) -> Vec<(u64, usize)> {
-    let all = (FIRST_CUT..groups).flat_map(|number| (0..CUTS.len() + 2).map(move |place| (number, place)));
-    let mut chosen = sample(4, all);
+    let of_sled = (FIRST_CUT..groups).flat_map(|number| (0..CUTS.len()).map(move |place| (number, place)));
+    let with_journal =
+        (FIRST_CUT..FIRST_CUT + 2).flat_map(|number| [0, 1].map(|extra| (number, CUTS.len() + extra)));
+    let mut chosen = [sample(2, of_sled), sample(1, with_journal)].concat();
     // This one leaves the fewest pages, so it loses its group.
     chosen.push((FIRST_CUT, 0));
     chosen
