@@ -3,6 +3,8 @@
 
 # The named suites build with these options, so that none recompiles a dependency with other features.
 WORKSPACE=(--locked --profile test --workspace --all-features)
+COMPILER=()
+TARGETS=(--lib --bins --tests --examples)
 # The default run builds only the published packages and the launchers, and omits the feature sqlx.
 PRODUCTS=(
     --locked --profile test
@@ -52,13 +54,20 @@ core_tests() {
     filtered_tests "${tests[@]}" --lib -- --include-ignored --skip=timed:: "${CORE_ADDITIONS[@]}"
 }
 
+# Makes Clippy compile the workspace, and its benchmarks too. A separate run of Clippy would repeat half of the build's work.
+lint_while_building() {
+    COMPILER=(--config "build.rustc-workspace-wrapper='$PWD/scripts/suites/clippy-rustc'")
+    TARGETS=(--all-targets)
+}
+
 build_rust_tests() {
-    cargo build "${WORKSPACE[@]}" --lib --bins --tests --examples
+    cargo build "${COMPILER[@]}" "${WORKSPACE[@]}" "${TARGETS[@]}"
     find_programs
     need_nextest
     # With this list, nextest does not wait for the lock of a build that runs in the background.
     binaries=${LEASE_TEST_PROGRAMS%/*}/test-binaries.json
-    cargo nextest list --locked --workspace --all-features --list-type binaries-only --message-format json >"$binaries"
+    cargo nextest list "${COMPILER[@]}" --locked --workspace --all-features --list-type binaries-only \
+        --message-format json >"$binaries"
 }
 
 # tests_in_one_process NAME: runs a test binary of the package `tests` without nextest.

@@ -9,7 +9,7 @@ prepare_lint() {
 
 run_lint() {
     scripts/suites/check-reachable
-    scripts/verify --quick
+    if ((${#COMPILER[@]} > 0)); then scripts/verify --without-clippy; else scripts/verify --quick; fi
 }
 
 # The suite clients lints the clients themselves, and their tests.
@@ -46,7 +46,7 @@ run_timed() {
 }
 
 run_doctests() {
-    cargo test "${WORKSPACE[@]}" --no-fail-fast --doc
+    cargo test "${COMPILER[@]}" "${WORKSPACE[@]}" --no-fail-fast --doc
 }
 
 # The part of the suite clients that the default run includes.
