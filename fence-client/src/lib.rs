@@ -109,5 +109,9 @@ pub mod values {
     pub use lease_core::{Database, InvalidValue, LeaseName, Metadata, OwnerId, RequestId};
 }
 
+/// For `fence lock`, whose two processes share a deadline.
+#[doc(hidden)]
+pub use runtime::clock::host_time;
+
 #[cfg(test)]
 mod tests;

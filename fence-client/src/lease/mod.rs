@@ -117,6 +117,15 @@ impl Lease {
         self.hold.over().await
     }
 
+    /// Waits until the lease has been renewed since the last call. For `fence lock`, whose reaper needs each deadline.
+    ///
+    /// # Cancel safety
+    /// Cancel safe.
+    #[doc(hidden)]
+    pub async fn renewed(&self) {
+        self.hold.extended.notified().await;
+    }
+
     /// Runs `work` while the lease is held. The lease is checked before every poll, and `work` is dropped when the
     /// lease is lost.
     ///

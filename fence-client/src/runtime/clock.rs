@@ -17,7 +17,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A point on the client's clock, in nanoseconds since an arbitrary start. It means nothing to another process.
+/// A point on the client's clock, in nanoseconds since an arbitrary start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Moment(u64);
 
@@ -111,6 +111,12 @@ impl Clock {
             Source::Custom(now) => now(),
         }
     }
+}
+
+/// The time on the system's clock that counts suspend. On Linux and macOS, all processes of a host read the same clock.
+#[must_use]
+pub fn host_time() -> Duration {
+    Moment(0).until(system_now())
 }
 
 /// The time of tokio's timers, only for waiting: it may be paused during a suspend.

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use lease_core::wire::LossReason as EndReason;
 use lease_core::{Fence, OwnerId, Ttl};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 use crate::error::loss::LossReason;
 use crate::runtime::clock::{Clock, Moment};
@@ -76,6 +76,8 @@ pub(crate) struct Hold {
     pub(crate) fence: Fence,
     pub(crate) owner: OwnerId,
     pub(crate) ttl: Ttl,
+    /// Notified when a renewal has moved the deadline.
+    pub(crate) extended: Notify,
     clock: Clock,
     state: watch::Sender<State>,
 }
@@ -96,6 +98,7 @@ impl Hold {
             fence,
             owner,
             ttl,
+            extended: Notify::new(),
             clock,
             state: watch::Sender::new(state),
         }
@@ -207,6 +210,9 @@ impl Hold {
         });
         if is_lost {
             self.log_loss("lease lost before its renewal was confirmed");
+        }
+        if extended == Extended::Yes {
+            self.extended.notify_one();
         }
         extended
     }

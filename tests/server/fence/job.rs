@@ -10,11 +10,13 @@ use super::lock::lock;
 use super::{SHORT_TTL, run};
 
 /// Prints its process id and keeps running, without holding the test's pipes open.
-const WORKER: &str = "sh -c 'echo worker=$$; exec sleep 100 >/dev/null 2>&1'";
+pub(super) const WORKER: &str = "sh -c 'echo worker=$$; exec sleep 100 >/dev/null 2>&1'";
 
-/// Scripts that run a worker outside their process group. In the last one, the worker's parent has exited.
-fn scripts() -> [String; 3] {
+/// Scripts that run a worker outside their process group. In the first one, it has a session of its own, as under `su`.
+/// In the last one, its parent has exited.
+fn scripts() -> [String; 4] {
     [
+        format!("setsid --fork --wait {WORKER}; true"),
         format!("timeout 100 {WORKER} 2>&-; true"),
         format!("exec bash -c 'set -m; \"$@\" & wait' - {WORKER}"),
         format!("(timeout 100 {WORKER} 2>&- &); exec sleep 100"),
@@ -22,7 +24,7 @@ fn scripts() -> [String; 3] {
 }
 
 /// The process whose id the job has printed as `NAME=ID`.
-fn printed(fence: &Node, name: &str) -> Pid {
+pub(super) fn printed(fence: &Node, name: &str) -> Pid {
     let id = fence.stdout().wait_for(Deadline::after(SOON), |text| {
         let (id, _) = text.split_once(&format!("{name}="))?.1.split_once('\n')?;
         Pid::from_raw(id.parse().ok()?)
@@ -35,11 +37,11 @@ pub(super) fn state(process: Pid) -> Option<char> {
     stat.rsplit_once(") ")?.1.chars().next()
 }
 
-fn is_running(process: Pid) -> bool {
+pub(super) fn is_running(process: Pid) -> bool {
     state(process).is_some_and(|state| !['Z', 'X'].contains(&state))
 }
 
-fn wait_for_end(process: Pid) {
+pub(super) fn wait_for_end(process: Pid) {
     wait_until("the process ends", || (!is_running(process)).then_some(()));
 }
 
@@ -198,7 +200,7 @@ fn a_daemon_and_the_children_that_fence_inherited_survive() {
         "sleep 100 >&- 2>&- & echo near=$!; set -m; sleep 100 >&- 2>&- & echo far=$!; exec \"$@\"",
         "bash",
     ];
-    let script = format!("echo reaper=$PPID; setsid {WORKER} & wait");
+    let script = format!("setsid -w sh -c '\"$@\" &' - {WORKER}; echo reaper=$PPID; exec sleep 100");
     for (victim, signal) in [
         ("fence", Signal::TERM),
         ("fence", Signal::KILL),
@@ -206,9 +208,11 @@ fn a_daemon_and_the_children_that_fence_inherited_survive() {
     ] {
         let running = fence_under(&wrapper, node.resp(), lock(&[], &script));
         let survivors = ["worker", "near", "far"].map(|name| printed(&running, name));
+        // The worker's parent has exited by now.
+        let reaper = printed(&running, "reaper");
         match victim {
             "fence" => running.signal(signal),
-            name => kill_process(printed(&running, name), signal).unwrap(),
+            _ => kill_process(reaper, signal).unwrap(),
         }
         drop(running.wait());
         for survivor in survivors {

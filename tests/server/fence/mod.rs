@@ -3,6 +3,7 @@
 mod cluster_id;
 mod connecting;
 mod job;
+mod job_end;
 mod lock;
 mod messages;
 mod terminal;

@@ -78,6 +78,47 @@ fn ctrl_z_stops_every_process_group_of_the_job_until_it_is_resumed() {
 }
 
 #[test]
+fn a_pager_and_the_job_take_turns_at_the_terminal_and_ctrl_z_stops_them_both() {
+    let node = Launch::in_memory().start();
+    // `timeout` ignores the signal by which its child asks for the terminal.
+    for wrapper in ["", "timeout 100"] {
+        let directory = tempfile::tempdir().unwrap();
+        // The job reads the terminal once the pager has opened `turn`.
+        let script = format!(
+            r#"set -m; cd {}; mkfifo turn
+            job='echo $$; cat turn; read answer; echo "job heard $answer."; exec sleep 100'
+            pager='read job; read key </dev/tty; echo "pager heard $key."; : >turn; head -n 1
+                read key </dev/tty; echo "pager heard $key, job=$job."; exec cat'
+            "$0" lock job --ttl 1h -- {wrapper} sh -c "$job" | sh -c "$pager"
+            echo suspended; read; fg"#,
+            directory.path().display()
+        );
+        let ((mut session, mut screen), mut shown) = (on_terminal(&node, &script), String::new());
+        for (line, answer) in [
+            ("one", "pager heard one."),
+            ("two", "job heard two."),
+            ("three", "pager heard three, job="),
+        ] {
+            writeln!(screen, "{line}").unwrap();
+            read_until(&mut screen, &mut shown, answer);
+        }
+        screen.write_all(&[CTRL_Z]).unwrap();
+        read_until(&mut screen, &mut shown, "suspended");
+        let (id, _) = shown.split_once("job=").unwrap().1.split_once('.').unwrap();
+        let worker = Pid::from_raw(id.parse().unwrap()).unwrap();
+        wait_until("the job stops", || (state(worker) == Some('T')).then_some(()));
+        screen.write_all(b"\n").unwrap();
+        wait_until("the job resumes", || (state(worker) == Some('S')).then_some(()));
+        screen.write_all(&[CTRL_C]).unwrap();
+        wait_until("the key ends it", || session.try_wait().unwrap());
+        wait_until("it is released", || {
+            (node.client().say("GET job") == "nil").then_some(())
+        });
+        assert_eq!(state(worker), None);
+    }
+}
+
+#[test]
 fn the_caller_gets_the_terminal_back_if_the_reaper_dies() {
     let node = Launch::in_memory().start();
     let script = r#""$0" lock job -- sh -c 'read line; kill -KILL $PPID; exec sleep 100'

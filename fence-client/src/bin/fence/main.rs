@@ -104,7 +104,8 @@ fn main() -> ExitCode {
         return code;
     }
     let cli = parse();
-    let _writer = matches!(cli.command, Command::Lock(_)).then(write_in_background);
+    let is_lock = matches!(cli.command, Command::Lock(_));
+    let _writer = is_lock.then(|| lock::without_stop_signals(write_in_background));
     cli.store.warn_of_unused_options();
     let filter = EnvFilter::try_from_env("FENCE_LOG").unwrap_or_else(|_| EnvFilter::new(DEFAULT_LOG));
     tracing_subscriber::fmt()
@@ -112,8 +113,11 @@ fn main() -> ExitCode {
         .with_writer(|| Log::Queued)
         .with_ansi(std::io::stderr().is_terminal())
         .init();
-    // One thread: lock blocks signals for the calling thread only.
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    // `lock` decides in this thread whether a signal stops the process, so no other thread may receive one.
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .on_thread_start(lock::block_stop_signals)
+        .enable_all()
+        .build();
     let ended = match runtime {
         Ok(runtime) => runtime.block_on(carry_out(&cli.store, cli.command)),
         Err(error) => Err(error.into()),

@@ -3,15 +3,16 @@
 use std::ffi::{OsStr, OsString};
 use std::io;
 use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::process::ExitStatusExt as _;
-use std::process::{Command, ExitStatus};
+use std::process::Command;
 
-use fence_client::Lease;
+use fence_client::{Lease, MultiLease, host_time};
 use lease_core::limits::LOCK_NAMES_MAX;
 use rustix::process::{Pid, Signal};
 
+use super::messages::{Order, Report, to_raw};
+use super::process::Process;
 use super::processes::Processes;
-use super::reaper::Reaper;
+use super::reaper::{Reaper, died};
 
 #[derive(Debug)]
 pub(super) struct Job {
@@ -26,7 +27,7 @@ pub(super) struct Job {
 impl Drop for Job {
     fn drop(&mut self) {
         if !self.is_finished {
-            self.processes.signal(Signal::KILL);
+            self.signal(Signal::KILL);
         }
     }
 }
@@ -40,17 +41,23 @@ pub(super) enum StartError {
 
 impl Job {
     /// Starts `command` in a new process group, with the leases in its environment.
-    pub(super) async fn start(command: &[OsString], leases: &[Lease]) -> Result<Self, StartError> {
-        let mut reaper = Reaper::start(command, |reaper| export(leases, reaper)).map_err(|error| {
-            StartError::NotStarted(io::Error::other(format!(
-                "fence cannot start its second process (check that /proc is mounted): {error}"
-            )))
-        })?;
-        let report = reaper.report().await.map_err(StartError::ReaperDied)?;
-        let Some(command) = Pid::from_raw(report.max(0)) else {
-            reaper.finish().await.map_err(StartError::ReaperDied)?;
-            return Err(StartError::NotStarted(io::Error::from_raw_os_error(-report)));
+    pub(super) async fn start(command: &[OsString], lease: &MultiLease) -> Result<Self, StartError> {
+        let mut reaper =
+            Reaper::start(command, |reaper| export(lease.leases(), reaper)).map_err(|error| {
+                StartError::NotStarted(io::Error::other(format!(
+                    "fence cannot start its second process (check that /proc is mounted): {error}"
+                )))
+            })?;
+        reaper.order(&deadline_of(lease));
+        let command = match reaper.report().await.map_err(StartError::ReaperDied)? {
+            Report::Started(id) => Pid::from_raw(id),
+            Report::NotStarted(errno) => {
+                reaper.finish().await.map_err(StartError::ReaperDied)?;
+                return Err(StartError::NotStarted(io::Error::from_raw_os_error(errno)));
+            }
+            Report::Status(_) | Report::Expired | Report::Survivors(_) => None,
         };
+        let command = command.ok_or_else(|| StartError::ReaperDied(died()))?;
         Ok(Self {
             command,
             processes: Processes::new(reaper.id, command),
@@ -59,19 +66,62 @@ impl Job {
         })
     }
 
-    /// Waits until the command itself stops or ends.
+    /// Gives the reaper the deadline of the last renewal.
+    pub(super) fn extend(&self, lease: &MultiLease) {
+        self.reaper.order(&deadline_of(lease));
+    }
+
+    /// Sends a signal that is meant to end the job.
+    pub(super) fn signal(&mut self, signal: Signal) {
+        self.fix_daemons();
+        self.processes.signal(signal);
+        // A stopped process handles no signal until it is continued.
+        self.processes.signal(Signal::CONT);
+    }
+
+    /// Kills the job, and returns the processes that this user may not signal.
+    pub(super) async fn kill(&mut self) -> Vec<Process> {
+        self.fix_daemons();
+        self.processes.kill().await
+    }
+
+    /// The reaper must know the daemons too, in case `fence` dies after a signal has orphaned part of the job.
+    fn fix_daemons(&mut self) {
+        let daemons = self.processes.fix_daemons().iter().copied().map(to_raw);
+        self.reaper.order(&Order::Daemons(daemons.collect()));
+    }
+
+    /// Waits for the reaper's next report.
     ///
     /// # Cancel safety
     /// Cancel safe.
-    pub(super) async fn status(&mut self) -> io::Result<ExitStatus> {
-        self.reaper.report().await.map(ExitStatus::from_raw)
+    pub(super) async fn report(&mut self) -> io::Result<Report> {
+        self.reaper.report().await
     }
 
-    /// Ends the reaper, once the job's processes are gone.
-    pub(super) async fn finish(mut self) -> io::Result<()> {
+    /// Like [`Job::report`], but returns `None` once no process of the job is left.
+    ///
+    /// # Cancel safety
+    /// Cancel safe.
+    pub(super) async fn report_unless_gone(&mut self) -> Option<io::Result<Report>> {
+        tokio::select! {
+            biased;
+            report = self.reaper.report() => Some(report),
+            () = self.processes.gone() => None,
+        }
+    }
+
+    /// Ends the reaper and what is left of the job, and returns the processes that survive.
+    pub(super) async fn finish(mut self) -> io::Result<Vec<String>> {
         self.is_finished = true;
         self.reaper.finish().await
     }
+}
+
+fn deadline_of(lease: &MultiLease) -> Order {
+    // In this order, a pause between the two readings can only make the deadline earlier.
+    let now = host_time();
+    Order::Deadline(now + lease.remaining())
 }
 
 fn export(leases: &[Lease], command: &mut Command) {

@@ -1,12 +1,16 @@
 //! `fence lock`: a command that never outlives its lease.
 //!
 //! The command runs in a process group of its own, with the lease's name and token in its environment. At a loss the
-//! whole job is killed, before the store can grant the lease again. Only the token stops a daemon (`setsid`), or a write
+//! whole job is killed, before the store can grant the lease again. Only the token stops a daemon, or a write
 //! that is already in flight.
 
 mod job;
+mod job_control;
+mod messages;
+mod process;
 mod processes;
 mod reaper;
+mod reaping;
 mod running;
 mod terminal;
 
@@ -17,16 +21,18 @@ use std::time::Duration;
 
 use clap::Args;
 use fence_client::{
-    AcquireError, FenceClient, Lease, LeaseRequest, Lost, MultiLease, ReleaseError, SeveralNames,
+    AcquireError, FenceClient, Lease, LeaseRequest, LossReason, MultiLease, ReleaseError, SeveralNames,
 };
 use futures_util::future::join_all;
+use lease_core::Fence;
 use lease_process::signals::Signals;
 use rustix::process::Signal;
 use serde_json::json;
 
 use self::job::{Job, StartError};
-pub(crate) use self::reaper::run_if_reaper;
-use self::running::{exit_code, supervise};
+pub(crate) use self::reaping::run_if_reaper;
+use self::running::{Ended, Supervisor, exit_code};
+pub(crate) use self::terminal::{block_stop_signals, without_stop_signals};
 use crate::acquire::Wanted;
 use crate::connecting::Store;
 use crate::held::say_held;
@@ -51,9 +57,10 @@ const AFTER_HELP: &str = "\
 CMD receives FENCE_TOKEN and LEASE_NAME in its environment. Pass the token with each write, so that the resource can
 reject stale writes. They describe the first name; FENCE_TOKEN_1, LEASE_NAME_1 and so on describe each name in order.
 
-The lease is held until CMD and every process that it started have exited, except daemons that call setsid. Termination
-signals are forwarded to all of them, and SIGUSR1 and SIGUSR2 to CMD. Signals that are ignored at startup, as under nohup,
-stay ignored. If fence is killed, they are killed too. If it is frozen, they keep running while the lease expires.
+The lease is held until CMD and every process that it started have exited, except daemons. A daemon has started a new
+session, and its parent has exited. Termination signals are forwarded to the whole job, and SIGUSR1 and SIGUSR2 to CMD.
+Signals that are ignored at startup, as under nohup, stay ignored. If fence is killed, the job is killed too. If it is
+frozen, the job is killed before the lease expires.
 
 Exit codes:
   CMD's exit code, or 128 + N if it was killed by signal N
@@ -160,9 +167,15 @@ async fn run(store: &Store, args: LockArgs) -> Result<ExitCode, Failure> {
         }
         Err(error) => return Err(error.into()),
     };
-    let user_signals = Signals::listen_to(&USER_SIGNALS)?;
-    let ended = match Job::start(&args.command, lease.leases()).await {
-        Ok(job) => supervise(job, &lease, signals, user_signals, &args).await,
+    let supervisor = Supervisor {
+        lease: &lease,
+        signals,
+        user_signals: Signals::listen_to(&USER_SIGNALS)?,
+        args: &args,
+        output,
+    };
+    let ended = match Job::start(&args.command, &lease).await {
+        Ok(job) => supervisor.supervise(job).await,
         Err(StartError::ReaperDied(error)) => Err(error),
         Err(StartError::NotStarted(error)) => {
             let program = args.command.first().map(|program| program.to_string_lossy());
@@ -181,21 +194,39 @@ async fn run(store: &Store, args: LockArgs) -> Result<ExitCode, Failure> {
             }
             Err(error.into())
         }
-        Ok(Ok(code)) => {
+        Ok(Ended::Exited(code)) => {
             give_back(&client, &lease, output).await;
             Ok(ExitCode::from(code))
         }
-        Ok(Err(Lost { fence, reason, .. })) => {
-            let words = format!("{fence} was lost: {reason}; the command was killed");
-            output.note(
-                &words,
-                &json!({"lost": true, "name": fence.resource.to_string(), "token": fence.token.get(), "reason": reason.to_string()}),
-            );
+        Ok(Ended::Lost {
+            fence,
+            reason,
+            survivors,
+        }) => {
+            say_lost(output, &fence, &reason, &survivors);
             drop(lease);
             client.settle(SETTLE).await;
             Ok(ExitCode::from(LOST))
         }
     }
+}
+
+fn say_lost(output: Output, fence: &Fence, reason: &LossReason, survivors: &[String]) {
+    let effect = match survivors {
+        [] => "the command was killed".to_owned(),
+        _ => format!(
+            "part of the job survives, because this user may not signal it: {}. Run `sudo fence lock` instead of `fence lock -- sudo`",
+            survivors.join(", ")
+        ),
+    };
+    let json = json!({
+        "lost": true,
+        "name": fence.resource.to_string(),
+        "token": fence.token.get(),
+        "reason": reason.to_string(),
+        "survivors": survivors,
+    });
+    output.note(&format!("{fence} was lost: {reason}; {effect}"), &json);
 }
 
 /// Releases by token, because a command that never started has no minimum hold. After a failure, the leases expire.

@@ -1,18 +1,20 @@
-//! The processes of a job: the command's process group, and the reaper's other descendants in this session.
+//! The processes of a job: every descendant of the reaper, except a daemon.
 //!
-//! `timeout` and `set -m` start a new group in the session, so they are part of the job. A daemon starts a new session,
-//! so it is not. Without Linux's `/proc`, only the command's group is known.
+//! A *daemon* is a process of another session that the reaper has adopted, with its descendants. `su -c JOB` starts a
+//! session too, but waits for `JOB`, so the reaper adopts that only once `su` is killed. The daemons are therefore fixed
+//! before the first signal. Without Linux's `/proc`, the job is the command's process group.
 
-use std::fs;
 use std::time::Duration;
 
 use nix::unistd::{getpgrp, getsid};
 use rustix::io::Errno;
 use rustix::process::{
-    Pid, Signal, WaitOptions, getpid, kill_process, kill_process_group, test_kill_process_group, waitpid,
+    Pid, Signal, WaitOptions, getpid, kill_process, kill_process_group, test_kill_process,
+    test_kill_process_group, waitpid,
 };
 use tokio::time::sleep;
 
+use super::process::{ARE_VISIBLE, Process, children};
 use super::reaper::is_reaper;
 
 /// Only a process's parent is notified of its exit, so the job is polled.
@@ -23,6 +25,8 @@ pub(super) struct Processes {
     reaper: Pid,
     /// The command's group, until it is empty and its id can be reused.
     group: Option<Pid>,
+    /// The reaper's children that are daemons, once they are fixed.
+    daemons: Option<Vec<Pid>>,
 }
 
 impl Processes {
@@ -30,27 +34,65 @@ impl Processes {
         Self {
             reaper,
             group: Some(command),
+            daemons: None,
         }
     }
 
-    /// Signals the whole job.
+    /// Returns the daemons. The first call fixes them, so that no later orphan leaves the job.
+    pub(super) fn fix_daemons(&mut self) -> &[Pid] {
+        self.daemons.get_or_insert_with(|| {
+            let adopted = children(self.reaper).into_iter().filter(is_in_another_session);
+            adopted.map(|daemon| daemon.id).collect()
+        })
+    }
+
+    /// Takes the daemons that `fence` has fixed, unless they are fixed already.
+    pub(super) fn accept_daemons(&mut self, daemons: Vec<Pid>) {
+        self.daemons.get_or_insert(daemons);
+    }
+
+    /// The job's processes that have not exited.
+    pub(super) fn list(&self) -> Vec<Process> {
+        descendants(self.children_of_the_reaper(), |_| true)
+    }
+
+    /// Signals the whole job. A nested `fence lock` stops, continues and signals its own job, so only SIGKILL reaches that.
     pub(super) fn signal(&self, signal: Signal) {
-        if let Some(error) = self.send(signal) {
-            tracing::error!(%error, ?signal, "cannot signal a process of the command");
+        self.signal_other_groups(signal);
+        self.signal_group(signal);
+    }
+
+    /// Signals the command's group, as a terminal does. Unlike a list, a group cannot miss a new process.
+    pub(super) fn signal_group(&self, signal: Signal) {
+        if let Some(group) = self.group {
+            // It may have just become empty.
+            let _ = kill_process_group(group, signal);
         }
     }
 
-    /// Stops the processes that a terminal's Ctrl-Z does not reach.
-    pub(super) fn stop_other_groups(&self) {
-        for process in self.in_other_groups(Signal::STOP) {
-            let _ = kill_process(process, Signal::STOP);
+    /// Signals the processes that a terminal's keys do not reach.
+    pub(super) fn signal_other_groups(&self, signal: Signal) {
+        let is_reached = |process: &Process| signal == Signal::KILL || !is_reaper(process.id);
+        for process in descendants(self.children_of_the_reaper(), is_reached) {
+            if self.group.is_none() || process.group != self.group {
+                let _ = kill_process(process.id, signal);
+            }
         }
     }
 
-    /// Sends SIGKILL until no process is left, because one may fork between a search and the signal.
-    pub(super) async fn kill(&mut self) {
-        while !self.are_gone() {
-            self.send(Signal::KILL);
+    /// Sends SIGKILL until no process is left, because one may fork between a search and the signal. Returns the
+    /// processes that this user may not signal.
+    ///
+    /// # Cancel safety
+    /// Cancel safe.
+    pub(super) async fn kill(&mut self) -> Vec<Process> {
+        self.fix_daemons();
+        loop {
+            self.forget_empty_group();
+            self.signal(Signal::KILL);
+            if self.has_none(may_be_signalled) {
+                return self.list();
+            }
             sleep(POLL_EVERY).await;
         }
     }
@@ -60,7 +102,7 @@ impl Processes {
     /// # Cancel safety
     /// Cancel safe.
     pub(super) async fn gone(&mut self) {
-        while !self.are_gone() {
+        while !self.has_none(|_| true) {
             sleep(POLL_EVERY).await;
         }
     }
@@ -69,38 +111,22 @@ impl Processes {
         self.group = self.group.filter(|group| test_kill_process_group(*group).is_ok());
     }
 
-    fn are_gone(&mut self) -> bool {
+    fn has_none(&mut self, counts: impl Fn(&Process) -> bool) -> bool {
         self.forget_empty_group();
-        // A search is not atomic, and can miss a process whose parent exits meanwhile. The next one finds it.
-        self.group.is_none() && (0..2).all(|_| self.in_other_groups(Signal::KILL).is_empty())
-    }
-
-    /// Returns an error other than that a process has exited.
-    fn send(&self, signal: Signal) -> Option<Errno> {
-        let others = self.in_other_groups(signal).into_iter();
-        let group = self.group.map(|group| kill_process_group(group, signal));
-        let results = Vec::from_iter(others.map(|process| kill_process(process, signal)).chain(group));
-        let mut errors = results.into_iter().filter_map(Result::err);
-        errors.find(|error| *error != Errno::SRCH)
-    }
-
-    /// The processes outside the command's group that get `signal`. A nested `fence lock` stops, continues and signals its own
-    /// job, so only SIGKILL goes beyond its reaper.
-    fn in_other_groups(&self, signal: Signal) -> Vec<Pid> {
-        let (in_group, mut unrelated): (Vec<_>, Vec<_>) = session()
-            .into_iter()
-            .partition(|process| Some(process.group) == self.group);
-        let mut parents = Vec::from_iter(in_group.iter().map(|process| process.id).chain([self.reaper]));
-        let mut found = Vec::new();
-        while let Some(parent) = parents.pop() {
-            for child in unrelated.extract_if(.., |process| process.parent == parent) {
-                if signal == Signal::KILL || !is_reaper(child.id) {
-                    parents.push(child.id);
-                }
-                found.push(child.id);
-            }
+        if !*ARE_VISIBLE {
+            return self.group.is_none();
         }
-        found
+        // A search is not atomic, and can miss a process whose parent exits meanwhile. The next one finds it.
+        (0..2).all(|_| !self.list().iter().any(&counts))
+    }
+
+    fn children_of_the_reaper(&self) -> Vec<Process> {
+        let mut children = children(self.reaper);
+        children.retain(|child| match &self.daemons {
+            Some(daemons) => !daemons.contains(&child.id),
+            None => !is_in_another_session(child),
+        });
+        children
     }
 }
 
@@ -110,78 +136,57 @@ impl Processes {
 #[derive(Debug)]
 pub(super) struct Orphans {
     /// The groups that are not part of the job: `fence`'s own, and those of the children that it inherited through `exec`.
-    other_groups: Vec<Pid>,
+    other_groups: Vec<Option<Pid>>,
 }
 
 impl Orphans {
     pub(super) fn from_now_on() -> Self {
         // A child that starts a group later gives it its own id.
-        let inherited = children().flat_map(|child| [child.group, child.id]);
+        let inherited = children(getpid()).into_iter();
+        let groups = inherited.flat_map(|child| [child.group, Some(child.id)]);
         Self {
-            other_groups: inherited.chain(own_group()).collect(),
+            other_groups: groups.chain([own_group()]).collect(),
         }
     }
 
-    /// Kills and reaps one generation at a time. A process's children are adopted before it can be reaped.
+    /// Kills them as their reaper would have, with `fence` in its place.
     pub(super) async fn kill(&self) {
-        loop {
-            let orphans =
-                Vec::from_iter(children().filter(|child| !self.other_groups.contains(&child.group)));
-            if orphans.is_empty() {
-                return;
-            }
-            for orphan in orphans {
-                let _ = kill_process(orphan.id, Signal::KILL);
-                let _ = waitpid(Some(orphan.id), WaitOptions::NOHANG);
-            }
-            sleep(POLL_EVERY).await;
+        let is_spared =
+            |child: &Process| is_in_another_session(child) || self.other_groups.contains(&child.group);
+        let spared = children(getpid()).into_iter().filter(is_spared);
+        let mut job = Processes {
+            reaper: getpid(),
+            group: None,
+            daemons: Some(spared.map(|child| child.id).collect()),
+        };
+        job.kill().await;
+        for child in job.children_of_the_reaper() {
+            let _ = waitpid(Some(child.id), WaitOptions::NOHANG);
         }
     }
 }
 
-struct Process {
-    id: Pid,
-    parent: Pid,
-    group: Pid,
+/// These processes and their descendants, without zombies, and without the subtrees whose root fails `is_entered`.
+fn descendants(mut unvisited: Vec<Process>, is_entered: impl Fn(&Process) -> bool) -> Vec<Process> {
+    let mut found = Vec::new();
+    while let Some(process) = unvisited.pop() {
+        if !process.is_zombie && is_entered(&process) {
+            unvisited.extend(children(process.id));
+            found.push(process);
+        }
+    }
+    found
 }
 
-impl Process {
-    /// Reads `ID (NAME) STATE PARENT GROUP ..`, where the name may contain any bytes.
-    fn read(id: i32) -> Option<Self> {
-        let stat = fs::read(format!("/proc/{id}/stat")).ok()?;
-        let stat = String::from_utf8_lossy(&stat);
-        let fields = stat.rsplit_once(')')?.1.split_whitespace().skip(1);
-        let mut ids = fields.map(|field| Pid::from_raw(field.parse().ok()?));
-        Some(Self {
-            id: Pid::from_raw(id)?,
-            parent: ids.next()??,
-            group: ids.next()??,
-        })
-    }
+fn may_be_signalled(process: &Process) -> bool {
+    test_kill_process(process.id) != Err(Errno::PERM)
+}
+
+fn is_in_another_session(process: &Process) -> bool {
+    getsid(None).is_ok_and(|own| process.session != Pid::from_raw(own.as_raw()))
 }
 
 /// This process's group, unless that belongs to an enclosing PID namespace.
 pub(super) fn own_group() -> Option<Pid> {
     Pid::from_raw(getpgrp().as_raw())
-}
-
-/// This process's children in its session.
-fn children() -> impl Iterator<Item = Process> {
-    session().into_iter().filter(|process| process.parent == getpid())
-}
-
-/// The processes of this session.
-fn session() -> Vec<Process> {
-    // The ids in the `/proc` of another PID namespace mean other processes here.
-    let own_id = getpid().as_raw_nonzero().to_string();
-    if !fs::read_link("/proc/self").is_ok_and(|link| link.as_os_str() == own_id.as_str()) {
-        return Vec::new();
-    }
-    let own_session = getsid(None);
-    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-    entries
-        .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
-        .filter(|id| getsid(Some(nix::unistd::Pid::from_raw(*id))) == own_session)
-        .filter_map(Process::read)
-        .collect()
 }

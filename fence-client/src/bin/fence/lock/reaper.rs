@@ -1,34 +1,31 @@
-//! The reaper: a second `fence` process between `fence lock` and its command, which kills the job if `fence` dies.
+//! The reaper: a second `fence` process between `fence lock` and its command, which kills the job if `fence` dies or is
+//! frozen.
 //!
 //! It has a process group of its own, so a SIGKILL to `fence`'s group spares it. On Linux it adopts the job's orphans,
 //! so every process of the job stays its descendant. If it dies, `fence` adopts the job and kills it.
 //!
-//! It inherits two pipes. `fence` never writes to the *lifeline*, which closes when `fence` is done or dead. The
-//! *reports* are numbers, one on each line: the command's process id or its negated `errno`, then each wait status.
+//! It inherits two pipes. The *lifeline* carries `fence`'s orders, and closes when `fence` is done or dead. The other
+//! carries the reports.
 
-use std::ffi::{OsStr, OsString};
-use std::fs::{File, OpenOptions};
-use std::io::{self, Write as _};
-use std::os::fd::{AsRawFd as _, OwnedFd, RawFd};
+use std::ffi::OsString;
+use std::io;
+use std::os::fd::{AsRawFd as _, OwnedFd};
 use std::os::unix::process::CommandExt as _;
-use std::process::{Command, ExitCode};
+use std::process::Command;
 
-use lease_process::signals::Signals;
 use nix::sys::signal::{SIGCHLD, SigSet};
-use rustix::io::{Errno, FdFlags, fcntl_setfd};
-use rustix::process::{Pid, WaitOptions, getpid, wait};
-use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader, Lines};
+use rustix::io::{FdFlags, fcntl_setfd, ioctl_fionbio};
+use rustix::process::{Pid, WaitOptions, wait};
 use tokio::net::unix::pipe;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::task::JoinHandle;
 
-use super::USER_SIGNALS;
-use super::processes::{Orphans, Processes};
-use crate::output::fail;
+use super::messages::{Inbox, Order, Report, send};
+use super::processes::Orphans;
 
 const NAME: &str = "fence";
 /// The reaper's first argument. The pipes' descriptors and the command follow.
-const FLAG: &str = "--reaper";
+pub(super) const FLAG: &str = "--reaper";
 
 /// `fence`'s handle to its reaper. Dropping it kills the job.
 #[derive(Debug)]
@@ -36,11 +33,11 @@ pub(super) struct Reaper {
     pub(super) id: Pid,
     exit: JoinHandle<io::Result<()>>,
     lifeline: Option<io::PipeWriter>,
-    reports: Lines<BufReader<pipe::Receiver>>,
+    reports: Inbox,
 }
 
 impl Reaper {
-    /// Starts a reaper that runs `command`, in the environment that `prepare` sets.
+    /// Starts a reaper that runs `command`, in the environment that `prepare` sets, once it has a deadline.
     pub(super) fn start(command: &[OsString], prepare: impl FnOnce(&mut Command)) -> io::Result<Self> {
         // This comes first. If SIGCHLD stayed ignored, the system would discard the reaper's exit status.
         let children = signal(SignalKind::child())?;
@@ -49,6 +46,8 @@ impl Reaper {
         adopt_orphans()?;
         let orphans = Orphans::from_now_on();
         let (their_lifeline, lifeline) = io::pipe()?;
+        // A frozen reaper must not block the renewals.
+        ioctl_fionbio(&lifeline, true)?;
         let (reports, their_reports) = io::pipe()?;
         let reports = pipe::Receiver::from_owned_fd(reports.into())?;
         // This path works even if an upgrade has replaced the program during a wait.
@@ -71,27 +70,39 @@ impl Reaper {
             id,
             exit,
             lifeline: Some(lifeline),
-            reports: BufReader::new(reports).lines(),
+            reports: Inbox::new(reports),
         })
+    }
+
+    pub(super) fn order(&self, order: &Order) {
+        if let Some(lifeline) = &self.lifeline {
+            send(lifeline, order);
+        }
     }
 
     /// Waits for the next report. Fails if the reaper has died, once its job is killed.
     ///
     /// # Cancel safety
     /// Cancel safe.
-    pub(super) async fn report(&mut self) -> io::Result<i32> {
-        let line = self.reports.next_line().await?;
-        let Some(number) = line.and_then(|line| line.parse().ok()) else {
+    pub(super) async fn report(&mut self) -> io::Result<Report> {
+        let Some(report) = self.reports.next().await else {
             self.finish().await?;
             return Err(died());
         };
-        Ok(number)
+        Ok(report)
     }
 
-    /// Lets the reaper exit. Fails if it has died earlier.
-    pub(super) async fn finish(&mut self) -> io::Result<()> {
+    /// Lets the reaper kill what is left of the job and exit, and returns the survivors. Fails if it has died earlier.
+    pub(super) async fn finish(&mut self) -> io::Result<Vec<String>> {
         self.lifeline = None;
-        (&mut self.exit).await?
+        let mut survivors = Vec::new();
+        while let Some(report) = self.reports.next().await {
+            if let Report::Survivors(names) = report {
+                survivors = names;
+            }
+        }
+        (&mut self.exit).await??;
+        Ok(survivors)
     }
 }
 
@@ -112,13 +123,13 @@ async fn watch(reaper: Pid, mut children: Signal, orphans: Orphans) -> io::Resul
 }
 
 /// Makes this process the parent of its orphaned descendants, where the system allows that.
-fn adopt_orphans() -> io::Result<()> {
+pub(super) fn adopt_orphans() -> io::Result<()> {
     #[cfg(target_os = "linux")]
-    rustix::process::set_child_subreaper(Some(getpid()))?;
+    rustix::process::set_child_subreaper(Some(rustix::process::getpid()))?;
     Ok(())
 }
 
-fn died() -> io::Error {
+pub(super) fn died() -> io::Error {
     io::Error::other("the command's parent process, `fence --reaper`, has died")
 }
 
@@ -126,74 +137,4 @@ fn died() -> io::Error {
 pub(super) fn is_reaper(process: Pid) -> bool {
     let arguments = std::fs::read(format!("/proc/{}/cmdline", process.as_raw_nonzero()));
     arguments.is_ok_and(|arguments| arguments.starts_with(format!("{NAME}\0{FLAG}\0").as_bytes()))
-}
-
-/// Does the reaper's work, if this process was started as one.
-pub(crate) fn run_if_reaper() -> Option<ExitCode> {
-    let arguments = Vec::from_iter(std::env::args_os().skip(1));
-    let [flag, lifeline, reports, program, arguments @ ..] = arguments.as_slice() else {
-        return None;
-    };
-    if flag != FLAG {
-        return None;
-    }
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let ended = runtime.and_then(|runtime| {
-        let lifeline = inherit(lifeline, File::options().read(true))?;
-        let reports = inherit(reports, File::options().write(true))?;
-        runtime.block_on(reap(Command::new(program).args(arguments), lifeline, &reports))
-    });
-    Some(ended.map_or_else(|error| fail(&error.into(), 1), |()| ExitCode::SUCCESS))
-}
-
-/// Replaces an inherited descriptor with one that the command does not inherit.
-fn inherit(descriptor: &OsStr, options: &OpenOptions) -> io::Result<File> {
-    let descriptor: RawFd = descriptor.to_string_lossy().parse().map_err(io::Error::other)?;
-    let directory = if cfg!(target_os = "linux") {
-        "/proc/self/fd"
-    } else {
-        "/dev/fd"
-    };
-    let file = options.open(format!("{directory}/{descriptor}"))?;
-    nix::unistd::close(descriptor)?;
-    Ok(file)
-}
-
-async fn reap(command: &mut Command, lifeline: File, mut reports: &File) -> io::Result<()> {
-    // A supervisor may signal every process of a service, which the reaper must survive.
-    let _handled = (Signals::listen()?, Signals::listen_to(&USER_SIGNALS)?);
-    let mut children = signal(SignalKind::child())?;
-    let mut lifeline = pipe::Receiver::from_file(lifeline)?;
-    adopt_orphans()?;
-    // A report fails only if `fence` is gone, which the lifeline shows too.
-    let mut report = |number: i32| drop(reports.write_all(format!("{number}\n").as_bytes()));
-    let command = match command.process_group(0).spawn() {
-        Ok(child) => Pid::from_child(&child),
-        Err(error) => {
-            report(-error.raw_os_error().unwrap_or(Errno::INVAL.raw_os_error()));
-            return Ok(());
-        }
-    };
-    report(command.as_raw_nonzero().get());
-    let mut reap_children = || {
-        while let Ok(Some((child, status))) = wait(WaitOptions::NOHANG | WaitOptions::UNTRACED) {
-            if child == command {
-                report(status.as_raw());
-            }
-        }
-    };
-    let mut processes = Processes::new(getpid(), command);
-    loop {
-        tokio::select! {
-            _ = children.recv() => reap_children(),
-            _ = lifeline.read_u8() => break,
-        }
-        processes.forget_empty_group();
-    }
-    loop {
-        tokio::select! {
-            _ = children.recv() => reap_children(),
-            () = processes.kill() => return Ok(()),
-        }
-    }
 }

@@ -6,114 +6,152 @@ use std::pin::Pin;
 use std::process::ExitStatus;
 use std::time::Duration;
 
-use fence_client::{Lost, MultiLease};
-use futures_util::future::OptionFuture;
+use fence_client::{Lease, LossReason, MultiLease};
+use futures_util::future::{OptionFuture, select_all};
+use lease_core::Fence;
 use lease_process::signals::Signals;
-use rustix::process::{Signal, kill_current_process_group, kill_process};
+use rustix::process::{Signal, kill_process};
+use serde_json::json;
 use tokio::time::{Sleep, sleep};
 
 use super::LockArgs;
 use super::job::Job;
-use super::terminal::Terminal;
+use super::job_control::JobControl;
+use super::messages::Report;
+use super::process::Process;
+use crate::output::Output;
 
-/// Waits until no process of the job is left, and returns the command's exit code, or the loss that it was killed for.
-pub(super) async fn supervise(
-    mut job: Job,
-    lease: &MultiLease,
-    mut signals: Signals,
-    mut user_signals: Signals,
-    args: &LockArgs,
-) -> io::Result<Result<u8, Lost>> {
-    let terminal = Terminal::open();
-    if let Some(terminal) = &terminal {
-        terminal.hand_to(job.command);
-    }
-    // Set once the command was asked to stop.
-    let mut kill_at: Option<Pin<Box<Sleep>>> = None;
-    let mut status: Option<ExitStatus> = None;
-    let lost = loop {
-        let has_ended = status.is_some();
-        let may_warn = !args.term_before.is_zero() && kill_at.is_none() && !has_ended;
-        // The command's stops and its exit status, then `None` once the whole job is gone.
-        let changed = async {
-            if has_ended {
-                job.processes.gone().await;
-                return None;
-            }
-            Some(job.status().await)
+/// How long the rest of a job may take, once the command has exited, to end or to become a daemon.
+const LEAVE_WITHIN: Duration = Duration::from_secs(1);
+
+type Timer = Option<Pin<Box<Sleep>>>;
+
+/// How a job has ended.
+#[derive(Debug)]
+pub(super) enum Ended {
+    /// With the command's exit code.
+    Exited(u8),
+    /// It was killed, except for the survivors.
+    Lost {
+        fence: Fence,
+        reason: LossReason,
+        survivors: Vec<String>,
+    },
+}
+
+/// What `fence` needs to supervise a job.
+#[derive(Debug)]
+pub(super) struct Supervisor<'a> {
+    pub(super) lease: &'a MultiLease,
+    pub(super) signals: Signals,
+    pub(super) user_signals: Signals,
+    pub(super) args: &'a LockArgs,
+    pub(super) output: Output,
+}
+
+impl Supervisor<'_> {
+    /// Waits until no process of the job is left, or the lease is lost.
+    pub(super) async fn supervise(mut self, mut job: Job) -> io::Result<Ended> {
+        let mut control = JobControl::start(&job)?;
+        let status = self.follow(&mut job, &mut control).await;
+        if matches!(status, Ok(None)) {
+            job.kill().await;
+        }
+        control.finish(&job);
+        let status = status?;
+        let survivors = job.finish().await?;
+        if let Some(status) = status {
+            return Ok(Ended::Exited(code_of(status)));
+        }
+        let (fence, reason) = match (self.lease.check(), self.lease.leases().first()) {
+            (Err(lost), _) => (lost.fence, lost.reason),
+            // The renewal was confirmed too late for the reaper.
+            (Ok(()), Some(first)) => (first.fence(), LossReason::DeadlinePassed),
+            (Ok(()), None) => return Err(io::Error::other("the job had no lease")),
         };
-        let stop_signal = tokio::select! {
-            biased;
-            reason = lease.lost() => {
-                kill(&mut job).await;
-                break Ok(Some(reason));
-            }
-            signal = signals.next() => signal,
-            signal = user_signals.next(), if !has_ended => {
-                // It may have just exited.
-                let _ = kill_process(job.command, signal);
-                continue;
-            }
-            () = nearly_lost(lease, args.term_before), if may_warn => Signal::TERM,
-            Some(()) = OptionFuture::from(kill_at.as_mut()) => {
-                kill_at = None;
-                kill(&mut job).await;
-                continue;
-            }
-            changed = changed => {
-                let changed = match changed {
-                    Some(Ok(changed)) => changed,
-                    Some(Err(error)) => break Err(error),
-                    None => break Ok(None),
-                };
-                if let Some(signal) = changed.stopped_signal() {
-                    on_stop(signal, terminal.as_ref(), &job, lease);
+        Ok(Ended::Lost {
+            fence,
+            reason,
+            survivors,
+        })
+    }
+
+    /// Returns the command's status once the whole job is gone, or `None` at a loss.
+    async fn follow(&mut self, job: &mut Job, control: &mut JobControl) -> io::Result<Option<ExitStatus>> {
+        let (lease, args) = (self.lease, self.args);
+        let (mut leave_by, mut kill_at): (Timer, Timer) = (None, None);
+        let (mut status, mut was_signalled) = (None, false);
+        loop {
+            let has_ended = status.is_some();
+            let may_warn = !args.term_before.is_zero() && !was_signalled;
+            let report = async {
+                match has_ended {
+                    true => job.report_unless_gone().await,
+                    false => Some(job.report().await),
+                }
+            };
+            let signal = tokio::select! {
+                biased;
+                _ = lease.lost() => return Ok(None),
+                () = renewed(lease) => {
+                    job.extend(lease);
                     continue;
                 }
-                status = Some(changed);
-                // What it left behind would go on without the lease.
-                Signal::TERM
-            }
-        };
-        job.processes.signal(stop_signal);
-        // A stopped process handles no signal until it is continued.
-        job.processes.signal(Signal::CONT);
-        kill_at.get_or_insert_with(|| Box::pin(sleep(args.kill_after)));
-    };
-    if let Some(terminal) = &terminal {
-        terminal.take_back(job.command);
+                signal = self.signals.next() => signal,
+                signal = self.user_signals.next(), if !has_ended => {
+                    // It may have just exited.
+                    let _ = kill_process(job.command, signal);
+                    continue;
+                }
+                report = report => match report.transpose()? {
+                    Some(Report::Status(raw)) => {
+                        let changed = ExitStatus::from_raw(raw);
+                        if let Some(signal) = changed.stopped_signal() {
+                            control.on_stop(signal, job, lease);
+                        } else {
+                            status = Some(changed);
+                            leave_by = Some(Box::pin(sleep(LEAVE_WITHIN)));
+                        }
+                        continue;
+                    }
+                    // The reaper's deadline has passed.
+                    Some(_) => return Ok(None),
+                    None => return Ok(status),
+                },
+                () = nearly_lost(lease, args.term_before), if may_warn => Signal::TERM,
+                Some(()) = OptionFuture::from(leave_by.as_mut()) => {
+                    leave_by = None;
+                    self.name(&job.processes.list(), "terminating", "sending SIGTERM to what the command left running");
+                    Signal::TERM
+                }
+                Some(()) = OptionFuture::from(kill_at.as_mut()) => {
+                    kill_at = None;
+                    self.name(&job.kill().await, "survivors", "keeping the lease for what this user may not signal");
+                    continue;
+                }
+                event = control.next() => {
+                    control.on_event(event, job);
+                    continue;
+                }
+            };
+            job.signal(signal);
+            was_signalled = true;
+            kill_at.get_or_insert_with(|| Box::pin(sleep(args.kill_after)));
+        }
     }
-    let lost = lost?;
-    job.finish().await?;
-    Ok(lost.map_or(Ok(status.map_or(0, code_of)), Err))
+
+    /// Writes a note that lists these processes, if there are any.
+    fn name(&self, processes: &[Process], key: &str, words: &str) {
+        let names = Vec::from_iter(processes.iter().map(ToString::to_string));
+        if !names.is_empty() {
+            let words = format!("{words}: {}", names.join(", "));
+            self.output.note(&words, &json!({key: names}));
+        }
+    }
 }
 
-async fn kill(job: &mut Job) {
-    // This logs a process that cannot be killed, which the repeats do not.
-    job.processes.signal(Signal::KILL);
-    job.processes.kill().await;
-}
-
-/// A command that is stopped at its terminal stops this process too, as the shell expects. Nothing renews the lease
-/// meanwhile, so the whole job stops, and the lease is checked before it continues.
-fn on_stop(signal: i32, terminal: Option<&Terminal>, job: &Job, lease: &MultiLease) {
-    let Some(terminal) = terminal else {
-        return;
-    };
-    let wants_terminal = [Signal::TTIN.as_raw(), Signal::TTOU.as_raw()].contains(&signal);
-    if !(wants_terminal && terminal.hand_to(job.command)) {
-        job.processes.stop_other_groups();
-        terminal.take_back(job.command);
-        if let Err(error) = kill_current_process_group(Signal::TSTP) {
-            tracing::error!(%error, "cannot suspend fence along with the command");
-        }
-        // The process is paused here until it gets SIGCONT.
-        if lease.check().is_err() {
-            return;
-        }
-        terminal.hand_to(job.command);
-    }
-    job.processes.signal(Signal::CONT);
+async fn renewed(lease: &MultiLease) {
+    select_all(lease.leases().iter().map(Lease::renewed).map(Box::pin)).await;
 }
 
 /// Waits until the lease has at most `left` left, which renewals put off.
