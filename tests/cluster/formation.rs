@@ -2,7 +2,8 @@
 
 use lease_core::wire::Reply;
 use tests::Client;
-use tests::cluster::{NODES, Trio, others};
+use tests::cluster::{NODES, Trio, free_address, others};
+use tests::launch::run_repeating;
 use tests::sweep::sample;
 
 #[test]
@@ -33,10 +34,23 @@ fn a_node_that_waits_for_the_others_can_be_stopped() {
     trio.take(1).stop();
 }
 
+fn form_by_files() -> Trio {
+    let (mut trio, admins) = (Trio::prepare(), NODES.map(|_| free_address()));
+    for (id, admin) in NODES.into_iter().zip(admins) {
+        trio.spawn_by_file(id, admin);
+        trio.node(id).stderr().wait_for_text("holds no store");
+    }
+    let admin = format!("http://{}", admins[0]);
+    run_repeating(&["cluster", "init", "--hold-off", "0s", "--admin", &admin]).expect_clean();
+    for id in NODES {
+        trio.wait_until_ready(id);
+    }
+    trio
+}
+
 #[test]
 fn three_settings_files_or_the_environments_of_three_processes_make_a_cluster() {
-    for spawn in [Trio::spawn_by_file, Trio::spawn_by_environment] {
-        let trio = Trio::form_by(NODES, spawn);
+    for trio in [form_by_files(), Trio::form_by(NODES, Trio::spawn_by_environment)] {
         assert_eq!(trio.client(1).say("SET job me NX PX 60000"), "+OK");
         assert_eq!(trio.client(3).say("GET job"), "\"me\"");
         for id in NODES {

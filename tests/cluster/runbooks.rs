@@ -1,7 +1,7 @@
 //! Runs the shell blocks of `docs/operate/runbooks.md` and the Kubernetes ones of `deploy/README.md`.
 //!
 //! Hosts, ports and mount paths are mapped to local ones. The tests perform what the prose says between two blocks. On
-//! loopback, `cluster init` finds a store that already exists; `init.rs` tests the rest.
+//! loopback and without a settings file, `cluster init` finds a store that already exists; `init.rs` tests the rest.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fs;
@@ -173,9 +173,7 @@ impl Runbook {
         let settings = format!("listen = '10.0.0.1:7420'\nadmin = '10.0.0.1:7421'\n[cluster]\n{cluster}");
         fs::write(self.path("lease-store.toml"), self.localize(&settings)).unwrap();
         let (variable, command) = (value("Environment="), value("ExecStart="));
-        let mut node = self.shell(&format!("exec env {variable} {command}"));
-        node.wait_until_ready();
-        node
+        self.shell(&format!("exec env {variable} {command}"))
     }
 
     /// Starts a pod with its settings from the applied ConfigMap.
@@ -319,13 +317,18 @@ fn the_systemd_form_restores_a_survivor_in_place() {
     };
     book.prelude = SUDO.to_owned();
     book.run("systemctl enable");
-    let survivor = book.start_unit("node-id = 1");
+    let mut survivor = book.start_unit("node-id = 1");
+    survivor.stderr().wait_for_text("holds no store");
+    book.settle("lease-store cluster init --hold-off 0s --admin http://10.0.0.1:7421")
+        .expect_clean();
+    survivor.wait_until_ready();
     assert_eq!(survivor.client().say("SET lock me PX 600000"), "+OK");
     survivor.stop();
 
     book.run("systemctl disable");
     book.run("lease-store restore");
-    let restored = book.start_unit("node-id = 6\npeer-listen = '10.0.0.1:7422'\njoin = true");
+    let mut restored = book.start_unit("node-id = 6\npeer-listen = '10.0.0.1:7422'\njoin = true");
+    restored.wait_until_ready();
     let reply = restored.client().say("SET lock you NX PX 1000");
     assert!(reply.starts_with("-HOLDOFF"), "{reply}");
     assert!(book.blocks.is_empty(), "not run: {:?}", book.blocks);
@@ -348,7 +351,9 @@ fn the_kubernetes_lost_volume_recipe_works_as_written() {
     book.run("kubectl apply");
     assert!(!book.path("certificates/ca.key").exists());
     book.nodes = (0..3).map(|pod| (pod, book.pod(pod))).collect();
-    book.nodes.values_mut().for_each(Node::wait_until_ready);
+    for pod in book.nodes.values() {
+        pod.stderr().wait_for_text("holds no store");
+    }
     book.run("cluster init");
     book.wait_for_reply(0, "SET lock me PX 600000", "+OK");
 

@@ -92,7 +92,9 @@ fn the_unit_and_the_image_let_the_settings_file_choose_the_data_directory() {
         let run_with = |text: &str| {
             std::fs::write(&settings, text).unwrap();
             let launch = Launch::from_file(&settings).env(variable, &default);
-            launch.listen("127.0.0.1:0").admin("127.0.0.1:0").start().stop();
+            let node = launch.listen("127.0.0.1:0").admin("127.0.0.1:0").spawn();
+            node.stderr().wait_for_text("holds no store");
+            node.stop();
         };
 
         run_with(&format!("data-dir = '{}'", chosen.display()));

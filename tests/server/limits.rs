@@ -13,7 +13,7 @@ fn limits_follow_the_settings_and_a_restart_replays_the_old_ones() {
         "max-leases = 9\nmax-state-bytes = 100\nmax-waiters = 7\nmax-waiters-per-name = 1",
     )
     .unwrap();
-    let launch = Launch::in_directory(&data).env("LEASE_STORE_CONFIG", &file);
+    let launch = Launch::on_new_store(&data).env("LEASE_STORE_CONFIG", &file);
     let node = launch.args(["--max-leases", "1"]).start();
     let (mut client, mut waiter) = (node.client(), node.client());
     assert!(

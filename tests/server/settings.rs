@@ -49,7 +49,8 @@ fn a_directory_on_the_command_line_beats_memory_in_the_file() {
     let data = directory.path().join("data");
     let node = Launch::from_file(&path)
         .args([Path::new("--data-dir"), &data])
-        .start();
+        .spawn();
+    node.stderr().wait_for_text("holds no store");
     assert!(!node.stderr().text().contains("lost on restart"));
     node.stop();
     assert!(data.is_dir());

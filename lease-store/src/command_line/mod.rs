@@ -28,6 +28,7 @@ use self::backup::{BackupArgs, RestoreArgs, VerifyArgs};
 use self::certs::CertsArgs;
 use self::cluster::{ClusterArgs, Shown};
 use self::settings::{Resolved, Settings};
+use crate::cluster::formation::Creation;
 use crate::{Server, ServerError};
 
 /// How long a failed node may take to shut down.
@@ -66,7 +67,8 @@ enum Command {
 
 #[derive(Debug, Args)]
 struct ServeArgs {
-    /// TOML configuration file. Flags and environment variables override the file
+    /// TOML configuration file. Flags and environment variables override the file. With one, an empty data directory
+    /// waits for `cluster init`
     #[arg(long, env = "LEASE_STORE_CONFIG", value_name = "FILE")]
     config: Option<PathBuf>,
     /// Data directory to use unless another setting names one; for service definitions and images
@@ -84,7 +86,12 @@ impl ServeArgs {
         let mut settings = self.settings.over(file.clone())?;
         data_dir::choose(&mut settings, file.data_dir.as_deref(), self.default_data_dir)?;
         let resolved = settings.resolve()?;
-        Ok(runtime(resolved.workers)?.block_on(serve(resolved))?)
+        // A node with a settings file is a service, which may start unattended on a missing mount.
+        let creation = match self.config {
+            Some(_) => Creation::Awaited,
+            None => Creation::Automatic,
+        };
+        Ok(runtime(resolved.workers)?.block_on(serve(resolved, creation))?)
     }
 }
 
@@ -157,7 +164,7 @@ fn runtime(workers: u16) -> Result<tokio::runtime::Runtime> {
     builder.build().context("cannot start the runtime")
 }
 
-async fn serve(resolved: Resolved) -> Result<(), ServerError> {
+async fn serve(resolved: Resolved, creation: Creation) -> Result<(), ServerError> {
     if resolved.in_memory {
         tracing::warn!("--memory: all leases, tokens and request ids are lost on restart");
     }
@@ -171,7 +178,7 @@ async fn serve(resolved: Resolved) -> Result<(), ServerError> {
             tracing::info!(signal = name, "stopping during startup");
             return Ok(());
         }
-        server = Server::start(resolved.config) => server?,
+        server = Server::start_with(resolved.config, creation) => server?,
     };
     if let Err(error) = lease_process::output::print(server.ready().to_string()) {
         tracing::warn!(%error, "cannot print the ready line");

@@ -2,6 +2,7 @@
 
 pub(crate) mod blocks;
 pub(crate) mod crash_point;
+pub(crate) mod folder;
 pub(crate) mod paced;
 pub(crate) mod private_files;
 

@@ -1,6 +1,6 @@
 //! Reads the snapshot and log of a stopped node without starting Raft or changing a file.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::ops::Range;
 use std::path::Path;
@@ -12,6 +12,7 @@ use super::log_store::LogFiles;
 use super::records::LogRecord;
 use super::snapshot::{SnapshotData, newest_in};
 use super::types::{Payload, Proposal, next_index};
+use crate::disk::folder::Access;
 
 /// The log entries after a stopped node's newest snapshot.
 #[derive(Debug)]
@@ -25,7 +26,7 @@ impl OfflineLog {
     /// Opens the log and decodes the snapshot that precedes it, if any. It blocks.
     pub(crate) fn open<A: Applier>(path: &Path) -> io::Result<(Self, Option<A::State>)> {
         let dir = StoppedDir::open(path).map_err(io::Error::other)?;
-        let files = LogFiles::load(dir.log.clone(), File::options().read(true))?;
+        let files = LogFiles::load(dir.log.clone(), Access::Read)?;
         let (first, state) = match newest_in(&dir.snapshots)? {
             Some(file) => {
                 let (head, state) = SnapshotData::File(file.into())
@@ -54,7 +55,7 @@ impl OfflineLog {
 
     /// When the log was last written.
     pub(crate) fn modified(&self) -> io::Result<SystemTime> {
-        fs::read_dir(&self.dir.log)?.try_fold(SystemTime::UNIX_EPOCH, |latest, file| {
+        fs::read_dir(self.dir.log.path())?.try_fold(SystemTime::UNIX_EPOCH, |latest, file| {
             Ok(latest.max(file?.metadata()?.modified()?))
         })
     }

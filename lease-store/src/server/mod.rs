@@ -2,10 +2,10 @@
 
 pub(crate) mod access;
 mod admin;
+mod error;
 pub(crate) mod quotas;
 pub(crate) mod resp;
 
-use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -14,23 +14,21 @@ use std::time::Duration;
 
 use lease_core::limits::{DATABASES_MAX, VALUE_BYTES_DEFAULT, VALUE_BYTES_MAX};
 use lease_process::{connections, descriptors};
-use lease_tls::{Identity, TlsError};
-use thiserror::Error;
+use lease_tls::Identity;
 use tokio::net::TcpListener;
 use tokio::sync::{Mutex, Notify, watch};
 
+pub use self::error::ServerError;
 use crate::api::start::{StartError, starting};
 use crate::api::store::LeaseStore;
 use crate::cluster::directory::Addresses;
 use crate::cluster::formation::{Creation, Startup};
 use crate::config::sentinel::SentinelConfig;
 use crate::config::{Beginning, ClusterConfig, StorageConfig, StoreConfig};
-use crate::node::error::StoreError;
-use crate::raft::failure::NodeFailure;
 use crate::runtime::{AsyncRuntime, Rt as _, Tasks, Tokio};
-use crate::server::access::{PasswordError, UsersError, UsersReloader};
+use crate::server::access::UsersReloader;
 use crate::server::admin::{AdminState, Permission};
-use crate::server::quotas::{QuotaFile, QuotasError};
+use crate::server::quotas::QuotaFile;
 use crate::server::resp::{Flushing, Listener, Rates, RespConfig};
 
 /// How long connections may take to end once the server stops.
@@ -115,16 +113,17 @@ impl ServerConfig {
             .chain(self.sentinel().listen)
     }
 
-    /// An empty directory becomes a store by itself only on loopback, and never on a node that has peers but no list
-    /// of them, which may be a member that has lost its directory.
-    fn startup(&self) -> Startup {
+    /// An empty directory becomes a store by itself only if `creation` allows it, only on loopback, and never on a node
+    /// that has peers but no list of them, which may be a member that has lost its directory.
+    fn startup(&self, creation: Creation) -> Startup {
         let cluster = self.store.cluster.as_ref();
         let mut addresses = self
             .client_addresses()
             .chain(cluster.map(ClusterConfig::peer_listen));
         let is_exposed = addresses.any(|address| !address.ip().is_loopback());
         let is_unlisted = cluster.is_some_and(|cluster| cluster.beginning == Beginning::Alone);
-        if self.store.storage != StorageConfig::Memory && (is_exposed || is_unlisted) {
+        let needs_init = creation != Creation::Automatic || is_exposed || is_unlisted;
+        if self.store.storage != StorageConfig::Memory && needs_init {
             Startup::awaiting_init()
         } else {
             Startup::default()
@@ -169,81 +168,6 @@ impl ServerConfig {
             _ => Ok(()),
         }
     }
-}
-
-/// An error that prevented a server from starting or made it stop.
-#[derive(Debug, Error)]
-#[non_exhaustive]
-pub enum ServerError {
-    /// Passwords and tokens would cross the network unencrypted.
-    #[error(
-        "refusing to serve {address} in plain text; set --tls-cert and --tls-key, listen on 127.0.0.1, or \
-         use --insecure if the network is trusted"
-    )]
-    PlainText {
-        /// The address.
-        address: SocketAddr,
-    },
-    /// Any client that can reach the address would have full access.
-    #[error(
-        "refusing to serve {address} without a password; set --password-file or --users-file, listen on \
-         127.0.0.1, or use --insecure if all clients are trusted"
-    )]
-    Unprotected {
-        /// The address.
-        address: SocketAddr,
-    },
-    /// Any host could impersonate a peer.
-    #[error(
-        "refusing to listen for peers on {address} without authentication; set --tls-cert, --tls-key and \
-         --tls-ca, listen on 127.0.0.1, or use --insecure if the network between the nodes is trusted"
-    )]
-    PlainPeers {
-        /// The address.
-        address: SocketAddr,
-    },
-    /// `--max-value` is out of range.
-    #[error("--max-value must be 1 to {VALUE_BYTES_MAX} bytes, not {asked}")]
-    MaxValue {
-        /// The configured value.
-        asked: usize,
-    },
-    /// `--databases` is out of range.
-    #[error("--databases must be 1 to {DATABASES_MAX}, not {asked}")]
-    Databases {
-        /// The configured value.
-        asked: u8,
-    },
-    /// The password file cannot be used.
-    #[error(transparent)]
-    Password(#[from] PasswordError),
-    /// The quotas file cannot be used.
-    #[error(transparent)]
-    Quotas(#[from] QuotasError),
-    /// The users file cannot be used.
-    #[error(transparent)]
-    Users(#[from] UsersError),
-    /// The certificate or its key cannot be used.
-    #[error(transparent)]
-    Tls(#[from] TlsError),
-    /// The store failed to start.
-    #[error(transparent)]
-    Start(#[from] StartError),
-    /// A listen address cannot be bound.
-    #[error("cannot listen on {address}; check whether another process is using it")]
-    Listen {
-        /// The address.
-        address: SocketAddr,
-        /// The I/O error.
-        #[source]
-        source: io::Error,
-    },
-    /// The node had a fatal error. All acknowledged writes are on disk; fix the cause and restart it.
-    #[error("the node has failed")]
-    Failed(#[source] NodeFailure),
-    /// The last sync failed. Everything acknowledged is on disk.
-    #[error("the store did not stop cleanly")]
-    Shutdown(#[source] StoreError),
 }
 
 /// A running server.
@@ -293,6 +217,11 @@ impl Server {
     /// # Cancel safety
     /// Not cancel safe: if the future is dropped, the data directory may stay locked until the process exits.
     pub async fn start(config: ServerConfig) -> Result<Self, ServerError> {
+        Self::start_with(config, Creation::Automatic).await
+    }
+
+    /// Like [`Server::start`]. With [`Creation::Awaited`], an empty data directory always waits for `cluster init`.
+    pub(crate) async fn start_with(config: ServerConfig, creation: Creation) -> Result<Self, ServerError> {
         config.check()?;
         let (reloader, accounts) = UsersReloader::open::<ServerError>(
             config.users_file.as_deref(),
@@ -310,7 +239,7 @@ impl Server {
         let permission = Permission::new(accounts.clone());
         let (store, admin) = tokio::select! {
             biased;
-            started = Self::start_store(&config, store, permission, tls.clone()) => started?,
+            started = Self::start_store(&config, store, config.startup(creation), permission, tls.clone()) => started?,
             () = &mut reloading => return Err(StartError::Interrupted.into()),
         };
         let resp = RespConfig {
@@ -344,10 +273,10 @@ impl Server {
     async fn start_store(
         config: &ServerConfig,
         store: StoreConfig,
+        startup: Startup,
         permission: Permission,
         tls: Option<lease_tls::Server>,
     ) -> Result<(LeaseStore, Option<TcpListener>), ServerError> {
-        let startup = config.startup();
         let may_wait = store.cluster.is_some() || startup.creation() != Creation::Automatic;
         let started = starting(store, startup.clone());
         if !may_wait {

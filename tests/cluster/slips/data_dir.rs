@@ -90,7 +90,10 @@ fn an_explicit_flag_overrides_the_files_store_with_a_warning() {
     let launch = host
         .configured("restored")
         .args(["--data-dir".into(), host.path("empty")]);
-    launch.start().stderr().wait_for_text("names the store in");
+    let node = launch.spawn();
+    for words in ["names the store in", "holds no store"] {
+        node.stderr().wait_for_text(words);
+    }
     assert!(host.path("empty").exists());
 }
 

@@ -4,6 +4,7 @@ mod cluster_id;
 mod data_dir;
 mod emptied;
 mod histories;
+mod late_volume;
 mod member_list;
 mod old_copy;
 mod rollback;

@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use super::assemble::{Assembly, Identity};
 use super::peer_handler::NodeHandler;
 use super::second_cluster::listen_before_forming;
-use super::{StartError, on_directory, record};
+use super::{StartError, on_directory, record, while_present};
 use crate::api::store::{LeaseStore, Store};
 use crate::cluster::formation::{
     Creation, Decision, FormationError, FormationState, OwnFormationState, Phase, Stage, Startup,
@@ -76,12 +76,16 @@ pub(super) async fn start(
         }
         Ok(assembly)
     };
-    let store = match Box::pin(joined).await {
-        Ok(assembly) => tokio::select! {
-            biased;
-            store = bootstrap.complete(assembly, serving) => store?,
-            address = await_original(&peers) => return Err(FormationError::AlreadyRunning { address }.into()),
-        },
+    let joined = while_present::<Tokio, _>(&bootstrap.data_dir, Box::pin(joined)).await;
+    let store = match joined.flatten() {
+        Ok(assembly) => {
+            let completed = Box::pin(bootstrap.complete(assembly, serving));
+            tokio::select! {
+                biased;
+                store = while_present::<Tokio, _>(&bootstrap.data_dir, completed) => store??,
+                address = await_original(&peers) => return Err(FormationError::AlreadyRunning { address }.into()),
+            }
+        }
         Err(error) => {
             serving.stop().await;
             return Err(error);

@@ -34,6 +34,9 @@ const FIRST_INCARNATION: u64 = 1;
 /// How often a standalone node checks whether its stored membership has other nodes.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
+/// How often a starting node checks that its data directory is still in place.
+const PRESENCE_EVERY: Duration = Duration::from_millis(200);
+
 /// An error starting a store. No requests were served.
 #[derive(Debug, Error)]
 #[non_exhaustive]
@@ -56,6 +59,11 @@ pub enum StartError {
         #[source]
         source: std::io::Error,
     },
+    /// The path of the data directory no longer leads to the directory that the node has locked.
+    #[error(
+        "the data directory changed during startup, as when its volume is mounted late; start the node again"
+    )]
+    DirectoryChanged(#[source] std::io::Error),
     /// The node failed during startup.
     #[error("the node failed during startup")]
     Failed(#[source] Arc<NodeFailure>),
@@ -196,7 +204,7 @@ async fn open_storage<R: Rt>(
             if data_dir.is_member() {
                 startup.enter(Phase::Existing);
             } else if startup.creation() != Creation::Automatic {
-                let hold_off_ms = startup.await_request::<R>().await;
+                let hold_off_ms = while_present::<R, _>(&data_dir, startup.await_request::<R>()).await?;
                 record::<R>(&data_dir, data_dir.cluster(), Some(hold_off_ms)).await?;
                 startup.enter(Phase::Created { hold_off_ms });
             }
@@ -207,6 +215,25 @@ async fn open_storage<R: Rt>(
             };
             Ok((Storage::Directory(data_dir), identity))
         }
+    }
+}
+
+/// Runs a step of startup that may wait indefinitely. If a volume is mounted over the directory meanwhile, it fails, so
+/// that the node exits and is started again on that volume.
+async fn while_present<R: Rt, T>(data_dir: &DataDir, step: impl Future<Output = T>) -> Result<T, StartError> {
+    let changed = async {
+        loop {
+            R::sleep(PRESENCE_EVERY).await;
+            let data_dir = data_dir.clone();
+            if let Ok(Err(error)) = R::run_blocking(move || data_dir.check_presence()).await {
+                return StartError::DirectoryChanged(error);
+            }
+        }
+    };
+    tokio::select! {
+        biased;
+        done = step => Ok(done),
+        error = changed => Err(error),
     }
 }
 

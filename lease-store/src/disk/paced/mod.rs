@@ -5,14 +5,13 @@
 #[cfg(test)]
 mod tests;
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::MetadataExt as _;
-use std::path::Path;
 use std::thread;
 use std::time::Duration;
 
-use super::{private_files, sync_directory};
+use super::folder::{Access, Folder};
 use crate::runtime::{AsyncRuntime, Rt as _, Tokio};
 
 const STEP_BYTES: u32 = 1_024 * 1_024;
@@ -61,26 +60,27 @@ impl Write for PacedFile {
 /// Removes a file at once, and frees its space in the background.
 ///
 /// A reader that must be able to finish takes a shared lock on the file.
-pub(crate) fn remove(path: &Path) -> io::Result<()> {
-    let file = private_files::options().open(path);
-    fs::remove_file(path)?;
+pub(crate) fn remove(folder: &Folder, name: &str) -> io::Result<()> {
+    let file = folder.file(name, Access::Write);
+    folder.remove(name)?;
     // After any failure, closing the file frees its space in one step.
-    if let (Ok(file), Some(directory)) = (file, path.parent().map(Path::to_owned)) {
+    if let Ok(file) = file {
+        let folder = folder.clone();
         let thread = thread::Builder::new().name("remove".to_owned());
-        drop(thread.spawn(move || shrink(&file, &directory)));
+        drop(thread.spawn(move || shrink(&file, &folder)));
     }
     Ok(())
 }
 
 /// Truncates a removed file, unless it has another link or a reader.
-fn shrink(file: &File, directory: &Path) -> io::Result<()> {
+fn shrink(file: &File, folder: &Folder) -> io::Result<()> {
     let metadata = file.metadata()?;
     let steps = metadata.len() / u64::from(STEP_BYTES);
     if steps == 0 || metadata.nlink() > 0 || file.try_lock().is_err() {
         return Ok(());
     }
     // Otherwise a crash could bring the name back with a part of the contents.
-    sync_directory(directory)?;
+    folder.sync()?;
     for step in (0..steps).rev() {
         let began = Tokio::now();
         file.set_len(step.saturating_mul(STEP_BYTES.into()))?;

@@ -1,4 +1,5 @@
-use std::path::PathBuf;
+use std::fs;
+use std::path::{Path, PathBuf};
 
 use super::*;
 
@@ -7,7 +8,7 @@ const FILE_BYTES: usize = 3 * STEP_BYTES as usize + 5;
 fn large_file(directory: &Path) -> (PathBuf, File) {
     let path = directory.join("large");
     fs::write(&path, vec![7; FILE_BYTES]).unwrap();
-    let file = private_files::options().open(&path).unwrap();
+    let file = File::options().write(true).open(&path).unwrap();
     (path, file)
 }
 
@@ -46,7 +47,7 @@ fn a_removed_file_is_truncated() {
     let directory = tempfile::tempdir().unwrap();
     let (path, file) = large_file(directory.path());
     fs::remove_file(path).unwrap();
-    shrink(&file, directory.path()).unwrap();
+    shrink(&file, &Folder::open(directory.path()).unwrap()).unwrap();
     assert_eq!(length(&file), 0);
 }
 
@@ -56,7 +57,7 @@ fn a_removed_file_keeps_its_contents_for_another_link() {
     let (path, file) = large_file(directory.path());
     fs::hard_link(&path, directory.path().join("copy")).unwrap();
     fs::remove_file(path).unwrap();
-    shrink(&file, directory.path()).unwrap();
+    shrink(&file, &Folder::open(directory.path()).unwrap()).unwrap();
     assert_eq!(length(&file), FILE_BYTES);
 }
 
@@ -67,14 +68,18 @@ fn a_removed_file_keeps_its_contents_for_a_reader() {
     let reader = File::open(&path).unwrap();
     reader.lock_shared().unwrap();
     fs::remove_file(path).unwrap();
-    shrink(&file, directory.path()).unwrap();
+    shrink(&file, &Folder::open(directory.path()).unwrap()).unwrap();
     assert_eq!(length(&reader), FILE_BYTES);
 }
 
 #[test]
 fn removal_takes_the_name_at_once_and_reports_a_missing_file() {
     let directory = tempfile::tempdir().unwrap();
-    let (path, _) = large_file(directory.path());
-    remove(&path).unwrap();
-    assert_eq!(remove(&path).unwrap_err().kind(), io::ErrorKind::NotFound);
+    large_file(directory.path());
+    let folder = Folder::open(directory.path()).unwrap();
+    remove(&folder, "large").unwrap();
+    assert_eq!(
+        remove(&folder, "large").unwrap_err().kind(),
+        io::ErrorKind::NotFound
+    );
 }

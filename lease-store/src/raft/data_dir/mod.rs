@@ -10,11 +10,12 @@
 //! DIR/log/         the Raft log
 //! DIR/snapshots/   the snapshots
 //! ```
-//! A metadata file is changed by writing and syncing a new file, renaming it over the old one, and syncing
-//! the directory. Other modules manage the contents of `log` and `snapshots`.
+//! Every change goes through a [`Folder`], so a node writes only to the directory that it has locked. Other modules
+//! manage the contents of `log` and `snapshots`.
 
 mod error;
 mod quarantine;
+mod small_files;
 #[cfg(any(test, feature = "test-util"))]
 mod testing;
 #[cfg(test)]
@@ -22,14 +23,15 @@ mod tests;
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Read as _, Write as _};
-use std::os::unix::fs::{FileExt as _, MetadataExt as _};
+use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 pub use self::error::DataDirError;
 pub(crate) use self::error::{LAST_RESORT, REJOIN, REPLACE};
 pub(crate) use self::quarantine::Quarantine;
-use crate::disk::crash_point::CrashPoint;
+use self::small_files::{SMALL_FILE_BYTES_MAX, field, has_small, number, read_small, write_small};
+use crate::disk::folder::{Access, Folder, check_leads_to, replaced};
 use crate::disk::{private_files, sync_directory};
 
 /// The layout that this build reads and writes.
@@ -46,21 +48,18 @@ const SNAPSHOTS: &str = "snapshots";
 /// The optional field of the `cluster` file.
 const HOLD_OFF: &str = "hold-off-ms";
 
-/// The size limit of a metadata file.
-const SMALL_FILE_BYTES_MAX: u64 = 4_096;
-
 /// The directory of a stopped node, opened read-only. The node cannot start while this exists.
 #[derive(Debug)]
 pub(super) struct StoppedDir {
     pub(super) node: u64,
-    pub(super) log: PathBuf,
-    pub(super) snapshots: PathBuf,
+    pub(super) log: Folder,
+    pub(super) snapshots: Folder,
     _lock: Option<File>,
 }
 
 impl StoppedDir {
     pub(super) fn open(dir: &Path) -> Result<Self, DataDirError> {
-        let (node, _) = read_identity(dir)?;
+        let (node, _) = read_identity(&open_folder(dir)?)?;
         let path = dir.join(LOCK);
         let lock = match File::open(&path) {
             Ok(lock) => check_lock(dir, &lock, lock.try_lock_shared()).map(|()| Some(lock))?,
@@ -70,8 +69,8 @@ impl StoppedDir {
         };
         Ok(Self {
             node,
-            log: dir.join(LOG),
-            snapshots: dir.join(SNAPSHOTS),
+            log: open_folder(&dir.join(LOG))?,
+            snapshots: open_folder(&dir.join(SNAPSHOTS))?,
             _lock: lock,
         })
     }
@@ -96,7 +95,7 @@ struct Held {
 #[derive(Debug)]
 enum Place {
     /// A real directory, and its open lock file.
-    Folder { lock: File },
+    Folder { folder: Folder, lock: File },
     #[cfg(any(test, feature = "test-util"))]
     Simulated(super::testing::SimulatedDisk),
 }
@@ -111,33 +110,33 @@ impl DataDir {
         create_durably(dir)?;
         // Relative paths would follow a later change of the working directory.
         let dir = fs::canonicalize(dir).map_err(|source| io_error("resolve", dir, source))?;
-        is_used(&dir)?;
-        let lock = take_lock(&dir)?;
+        let folder = open_folder(&dir)?;
+        is_used(&folder)?;
+        let lock = take_lock(&folder)?;
         // Check again under the lock, because another process may have initialized the directory in between.
-        let (stored, cluster) = if is_used(&dir)? {
-            read_identity(&dir)?
+        let (stored, cluster) = if is_used(&folder)? {
+            read_identity(&folder)?
         } else {
-            create(&dir, node)?
+            create(&folder, node)?
         };
-        quarantine::check(&dir)?;
+        quarantine::check(&folder)?;
         if stored != node {
             let asked = node;
             return Err(DataDirError::OtherNode { dir, stored, asked });
         }
-        for folder in [LOG, SNAPSHOTS] {
-            let path = dir.join(folder);
+        for name in [LOG, SNAPSHOTS] {
+            let path = dir.join(name);
             if !path.is_dir() {
                 return Err(DataDirError::Missing { path });
             }
-            private_files::restrict(&path);
         }
-        let incarnation = raise_incarnation(&dir)?;
+        let incarnation = raise_incarnation(&folder)?;
         let held = Held {
             dir,
             node,
             cluster,
             incarnation,
-            place: Place::Folder { lock },
+            place: Place::Folder { folder, lock },
         };
         Ok(Self { held: Arc::new(held) })
     }
@@ -149,13 +148,14 @@ impl DataDir {
             Err(refused @ DataDirError::OtherNode { .. }) => refused,
             opened => return opened,
         };
-        let lock = take_lock(dir)?;
-        let is_absent = |name| matches!(dir.join(name).try_exists(), Ok(false));
+        let folder = open_folder(dir)?;
+        let lock = take_lock(&folder)?;
+        let is_absent = |name| matches!(folder.has(name), Ok(false));
         let is_empty = |name| fs::read_dir(dir.join(name)).is_ok_and(|mut files| files.next().is_none());
         if !(is_absent(MEMBER) && is_absent(CLUSTER) && is_empty(LOG) && is_empty(SNAPSHOTS)) {
             return Err(refused);
         }
-        create(dir, node)?;
+        create(&folder, node)?;
         drop(lock);
         Self::open(dir, node)
     }
@@ -227,8 +227,16 @@ impl DataDir {
         self.held.dir.join(LOG)
     }
 
-    pub(super) fn snapshots(&self) -> PathBuf {
-        self.held.dir.join(SNAPSHOTS)
+    /// Opens the folders of the log and of the snapshots, and makes them private. It blocks.
+    pub(super) fn open_folders(&self) -> Result<(Folder, Folder), DataDirError> {
+        let log = open_folder(&self.log())?;
+        let snapshots = open_folder(&self.path().join(SNAPSHOTS))?;
+        // Only now is it certain that both are in the locked directory.
+        self.check_presence()
+            .map_err(|source| io_error("use", self.path(), source))?;
+        log.restrict();
+        snapshots.restrict();
+        Ok((log, snapshots))
     }
 
     /// Whether this node has ever voted. If so, an empty log means that the log was lost.
@@ -248,31 +256,25 @@ impl DataDir {
 
     /// Checks that a restart would find this directory and its log. Writes to deleted files still succeed. It blocks.
     pub(crate) fn check_presence(&self) -> io::Result<()> {
-        let held = match &self.held.place {
-            Place::Folder { lock } => lock.metadata()?,
+        match &self.held.place {
+            Place::Folder { folder, lock } => {
+                folder.check_in_place()?;
+                check_leads_to(&self.path().join(LOCK), lock)?;
+            }
             #[cfg(any(test, feature = "test-util"))]
             Place::Simulated(_) => return Ok(()),
-        };
-        // These checks open no file, so they work when the process has run out of file descriptors.
-        let is_same = match fs::metadata(self.held.dir.join(LOCK)) {
-            Ok(found) => (found.dev(), found.ino()) == (held.dev(), held.ino()),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => false,
-            Err(error) => return Err(error),
-        };
-        if is_same && Self::exists(self.path()) && self.log().is_dir() {
+        }
+        if Self::exists(self.path()) && self.log().is_dir() {
             return Ok(());
         }
-        Err(io::Error::other(format!(
-            "{} was deleted or replaced",
-            self.path().display()
-        )))
+        Err(replaced(self.path()))
     }
 
     /// Checks that the disk completes a write, by writing the lock file's content again and syncing it. It blocks.
     pub(crate) fn probe(&self) -> io::Result<()> {
         self.check_presence()?;
         match &self.held.place {
-            Place::Folder { lock } => {
+            Place::Folder { lock, .. } => {
                 lock.write_all_at(format!("{}\n", std::process::id()).as_bytes(), 0)?;
                 lock.sync_data()
             }
@@ -284,7 +286,7 @@ impl DataDir {
     /// Unlocks the directory for another process. This process must not use it afterward.
     pub(super) fn release(&self) {
         let unlocked = match &self.held.place {
-            Place::Folder { lock } => lock.unlock(),
+            Place::Folder { lock, .. } => lock.unlock(),
             #[cfg(any(test, feature = "test-util"))]
             Place::Simulated(_) => Ok(()),
         };
@@ -297,7 +299,7 @@ impl DataDir {
 impl Held {
     fn has(&self, name: &'static str) -> bool {
         match &self.place {
-            Place::Folder { .. } => self.dir.join(name).exists(),
+            Place::Folder { folder, .. } => has_small(folder, name),
             #[cfg(any(test, feature = "test-util"))]
             Place::Simulated(disk) => disk.note(name).is_some(),
         }
@@ -306,7 +308,7 @@ impl Held {
     fn read(&self, name: &'static str) -> Result<Option<String>, DataDirError> {
         match &self.place {
             Place::Folder { .. } if !self.has(name) => Ok(None),
-            Place::Folder { .. } => read_small(&self.dir, name).map(Some),
+            Place::Folder { folder, .. } => read_small(folder, name).map(Some),
             #[cfg(any(test, feature = "test-util"))]
             Place::Simulated(disk) => Ok(disk.note(name)),
         }
@@ -314,7 +316,7 @@ impl Held {
 
     fn write(&self, name: &'static str, body: &str) -> Result<(), DataDirError> {
         match &self.place {
-            Place::Folder { .. } => write_small(&self.dir, name, body),
+            Place::Folder { folder, .. } => write_small(folder, name, body),
             #[cfg(any(test, feature = "test-util"))]
             Place::Simulated(disk) => {
                 disk.put_note(name, body.to_owned());
@@ -326,13 +328,13 @@ impl Held {
 
 /// Whether a node has used the directory. An unused one holds at most the remains of an interrupted creation; any other
 /// content is an error.
-fn is_used(dir: &Path) -> Result<bool, DataDirError> {
-    if DataDir::exists(dir) {
+fn is_used(folder: &Folder) -> Result<bool, DataDirError> {
+    if has_small(folder, IDENTITY) {
         return Ok(true);
     }
+    let dir = folder.path();
     let listed = |source| io_error("list", dir, source);
-    for entry in fs::read_dir(dir).map_err(listed)? {
-        let name = entry.map_err(listed)?.file_name().to_string_lossy().into_owned();
+    for name in folder.names().map_err(listed)? {
         let ours = match name.as_str() {
             LOCK | "identity.new" | "lost+found" => true,
             LOG | SNAPSHOTS => fs::read_dir(dir.join(&name)).map_err(listed)?.next().is_none(),
@@ -351,15 +353,15 @@ fn is_used(dir: &Path) -> Result<bool, DataDirError> {
     Ok(false)
 }
 
-fn take_lock(dir: &Path) -> Result<File, DataDirError> {
-    let path = dir.join(LOCK);
-    let opened = private_files::options()
-        .read(true)
-        .create(true)
-        .truncate(false)
-        .open(&path);
+fn open_folder(path: &Path) -> Result<Folder, DataDirError> {
+    Folder::open(path).map_err(|source| io_error("open", path, source))
+}
+
+fn take_lock(dir: &Folder) -> Result<File, DataDirError> {
+    let path = dir.path().join(LOCK);
+    let opened = dir.file(LOCK, Access::Create);
     let mut lock = opened.map_err(|source| io_error("open", &path, source))?;
-    check_lock(dir, &lock, lock.try_lock())?;
+    check_lock(dir.path(), &lock, lock.try_lock())?;
     // The process id is only for another process's error message. The kernel holds the lock, and releases it
     // when this process exits.
     let noted = lock
@@ -383,34 +385,35 @@ fn check_lock(dir: &Path, lock: &File, attempt: Result<(), TryLockError>) -> Res
     })
 }
 
-fn create(dir: &Path, node: u64) -> Result<(u64, u64), DataDirError> {
-    for folder in [LOG, SNAPSHOTS] {
-        create_durably(&dir.join(folder))?;
+fn create(dir: &Folder, node: u64) -> Result<(u64, u64), DataDirError> {
+    for name in [LOG, SNAPSHOTS] {
+        let created = dir.create_folder(name).and_then(|()| dir.sync());
+        created.map_err(|source| io_error("create", &dir.path().join(name), source))?;
     }
     let random = getrandom::u64().map_err(|error| io::Error::other(error.to_string()));
-    let cluster = random.map_err(|source| io_error("generate a cluster id for", dir, source))?;
+    let cluster = random.map_err(|source| io_error("generate a cluster id for", dir.path(), source))?;
     // Write the identity last, so that a crash before it leaves an unused directory.
     let identity = format!("format {FORMAT}\nnode {node}\ncluster {cluster:016x}\n");
     write_small(dir, IDENTITY, &identity)?;
     Ok((node, cluster))
 }
 
-fn read_identity(dir: &Path) -> Result<(u64, u64), DataDirError> {
+fn read_identity(dir: &Folder) -> Result<(u64, u64), DataDirError> {
     let text = read_small(dir, IDENTITY)?;
-    let number = |name, radix| number(&dir.join(IDENTITY), &text, name, radix);
+    let number = |name, radix| number(&dir.path().join(IDENTITY), &text, name, radix);
     let found = number("format", 10)?;
     if found != FORMAT {
-        let dir = dir.to_owned();
+        let dir = dir.path().to_owned();
         return Err(DataDirError::OtherFormat { dir, found });
     }
     Ok((number("node", 10)?, number("cluster", 16)?))
 }
 
-fn raise_incarnation(dir: &Path) -> Result<u64, DataDirError> {
-    let path = dir.join(INCARNATION);
-    let before = if path.exists() {
+fn raise_incarnation(dir: &Folder) -> Result<u64, DataDirError> {
+    let path = dir.path().join(INCARNATION);
+    let before = if has_small(dir, INCARNATION) {
         number(&path, &read_small(dir, INCARNATION)?, "incarnation", 10)?
-    } else if dir.join(MEMBER).exists() {
+    } else if has_small(dir, MEMBER) {
         return Err(DataDirError::Missing { path });
     } else {
         0
@@ -418,47 +421,6 @@ fn raise_incarnation(dir: &Path) -> Result<u64, DataDirError> {
     let incarnation = before.saturating_add(1);
     write_small(dir, INCARNATION, &format!("incarnation {incarnation}\n"))?;
     Ok(incarnation)
-}
-
-/// Reads a numeric field from the `text` of the file at `path`.
-fn number(path: &Path, text: &str, name: &str, radix: u32) -> Result<u64, DataDirError> {
-    let number = field(text, name).and_then(|value| u64::from_str_radix(value, radix).ok());
-    number.ok_or_else(|| DataDirError::Damaged { path: path.into() })
-}
-
-fn field<'text>(text: &'text str, name: &str) -> Option<&'text str> {
-    text.lines()
-        .find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))
-}
-
-/// Reads a small file, whose last line is the checksum of the lines before it.
-fn read_small(dir: &Path, name: &str) -> Result<String, DataDirError> {
-    let path = dir.join(name);
-    let mut bytes = Vec::new();
-    let read = File::open(&path).and_then(|file| file.take(SMALL_FILE_BYTES_MAX).read_to_end(&mut bytes));
-    read.map_err(|source| io_error("read", &path, source))?;
-    let text = String::from_utf8(bytes).ok();
-    let checked = text.as_deref().and_then(|text| text.rsplit_once("checksum "));
-    match checked {
-        Some((body, sum)) if sum == format!("{:08x}\n", crc32fast::hash(body.as_bytes())) => {
-            Ok(body.to_owned())
-        }
-        _ => Err(DataDirError::Damaged { path }),
-    }
-}
-
-fn write_small(dir: &Path, name: &str, body: &str) -> Result<(), DataDirError> {
-    let path = dir.join(format!("{name}.new"));
-    let text = format!("{body}checksum {:08x}\n", crc32fast::hash(body.as_bytes()));
-    let written = private_files::create(&path).and_then(|mut file| {
-        file.write_all(text.as_bytes())?;
-        file.sync_all()
-    });
-    written.map_err(|source| io_error("write", &path, source))?;
-    CrashPoint::NoteSynced.pass();
-    fs::rename(&path, dir.join(name)).map_err(|source| io_error("rename", &path, source))?;
-    CrashPoint::NoteRenamed.pass();
-    sync_folder(dir)
 }
 
 /// Creates a directory and its missing ancestors, and syncs the parent of each.
@@ -483,11 +445,7 @@ fn create_durably(dir: &Path) -> Result<(), DataDirError> {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
         Err(source) => return Err(io_error("create", dir, source)),
     }
-    sync_folder(parent)
-}
-
-fn sync_folder(dir: &Path) -> Result<(), DataDirError> {
-    sync_directory(dir).map_err(|source| io_error("sync", dir, source))
+    sync_directory(parent).map_err(|source| io_error("sync", parent, source))
 }
 
 fn io_error(operation: &'static str, path: &Path, source: io::Error) -> DataDirError {

@@ -4,9 +4,8 @@
 //!
 //! Each start raises the incarnation, so a node that merely exited would pass the check after a few automatic restarts.
 
-use std::path::Path;
-
-use super::{DataDir, DataDirError, read_small};
+use super::{DataDir, DataDirError, has_small, read_small};
+use crate::disk::folder::Folder;
 
 const QUARANTINE: &str = "quarantine";
 
@@ -48,12 +47,12 @@ impl DataDir {
 }
 
 /// Fails if the directory is marked.
-pub(super) fn check(dir: &Path) -> Result<(), DataDirError> {
-    if !dir.join(QUARANTINE).exists() {
+pub(super) fn check(dir: &Folder) -> Result<(), DataDirError> {
+    if !has_small(dir, QUARANTINE) {
         return Ok(());
     }
     Err(DataDirError::Quarantined {
-        dir: dir.to_owned(),
+        dir: dir.path().to_owned(),
         reason: read_small(dir, QUARANTINE)?.trim_end().to_owned(),
     })
 }

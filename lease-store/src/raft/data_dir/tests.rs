@@ -16,7 +16,7 @@ fn a_new_directory_is_made_with_those_above_it_and_opened_again() {
 fn the_small_files_have_the_recorded_bytes() {
     let temporary = tempfile::tempdir().unwrap();
     write_small(
-        temporary.path(),
+        &Folder::open(temporary.path()).unwrap(),
         IDENTITY,
         "format 1\nnode 7\ncluster 00000000000000c1\n",
     )
@@ -59,6 +59,24 @@ fn only_a_missing_file_is_reported_as_a_deletion() {
     std::os::unix::fs::symlink(&lock, &lock).unwrap();
     let error = directory.check_presence().unwrap_err();
     assert!(error.raw_os_error().is_some(), "{error}");
+}
+
+#[test]
+fn a_directory_that_takes_the_place_of_the_locked_one_is_not_written() {
+    let root = tempfile::tempdir().unwrap();
+    let [path, volume, hidden] = ["data", "volume", "hidden"].map(|name| root.path().join(name));
+    drop(DataDir::open(&volume, 7).unwrap());
+    let directory = DataDir::open(&path, 7).unwrap();
+    fs::rename(&path, hidden).unwrap();
+    fs::rename(volume, &path).unwrap();
+
+    assert!(directory.agree(0xD2, None).is_err());
+    assert!(directory.mark_member().is_err());
+    assert!(directory.quarantine(Quarantine::LostEntries).is_err());
+    assert!(directory.open_folders().is_err());
+    let mut names = Folder::open(&path).unwrap().names().unwrap();
+    names.sort();
+    assert_eq!(names, [IDENTITY, INCARNATION, LOCK, LOG, SNAPSHOTS]);
 }
 
 #[test]
@@ -105,7 +123,12 @@ fn another_node_is_refused() {
 fn another_format_is_refused() {
     let temporary = tempfile::tempdir().unwrap();
     drop(DataDir::open(temporary.path(), 7).unwrap());
-    write_small(temporary.path(), IDENTITY, "format 2\nsomething new\n").unwrap();
+    write_small(
+        &Folder::open(temporary.path()).unwrap(),
+        IDENTITY,
+        "format 2\nsomething new\n",
+    )
+    .unwrap();
     let error = DataDir::open(temporary.path(), 7).unwrap_err();
     assert!(matches!(error, DataDirError::OtherFormat { found: 2, .. }));
 }

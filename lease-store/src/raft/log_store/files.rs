@@ -10,10 +10,9 @@
 //! The writer thread decides when to sync, and acknowledges the writes.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File, OpenOptions};
+use std::fs::File;
 use std::io::{self, BufReader};
 use std::os::unix::fs::FileExt as _;
-use std::path::{Path, PathBuf};
 
 use super::super::codec::{self, RECORD_BYTES_MAX};
 use super::super::records::LogRecord;
@@ -22,7 +21,8 @@ use super::scan::{Scanned, Tail, damaged, scan};
 use super::sectors::{self, CONTENT_BYTES, SECTOR_BYTES, Sector};
 use super::window::Ends;
 use crate::disk::crash_point::CrashPoint;
-use crate::disk::{paced, sync_directory};
+use crate::disk::folder::{Access, Folder};
+use crate::disk::paced;
 
 /// A new file is started once the newest has this size. Entries are removed in whole files, so about this
 /// much purged data can remain on disk.
@@ -41,7 +41,7 @@ const FIRST_GROUP: u64 = 1;
 /// The files of one log.
 #[derive(Debug)]
 pub(in crate::raft) struct LogFiles {
-    folder: PathBuf,
+    folder: Folder,
     /// The open files, by the number of their first group.
     files: BTreeMap<u64, File>,
     newest: Newest,
@@ -77,19 +77,19 @@ impl LogFiles {
     ///
     /// # Errors
     /// Damage is reported as [`io::ErrorKind::InvalidData`], and leaves the files unchanged.
-    pub(super) fn open(folder: PathBuf) -> io::Result<Self> {
-        let (mut log, last_group) = Self::read_files(folder, File::options().read(true).write(true))?;
+    pub(super) fn open(folder: Folder) -> io::Result<Self> {
+        let (mut log, last_group) = Self::read_files(folder, Access::Write)?;
         log.settle(&last_group)?;
         Ok(log)
     }
 
     /// Checks and indexes the files without changing them.
-    pub(in crate::raft) fn load(folder: PathBuf, access: &OpenOptions) -> io::Result<Self> {
+    pub(in crate::raft) fn load(folder: Folder, access: Access) -> io::Result<Self> {
         Self::read_files(folder, access).map(|(log, _)| log)
     }
 
     /// Also returns the content of the newest file's last group, which is empty if that file has none.
-    fn read_files(folder: PathBuf, access: &OpenOptions) -> io::Result<(Self, Vec<u8>)> {
+    fn read_files(folder: Folder, access: Access) -> io::Result<(Self, Vec<u8>)> {
         let mut index = Index::default();
         let mut last_group = Vec::new();
         let mut files = BTreeMap::new();
@@ -102,7 +102,7 @@ impl LogFiles {
                     "file {before} is incomplete, or the next file is missing"
                 )));
             }
-            let file = access.open(path(&folder, number))?;
+            let file = folder.file(&name(number), access)?;
             let scanned = read_file(&file, number, &mut index, &mut last_group)?;
             files.insert(number, file);
             last = Some((number, scanned));
@@ -155,7 +155,7 @@ impl LogFiles {
         file.write_all_at(&laid_out, place.saturating_mul(SECTOR_BYTES as u64))?;
         file.set_len(end.saturating_mul(SECTOR_BYTES as u64))?;
         file.sync_all()?;
-        sync_directory(&self.folder)
+        self.folder.sync()
     }
 
     /// The state of the log, including records that are not yet written.
@@ -203,11 +203,7 @@ impl LogFiles {
 
     fn begin_file(&mut self) -> io::Result<()> {
         let number = self.next_group;
-        let path = path(&self.folder, number);
-        let file = crate::disk::private_files::options()
-            .read(true)
-            .create_new(true)
-            .open(path)?;
+        let file = self.folder.file(&name(number), Access::CreateNew)?;
         self.files.insert(number, file);
         self.newest = Newest {
             number,
@@ -257,7 +253,7 @@ impl LogFiles {
         self.newest_file()?.sync_data()?;
         CrashPoint::AppendSynced.pass();
         if self.newest.entered == Entered::Unsynced {
-            sync_directory(&self.folder)?;
+            self.folder.sync()?;
             self.newest.entered = Entered::Synced;
         }
         Ok(())
@@ -273,7 +269,7 @@ impl LogFiles {
         while let Some(oldest) = self.files.first_entry()
             && *oldest.key() < needed
         {
-            paced::remove(&path(&self.folder, *oldest.key()))?;
+            paced::remove(&self.folder, &name(*oldest.key()))?;
             oldest.remove();
         }
         Ok(())
@@ -353,21 +349,19 @@ fn read_file(file: &File, number: u64, index: &mut Index, last_group: &mut Vec<u
 }
 
 /// The numbers of the log files in `folder`, in ascending order.
-fn numbers(folder: &Path) -> io::Result<Vec<u64>> {
+fn numbers(folder: &Folder) -> io::Result<Vec<u64>> {
     let mut numbers = Vec::new();
-    for entry in fs::read_dir(folder)? {
-        let name = entry?.file_name();
-        let Some(number) = name.to_str().and_then(|name| name.strip_suffix(".wal")) else {
+    for name in folder.names()? {
+        let Some(number) = name.strip_suffix(".wal") else {
             continue;
         };
         let number = number.parse();
-        numbers
-            .push(number.map_err(|_| damaged(&format!("{} is not a valid log file name", name.display())))?);
+        numbers.push(number.map_err(|_| damaged(&format!("{name} is not a valid log file name")))?);
     }
     numbers.sort_unstable();
     Ok(numbers)
 }
 
-fn path(folder: &Path, number: u64) -> PathBuf {
-    folder.join(format!("{number:020}.wal"))
+fn name(number: u64) -> String {
+    format!("{number:020}.wal")
 }

@@ -26,7 +26,6 @@ mod tests;
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, RangeBounds};
-use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use futures_util::{Stream, StreamExt as _, stream};
@@ -42,6 +41,7 @@ pub use self::writer::OpenLogError;
 use self::writer::{Done, Message};
 use super::failure::FirstFailure;
 use super::types::{Entry, LogId, Types, Vote, next_index};
+use crate::disk::folder::Folder;
 use crate::histogram::Histogram;
 use crate::runtime::Rt;
 
@@ -91,12 +91,12 @@ impl LogStore {
     /// # Errors
     /// The log is damaged or cannot be opened.
     pub(super) async fn on_disk(
-        dir: PathBuf,
+        folder: Folder,
         mark_member: MarkMember,
         failure: FirstFailure,
     ) -> Result<Self, OpenLogError> {
         let syncs = Arc::default();
-        let (mailbox, ends) = writer::spawn(dir, mark_member, failure, Arc::clone(&syncs)).await?;
+        let (mailbox, ends) = writer::spawn(folder, mark_member, failure, Arc::clone(&syncs)).await?;
         Ok(Self {
             window: Arc::new(Mutex::new(Window::new(ends, WINDOW_BYTES_MAX))),
             backing: Backing::Disk(mailbox),

@@ -48,7 +48,12 @@ fn vote(term: u64) -> Vote {
 }
 
 async fn open(dir: &Path) -> Result<LogStore, OpenLogError> {
-    LogStore::on_disk(dir.to_owned(), Arc::new(|| Ok(())), FirstFailure::default()).await
+    LogStore::on_disk(
+        Folder::open(dir).unwrap(),
+        Arc::new(|| Ok(())),
+        FirstFailure::default(),
+    )
+    .await
 }
 
 async fn append(log: &mut LogStore, entries: impl IntoIterator<Item = Entry> + Send) {
@@ -259,7 +264,7 @@ async fn the_mark_of_a_member_is_made_before_the_vote_is_given() {
         counted.fetch_add(1, Ordering::SeqCst);
         Ok(())
     });
-    let mut log = LogStore::on_disk(dir.path().to_owned(), mark, FirstFailure::default())
+    let mut log = LogStore::on_disk(Folder::open(dir.path()).unwrap(), mark, FirstFailure::default())
         .await
         .unwrap();
     assert_eq!(marks.load(Ordering::SeqCst), 0);
@@ -273,7 +278,7 @@ async fn a_vote_whose_mark_fails_is_not_given_and_the_failure_is_kept() {
     let dir = tempfile::tempdir().unwrap();
     let failure = FirstFailure::default();
     let mark = Arc::new(|| Err(io::Error::from(io::ErrorKind::StorageFull)));
-    let mut log = LogStore::on_disk(dir.path().to_owned(), mark, failure.clone())
+    let mut log = LogStore::on_disk(Folder::open(dir.path()).unwrap(), mark, failure.clone())
         .await
         .unwrap();
     let error = RaftLogStorage::<T>::save_vote(&mut log, &vote(1))

@@ -21,6 +21,7 @@ use super::super::types::{Entry, LogId, Vote, size_of_payload};
 use super::files::LogFiles;
 use super::window::Ends;
 use crate::disk::crash_point::CrashPoint;
+use crate::disk::folder::Folder;
 use crate::histogram::Histogram;
 use crate::runtime::{Rt as _, Tokio};
 
@@ -131,14 +132,14 @@ pub enum OpenLogError {
 /// The log is damaged or cannot be opened. The files are unchanged, except that an incomplete, unacknowledged
 /// group may have been truncated.
 pub(super) async fn spawn(
-    dir: PathBuf,
+    folder: Folder,
     mark_member: MarkMember,
     failure: FirstFailure,
     syncs: Arc<Histogram>,
 ) -> Result<(mpsc::Sender<Message>, Ends), OpenLogError> {
     let (mailbox, inbox) = mpsc::channel(MAILBOX_DEPTH);
     let (opened, ends) = oneshot::channel();
-    let folder = dir.clone();
+    let dir = folder.path().to_owned();
     let thread = std::thread::Builder::new().name("raft-log".to_owned());
     let started = thread.spawn(move || {
         let guard = PanicGuard {
@@ -179,8 +180,9 @@ pub(super) async fn spawn(
     }
 }
 
-fn open(dir: PathBuf) -> Result<LogFiles, OpenLogError> {
-    LogFiles::open(dir.clone()).map_err(|source| {
+fn open(folder: Folder) -> Result<LogFiles, OpenLogError> {
+    let dir = folder.path().to_owned();
+    LogFiles::open(folder).map_err(|source| {
         if source.kind() == io::ErrorKind::InvalidData {
             OpenLogError::Damaged { dir, source }
         } else {

@@ -59,9 +59,12 @@ async fn open_directory<R: Rt>(
         let log = LogStore::simulated::<R>(dir.node(), disk, mark_member, failure.clone());
         return Ok((log, disk.snapshots()));
     }
-    let folder = dir.snapshots();
-    let opened = R::run_blocking(move || SnapshotStore::in_folder(folder)).await;
-    let snapshots = opened.map_err(|source| StartError::Thread { source })??;
-    let log = LogStore::on_disk(dir.log(), mark_member, failure.clone()).await?;
+    let dir = dir.clone();
+    let opened = R::run_blocking(move || {
+        let (log, snapshots) = dir.open_folders()?;
+        Ok::<_, StartError>((log, SnapshotStore::in_folder(snapshots)?))
+    });
+    let (folder, snapshots) = opened.await.map_err(|source| StartError::Thread { source })??;
+    let log = LogStore::on_disk(folder, mark_member, failure.clone()).await?;
     Ok((log, Arc::new(snapshots)))
 }

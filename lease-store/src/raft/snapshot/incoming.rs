@@ -124,7 +124,7 @@ impl Incoming {
             Held::Memory(bytes) => (SnapshotData::Memory(bytes.into()), None),
             Held::File { draft, file } => {
                 file.sync_all().map_err(|error| draft.error("sync", error))?;
-                (SnapshotData::File(draft.path.as_path().into()), Some(draft))
+                (SnapshotData::File(draft.path().into()), Some(draft))
             }
         };
         check(&data, &self.meta)?;

@@ -30,8 +30,8 @@ use super::records::SnapshotRecord;
 use super::types::SnapshotMeta;
 use crate::disk::blocks::BlockReader;
 use crate::disk::crash_point::CrashPoint;
+use crate::disk::folder::{Access, Folder};
 use crate::disk::paced::{self, PacedFile};
-use crate::disk::{private_files, sync_directory};
 
 /// The most snapshot files that are kept.
 const KEPT_MAX: usize = 2;
@@ -175,7 +175,7 @@ pub(super) struct StoredSnapshot {
 #[derive(Debug)]
 pub(super) struct SnapshotStore {
     /// `None` keeps the snapshots in memory.
-    folder: Option<PathBuf>,
+    folder: Option<Folder>,
     current: Mutex<Option<StoredSnapshot>>,
 }
 
@@ -191,17 +191,16 @@ impl SnapshotStore {
     ///
     /// # Errors
     /// The directory cannot be read, or the header of the newest snapshot is damaged.
-    pub(super) fn in_folder(folder: PathBuf) -> Result<Self, SnapshotError> {
-        let listed = |error| io_error("list", folder.display(), error);
-        for entry in fs::read_dir(&folder).map_err(listed)? {
-            let path = entry.map_err(listed)?.path();
-            if path.extension().is_some_and(|suffix| suffix == UNFINISHED_SUFFIX) {
-                fs::remove_file(&path).map_err(listed)?;
+    pub(super) fn in_folder(folder: Folder) -> Result<Self, SnapshotError> {
+        let listed = |error| io_error("list", folder.path().display(), error);
+        for name in folder.names().map_err(listed)? {
+            if is_unfinished(&name) {
+                folder.remove(&name).map_err(listed)?;
             }
         }
         // A process that crashed right after a rename left a name that is not durable. Sync it before the log
         // is purged up to that snapshot.
-        sync_directory(&folder).map_err(listed)?;
+        folder.sync().map_err(listed)?;
         let newest = newest_in(&folder).map_err(listed)?;
         let current = newest.as_deref().map(stored_at).transpose()?;
         Ok(Self {
@@ -252,17 +251,17 @@ impl SnapshotStore {
         data: &SnapshotData,
     ) -> Result<(SnapshotRecord, A::State), SnapshotError> {
         let (held, draft) = match (&self.folder, data) {
-            (Some(folder), SnapshotData::File(path)) if path.parent() == Some(folder) => {
+            (Some(folder), SnapshotData::File(path)) if path.parent() == Some(folder.path()) => {
                 // A snapshot from a peer is already in this directory, under a temporary name.
-                let received = path.extension().is_some_and(|suffix| suffix == UNFINISHED_SUFFIX);
-                let draft = received.then(|| Draft::at(folder, path.to_path_buf(), meta));
+                let name = path.file_name().unwrap_or_default().to_string_lossy();
+                let draft = is_unfinished(&name).then(|| Draft::at(folder, name.into_owned(), meta));
                 (data.clone(), draft)
             }
             (None, _) => (SnapshotData::Memory(read_all(data)?.into()), None),
             (Some(folder), _) => {
                 let (draft, mut file) = Draft::create(folder, meta)?;
                 io::copy(&mut data.open()?, &mut file).map_err(|error| draft.error("copy", error))?;
-                (SnapshotData::File(draft.path.as_path().into()), Some(draft))
+                (SnapshotData::File(draft.path().into()), Some(draft))
             }
         };
         // Verify the local copy before it gets its final name.
@@ -304,16 +303,15 @@ impl SnapshotStore {
 }
 
 /// The newest complete snapshot in a folder.
-pub(super) fn newest_in(folder: &Path) -> io::Result<Option<PathBuf>> {
-    Ok(list(folder)?.pop().map(|(_, path)| path))
+pub(super) fn newest_in(folder: &Folder) -> io::Result<Option<PathBuf>> {
+    Ok(list(folder)?.pop().map(|(_, name)| folder.path().join(name)))
 }
 
-/// The complete snapshots in a folder with their indexes, oldest first.
-fn list(folder: &Path) -> io::Result<Vec<(u64, PathBuf)>> {
+/// The indexes and names of the complete snapshots in a folder, oldest first.
+fn list(folder: &Folder) -> io::Result<Vec<(u64, String)>> {
     let mut files = Vec::new();
-    for entry in fs::read_dir(folder)? {
-        let path = entry?.path();
-        files.extend(index_of(&path).map(|index| (index, path)));
+    for name in folder.names()? {
+        files.extend(index_of(&name).map(|index| (index, name)));
     }
     files.sort_unstable();
     Ok(files)
@@ -321,48 +319,54 @@ fn list(folder: &Path) -> io::Result<Vec<(u64, PathBuf)>> {
 
 /// A file under a temporary name. Dropping it removes the file unless it was finished.
 struct Draft {
-    folder: PathBuf,
-    path: PathBuf,
+    folder: Folder,
+    temporary: String,
     name: String,
     kept: bool,
 }
 
 impl Draft {
     /// Creates a file with a unique name, so that two drafts of one snapshot do not collide.
-    fn create(folder: &Path, meta: &SnapshotMeta) -> Result<(Self, File), SnapshotError> {
+    fn create(folder: &Folder, meta: &SnapshotMeta) -> Result<(Self, File), SnapshotError> {
         static DRAFTS: AtomicU64 = AtomicU64::new(0);
         let number = DRAFTS.fetch_add(1, Ordering::Relaxed);
-        let path = folder.join(format!("{}.{number}.{UNFINISHED_SUFFIX}", name_of(meta)));
-        let draft = Self::at(folder, path, meta);
-        let file = private_files::create(&draft.path).map_err(|error| draft.error("create", error))?;
+        let temporary = format!("{}.{number}.{UNFINISHED_SUFFIX}", name_of(meta));
+        let draft = Self::at(folder, temporary, meta);
+        let file = folder.file(&draft.temporary, Access::Truncate);
+        let file = file.map_err(|error| draft.error("create", error))?;
         Ok((draft, file))
     }
 
-    /// Takes ownership of `path`, whether or not the file exists yet.
-    fn at(folder: &Path, path: PathBuf, meta: &SnapshotMeta) -> Self {
+    /// Takes ownership of the name `temporary`, whether or not the file exists yet.
+    fn at(folder: &Folder, temporary: String, meta: &SnapshotMeta) -> Self {
         Self {
-            folder: folder.to_owned(),
-            path,
+            folder: folder.clone(),
+            temporary,
             name: name_of(meta),
             kept: false,
         }
     }
 
+    fn path(&self) -> PathBuf {
+        self.folder.path().join(&self.temporary)
+    }
+
     fn finish(mut self) -> Result<SnapshotData, SnapshotError> {
-        let path = self.folder.join(&self.name);
-        let file = private_files::options().open(&self.path);
+        let file = self.folder.file(&self.temporary, Access::Write);
         let file = file.map_err(|error| self.error("open", error))?;
         file.sync_all().map_err(|error| self.error("sync", error))?;
         CrashPoint::SnapshotSynced.pass();
-        fs::rename(&self.path, &path).map_err(|error| self.error("rename", error))?;
+        let renamed = self.folder.rename(&self.temporary, &self.name);
+        renamed.map_err(|error| self.error("rename", error))?;
         self.kept = true;
         CrashPoint::SnapshotRenamed.pass();
-        sync_directory(&self.folder).map_err(|error| self.error("sync the directory of", error))?;
-        Ok(SnapshotData::File(path.into()))
+        let synced = self.folder.sync();
+        synced.map_err(|error| self.error("sync the directory of", error))?;
+        Ok(SnapshotData::File(self.folder.path().join(&self.name).into()))
     }
 
     fn error(&self, operation: &'static str, source: io::Error) -> SnapshotError {
-        io_error(operation, self.path.display(), source)
+        io_error(operation, self.path().display(), source)
     }
 }
 
@@ -370,7 +374,7 @@ impl Drop for Draft {
     fn drop(&mut self) {
         if !self.kept {
             // Best effort: the next start removes the file if this fails.
-            let _ = paced::remove(&self.path);
+            let _ = paced::remove(&self.folder, &self.temporary);
         }
     }
 }
@@ -416,17 +420,21 @@ fn name_of(meta: &SnapshotMeta) -> String {
 }
 
 /// The index in the name of a snapshot; `None` for any other file.
-fn index_of(path: &Path) -> Option<u64> {
-    if path.extension()? != SUFFIX {
-        return None;
-    }
-    path.file_stem()?.to_str()?.split('-').next()?.parse().ok()
+fn index_of(name: &str) -> Option<u64> {
+    let stem = name.strip_suffix(SUFFIX)?.strip_suffix('.')?;
+    stem.split('-').next()?.parse().ok()
+}
+
+fn is_unfinished(name: &str) -> bool {
+    name.rsplit_once('.')
+        .is_some_and(|(_, suffix)| suffix == UNFINISHED_SUFFIX)
 }
 
 /// Removes all but the newest files. A failure is only logged, because a leftover file costs only space.
-fn clear_old(folder: &Path) {
-    for (_, path) in list(folder).unwrap_or_default().into_iter().rev().skip(KEPT_MAX) {
-        if let Err(error) = paced::remove(&path) {
+fn clear_old(folder: &Folder) {
+    for (_, name) in list(folder).unwrap_or_default().into_iter().rev().skip(KEPT_MAX) {
+        if let Err(error) = paced::remove(folder, &name) {
+            let path = folder.path().join(name);
             tracing::warn!(path = %path.display(), %error, "cannot remove an old snapshot");
         }
     }

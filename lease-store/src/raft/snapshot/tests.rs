@@ -16,6 +16,10 @@ fn meta(index: u64) -> SnapshotMeta {
     }
 }
 
+fn store_in(path: &Path) -> SnapshotStore {
+    SnapshotStore::in_folder(Folder::open(path).unwrap()).unwrap()
+}
+
 fn count(sum: u64) -> Count {
     Count {
         sum,
@@ -28,7 +32,7 @@ fn count(sum: u64) -> Count {
 #[test]
 fn the_newest_snapshot_is_found_again_and_two_are_kept() {
     let dir = tempfile::tempdir().unwrap();
-    let store = SnapshotStore::in_folder(dir.path().to_owned()).unwrap();
+    let store = store_in(dir.path());
     assert!(store.current().is_none());
     for index in [9, 10, 100] {
         store
@@ -37,7 +41,7 @@ fn the_newest_snapshot_is_found_again_and_two_are_kept() {
     }
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), KEPT_MAX);
 
-    let store = SnapshotStore::in_folder(dir.path().to_owned()).unwrap();
+    let store = store_in(dir.path());
     let current = store.current().unwrap();
     assert_eq!(current.meta, meta(100));
     let (head, state) = current.data.decode::<Counter>().unwrap();
@@ -48,12 +52,9 @@ fn the_newest_snapshot_is_found_again_and_two_are_kept() {
 #[test]
 fn a_snapshot_from_elsewhere_is_copied_in_and_checked() {
     let (ours, theirs) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let from = SnapshotStore::in_folder(theirs.path().to_owned()).unwrap();
+    let from = store_in(theirs.path());
     let sent = from.write(&meta(30), None, &count(30)).unwrap();
-    for to in [
-        SnapshotStore::in_folder(ours.path().to_owned()).unwrap(),
-        SnapshotStore::in_memory(),
-    ] {
+    for to in [store_in(ours.path()), SnapshotStore::in_memory()] {
         let (_, state) = to.adopt::<Counter>(&sent.meta, &sent.data).unwrap();
         assert_eq!(state, count(30));
         assert_eq!(to.current().unwrap().meta, meta(30));
@@ -73,7 +74,7 @@ fn a_snapshot_from_elsewhere_is_copied_in_and_checked() {
 #[test]
 fn a_damaged_snapshot_from_elsewhere_is_not_put_in_place() {
     let (ours, theirs) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let from = SnapshotStore::in_folder(theirs.path().to_owned()).unwrap();
+    let from = store_in(theirs.path());
     let sent = from.write(&meta(30), None, &count(30)).unwrap();
     let SnapshotData::File(path) = &sent.data else {
         panic!("not a file")
@@ -82,7 +83,7 @@ fn a_damaged_snapshot_from_elsewhere_is_not_put_in_place() {
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
     fs::write(path, bytes).unwrap();
-    let to = SnapshotStore::in_folder(ours.path().to_owned()).unwrap();
+    let to = store_in(ours.path());
     assert!(matches!(
         to.adopt::<Counter>(&sent.meta, &sent.data),
         Err(SnapshotError::Damaged { .. })
@@ -109,7 +110,7 @@ fn a_view_that_cannot_be_written_leaves_nothing() {
         }
     }
     let dir = tempfile::tempdir().unwrap();
-    let store = SnapshotStore::in_folder(dir.path().to_owned()).unwrap();
+    let store = store_in(dir.path());
     let error = store.write(&meta(1), None, &Broken).unwrap_err();
     assert!(
         matches!(
@@ -129,7 +130,7 @@ fn a_view_that_cannot_be_written_leaves_nothing() {
 #[test]
 fn a_snapshot_that_is_announced_again_leaves_the_one_that_has_arrived_alone() {
     let dir = tempfile::tempdir().unwrap();
-    let store = SnapshotStore::in_folder(dir.path().to_owned()).unwrap();
+    let store = store_in(dir.path());
     let sent = SnapshotStore::in_memory()
         .write(&meta(30), None, &count(30))
         .unwrap();
@@ -145,7 +146,7 @@ fn a_snapshot_that_is_announced_again_leaves_the_one_that_has_arrived_alone() {
 #[test]
 fn a_snapshot_that_is_being_sent_is_locked_against_truncation() {
     let dir = tempfile::tempdir().unwrap();
-    let store = SnapshotStore::in_folder(dir.path().to_owned()).unwrap();
+    let store = store_in(dir.path());
     let snapshot = store.write(&meta(1), None, &count(1)).unwrap();
     let outgoing = snapshot.data.outgoing().unwrap();
     let file = File::open(snapshot.data.name()).unwrap();

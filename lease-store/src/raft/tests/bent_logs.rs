@@ -13,6 +13,7 @@ use super::super::log_store::LogStore;
 use super::super::records::{LogIdRecord, LogRecord};
 use super::super::types::Types;
 use super::bent_records::payload;
+use crate::disk::folder::Folder;
 use crate::runtime::Tokio;
 use crate::tests::bent::{Random, cases, recorded};
 
@@ -64,7 +65,12 @@ fn file(random: &mut Random, corpus: &[Vec<u8>]) -> Vec<u8> {
 
 /// Opens a log and describes its contents, or returns `None` if it is refused as damaged.
 async fn opened(dir: &Path) -> Option<String> {
-    let log = LogStore::on_disk(dir.to_owned(), Arc::new(|| Ok(())), FirstFailure::default()).await;
+    let log = LogStore::on_disk(
+        Folder::open(dir).unwrap(),
+        Arc::new(|| Ok(())),
+        FirstFailure::default(),
+    )
+    .await;
     let mut log = match log {
         Ok(log) => log,
         Err(OpenLogError::Damaged { source, .. }) => {

@@ -15,6 +15,7 @@ use super::super::state_machine::{StateMachine, Surroundings};
 use super::super::types::Types;
 use super::super::work_gate::WorkGate;
 use super::counter::{Counter, NODE};
+use crate::disk::folder::Folder;
 use crate::runtime::{Rt, Tokio};
 
 type CounterTypes = Types<Tokio, u64>;
@@ -56,6 +57,7 @@ impl StoreBuilder<CounterTypes, LogStore, Machine, tempfile::TempDir> for OnDisk
         let (log, snapshots) = (dir.path().join("log"), dir.path().join("snapshots"));
         std::fs::create_dir(&log).unwrap();
         std::fs::create_dir(&snapshots).unwrap();
+        let [log, snapshots] = [log, snapshots].map(|path| Folder::open(&path).unwrap());
         let log = LogStore::on_disk(log, Arc::new(|| Ok(())), FirstFailure::default())
             .await
             .unwrap();

@@ -225,14 +225,14 @@ impl Trio {
     }
 
     /// Returns launch settings that configure a node through a file only.
-    fn launch_by_file(&self, id: u64) -> Launch {
+    fn launch_by_file(&self, id: u64, admin: SocketAddr) -> Launch {
         let member = self.member(id);
         let members = self
             .nodes
             .iter()
             .map(|member| format!("{} = \"{}\"", member.id, member.peer));
         let settings = format!(
-            "data-dir = {:?}\nlisten = \"{}\"\nadmin = \"127.0.0.1:0\"\n\n[cluster]\nnode-id = {id}\npeer-listen = \"{}\"\n\
+            "data-dir = {:?}\nlisten = \"{}\"\nadmin = \"{admin}\"\n\n[cluster]\nnode-id = {id}\npeer-listen = \"{}\"\n\
              members = {{ {} }}\n",
             self.directory(id),
             member.resp,
@@ -262,9 +262,9 @@ impl Trio {
         self.spawn_as(id, launch);
     }
 
-    /// Starts a node by a settings file, and does not wait for it.
-    pub fn spawn_by_file(&mut self, id: u64) {
-        let launch = self.launch_by_file(id);
+    /// Starts a node by a settings file, and does not wait for it. A new cluster needs `cluster init` at `admin`.
+    pub fn spawn_by_file(&mut self, id: u64, admin: SocketAddr) {
+        let launch = self.launch_by_file(id, admin);
         self.spawn_as(id, launch);
     }
 
