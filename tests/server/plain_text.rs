@@ -62,12 +62,16 @@ fn fence_and_the_admin_commands_send_a_password_in_plain_text_only_by_choice() {
             "enable TLS",
             "redis://",
         ]);
+        // The first server would accept the password, but a failover would not work.
+        fence(&format!("--servers localhost:7420,{HOST}:1 {command}"))
+            .expect_failure(&["plain text", &format!("{HOST}:1")]);
     }
     admin(&format!("{HOST}:7421")).expect_failure(&["plain text", "https://", "http://"]);
 
     for servers in [
         "localhost:7420",
         "[::ffff:127.0.0.1]:7420",
+        "localhost:7420,0.0.0.0:7420,127.0.0.2:1",
         &format!("redis://{HOST}:7420"),
         &format!("{HOST}:7420 --tls=false"),
     ] {

@@ -168,6 +168,10 @@ test("a password leaves the host in plain text only by choice", async (t) => {
     await report(remote, { password });
     await report(remote, { password: () => password });
     await report(remote, {});
+    // The first server would accept the password, and the second is down.
+    const mixed = [store.address, "192.0.2.1:1"];
+    await report(mixed, { password });
+    console.log(await FenceClient.connect(mixed, { password }).then((client) => client.close(), (error) => error.code));
     console.log(relay.count(password));
     await report("redis://" + remote, { password });
     await report(remote, { password, tls: false });
@@ -176,7 +180,8 @@ test("a password leaves the host in plain text only by choice", async (t) => {
     relay.close();
     await store.stop();`;
     const { stdout } = await run("unshare", [...namespace, process.execPath, "--input-type=module", "-e", program]);
-    assert.deepEqual(stdout.trim().split("\n"), ["NOTLS", "NOTLS", "NOAUTH", "0", "ok", "ok", "ok", "ok"]);
+    const refused = ["NOTLS", "NOTLS", "NOAUTH", "NOTLS", "NOTLS"];
+    assert.deepEqual(stdout.trim().split("\n"), [...refused, "0", "ok", "ok", "ok", "ok"]);
 });
 
 test("startStore says how to install the server, and why it did not start", async () => {

@@ -78,8 +78,8 @@ impl ClientBuilder {
         self
     }
 
-    /// Allows the password to leave this host without TLS, as a `redis://` URL does. Default: without TLS, it is sent
-    /// only to loopback addresses.
+    /// Allows the password to leave this host without TLS, as a `redis://` URL does. Default: without TLS, every
+    /// listed server must be on loopback.
     pub const fn allow_plain_text(mut self) -> Self {
         self.settings.handshake.allows_plain_text = true;
         self
@@ -248,6 +248,7 @@ impl ClientBuilder {
             guard: ClusterGuard::new(failover.clone(), self.settings.cluster_id.clone()),
             failover,
             handshake: self.settings.handshake.clone(),
+            refused: tokio::sync::OnceCell::new(),
             #[cfg(feature = "tls")]
             encryption: Encryption::by(self.settings.authority.as_ref())
                 .map_err(|source| ConnectError::Tls { source })?,

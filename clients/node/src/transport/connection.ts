@@ -230,15 +230,18 @@ export class Connection {
         this.#state = "retired";
     }
 
-    async #open({ username, password, database, tls, allowsPlainText }: Settings, admit: Admit): Promise<void> {
+    async #open(settings: Settings, admit: Admit): Promise<void> {
+        const { username, password, database, tls, allowsPlainText } = settings;
         await this.#redis.connect();
         const peer = this.#socket?.remoteAddress;
         if (peer === undefined) throw new Error("the connection was closed");
         const secret = typeof password === "function" ? await password() : password;
-        if (secret && !tls && !allowsPlainText && !isLoopback(peer)) {
-            const remedy = `set the option tls, or write redis://${this.#address} if the network is trusted`;
-            const message = `refusing to send the password to ${this.#address} in plain text; ${remedy}`;
-            throw new CallError(message, "refused", false, "NOTLS");
+        if (secret && !tls && !allowsPlainText) {
+            if (!isLoopback(peer)) throw plainTextError(this.#address);
+            // Another server's refusal would otherwise show only at a failover.
+            const isRemote = await Promise.all(settings.endpoints.map(({ dialer }) => dialer.isRemote()));
+            const remote = settings.endpoints.find((_, index) => isRemote[index]);
+            if (remote) throw plainTextError(remote.address);
         }
         const handshake: Command[] = [];
         if (secret || username) handshake.push(["AUTH", username || "default", secret ?? ""]);
@@ -300,4 +303,10 @@ function messageOf(error: unknown): string {
         return "the server answered with HTTP; use the client port of lease-store, not its admin port";
     }
     return NOT_RESP.test(error.message) ? "this is not a client port of lease-store" : error.message;
+}
+
+function plainTextError(address: string): CallError {
+    const remedy = `set the option tls, or write redis://${address} if the network is trusted`;
+    const message = `refusing to send the password to ${address} in plain text; ${remedy}`;
+    return new CallError(message, "refused", false, "NOTLS");
 }

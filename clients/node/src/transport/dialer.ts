@@ -18,6 +18,7 @@ export class Dialer {
     readonly #resolver = new Resolver();
     /** When each of the host's current addresses last failed, or 0. */
     #failedAt = new Map<string, number>();
+    #isRemote: Promise<boolean> | undefined;
 
     constructor(host: string, port: number) {
         this.#host = host;
@@ -26,6 +27,15 @@ export class Dialer {
 
     get hasSeveralAddresses(): boolean {
         return this.#failedAt.size > 1;
+    }
+
+    /** Whether the host had an address outside this host at the first call. False if its name did not resolve. */
+    isRemote(): Promise<boolean> {
+        // A connection to the wildcard address stays on this host too.
+        const isLocal = ({ address }: dns.LookupAddress): boolean => isLoopback(address) || WILDCARDS.includes(address);
+        return (this.#isRemote ??= new Promise((resolve) => {
+            this.#resolver.resolve(this.#host, {}, (_, found) => resolve(!found.every(isLocal)));
+        }));
     }
 
     dial(tlsOptions: TlsOptions | undefined): net.Socket {
@@ -59,6 +69,7 @@ export class Dialer {
     };
 }
 
+const WILDCARDS = ["0.0.0.0", "::"];
 const LOOPBACK = new net.BlockList();
 LOOPBACK.addSubnet("127.0.0.0", 8);
 LOOPBACK.addAddress("::1", "ipv6");

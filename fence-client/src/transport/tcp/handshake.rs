@@ -1,7 +1,6 @@
 //! The first requests on a connection. They authenticate, select the database and read the cluster id.
 
 use std::io;
-use std::net::IpAddr;
 
 use bytes::BytesMut;
 use lease_core::wire::{ErrorReply, ErrorWord, Reply, ReplyDecodeError, ReplyDecoder, encode_request};
@@ -40,10 +39,9 @@ pub(crate) enum HandshakeFailed {
 }
 
 impl Handshake {
-    /// Whether the handshake may be sent to `peer` only over TLS.
-    pub(crate) fn needs_tls(&self, peer: IpAddr) -> bool {
-        let has_secret = self.password.as_ref().is_some_and(Password::is_secret);
-        has_secret && !self.allows_plain_text && !peer.to_canonical().is_loopback()
+    /// Whether the handshake may leave this host only over TLS.
+    pub(crate) fn is_confidential(&self) -> bool {
+        self.password.as_ref().is_some_and(Password::is_secret) && !self.allows_plain_text
     }
 
     /// Sends the handshake and reads the replies. Returns the decoder, which is at the start of the next

@@ -1,14 +1,15 @@
 //! A connection that is opened on demand, and reopened after a failure.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use lease_core::wire::{ErrorWord, LeaseVerb, Reply, ReplyDecoder};
 use lease_process::dns::{REFRESH_WITHIN, Resolver};
 use tokio::net::TcpStream;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, OnceCell};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::runtime::backoff::Backoff;
@@ -35,6 +36,8 @@ pub(crate) struct Dialer {
     pub(crate) lookup_timeout: Duration,
     pub(crate) encryption: Encryption,
     pub(crate) handshake: Handshake,
+    /// The index of an endpoint that the password must not be sent to, once the list has been checked.
+    pub(crate) refused: OnceCell<Option<usize>>,
     /// How long one server may take to answer a new connection's handshake.
     pub(crate) connect_timeout: Duration,
     pub(crate) clock: Clock,
@@ -66,6 +69,7 @@ impl Dialer {
             resolvers: self.resolvers.clone(),
             encryption: self.encryption.clone(),
             handshake: self.handshake.clone(),
+            refused: self.refused.clone(),
             clock: self.clock.clone(),
             ..*self
         }
@@ -92,6 +96,7 @@ impl Dialer {
     /// If the future is dropped, the server being tried counts as failed. A caller with a short timeout
     /// therefore still reaches every server over successive calls.
     pub(crate) async fn greet(&self) -> Result<(Greeted, Choice), CallError> {
+        self.check_plain_text().await?;
         let mut last = CallError::Stopped;
         for _ in 0..self.failover.len() {
             let choice = self.failover.current();
@@ -120,6 +125,42 @@ impl Dialer {
             }
         }
         Err(last)
+    }
+
+    /// Whether the password may be sent to `peer`. A connection to the wildcard address stays on this host.
+    fn may_greet(&self, peer: IpAddr) -> bool {
+        let peer = peer.to_canonical();
+        self.may_greet_any() || peer.is_loopback() || peer.is_unspecified()
+    }
+
+    fn may_greet_any(&self) -> bool {
+        self.encryption.is_on() || !self.handshake.is_confidential()
+    }
+
+    /// Fails if any listed server would be refused the password, which would otherwise show only at a failover.
+    async fn check_plain_text(&self) -> Result<(), CallError> {
+        if self.may_greet_any() {
+            return Ok(());
+        }
+        let find = || async {
+            let lookups = self.resolvers.iter();
+            let lookups = lookups.map(|(resolver, _)| resolver.resolve(REFRESH_WITHIN, self.lookup_timeout));
+            // A name that does not resolve yet is checked when the client connects to it.
+            let is_refused = |found: &io::Result<Vec<SocketAddr>>| {
+                found
+                    .iter()
+                    .flatten()
+                    .any(|address| !self.may_greet(address.ip()))
+            };
+            join_all(lookups).await.iter().position(is_refused)
+        };
+        let refused = *self.refused.get_or_init(find).await;
+        match refused.and_then(|index| self.failover.endpoint(index)) {
+            Some(endpoint) => Err(CallError::PlainTextPassword {
+                endpoint: endpoint.to_string(),
+            }),
+            None => Ok(()),
+        }
     }
 
     /// Whether a connection is open, and leads to the server and the cluster in use.
@@ -206,7 +247,7 @@ impl Dialer {
         let greeting = timeout(self.connect_timeout, async {
             let stream = TcpStream::connect(address).await?;
             stream.set_nodelay(true)?;
-            if !self.encryption.is_on() && self.handshake.needs_tls(stream.peer_addr()?.ip()) {
+            if !self.may_greet(stream.peer_addr()?.ip()) {
                 return Err(HandshakeFailed::PlainTextPassword);
             }
             let mut stream = self.encryption.of(stream, host).await?;

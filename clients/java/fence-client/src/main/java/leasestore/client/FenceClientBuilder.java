@@ -39,7 +39,7 @@ public final class FenceClientBuilder {
         return this;
     }
 
-    /** Sets the password. Null or empty means none. Without TLS, it is sent only to loopback addresses or to a {@code redis://} URL. */
+    /** Sets the password. Null or empty means none. Without TLS or a {@code redis://} URL, every server must be on loopback. */
     public FenceClientBuilder password(String password) {
         this.password = password == null || password.isEmpty() ? null : password;
         return this;
@@ -131,9 +131,11 @@ public final class FenceClientBuilder {
         greeting.add(List.of("PING"));
         Supplier<SSLContext> context = tls == null && Boolean.TRUE.equals(parsed.tls) ? defaultTls() : tls;
         boolean loopbackOnly = parsed.password != null && tls == null && parsed.tls == null;
-        return new FenceClient(new Settings(parsed.addresses, greeting, context, loopbackOnly, owner == null ? uniqueOwner() : owner,
+        var names = new HostNames(resolver, clock);
+        PlainTextGuard guard = loopbackOnly ? new PlainTextGuard(parsed.addresses, names) : null;
+        return new FenceClient(new Settings(parsed.addresses, greeting, context, guard, owner == null ? uniqueOwner() : owner,
             defaultTtl, requestTimeout, operationTimeout, closeTimeout, maxWaiters, clock, clusterId,
-            new HostNames(resolver, clock), new Listeners(List.copyOf(listeners))));
+            names, new Listeners(List.copyOf(listeners))));
     }
 
     /**

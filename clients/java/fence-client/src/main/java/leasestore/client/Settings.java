@@ -6,8 +6,8 @@ import javax.net.ssl.SSLContext;
 
 /**
  * A client's checked settings. Times are in nanoseconds, {@code greeting} opens each connection, and {@code tls} and {@code clusterId} may be null.
- * {@code loopbackOnly} means that the greeting has a password, and that neither TLS nor plain text was chosen.
+ * {@code plainTextGuard} is null unless the greeting has a password, and neither TLS nor plain text was chosen.
  */
-record Settings(List<Servers.Address> addresses, List<List<String>> greeting, Supplier<SSLContext> tls, boolean loopbackOnly, String owner,
-                long defaultTtl, long requestTimeout, long operationTimeout, long closeTimeout, int maxWaiters, Clock clock, String clusterId,
-                Dialer.Resolver resolver, Listeners listeners) {}
+record Settings(List<Servers.Address> addresses, List<List<String>> greeting, Supplier<SSLContext> tls, PlainTextGuard plainTextGuard,
+                String owner, long defaultTtl, long requestTimeout, long operationTimeout, long closeTimeout, int maxWaiters, Clock clock,
+                String clusterId, Dialer.Resolver resolver, Listeners listeners) {}

@@ -35,10 +35,8 @@ final class Transport {
     Transport open() throws CallFailure {
         try {
             Socket stream = connect();
-            // A connection to the wildcard address stays on this host too.
-            if (settings.loopbackOnly() && !ip.isLoopbackAddress() && !ip.isAnyLocalAddress()) {
-                throw new CallFailure(Kind.REFUSED, "refusing to send the password to " + address + " in plain text; enable TLS, or write redis://"
-                    + address + " if the network is trusted", null);
+            if (settings.plainTextGuard() != null) {
+                settings.plainTextGuard().check(address, ip);
             }
             input = new RedisInputStream(stream.getInputStream());
             output = new RedisOutputStream(stream.getOutputStream());

@@ -36,6 +36,10 @@ class PlainTextTest {
             assertFalse(refusal.isRetryable());
             assertEquals(0, relay.count("secret"));
 
+            // The first server would accept the password, and the second is down.
+            var mixed = assertThrowsExactly(LeaseException.class, patient(store.address() + "," + HOST + ":1").password("secret")::connect);
+            assertTrue(mixed.getMessage().contains("redis://" + HOST + ":1"), mixed.getMessage());
+
             String noPassword = assertThrowsExactly(LeaseException.class, patient(relay.address())::connect).getMessage();
             assertTrue(noPassword.contains("NOAUTH"), noPassword);
             for (String servers : List.of("redis://" + relay.address(), store.address().replace("127.0.0.1", "localhost"))) {
