@@ -1,4 +1,4 @@
-//! A store on the network is created only by `cluster init`.
+//! A store on the network, or with a settings file, is created only by `cluster init`.
 
 use std::fs;
 use std::net::{SocketAddr, TcpListener};
@@ -173,6 +173,55 @@ fn a_node_with_join_refuses_init() {
     trio.spawn_as(4, trio.launch(4).admin(&admin.to_string()));
     trio.node(4).stderr().wait_for_text("waiting to be added");
     init(admin, &["--hold-off", "0s"]).expect_failure(&["--join", "cluster add"]);
+    for path in ["/readyz", "/", "/v1/cluster"] {
+        let answer = http::get(admin, path);
+        assert!(
+            answer.status == 503 && answer.body.contains("cluster add"),
+            "{}",
+            answer.body
+        );
+    }
+}
+
+#[test]
+fn health_shows_what_is_left_of_a_hold_off_and_its_remedy_works() {
+    let (root, admin) = (tempfile::tempdir().unwrap(), free_address());
+    let create = |directory: &str, hold_off: &str| {
+        let mut node = Launch::in_directory(&root.path().join(directory))
+            .admin(&admin.to_string())
+            .args(member_arguments(1, free_address()))
+            .spawn();
+        expect_no_store(&node, admin);
+        expect_init(admin, hold_off, "was created");
+        node.wait_until_ready();
+        node
+    };
+    let health = || {
+        let exit = run_command([
+            "cluster",
+            "health",
+            "--wait",
+            "20s",
+            "--admin",
+            &format!("http://{admin}"),
+        ]);
+        exit.expect_clean();
+        exit.stdout
+    };
+
+    let node = create("mistyped", "10h");
+    let report = health();
+    assert!(report.contains("nothing is granted for another"), "{report}");
+    assert!(report.contains("repeat `cluster init`"), "{report}");
+    // The time passes although the log is idle.
+    wait_until("less time is left", || {
+        health().contains("another 9h 59m").then_some(())
+    });
+    node.stop();
+
+    let node = create("emptied", "0s");
+    assert!(!health().contains("hold-off"));
+    assert_eq!(node.client().say(ACQUIRE), "+OK");
 }
 
 #[test]

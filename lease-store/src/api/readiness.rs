@@ -56,6 +56,16 @@ impl<R: Rt> Store<R> {
         })
     }
 
+    /// Estimates the remaining hold-off. An idle log has no entry that would advance the state machine's time.
+    pub(crate) fn hold_off_left_ms(&self) -> u64 {
+        let now = self.estimated_time();
+        self.read_local(|machine| {
+            machine
+                .held_off_ms()
+                .saturating_sub(now.millis_since(machine.now()))
+        })
+    }
+
     /// Probes until `stop` is set or closed.
     pub(crate) async fn monitor_readiness(self, mut stop: watch::Receiver<()>) {
         // Startup has just committed an entry.

@@ -24,6 +24,9 @@ const HEALTH_INTERVAL: Duration = Duration::from_millis(250);
 const SERVES_WITHIN: Duration = Duration::from_secs(15);
 /// The exit status of `health` if the node serves, but no other may stop.
 const DEGRADED: u8 = 3;
+/// A store in its hold-off has granted nothing, so no lease is lost with it.
+const SHORTEN_HOLD_OFF: &str = "  to shorten it, stop every node, move the data directories away, and repeat `cluster init` \
+     or `restore` with another --hold-off";
 
 #[derive(Debug, Args)]
 pub(crate) struct ClusterArgs {
@@ -130,6 +133,9 @@ impl FromStr for NewNode {
 struct Cluster {
     cluster_id: String,
     health: String,
+    /// A node of 0.9.0 does not report it.
+    #[serde(default)]
+    hold_off_ms: u64,
     node: u64,
     leader: Option<u64>,
     term: u64,
@@ -283,6 +289,9 @@ impl Action {
                 "peers now dial node {} at {}; restart it if it does not listen there yet",
                 node.id, node.address
             )),
+            Self::Status(_) if cluster.hold_off_ms > 0 => {
+                Some("the cluster is in a hold-off; see `lease-store cluster health`".to_owned())
+            }
             Self::Status(_) if cluster.health == "degraded" => {
                 Some("the cluster is degraded; see `lease-store cluster health`".to_owned())
             }
@@ -311,6 +320,13 @@ impl Cluster {
             "cluster {} is {}, as seen from node {}\n",
             self.cluster_id, self.health, self.node
         );
+        if self.hold_off_ms > 0 {
+            let left = humantime::format_duration(Duration::from_secs(self.hold_off_ms.div_ceil(1_000)));
+            let _ = writeln!(
+                text,
+                "hold-off: nothing is granted for another {left}\n{SHORTEN_HOLD_OFF}"
+            );
+        }
         for member in &self.members {
             let role = if self.leader == Some(member.node) {
                 "leader"

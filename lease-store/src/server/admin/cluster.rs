@@ -16,6 +16,8 @@ use crate::node::health::Condition;
 pub(super) struct Cluster {
     cluster_id: String,
     health: Verdict,
+    /// How much longer the store grants nothing, or 0.
+    hold_off_ms: u64,
     node: u64,
     leader: Option<u64>,
     term: u64,
@@ -109,6 +111,7 @@ impl Cluster {
         Self {
             cluster_id: store.cluster_id(),
             health,
+            hold_off_ms: store.hold_off_left_ms(),
             node: status.node,
             leader,
             term: status.term,

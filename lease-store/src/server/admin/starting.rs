@@ -22,6 +22,9 @@ use crate::server::access::Group;
 
 const PAGE: &str = include_str!("dashboard/page/starting.html");
 
+const NOT_ADDED: &str = "this node has --join and holds no store. If it should, check --data-dir and its mount. \
+     Otherwise run `lease-store cluster add ID=HOST:PORT` against a node of the cluster";
+
 /// Serves these routes until `started` completes.
 pub(crate) async fn serve_during<T>(
     listener: &TcpListener,
@@ -51,6 +54,9 @@ pub(crate) async fn serve_during<T>(
 
 /// Contains only fixed text and node ids, so it is safe in HTML.
 fn waiting(startup: &Startup) -> String {
+    if startup.phase() == Phase::Joining {
+        return NOT_ADDED.to_owned();
+    }
     let text = "this node is starting and has not reached a quorum yet, so it can grant nothing";
     let nodes: Vec<_> = startup
         .missing()
@@ -89,7 +95,7 @@ async fn readyz(State(startup): State<Startup>) -> impl IntoResponse {
 async fn unavailable(State(startup): State<Startup>, method: Method, uri: Uri) -> Problem {
     let waiting = waiting(&startup);
     let detail = match method {
-        _ if is_empty(&startup) => waiting,
+        _ if is_empty(&startup) || startup.phase() == Phase::Joining => waiting,
         Method::POST if uri.path() == "/v1/backup" => format!("{waiting}. {WITHOUT_QUORUM}"),
         Method::POST => format!("{waiting}. {}", regain_quorum()),
         _ => waiting,
