@@ -8,7 +8,7 @@ use fence_client::{FenceClient, ShortDurations as _};
 use lease_core::error_chain;
 use rustix::process::Signal;
 use tests::clock::wait_until;
-use tests::{Client, Launch, Node};
+use tests::{Client, Launch, Node, http};
 
 const WRONG: &str = "-WRONGPASS invalid username-password pair or user is disabled.";
 
@@ -281,4 +281,37 @@ mod timed {
         let mut ops = guarded.user("ops");
         assert_eq!(ops.say("SET lock:reward:1 next NX"), "+OK");
     }
+}
+
+#[test]
+fn http_refuses_a_password_that_two_users_have_until_a_reload_ends_that() {
+    let twin = line("ops", "~* &* +@read").replace("user ops", "user twin");
+    let guarded = Guarded::with(&(usual() + &twin));
+    let history = |password: &str| {
+        let request = http::Request::new("GET", "/v1/history?name=job").json("");
+        let request = request.header("authorization", format!("Bearer {password}"));
+        request.send(guarded.node.admin()).unwrap()
+    };
+    let reload = |users: &str, status| {
+        std::fs::write(&guarded.file, users).unwrap();
+        guarded.node.signal(Signal::HUP);
+        wait_until("the users are reloaded", || {
+            (history("ops-pass").status == status).then_some(())
+        });
+    };
+
+    let refused = history("ops-pass");
+    assert_eq!(refused.status, 403, "{}", refused.body);
+    assert!(
+        refused.body.contains("ops, twin have the same password"),
+        "{}",
+        refused.body
+    );
+    wait_until("another password works", || {
+        (history("looker-pass").status == 200).then_some(())
+    });
+    assert_eq!(guarded.node.client().say("AUTH twin ops-pass"), "+OK");
+
+    reload(&usual(), 200);
+    reload(&(usual() + &twin), 403);
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
-use super::user::{Group, Secret, Sum, User, sum};
+use super::user::{Secret, Sum, User, sum};
 
 /// The user of an unauthenticated connection, and of a password that is sent without a name.
 pub(super) const DEFAULT: &str = "default";
@@ -51,17 +51,25 @@ impl Accounts {
         Some(Login { user, shown })
     }
 
-    /// Authenticates by password alone. If several users have it, one with the `asked` group is preferred.
-    pub(crate) fn holder(&self, password: &[u8], asked: Group) -> Option<Login> {
-        let users = self.users.borrow();
-        let holders = users
-            .values()
-            .filter(|user| user.secret != Secret::None && user.knows(password));
-        let holder = holders.max_by_key(|user| (user.may(asked), user.reach().is_none()))?;
+    /// Authenticates by password alone. That identifies the user only if [`Accounts::sharers`] finds no other.
+    pub(crate) fn holder(&self, password: &[u8]) -> Option<Login> {
+        let (users, shown) = (self.users.borrow(), sum(password));
+        let holder = users.values().find(|user| user.has_digest(&shown))?;
         Some(Login {
             user: Arc::clone(holder),
-            shown: Some(sum(password)),
+            shown: Some(shown),
         })
+    }
+
+    /// Returns the names of all users who have the password of this login.
+    pub(crate) fn sharers(&self, login: &Login) -> Vec<String> {
+        let users = self.users.borrow();
+        let has_it = |user: &&Arc<User>| login.shown.is_some_and(|shown| user.has_digest(&shown));
+        users
+            .values()
+            .filter(has_it)
+            .map(|user| user.name.clone())
+            .collect()
     }
 
     /// Revalidates a login against the current users. Returns `None` if its password is no longer valid.
@@ -99,12 +107,16 @@ impl Login {
     pub(crate) fn user(&self) -> &User {
         &self.user
     }
+
+    pub(crate) const fn has_password(&self) -> bool {
+        self.shown.is_some()
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::server::access::{UsersReloader, file};
+    use crate::server::access::{Group, UsersReloader, file};
 
     fn accounts(text: &str) -> (watch::Sender<Users>, Accounts) {
         let (send, users) = watch::channel(users(text));
@@ -156,26 +168,11 @@ mod tests {
     }
 
     #[test]
-    fn of_those_who_share_a_password_the_one_who_may_do_it_is_meant() {
-        let shared = line("one", "~a* +@force") + &line("one", "~* &* +@read").replace("worker", "zoe");
-        let (_send, accounts) = accounts(&shared);
-        let name = |asked| {
-            let login = accounts.holder(b"one", asked).unwrap();
-            login.user().name().to_owned()
-        };
-        assert_eq!(
-            (name(Group::Read), name(Group::Force)),
-            ("zoe".to_owned(), "worker".to_owned())
-        );
-        assert!(accounts.holder(b"two", Group::Read).is_none());
-    }
-
-    #[test]
     fn a_password_for_all_is_the_default_users() {
         let (_, accounts) = UsersReloader::open::<crate::ServerError>(None, None).unwrap();
         assert!(accounts.anonymous().unwrap().user().is_unlimited());
         assert!(
-            accounts.holder(b"", Group::Read).is_none(),
+            accounts.holder(b"").is_none(),
             "who asks nobody for a password knows none"
         );
     }

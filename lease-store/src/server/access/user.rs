@@ -76,11 +76,13 @@ impl User {
         self.groups.iter().any(|own| *own == group || reads(own))
     }
 
+    /// Whether the user has a password with this digest.
+    pub(super) fn has_digest(&self, digest: &Sum) -> bool {
+        matches!(&self.secret, Secret::Sums(sums) if sums.contains(digest))
+    }
+
     /// Whether a password is this user's.
     pub(super) fn knows(&self, shown: &[u8]) -> bool {
-        match &self.secret {
-            Secret::None => true,
-            Secret::Sums(sums) => sums.contains(&sum(shown)),
-        }
+        self.secret == Secret::None || self.has_digest(&sum(shown))
     }
 }

@@ -49,6 +49,11 @@ enum Denied {
     NoPassword,
     #[error("the password is wrong")]
     WrongPassword,
+    #[error(
+        "the users {} have the same password, and HTTP identifies a user by the password alone; give each user its own",
+        users.join(", ")
+    )]
+    SharedPassword { users: Vec<String> },
     #[error("the user {user} may not do this: it requires +@{needed}")]
     Group { user: String, needed: Group },
     #[error("the user {user} has no access to this name")]
@@ -63,7 +68,15 @@ impl Permission {
     /// Whether the user's login is still valid, with the same permissions.
     pub(super) fn still_holds(&self, Asker(login): &Asker) -> bool {
         let now = self.accounts.clone().renewed(Some(login));
-        now.is_some_and(|now| now.user() == login.user())
+        now.is_some_and(|now| now.user() == login.user()) && self.check_unshared(login).is_ok()
+    }
+
+    fn check_unshared(&self, login: &Login) -> Result<(), Denied> {
+        let users = self.accounts.sharers(login);
+        if users.len() > 1 {
+            return Err(Denied::SharedPassword { users });
+        }
+        Ok(())
     }
 
     /// Authenticates a request, and checks that its user has the `needed` group.
@@ -81,7 +94,8 @@ impl Permission {
         let shown = headers.get(AUTHORIZATION);
         let shown = shown.and_then(|shown| bearer(shown.as_bytes()));
         // Any number of spaces may follow the scheme.
-        if let Some(login) = shown.and_then(|shown| self.accounts.holder(shown.trim_ascii_start(), needed)) {
+        if let Some(login) = shown.and_then(|shown| self.accounts.holder(shown.trim_ascii_start())) {
+            self.check_unshared(&login)?;
             let (may, user) = (login.user().may(needed), login.user().name().to_owned());
             return may.then_some(Asker(login)).ok_or(Denied::Group { user, needed });
         }
@@ -98,6 +112,10 @@ impl Permission {
 impl Asker {
     pub(super) fn name(&self) -> &str {
         self.0.user().name()
+    }
+
+    pub(super) const fn has_password(&self) -> bool {
+        self.0.has_password()
     }
 
     /// Whether the user may see and force-release leases with this name.
@@ -143,6 +161,7 @@ impl From<Denied> for Problem {
             Denied::ForeignOrigin => (StatusCode::FORBIDDEN, "foreign-origin"),
             Denied::HostName => (StatusCode::FORBIDDEN, "host-name"),
             Denied::NoPassword | Denied::WrongPassword => (StatusCode::UNAUTHORIZED, "unauthorized"),
+            Denied::SharedPassword { .. } => (StatusCode::FORBIDDEN, "shared-password"),
             Denied::Group { .. } | Denied::Reach { .. } => (StatusCode::FORBIDDEN, "not-allowed"),
         };
         Self::new(status, kind, denied)
