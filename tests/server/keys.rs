@@ -343,6 +343,10 @@ fn a_losing_command_in_a_pipeline_has_seen_the_commands_before_it() {
 
 /// After a protocol error, the server discards input only until the client is silent for a second.
 mod timed {
+    use std::time::Duration;
+
+    use tests::clock::wait_within;
+
     use super::*;
 
     #[test]
@@ -354,5 +358,17 @@ mod timed {
         assert!(node.resident_bytes() < before + (64 << 20));
         assert_eq!(client.hear(), "-ERR Protocol error: invalid bulk length");
         client.expect_end();
+    }
+
+    /// Redis's "Protocol desync regression test" gives up after 30 s.
+    #[test]
+    fn a_client_that_keeps_sending_after_a_protocol_error_is_disconnected_with_that_error() {
+        let node = Launch::in_memory().start();
+        let mut client = node.client();
+        client.send_raw(b"*x\r\n");
+        wait_within(Duration::from_secs(20), "the node disconnects", || {
+            client.try_send_raw(b"payload").err()
+        });
+        assert!(client.hear().starts_with("-ERR Protocol error"));
     }
 }

@@ -50,7 +50,8 @@ pub(super) const READ_AHEAD_BYTES_MAX: usize = 64 * 1_024;
 /// After a protocol error, input is discarded until the client pauses for this long, or until [`DRAIN_WITHIN`] has
 /// passed.
 const DRAIN_IDLE: Duration = Duration::from_secs(1);
-const DRAIN_WITHIN: Duration = Duration::from_secs(30);
+/// Redis's own tests allow a server 30 s to close such a connection.
+const DRAIN_WITHIN: Duration = Duration::from_secs(10);
 
 /// One client's connection.
 pub(super) struct Connection {
