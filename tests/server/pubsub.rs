@@ -100,6 +100,36 @@ fn grants_and_losses_are_published_with_their_reasons() {
 }
 
 #[test]
+fn a_force_sends_the_unlock_messages_of_redisson_to_the_waiters_of_that_lock() {
+    let node = Launch::in_memory().start();
+    let mut client = node.client();
+    for (name, channel) in [
+        ("lock", "redisson_lock__channel:{lock}"),
+        ("lock", "redisson_lock__channel:{lock}:client:1"),
+        ("lock", "redisson_rwlock:{lock}"),
+        ("{tag}lock", "redisson_lock__channel:{tag}lock"),
+    ] {
+        let mut waiter = node.client();
+        waiter.call("HELLO 3");
+        for channel in [channel, "redisson_lock__channel:{tag}lock-2", "end"] {
+            waiter.call(&format!("SUBSCRIBE {channel}"));
+        }
+        for command in [
+            format!("HSET {name} alice 1"),
+            format!("DEL {name}"),
+            format!("HSET {name} alice 1 bob 1"),
+            format!("LEASE.FORCE {name}"),
+        ] {
+            client.call(&command);
+        }
+        client.call("PUBLISH end now");
+        assert_eq!(waiter.hear(), push(&["message", channel, "1"]));
+        assert_eq!(waiter.hear(), push(&["message", channel, "0"]));
+        assert_eq!(waiter.hear(), push(&["message", "end", "now"]));
+    }
+}
+
+#[test]
 fn a_subscriber_that_does_not_read_is_cut_off_and_holds_up_nobody() {
     let node = Launch::in_memory().start();
     let (mut deaf, mut speaker) = (node.client(), node.client());

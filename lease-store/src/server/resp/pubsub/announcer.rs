@@ -5,9 +5,11 @@
 
 use std::sync::Arc;
 
-use lease_core::SharedBytes;
+use lease_core::machine::EndReason;
+use lease_core::{LeaseName, SharedBytes};
 use tokio::sync::watch;
 
+use super::redisson::wake_waiters;
 use super::topics::Pubsub;
 use crate::api::service::loss_reason;
 use crate::node::events::{Feed, LeaseEvent, LeaseEventKind, News};
@@ -54,6 +56,13 @@ impl Announcer {
                 self.announce(news);
                 slice.yield_if_over().await;
             }
+            // A force has an event for each holder.
+            let mut forced = Vec::from_iter(some.iter().filter_map(forced_name));
+            forced.dedup();
+            for name in forced {
+                wake_waiters(&self.pubsub, name);
+                slice.yield_if_over().await;
+            }
             tokio::task::yield_now().await;
         }
     }
@@ -65,6 +74,19 @@ impl Announcer {
             News::Published { channel, message } => self.pubsub.publish(channel, message),
             News::Lease(event) => self.pubsub.publish(&channel_of(event), &payload_of(event)),
         }
+    }
+}
+
+const fn forced_name(news: &News) -> Option<&LeaseName> {
+    match news {
+        News::Lease(LeaseEvent {
+            key,
+            kind: LeaseEventKind::Ended {
+                reason: EndReason::Forced { .. },
+            },
+            ..
+        }) => Some(&key.name),
+        News::Lease(_) | News::Published { .. } => None,
     }
 }
 

@@ -7,6 +7,7 @@
 mod announcer;
 mod commands;
 mod outlet;
+mod redisson;
 mod topics;
 
 pub(crate) use announcer::Announcer;

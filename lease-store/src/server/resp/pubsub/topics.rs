@@ -197,6 +197,17 @@ impl Pubsub {
         fitting.cloned().collect()
     }
 
+    /// The channels that have a subscriber by name, and are `parent` or start with `parent` and a colon.
+    pub(super) fn channels_from(&self, parent: &[u8]) -> Vec<SharedBytes> {
+        let topics = self.lock();
+        let own = topics.channels.get_key_value(&SharedBytes::from(parent));
+        let prefix = SharedBytes::from([parent, b":"].concat());
+        let below = topics.channels.range(&prefix..);
+        let below = below.take_while(|(name, _)| name.as_slice().starts_with(prefix.as_slice()));
+        let channels = own.into_iter().chain(below);
+        channels.map(|(name, _)| name.clone()).collect()
+    }
+
     /// The number of connections that subscribe to `channel` by name.
     pub(super) fn listeners(&self, channel: &[u8]) -> usize {
         let channel = SharedBytes::from(channel);
