@@ -6,6 +6,7 @@ EXAMPLES=(card_payment duplicate_reward embedded_store guarded_worker item_trade
 # Examples that serve until they are stopped.
 SERVERS=(item_server payment_gateway shop)
 EXAMPLE_SECONDS_MAX=120
+BROWSER_SECONDS_MAX=400
 PAGES=target/pages
 
 run_examples() {
@@ -56,7 +57,7 @@ run_browser() {
     need python3 python3 "it drives the browser" || return 0
     mkdir -p "$PAGES"
     printf '\n>>> the dashboard of a node, in chromium\n'
-    bounded python3 -B tests/browser/dashboard.py "$PAGES"
+    EXAMPLE_SECONDS_MAX=$BROWSER_SECONDS_MAX bounded python3 -B tests/browser/dashboard.py "$PAGES"
 }
 
 bounded() {

@@ -16,8 +16,10 @@ from collections.abc import Iterator
 
 from client import Client
 from driver import SCHEMES, WIDTHS, Browser, browser
+from forces import FORCES
 from incidents import INCIDENTS
 from page import addresses, open_lease, press_force, text_of, wait_for, wait_for_text
+from visits import VISITS
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parent.parent / "clients"))
 from cluster import Node, cluster, wait_for_leader
@@ -204,7 +206,7 @@ def main():
             use_the_keyboard(opened, admin)
         show_a_password(opened, directory)
         look_at_a_cluster(opened, directory)
-        for incident in INCIDENTS:
+        for incident in (*INCIDENTS, *FORCES, *VISITS):
             incident(opened)
             print(f"{incident.__name__}: ok")
         wrong += degrade_a_cluster(opened, directory)

@@ -65,6 +65,15 @@ class Browser:
         while not any(event.get("method") == method for event in self.events):
             self.events.append(self.message())
 
+    def add_tab(self) -> str:
+        """Opens a tab in front of the others, directs later calls to it, and returns its id."""
+        self.session = None
+        target: str = self.call("Target.createTarget", url="about:blank")["targetId"]
+        self.session = self.call("Target.attachToTarget", targetId=target, flatten=True)["sessionId"]
+        for domain in ("Page", "Runtime", "Log", "Network"):
+            self.call(f"{domain}.enable")
+        return target
+
     def close(self):
         self.session = None
         self.call("Browser.close")
@@ -122,9 +131,6 @@ def browser():
         raise SystemExit("error: no chromium; on Debian: apt-get install chromium")
     with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as home:
         opened = Browser(program, home)
-        target = opened.call("Target.createTarget", url="about:blank")["targetId"]
-        opened.session = opened.call("Target.attachToTarget", targetId=target, flatten=True)["sessionId"]
-        for domain in ("Page", "Runtime", "Log", "Network"):
-            opened.call(f"{domain}.enable")
+        opened.add_tab()
         yield opened
         opened.close()

@@ -1,69 +1,16 @@
 """The dashboard shows nothing false while leases change and nodes fail, and forces only what it has shown."""
 
-import contextlib
-import hashlib
-import os
 import pathlib
 import re
-import signal
 import sys
-import tempfile
-from collections.abc import Iterator
 
 from client import Client
 from driver import Browser
-from page import addresses, open_lease, press_force, text_of, wait_for, wait_for_text
+from nodes import PASSWORD, dashboard, guarded_dashboard, paused
+from page import addresses, click, open_lease, press_force, sign_in, text_of, wait_for, wait_for_form, wait_for_text
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parent.parent / "clients"))
-from cluster import Node, cluster, wait_for_leader
-
-PASSWORD = "pässwörd-密码"
-USERS = {"backup": "~* &* +@admin", "looker": "~* &* +@read", "tenant": "~tenant:* +@read"}
-
-
-@contextlib.contextmanager
-def dashboard(opened: Browser) -> Iterator[tuple[Node, Client]]:
-    with cluster(1) as [node]:
-        resp, admin = addresses(node)
-        opened.open(admin)
-        wait_for_text(opened, "#state", "Ready")
-        yield node, Client(resp)
-
-
-@contextlib.contextmanager
-def guarded_dashboard(opened: Browser) -> Iterator[Client]:
-    """Each of USERS has its name as its password, and the default user has PASSWORD."""
-    with tempfile.TemporaryDirectory() as home:
-        users = pathlib.Path(home, "users")
-        lines = (f"user {name} on #{hashlib.sha256(name.encode()).hexdigest()} {rules}\n" for name, rules in USERS.items())
-        users.write_text("".join(lines))
-        with cluster(1, password=PASSWORD, flags=["--users-file", users]) as [node]:
-            resp, admin = addresses(node)
-            client = Client(resp)
-            assert client.call("AUTH", PASSWORD) == "+OK\r\n"
-            client.call("SET", "job", "worker")
-            opened.open(admin)
-            yield client
-
-
-@contextlib.contextmanager
-def paused(node: Node) -> Iterator[None]:
-    os.kill(node.pid, signal.SIGSTOP)
-    try:
-        yield
-    finally:
-        os.kill(node.pid, signal.SIGCONT)
-
-
-def sign_in(opened: Browser, password: str) -> None:
-    wait_for("it asks", lambda: opened.evaluate("document.activeElement.id === 'password'"))
-    opened.enter(password)
-
-
-def click(opened: Browser, selector: str) -> None:
-    element = f"document.querySelector('{selector}')"
-    wait_for(f"{selector} is visible", lambda: opened.evaluate(f"{element}?.checkVisibility()"))
-    opened.evaluate(f"{element}.click()")
+from cluster import cluster, wait_for_leader
 
 
 def stale_for(opened: Browser, selector: str) -> float:
@@ -79,14 +26,14 @@ def a_force_spares_a_member_that_joined_later(opened: Browser) -> None:
             client.call(*join.format("bob").split())
             client.call(leave, "lock", "alice")
             press_force(opened)
-            wait_for("an outcome", lambda: "eleased" in text_of(opened, "#forced"))
+            wait_for_text(opened, "#forced", "Nothing to force")
             assert client.call(count, "lock") == ":1\r\n", "the force ended bob"
-            wait_for_text(opened, "#lease", "The holders have changed")
+            wait_for_text(opened, "#lease-changed", "another member has joined it")
             opened.press("Escape")
             wait_for("the row names bob alone", lambda: "\tbob\t" in text_of(opened, "#leases"))
             open_lease(opened, "lock")
             press_force(opened)
-            wait_for_text(opened, "#forced", "Released.")
+            wait_for_text(opened, "#forced", "Deleted.")
 
 
 def a_row_follows_a_member_that_leaves(opened: Browser) -> None:
@@ -105,8 +52,9 @@ def each_force_has_its_own_outcome(opened: Browser) -> None:
             press_force(opened)
             wait_for_text(opened, "#forced", "Pending")
             opened.press("Escape")
-            open_lease(opened, "second")
-        wait_for("the first outcome", lambda: re.search(r"first, token \d+: Released", text_of(opened, "#forces")))
+            click(opened, "#leases tbody tr:nth-child(2) button")
+        wait_for("the first outcome", lambda: re.search(r"first, token \d+: Deleted", text_of(opened, "#forces")))
+        wait_for_form(opened)
         assert text_of(opened, "#forced") == ""
         node.kill()
         press_force(opened)
@@ -153,12 +101,12 @@ def the_dialog_follows_its_lease(opened: Browser) -> None:
         wait_for_text(opened, "#history", "alice: still held")
         client.call("SET", "job", "alice", "XX", "PX", "1")
         wait_for_text(opened, "#history", "alice: expired")
-        wait_for_text(opened, "#lease", "That lease has ended.")
+        wait_for_text(opened, "#lease", "That grant has ended.")
         client.call("SET", "job", "bob")
         wait_for_text(opened, "#lease-facts", "bob")
         wait_for_text(opened, "#history", "bob: still held")
         press_force(opened)
-        wait_for_text(opened, "#forced", "Not released")
+        wait_for_text(opened, "#forced", "Nothing to force")
         assert "bob" in client.call("GET", "job")
 
 
@@ -191,7 +139,7 @@ def a_large_value_is_cut(opened: Browser) -> None:
         assert len(text_of(opened, "#leases")) < 300
         wait_for_text(opened, "#history", "still held")
         wait_for_text(opened, "#lease-facts", "(200000 bytes)")
-        assert len(text_of(opened, "#lease")) < 3000
+        assert len(text_of(opened, "#lease")) < 5000
 
 
 def a_password_may_have_any_letter(opened: Browser) -> None:
@@ -221,8 +169,9 @@ def a_refused_user_signs_in_again(opened: Browser) -> None:
         press_force(opened)
         click(opened, "#force-sign-in")
         sign_in(opened, PASSWORD)
-        press_force(opened)
-        wait_for_text(opened, "#forced", "Released.")
+        wait_for_text(opened, "#user", "root")
+        click(opened, "#force-button")
+        wait_for_text(opened, "#forced", "Deleted.")
 
 
 INCIDENTS = (

@@ -115,6 +115,36 @@ fn it_shows_what_is_held_and_ends_the_grant_that_was_seen() {
 }
 
 #[test]
+fn a_history_has_what_a_force_would_end() {
+    let node = Launch::in_memory().start();
+    let mut client = node.client();
+    client.say("HSET lock mode read alice 2");
+    client.say("ZADD permits 1.5 alice");
+    client.say("LEASE.LOCK 1 shared alice 600000 r SHARED");
+    let history = |name: &str| -> Value {
+        let path = format!("/v1/history?name={name}");
+        let request = http::Request::new("GET", &path).header("content-type", "application/json");
+        serde_json::from_str(&request.send(node.admin()).unwrap().body).unwrap()
+    };
+    let contents = |name| {
+        let history = history(name);
+        json!([history["type"], history["member_count"], history["members"]])
+    };
+    let fields = json!([{"name": "alice", "value": "2"}, {"name": "mode", "value": "read"}]);
+    assert_eq!(contents("lock"), json!(["hash", 2, fields]));
+    assert_eq!(
+        contents("permits"),
+        json!(["zset", 1, [{"name": "alice", "value": "1.5"}]])
+    );
+    assert_eq!(contents("shared"), json!(["shared", 0, []]));
+    let holder = &history("shared")["co_holders"][0];
+    assert!(
+        holder["owner"] == "alice" && holder["remaining_ms"].is_u64(),
+        "{holder}"
+    );
+}
+
+#[test]
 fn what_tells_of_leases_asks_as_a_change_does() {
     let node = Launch::in_memory().start();
     for path in ["/v1/live", "/v1/history?name=a"] {

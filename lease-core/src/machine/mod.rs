@@ -19,7 +19,7 @@ mod snapshot;
 mod tests;
 
 pub use apply::{Applied, Applying, UnsupportedVersion};
-pub use read::{HolderInfo, HolderPage, LeaseInfo, LeasePage, Parked, Stats};
+pub use read::{Contents, HolderInfo, HolderPage, LeaseInfo, LeasePage, Parked, Stats};
 pub use restore::SnapshotError;
 pub use scripts::Preview;
 pub use snapshot::View;

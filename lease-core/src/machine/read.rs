@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use super::LeaseMachine;
-use crate::format::{Holder, Limits, Outcome, Quota, Sighting, ValueKind};
+use crate::format::{EndReason, Holder, Limits, Outcome, Quota, Sighting, ValueKind};
 use crate::limits::{LIST_RECORDS_MAX, PRUNE_RECORDS_MAX};
 use crate::state::QuotaUsage;
 use crate::state::keyspace::KeyState;
@@ -57,6 +57,15 @@ pub struct HolderPage {
     pub next_cursor: u32,
     /// The holders on this page, in no particular order.
     pub holders: Vec<HolderInfo>,
+}
+
+/// The start of a collection.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Contents {
+    /// The first members, each with its value in a hash or its score in a sorted set.
+    pub members: Vec<(OwnerId, Option<OwnerId>)>,
+    /// The number of all members.
+    pub count: usize,
 }
 
 /// The state of a waiter that was blocked on a node.
@@ -209,6 +218,22 @@ impl LeaseMachine {
     #[must_use]
     pub fn type_name(&self, key: &LeaseKey) -> Option<&'static str> {
         Some(self.key_state(key)?.value.type_name())
+    }
+
+    /// Returns the first `count` members of a key, if it is a collection.
+    #[must_use]
+    pub fn contents(&self, key: &LeaseKey, count: usize) -> Option<Contents> {
+        let all = self.key_state(key)?.value.members()?;
+        Some(Contents {
+            members: (0..count).map_while(|index| all.entry(index)).collect(),
+            count: all.len(),
+        })
+    }
+
+    /// Returns why a grant ended, if that is still retained.
+    #[must_use]
+    pub fn end_reason(&self, key: &LeaseKey, token: FenceToken) -> Option<EndReason> {
+        self.state.endings.reason(key, token)
     }
 
     /// Returns the version of a key, if it exists as of the last entry.

@@ -116,6 +116,17 @@ impl Members {
         }
     }
 
+    /// A member's name, with a field's value or a sorted set's score.
+    pub(crate) fn entry(&self, index: usize) -> Option<(OwnerId, Option<OwnerId>)> {
+        let value = match self {
+            Self::Hash(fields) => Some(fields.get(index)?.value.clone()),
+            Self::Sorted(set) => Some(set.by_score.get(index)?.score.to_string().as_str().into()),
+            Self::Set(_) | Self::List(_) => None,
+        };
+        let name = OwnerId::from_checked(self.name(index)?.clone());
+        Some((name, value.map(OwnerId::from_checked)))
+    }
+
     /// The first members, as the owner in listings and events.
     pub(crate) fn summary(&self) -> OwnerId {
         if let Some(only) = self

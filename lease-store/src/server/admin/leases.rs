@@ -7,7 +7,7 @@ use axum::extract::rejection::{JsonRejection, QueryRejection};
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::{Extension, Json};
-use lease_core::machine::{HolderInfo, LeaseInfo, LeaseKey, LeaseMachine};
+use lease_core::machine::{EndReason, HolderInfo, LeaseInfo, LeaseKey, LeaseMachine};
 use lease_core::wire::{ForceReply, HistoryEntry, LossReason};
 use lease_core::{Database, FenceToken, InvalidValue, LeaseName, SharedBytes, Sharing, Timestamp, limits};
 use serde::{Deserialize, Serialize};
@@ -21,7 +21,7 @@ use crate::api::service::CallError;
 use crate::api::store::LeaseStore;
 use crate::server::access::audit;
 
-/// The maximum number of leases in one response.
+/// The maximum number of leases, or of a collection's members, in one response.
 const LEASES_MAX: usize = 200;
 /// The maximum number of reads per listing, each of [`limits::LIST_RECORDS_MAX`] records. Together they take a few
 /// milliseconds of CPU time.
@@ -189,10 +189,25 @@ pub(super) struct History {
     proven: bool,
     /// The holder with the requested token, or else the current holder.
     lease: Option<Lease>,
+    /// The key's type, as `TYPE` reports it.
+    r#type: Option<&'static str>,
+    /// The oldest holders of a shared lease or a semaphore.
+    co_holders: Vec<Lease>,
+    /// The first members of a collection.
+    members: Vec<Member>,
+    /// The number of all its members.
+    member_count: usize,
     /// Newest first.
     events: Vec<Event>,
     /// Whether this node retains older events.
     more: bool,
+}
+
+#[derive(Debug, Serialize)]
+struct Member {
+    name: String,
+    /// A field's value, or a sorted set's score.
+    value: Option<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -247,11 +262,24 @@ pub(super) async fn history(
     Ok(Json(store.read_local(|machine| {
         let holder = token.and_then(|token| machine.holder(&key, token));
         let holder = holder.or_else(|| Some((machine.get(&key)?, None)));
+        let holders = machine.holders(&key, LEASES_MAX).into_iter();
+        let co_holders = holders.filter(|(lease, share)| share.is_some() && lease.deadline > at);
+        let contents = machine.contents(&key, LEASES_MAX).unwrap_or_default();
+        let members = contents.members.iter().map(|(name, value)| Member {
+            name: abridged(name),
+            value: value.as_ref().map(abridged),
+        });
         let shown = events.iter().take(EVENTS);
         History {
             cluster_ms: at.as_millis(),
             proven,
             lease: holder.map(|(lease, share)| Lease::new(database, &lease, share, at)),
+            r#type: machine.type_name(&key),
+            co_holders: co_holders
+                .map(|(lease, share)| Lease::new(database, &lease, share, at))
+                .collect(),
+            members: members.collect(),
+            member_count: contents.count,
             events: shown.map(|entry| Event::new(entry, machine, &key)).collect(),
             more: events.len() > EVENTS,
         }
@@ -297,11 +325,14 @@ pub(super) async fn force(
     audit::forced(None, asker.name(), name.as_bytes(), reason.as_bytes(), &answer);
     match forced? {
         ForceReply::Released { .. } => Ok(StatusCode::NO_CONTENT),
-        ForceReply::NotHeld => Err(Problem::new(
-            StatusCode::CONFLICT,
-            "not-held",
-            "the lease with this token has ended, or another member has joined it",
-        )),
+        ForceReply::NotHeld => {
+            let key = LeaseKey::new(database, name);
+            let detail = match state.store.read_local(|machine| machine.end_reason(&key, token)) {
+                Some(EndReason::Forced { .. }) => "this grant has ended, because it was already forced",
+                _ => "this grant has ended, or another member has joined it",
+            };
+            Err(Problem::new(StatusCode::CONFLICT, "not-held", detail))
+        }
     }
 }
 

@@ -39,6 +39,8 @@ pub(super) struct Watched {
 struct Live {
     /// Whether a quorum has just confirmed this state. Otherwise it may be stale.
     proven: bool,
+    /// The user whose password the request has. Without a valid one, it is served as the anonymous user.
+    user: Option<String>,
     cluster: Cluster,
     held: u64,
     waiting: u64,
@@ -91,6 +93,7 @@ async fn look(state: &AdminState, database: Database, prefix: &str, asker: &Aske
     let (stats, metrics) = (store.stats(), store.metrics());
     Live {
         proven,
+        user: asker.has_password().then(|| asker.name().to_owned()),
         cluster: Cluster::of(store),
         held: stats.leases,
         waiting: stats.waiters,

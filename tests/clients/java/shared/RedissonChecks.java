@@ -24,6 +24,7 @@ final class RedissonChecks {
     void start(Checks checks) {
         new RedissonLocks(a, b).start(checks);
         new RedissonSemaphores(a, b).start(checks);
+        new RedissonForces(a, b).start(checks);
         new RedissonTokens(a, b).start(checks);
         checks.start("watchdog", this::watchdog);
         checks.start("cut-over from Redis", name -> RedissonCutOver.check(a, name));

@@ -51,8 +51,12 @@ record RedissonLocks(RedissonClient a, RedissonClient b) {
         };
     }
 
-    /** The lease outlasts the wait, so only the unlock message can wake the waiter. */
     private static void wakes(RLock holder, RLock waiter) throws Exception {
+        wakes(holder, waiter, name -> holder.unlock());
+    }
+
+    /** The lease outlasts the wait, so only the unlock message can wake the waiter. `end` gets the lock's name. */
+    static void wakes(RLock holder, RLock waiter, Checks.Check end) throws Exception {
         take(holder);
         var started = new CompletableFuture<Thread>();
         var waiting = Checks.spawn(() -> {
@@ -66,7 +70,7 @@ record RedissonLocks(RedissonClient a, RedissonClient b) {
             var frames = Arrays.stream(thread.getStackTrace()).map(StackTraceElement::getClassName).toList();
             return frames.contains(Semaphore.class.getName()) && thread.getState() == Thread.State.TIMED_WAITING;
         });
-        holder.unlock();
+        end.run(holder.getName());
         Checks.result(waiting);
     }
 

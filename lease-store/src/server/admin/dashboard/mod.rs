@@ -11,6 +11,7 @@ const STYLE: &str = include_str!("page/page.css");
 /// The scripts in dependency order.
 const SCRIPT: &str = concat!(
     include_str!("page/connection.js"),
+    include_str!("page/user.js"),
     include_str!("page/figures.js"),
     include_str!("page/leases.js"),
     include_str!("page/lease.js"),

@@ -1,5 +1,7 @@
 "use strict";
 
+/* global INCORRECT, PASSWORD_FAULTS, forgetData, refusePassword, requirePassword */
+
 // Makes an element. Whatever comes from the store is put in as text, never as markup.
 const make = (tag, attributes = {}, ...children) => {
   const drawn = ["svg", "polyline", "rect", "title"].includes(tag);
@@ -32,6 +34,8 @@ const ask = (path, options) => {
   return fetch(path, { ...options, headers, cache: "no-store" });
 };
 
+const PROBLEM = "urn:lease-store:problem:";
+
 // Returns a refusal's problem details. A proxy's error has none.
 /** @type {(answer: Response) => Promise<{type?: string, detail: string}>} */
 const problem = async (answer) => {
@@ -43,28 +47,6 @@ const problem = async (answer) => {
   }
 };
 
-let isPasswordRequired = false;
-/** @type {(note: string) => void} */
-const askForPassword = (note) => {
-  if (find("login").open) return;
-  write(find("login-note"), note);
-  find("password").value = "";
-  find("login").showModal();
-};
-for (const button of document.querySelectorAll(".sign-in")) button.onclick = () => askForPassword("");
-find("login-form").onsubmit = (event) => {
-  event.preventDefault();
-  password = find("password").value;
-  isPasswordRequired = false;
-  find("sign-in").hidden = false;
-  find("login").close();
-  restart();
-};
-// Without the password there is nothing to see, and Escape closes a dialog whether or not its `cancel` event allows it.
-find("login").addEventListener("close", () => {
-  if (isPasswordRequired && !find("login").open) find("login").showModal();
-});
-
 const say = (state, words) => {
   find("state").dataset.state = state;
   write(find("state"), words);
@@ -72,6 +54,13 @@ const say = (state, words) => {
 
 let stream = new AbortController();
 const restart = () => stream.abort();
+
+// A browser opens only six connections to a host for all of its tabs, so a hidden tab must hold none.
+document.addEventListener("visibilitychange", restart);
+/** @type {() => Promise<void>} */
+const untilVisible = async () => {
+  while (document.hidden) await new Promise((resolve) => document.addEventListener("visibilitychange", resolve, { once: true }));
+};
 
 /** @type {(answer: Response, tell: (live: object) => void) => Promise<void>} */
 const readEvents = async (answer, tell) => {
@@ -90,6 +79,7 @@ const readEvents = async (answer, tell) => {
 /** @type {(path: () => string, tell: (live: object) => void, fail: (cause: string) => void) => Promise<never>} */
 const listen = async (path, tell, fail) => {
   for (;;) {
+    await untilVisible();
     stream = new AbortController();
     const { signal } = stream;
     let silence = setTimeout(restart, SILENT_AFTER_MS);
@@ -97,18 +87,27 @@ const listen = async (path, tell, fail) => {
       const answer = await ask(path(), { signal });
       if (answer.ok) {
         await readEvents(answer, (live) => {
+          signal.throwIfAborted();
           clearTimeout(silence);
           silence = setTimeout(restart, SILENT_AFTER_MS);
-          tell(live);
+          // Where anonymous users may read, the node serves a wrong password as none.
+          if (password && live.user === null) refusePassword(INCORRECT);
+          else tell(live);
         });
+        continue;
+      }
+      const { type, detail } = await problem(answer);
+      signal.throwIfAborted();
+      if (password && type in PASSWORD_FAULTS) {
+        refusePassword(PASSWORD_FAULTS[type] ?? `Not signed in: ${detail}.`);
       } else if (answer.status === 401) {
         clearTimeout(silence);
+        requirePassword();
         fail("Password required");
-        isPasswordRequired = true;
-        askForPassword(password ? "Incorrect password." : "");
         await new Promise((resolve) => signal.addEventListener("abort", resolve));
       } else {
-        fail((await problem(answer)).detail);
+        if (answer.status === 403) forgetData();
+        fail(detail);
         await pause();
       }
     } catch {

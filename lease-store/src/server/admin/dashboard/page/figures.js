@@ -91,14 +91,18 @@ const describeFaults = (members, isReady) => {
   return seen && `The cluster is degraded.${seen}`;
 };
 
-/** @param {{proven: boolean, cluster: {cluster_id: string, health: string, members: Member[]}}} live */
+/** @param {{proven: boolean, cluster: {cluster_id: string, health: string, hold_off_ms: number, members: Member[]}}} live */
 const showHealth = ({ proven, cluster }) => {
   const isReady = proven && cluster.health !== "unavailable";
   if (!isReady) say("bad", "Not ready");
+  else if (cluster.hold_off_ms > 0) say("waits", "Holding off");
   else if (cluster.health === "degraded") say("waits", "Degraded");
   else say("good", "Ready");
 
   write(find("cluster-id"), `Cluster ${cluster.cluster_id}`);
+
+  find("hold-off").hidden = !cluster.hold_off_ms;
+  write(find("hold-off"), `This store is new or restored, and grants nothing until its hold-off ends in ${span(cluster.hold_off_ms)}.`);
 
   const warning = describeFaults(cluster.members, isReady);
   find("degraded").hidden = !warning;

@@ -2,8 +2,11 @@
 
 /** @typedef {{database: number | string, name: string, name_hex?: string, owner?: string, token?: number}} Grant */
 
-// The grant that was opened, which has no token if only its name was. A force aims at it, even if the name has a new holder.
-/** @type {{grant: Grant, updatedAt: number} | null} */
+/** @typedef {{grant: Grant, updatedAt: number, deletesKey?: boolean}} View */
+
+// The grant that was opened. If only a name was, it becomes the first sole holder that the dialog shows. A force aims at
+// it, even if the name has a new holder.
+/** @type {View | null} */
 let opened = null;
 
 const causes = {
@@ -61,40 +64,78 @@ const drawHistory = ({ events, cluster_ms: now }) => {
   return make("ol", {}, ...lines);
 };
 
-/** @type {(lease: object | null) => void} */
-const showHolder = (lease) => {
-  const facts = lease ? [
+// The totals of a shared lease or a semaphore have neither a TTL nor a token that a force accepts.
+/** @type {(state: {type?: string, lease: object | null}) => boolean} */
+const isTotal = ({ type, lease }) => type === "shared" && !lease.share;
+
+/** @type {(state: {type?: string, lease: object | null}) => Element[]} */
+const factsOf = (state) => {
+  const { lease } = state;
+  if (!lease) return fact("Holder", "none");
+  if (isTotal(state)) return [...fact("Holder", lease.owner), ...fact("Fencing token", lease.token), ...fact("Waiters", lease.waiters)];
+  return [
     ...fact("Holder", lease.owner), ...fact("Token", lease.token), ...fact("Held for", span(lease.held_for_ms)),
     ...fact("TTL", span(lease.remaining_ms)), ...fact("Waiters", lease.waiters),
     ...(lease.share ? [...fact("Mode", modeOf(lease)), ...fact("Fencing token", lease.share.fence)] : []),
     ...(lease.metadata ? fact("Metadata", lease.metadata) : []),
-  ] : fact("Holder", "none");
-  const list = find("lease-facts");
-  if (list.children.length !== facts.length) list.replaceChildren(...facts);
-  else facts.forEach((item, place) => write(list.children[place], item.textContent));
+  ];
+};
 
-  const { owner, token } = opened.grant;
+// Replaces only what has changed, so that the rest keeps the user's selection.
+/** @type {(list: Element, items: Element[]) => void} */
+const writeAll = (list, items) => {
+  if (list.children.length !== items.length) list.replaceChildren(...items);
+  else items.forEach((item, place) => write(list.children[place], item.textContent));
+};
+
+// A holder keeps its element, so that its button keeps the focus.
+/** @type {(holders: object[]) => void} */
+const showCoHolders = (holders) => {
+  const list = find("co-holder-list");
+  const tokens = new Set(holders.map(({ token }) => String(token)));
+  for (const item of [...list.children]) if (!tokens.has(item.dataset.token)) item.remove();
+  holders.forEach((holder, place) => {
+    if (list.children[place]?.dataset.token !== String(holder.token)) {
+      const open = make("button", { type: "button" }, clipped(holder.owner));
+      open.onclick = () => openLease(holder);
+      list.insertBefore(make("li", { "data-token": holder.token }, open, " ", make("span")), list.children[place] ?? null);
+    }
+    const left = holder.remaining_ms === null ? "no expiry" : `${span(holder.remaining_ms)} left`;
+    write(list.children[place].lastChild, `${modeOf(holder)}, ${left}`);
+  });
+  find("co-holders").hidden = holders.length === 0;
+};
+
+/** @type {(view: View, state: object) => void} */
+const showState = (view, state) => {
+  const { lease } = state;
+  if (view.grant.token === undefined && lease && !isTotal(state)) view.grant = lease;
+  const { owner, token } = view.grant;
   const hasChanged = token !== undefined && lease?.token !== token;
-  const change = lease ? "The holders have changed since. To force them, open the lease again." : "That lease has ended.";
+  const mayHaveJoined = COLLECTIONS.has(state.type) && !forces.get(token)?.outcome.isDone;
+  const change = mayHaveJoined ? "That grant has ended, or another member has joined it." : "That grant has ended.";
   write(find("lease-changed"), hasChanged ? `You opened token ${token}, of ${clipped(owner)}. ${change}` : "");
+  writeAll(find("lease-facts"), factsOf(state));
+  showCoHolders(state.co_holders);
+  find("history").replaceChildren(drawHistory(state));
+  if (state.more) find("history").append(make("p", { class: "note" }, `Only the last ${state.events.length} events are shown.`));
+  find("lease-unconfirmed").hidden = state.proven;
+  if (token !== undefined) showEffect(view, state);
 };
 
 // Updates the dialog every second, until it is closed or shows another grant.
-/** @type {(view: {grant: Grant, updatedAt: number}) => Promise<void>} */
+/** @type {(view: View) => Promise<void>} */
 const follow = async (view) => {
-  const { database, token } = view.grant;
-  const query = new URLSearchParams({ database, ...named(view.grant), ...(token && { token }) });
   while (opened === view && find("lease").open) {
     try {
+      const { database, token } = view.grant;
+      const query = new URLSearchParams({ database, ...named(view.grant), ...(token && { token }) });
       const answer = await ask(`/v1/history?${query}`, { signal: AbortSignal.timeout(SILENT_AFTER_MS) });
       const body = await (answer.ok ? answer.json() : problem(answer));
       if (opened !== view) return;
       if (answer.ok) {
         view.updatedAt = Date.now();
-        showHolder(body.lease);
-        find("history").replaceChildren(drawHistory(body));
-        if (body.more) find("history").append(make("p", { class: "note" }, `Only the last ${body.events.length} events are shown.`));
-        find("lease-unconfirmed").hidden = body.proven;
+        showState(view, body);
       } else {
         write(find("history"), body.detail);
       }
@@ -102,24 +143,28 @@ const follow = async (view) => {
       // The dialog keeps its contents, and shows their age.
     }
     await pause();
+    await untilVisible();
   }
+};
+
+const wipeLease = () => {
+  opened = null;
+  const parts = ["lease-name", "lease-facts", "lease-changed", "co-holder-list", "history", "effect", "contents", "force-button"];
+  for (const id of parts) find(id).replaceChildren();
+  for (const id of ["lease-unconfirmed", "co-holders", "force"]) find(id).hidden = true;
+  find("reason").value = "";
 };
 
 /** @type {(grant: Grant) => void} */
 const openLease = (grant) => {
   const isHeld = grant.token !== undefined;
+  wipeLease();
   opened = { grant, updatedAt: isHeld ? latest.updatedAt : Date.now() };
   write(find("lease-name"), grant.name);
-  for (const id of ["lease-facts", "lease-changed", "history"]) find(id).replaceChildren();
-  find("lease-unconfirmed").hidden = true;
-  find("reason").value = "";
-  find("force").hidden = !isHeld;
-  if (isHeld) {
-    showHolder(grant);
-    write(find("force-button"), `Force release of token ${grant.token}`);
-  }
+  if (isHeld) writeAll(find("lease-facts"), factsOf({ lease: grant }));
   showForces();
-  find("lease").showModal();
+  if (find("lease").open) find("close").focus();
+  else find("lease").showModal();
   showAge();
   follow(opened);
 };

@@ -64,15 +64,21 @@ const showLeases = (live) => {
   find("unconfirmed").hidden = live.proven;
 };
 
-const livePath = () => {
-  const query = new URLSearchParams({ database: find("database").value || "0", prefix: find("filter").value });
-  return `/v1/live?${query}`;
-};
+const filterQuery = () => new URLSearchParams({ database: find("database").value || "0", prefix: find("filter").value });
+const livePath = () => `/v1/live?${filterQuery()}`;
+
+// The page's address holds the filter, so that a reload keeps it.
+const saved = new URLSearchParams(location.search);
+find("database").value = saved.get("database") ?? "0";
+find("filter").value = saved.get("prefix") ?? "";
 
 let typing;
 find("filter-form").addEventListener("input", () => {
   clearTimeout(typing);
-  typing = setTimeout(restart, 200);
+  typing = setTimeout(() => {
+    history.replaceState(null, "", `?${filterQuery()}`);
+    restart();
+  }, 200);
 });
 find("filter-form").addEventListener("submit", (event) => {
   event.preventDefault();

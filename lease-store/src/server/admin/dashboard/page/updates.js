@@ -1,6 +1,6 @@
 // Shows the node's updates, and marks what is shown as stale while they are missing.
 
-/* global find, listen, livePath, opened, say, setInterval, showFigures, showHealth, showLeases, showNodes, span, write */
+/* global find, listen, livePath, opened, say, setInterval, showFigures, showHealth, showLeases, showNodes, showUser, span, write */
 
 // An update is due every second, and may first wait 1.5 s for a quorum.
 const STALE_AFTER_MS = 3000;
@@ -9,6 +9,14 @@ const AGE_EVERY_MS = 250;
 // Times are from the wall clock, which keeps running while the computer sleeps.
 /** @type {{live: object | null, updatedAt: number, failure: string | null}} */
 let latest = { live: null, updatedAt: Date.now(), failure: null };
+
+// A hidden tab gets no updates, which says nothing about the node.
+let visibleSince = Date.now();
+document.addEventListener("visibilitychange", () => {
+  visibleSince = Date.now();
+  say("waits", "Connecting");
+  showAge();
+});
 
 // Marks a part of the page with the age of its data, if that is stale. Returns the age if so, and otherwise null.
 /** @type {(part: Element, updatedAt: number, hasFailed: boolean) => number | null} */
@@ -22,7 +30,8 @@ const markStale = (part, updatedAt, hasFailed) => {
 
 const showAge = () => {
   const { live, updatedAt, failure } = latest;
-  if (failure || Date.now() - updatedAt > STALE_AFTER_MS) say("bad", failure ?? "Node not responding");
+  const isSilent = !document.hidden && Date.now() - Math.max(updatedAt, visibleSince) > STALE_AFTER_MS;
+  if (failure || isSilent) say("bad", failure ?? "Node not responding");
   const staleFor = live && markStale(document.querySelector("main"), updatedAt, failure !== null);
   if (staleFor !== null) showNodes(live, staleFor);
   if (opened) markStale(find("lease"), opened.updatedAt, failure !== null);
@@ -37,6 +46,7 @@ listen(
     showFigures(live);
     showNodes(live);
     showLeases(live);
+    showUser(live);
     showAge();
   },
   (failure) => {
