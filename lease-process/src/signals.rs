@@ -88,8 +88,9 @@ impl Signals {
     }
 }
 
-/// Avoids `sigaction`, which has no safe wrapper.
-fn is_ignored(signal: i32) -> bool {
+/// Whether this process ignores a signal. Avoids `sigaction`, which has no safe wrapper.
+#[must_use]
+pub fn is_ignored(signal: i32) -> bool {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
     if let Some(mask) = mask.and_then(|mask| u128::from_str_radix(mask.trim(), 16).ok()) {

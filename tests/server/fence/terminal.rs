@@ -119,6 +119,39 @@ fn a_pager_and_the_job_take_turns_at_the_terminal_and_ctrl_z_stops_them_both() {
 }
 
 #[test]
+fn a_piped_job_that_cannot_ask_for_the_terminal_by_sigttin_gets_it() {
+    let node = Launch::in_memory().start();
+    // With the signal ignored, a read fails until `fence` has passed the terminal on.
+    let ask = r#"for _ in $(seq 100); do read answer && break; sleep 0.1; done; echo "heard $answer.""#;
+    // An interactive bash ignores the signal in `$(..)`, and `su` stops itself instead.
+    for (before, job) in [
+        ("trap '' TTIN", ask.to_owned()),
+        (":", format!("kill -STOP $$; {ask}")),
+    ] {
+        let script =
+            format!(r#"set -m; ({before}; "$0" lock job -- sh -c '{job}' | cat); echo "ended with $?""#);
+        let ((mut session, mut screen), mut shown) = (on_terminal(&node, &script), String::new());
+        screen.write_all(b"you\n").unwrap();
+        read_until(&mut screen, &mut shown, "ended with");
+        assert!(shown.contains("heard you."), "{before}: {shown}");
+        session.wait().unwrap();
+    }
+}
+
+#[test]
+fn a_piped_job_may_carry_on_after_ctrl_c() {
+    let node = Launch::in_memory().start();
+    let script = r#"job='trap "sleep 0.5; echo carried on; exit" INT; echo runs; while :; do sleep 0.1; done'
+        trap : INT; "$0" lock job --kill-after 10ms -- sh -c "$job" | tee -i /dev/null; echo ended"#;
+    let ((mut session, mut screen), mut shown) = (on_terminal(&node, script), String::new());
+    read_until(&mut screen, &mut shown, "runs");
+    screen.write_all(&[CTRL_C]).unwrap();
+    read_until(&mut screen, &mut shown, "ended");
+    assert!(shown.contains("carried on"), "{shown}");
+    session.wait().unwrap();
+}
+
+#[test]
 fn the_caller_gets_the_terminal_back_if_the_reaper_dies() {
     let node = Launch::in_memory().start();
     let script = r#""$0" lock job -- sh -c 'read line; kill -KILL $PPID; exec sleep 100'

@@ -79,6 +79,12 @@ impl Job {
         self.processes.signal(Signal::CONT);
     }
 
+    /// Passes on Ctrl-C or Ctrl-\, as if the command had the terminal.
+    pub(super) fn interrupt(&mut self, signal: Signal) {
+        self.fix_daemons();
+        self.processes.signal_group(signal);
+    }
+
     /// Kills the job, and returns the processes that this user may not signal.
     pub(super) async fn kill(&mut self) -> Vec<Process> {
         self.fix_daemons();

@@ -11,7 +11,7 @@ use std::time::Duration;
 use fence_client::host_time;
 use lease_process::signals::Signals;
 use rustix::io::Errno;
-use rustix::process::{Pid, WaitOptions, getpid, wait};
+use rustix::process::{Pid, Signal, WaitOptions, getpid, wait};
 use tokio::net::unix::pipe;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
@@ -95,6 +95,7 @@ async fn reap(command: &mut Command, lifeline: File, reports: &File) -> io::Resu
             },
             () = wait_until(deadline) => {
                 send(reports, &Report::Expired);
+                processes.signal_group(Signal::STOP);
                 break;
             }
             _ = children.recv() => reap_children(),

@@ -55,6 +55,8 @@ impl Supervisor<'_> {
         let mut control = JobControl::start(&job)?;
         let status = self.follow(&mut job, &mut control).await;
         if matches!(status, Ok(None)) {
+            // This takes effect at once, even on a busy host, and leaves no orphan before the daemons are fixed.
+            job.processes.signal_group(Signal::STOP);
             job.kill().await;
         }
         control.finish(&job);
@@ -134,6 +136,11 @@ impl Supervisor<'_> {
                     continue;
                 }
             };
+            // A program may carry on after Ctrl-C.
+            if control.is_key(signal) {
+                job.interrupt(signal);
+                continue;
+            }
             job.signal(signal);
             was_signalled = true;
             kill_at.get_or_insert_with(|| Box::pin(sleep(args.kill_after)));

@@ -7,7 +7,8 @@ use std::fs::File;
 use std::io;
 use std::os::fd::{AsFd as _, BorrowedFd};
 
-use nix::sys::signal::{SigSet, SigmaskHow, Signal};
+use lease_process::signals::is_ignored;
+use nix::sys::signal::{SigSet, SigmaskHow, Signal, raise};
 use rustix::fs::{FileType, fstat};
 use rustix::process::{Pid, kill_current_process_group};
 use rustix::termios::{tcgetpgrp, tcsetpgrp};
@@ -69,15 +70,31 @@ impl Terminal {
     }
 
     /// Stops this process's group by one of the stop signals, and returns when it is continued.
-    pub(super) fn suspend(&mut self, signal: rustix::process::Signal) {
-        let suspended = SigSet::from_iter(STOP_SIGNALS)
-            .thread_unblock()
-            .map_err(io::Error::from);
-        if let Err(error) = suspended.and_then(|()| Ok(kill_current_process_group(signal)?)) {
+    pub(super) fn suspend_group(&mut self, signal: rustix::process::Signal) {
+        let unblocked = SigSet::from_iter(STOP_SIGNALS).thread_unblock();
+        self.resume(
+            unblocked
+                .map_err(io::Error::from)
+                .and_then(|()| Ok(kill_current_process_group(signal)?)),
+        );
+    }
+
+    /// Stops only this process, after a Ctrl-Z that the rest of its group has received too.
+    pub(super) fn suspend(&mut self) {
+        let stopped = raise(Signal::SIGTSTP).and_then(|()| SigSet::from_iter(STOP_SIGNALS).thread_unblock());
+        self.resume(stopped.map_err(io::Error::from));
+    }
+
+    fn resume(&mut self, suspended: io::Result<()>) {
+        if let Err(error) = suspended {
             tracing::error!(%error, "cannot suspend fence along with the command");
         }
         block_stop_signals();
         while self.stop_signals.try_recv().is_ok() {}
+    }
+
+    pub(super) fn is_ours(&self) -> bool {
+        own_group().is_some_and(|own| self.belongs_to(own))
     }
 
     pub(super) fn belongs_to(&self, group: Pid) -> bool {
@@ -105,8 +122,14 @@ impl Terminal {
     }
 }
 
+/// Whether the job gets the terminal only when it uses it. A job that inherits SIGTTIN as ignored, as in `$(fence lock ..)`
+/// at a prompt, could never ask.
+pub(super) fn is_shared() -> bool {
+    is_in_a_pipeline() && !is_ignored(Signal::SIGTTIN as i32)
+}
+
 /// Whether a standard stream of this process is a pipe. Some shells make their pipes from sockets.
-pub(super) fn is_in_a_pipeline() -> bool {
+fn is_in_a_pipeline() -> bool {
     let is_pipe = |stream: BorrowedFd<'_>| {
         let kind = fstat(stream).map(|stat| FileType::from_raw_mode(stat.st_mode));
         matches!(kind, Ok(FileType::Fifo | FileType::Socket))
