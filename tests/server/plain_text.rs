@@ -4,7 +4,8 @@ use std::io::Write as _;
 use std::path::Path;
 use std::process::Command;
 
-use tests::artifact::{fence_binary, server_binary};
+use tests::artifact::{fault_library, fence_binary, server_binary};
+use tests::fence::fence_under;
 use tests::launch::server_command;
 use tests::{Exit, Launch, Node};
 
@@ -80,4 +81,26 @@ fn fence_and_the_admin_commands_send_a_password_in_plain_text_only_by_choice() {
     admin(&format!("http://{HOST}:7421")).expect_clean();
     admin("localhost:7421").expect_clean();
     run_beside(&node, fence_binary(), &format!("list --servers {HOST}:7420")).expect_failure(&["NOAUTH"]);
+}
+
+#[test]
+fn a_name_that_resolves_slowly_does_not_keep_a_password_from_another_server() {
+    let directory = tempfile::tempdir().unwrap();
+    let [password, order] = ["password", "order"].map(|name| directory.path().join(name));
+    std::fs::write(&password, "secret").unwrap();
+    std::fs::write(&order, "dns delay 60000\n").unwrap();
+    let password = password.to_str().unwrap();
+    let node = Launch::in_memory().args(["--password-file", password]).start();
+    let preload = format!("LD_PRELOAD={}", fault_library().display());
+    let under = format!("FAULTS_UNDER={}", directory.path().display());
+    let wrapper = [
+        preload.as_str(),
+        &under,
+        &format!("FAULTS_ORDER={}", order.display()),
+    ];
+    let servers = format!("{},slow.test:7420", node.resp());
+    let arguments = ["--servers", &servers, "--password-file", password, "list"];
+    fence_under(&wrapper, node.resp(), arguments)
+        .wait()
+        .expect_clean();
 }

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { execFile, spawn, spawnSync } from "node:child_process";
+import dns from "node:dns";
 import { once } from "node:events";
 import { cpSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -182,6 +183,19 @@ test("a password leaves the host in plain text only by choice", async (t) => {
     const { stdout } = await run("unshare", [...namespace, process.execPath, "--input-type=module", "-e", program]);
     const refused = ["NOTLS", "NOTLS", "NOAUTH", "NOTLS", "NOTLS"];
     assert.deepEqual(stdout.trim().split("\n"), [...refused, "0", "ok", "ok", "ok", "ok"]);
+});
+
+test("a name that does not resolve does not keep a password from another server", async (t) => {
+    const password = "secret";
+    const file = join(temporaryDirectory(t), "password");
+    writeFileSync(file, password);
+    await using store = await startStore({ args: ["--password-file", file] });
+    t.mock.method(dns, "lookup", (host: string, _options: unknown, callback: () => void) => {
+        if (host === "127.0.0.1") process.nextTick(callback, null, [{ address: host, family: 4 }]);
+    });
+    await using client = await FenceClient.connect([store.address, "slow.test:7420"], { password, operationTimeoutMs: 15_000 });
+    await using lease = await client.acquire("a", { ttlMs: LONG });
+    assert.ok(lease.isValid);
 });
 
 test("startStore says how to install the server, and why it did not start", async () => {

@@ -5,8 +5,11 @@ import tls from "node:tls";
 import { AbstractConnector } from "ioredis";
 
 import type { TlsOptions } from "../options.js";
-import { now } from "../runtime/clock.js";
+import { now, startTimeout } from "../runtime/clock.js";
 import { Resolver } from "./resolver.js";
+
+/** How long the check of the server list waits for a name. A slower one is checked when the client connects to it. */
+const CHECK_NAME_WITHIN_MS = 250;
 
 /**
  * Opens sockets to one host. Node.js tries each of its addresses until one accepts, but a paused node accepts too, so
@@ -29,12 +32,16 @@ export class Dialer {
         return this.#failedAt.size > 1;
     }
 
-    /** Whether the host had an address outside this host at the first call. False if its name did not resolve. */
+    /** Whether the host had an address outside this host at the first call. False if its name did not resolve in time. */
     isRemote(): Promise<boolean> {
         // A connection to the wildcard address stays on this host too.
         const isLocal = ({ address }: dns.LookupAddress): boolean => isLoopback(address) || WILDCARDS.includes(address);
         return (this.#isRemote ??= new Promise((resolve) => {
-            this.#resolver.resolve(this.#host, {}, (_, found) => resolve(!found.every(isLocal)));
+            const stopTimeout = startTimeout(CHECK_NAME_WITHIN_MS, () => resolve(false));
+            this.#resolver.resolve(this.#host, {}, (_, found) => {
+                stopTimeout();
+                resolve(!found.every(isLocal));
+            });
         }));
     }
 

@@ -25,6 +25,9 @@ use crate::transport::tcp::leader_search::new_leader;
 use crate::transport::tcp::socket::{Encryption, Socket};
 use crate::transport::{Answered, Command, Request};
 
+/// How long the check of the server list waits for a name. A slower one is checked when the client connects to it.
+const CHECK_NAMES_WITHIN: Duration = Duration::from_millis(250);
+
 /// Opens connections to the servers of one client.
 #[derive(Debug)]
 pub(crate) struct Dialer {
@@ -144,8 +147,7 @@ impl Dialer {
         }
         let find = || async {
             let lookups = self.resolvers.iter();
-            let lookups = lookups.map(|(resolver, _)| resolver.resolve(REFRESH_WITHIN, self.lookup_timeout));
-            // A name that does not resolve yet is checked when the client connects to it.
+            let lookups = lookups.map(|(resolver, _)| resolver.resolve(REFRESH_WITHIN, CHECK_NAMES_WITHIN));
             let is_refused = |found: &io::Result<Vec<SocketAddr>>| {
                 found
                     .iter()

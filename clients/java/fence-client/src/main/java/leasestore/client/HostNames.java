@@ -38,8 +38,11 @@ final class HostNames implements Dialer.Resolver {
 
     @Override
     public InetAddress[] resolve(String name) throws UnknownHostException {
-        boolean isLiteral = name.contains(":") || name.chars().noneMatch(Character::isLetter);
-        return isLiteral ? jvm.resolve(name) : hosts.computeIfAbsent(name, Host::new).resolve();
+        return isLiteral(name) ? jvm.resolve(name) : hosts.computeIfAbsent(name, Host::new).resolve();
+    }
+
+    static boolean isLiteral(String name) {
+        return name.contains(":") || name.chars().noneMatch(Character::isLetter);
     }
 
     /** The bits of the current turn's number select the letters whose case is changed. At least one is. */

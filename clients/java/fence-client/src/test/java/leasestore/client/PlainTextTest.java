@@ -1,5 +1,6 @@
 package leasestore.client;
 
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrowsExactly;
@@ -7,12 +8,15 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.junit.jupiter.api.Assumptions.assumeTrue;
 
 import java.io.IOException;
+import java.net.InetAddress;
+import java.net.UnknownHostException;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -27,6 +31,24 @@ class PlainTextTest {
             "-DLEASE_STORE_BIN=" + TestStore.program(), PlainTextTest.class.getName(), Files.writeString(dir.resolve("password"), "secret").toString());
         String output = new String(checks.getInputStream().readAllBytes(), StandardCharsets.UTF_8);
         assertEquals(0, checks.waitFor(), output);
+    }
+
+    @Test
+    void aNameThatDoesNotResolveDoesNotKeepAPasswordFromAnotherServer(@TempDir Path dir) throws IOException {
+        var answer = new CompletableFuture<Void>();
+        try (var store = TestStore.start("--password-file", Files.writeString(dir.resolve("password"), "secret").toString())) {
+            var builder = patient(store.address() + ",slow.test:7420").password("secret").operationTimeout(Duration.ofSeconds(15));
+            builder.resolver = name -> {
+                if (name.equalsIgnoreCase("slow.test")) {
+                    answer.join();
+                    throw new UnknownHostException(name);
+                }
+                return InetAddress.getAllByName(name);
+            };
+            assertDoesNotThrow(() -> builder.connect().close());
+        } finally {
+            answer.complete(null);
+        }
     }
 
     public static void main(String[] passwordFile) throws IOException {
