@@ -1,6 +1,7 @@
 // What a force would do, and each force's outcome, which stays on the page until it is dismissed.
 
 /* global AbortSignal, PROBLEM, ask, clipped, count, find, make, named, opened, problem, write, writeAll */
+/* exported showEffect */
 
 // Longer than a running node takes to reply, even without a quorum.
 const FORCE_WITHIN_MS = 10000;

@@ -1,6 +1,7 @@
 // Signing in and out. Nothing that one user has seen stays on the page for the next.
 
 /* global PROBLEM, find, forces, latest, opened, openLease, password:writable, restart, rows, samples, say, showForces, wipeLease, write */
+/* exported PASSWORD_FAULTS, refusePassword, requirePassword, showUser */
 
 const INCORRECT = "Incorrect password.";
 // The problems that refuse a password itself, each with its message, or with null if the node's detail is shown.
