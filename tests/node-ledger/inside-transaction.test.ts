@@ -52,10 +52,10 @@ for (const [name, give] of Object.entries(GIFTS)) {
     });
 }
 
-test("every write on a ledger is refused at once, and leaves the transaction usable", async (t) => {
+test("every write on a ledger is refused at once, and fails the transaction although it is caught", async (t) => {
     const player = await playerWith500();
     const checkout = ledger.checkout({ ...APPROVING, record: () => undefined });
-    await ledger.playerTransaction(player, async (tx) => {
+    const entry = ledger.playerTransaction(player, async (tx) => {
         const calls: Promise<unknown>[] = [
             ledger.grant(quest(player, "quest-2")),
             ledger.spend(fee(player)),
@@ -74,7 +74,8 @@ test("every write on a ledger is refused at once, and leaves the transaction usa
         await Promise.race([refusals, new Promise(setImmediate).then(() => assert.fail("a call is waiting"))]);
         await tx.spend(fee(player));
     });
-    assert.equal(await goldOf(game, player), 450);
+    await assert.rejects(entry, { name: "InsideTransactionError", message: /^grant was called/ });
+    assert.equal(await goldOf(game, player), 500);
 });
 
 test("a write on the ledger in a checkout's record is refused", async (t) => {

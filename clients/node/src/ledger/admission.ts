@@ -1,8 +1,12 @@
 import { ClientClosedError } from "../errors.js";
 import { Pending } from "../runtime/pending.js";
 import { InsideTransactionError } from "./errors.js";
-import { isInsideWork } from "./transactions/running-work.js";
+import { enclosingWork, unsettled, type Work } from "./transactions/running-work.js";
 import type { LedgerOptions } from "./types.js";
+
+const REMEDY =
+    "make the call on tx, or after the transaction, and emit events only then. " +
+    'For a shared queue, set insideTransaction: "alone"';
 
 /** Admits the calls on a ledger, and knows when those in progress have ended. */
 export class Admission {
@@ -13,7 +17,7 @@ export class Admission {
 
     async read<T>(call: () => Promise<T>): Promise<T> {
         // A transaction that was admitted may finish.
-        if (this.isClosed && !(this.#calls.size > 0 && isInsideWork()))
+        if (this.isClosed && !(this.#calls.size > 0 && enclosingWork()))
             throw new ClientClosedError("the ledger is closed");
         const link = this.#calls.add(undefined);
         try {
@@ -25,16 +29,33 @@ export class Admission {
 
     /** For a call that commits by itself, and so would survive the rollback of a transaction around it. */
     write<T>(name: string, call: () => Promise<T>): Promise<T> {
-        if (this.insideTransaction === "alone" || !isInsideWork()) return this.read(call);
-        const remedy = 'make the call on tx, or after the transaction. For a shared queue, set insideTransaction: "alone"';
-        return Promise.reject(
-            new InsideTransactionError(`${name} was called inside a ledger transaction, and would commit by itself; ${remedy}`),
-        );
+        const work = this.insideTransaction === "alone" ? undefined : enclosingWork();
+        if (!work) return this.read(call);
+        return work.isRunning ? refuse(name, work) : this.read(() => afterCommit(name, work).then(call));
     }
 
     async close(): Promise<void> {
-        if (isInsideWork()) throw new InsideTransactionError("close would wait for the ledger transaction that calls it");
+        if (enclosingWork()?.isRunning) {
+            throw new InsideTransactionError("close would wait for the ledger transaction that calls it");
+        }
         this.isClosed = true;
         await this.#calls.finished();
+    }
+}
+
+/** The transaction fails too, because an event's listener would otherwise lose its write unnoticed. */
+function refuse(name: string, work: Work): Promise<never> {
+    const problem = `${name} was called inside a ledger transaction, and would commit by itself, so both fail`;
+    const refusal = new InsideTransactionError(`${problem}; ${REMEDY}`);
+    work.refusal ??= refusal;
+    return Promise.reject(refusal);
+}
+
+/** Waits for the transaction of a work that has ended, and for those around it. */
+async function afterCommit(name: string, innermost: Work): Promise<void> {
+    for (let work: Work | undefined = innermost; work; work = unsettled(work.outer)) {
+        if (work.isRunning) return refuse(name, work);
+        if (await work.willCommit) continue;
+        throw new InsideTransactionError(`${name} was not sent, because it was called from a ledger transaction that has failed`);
     }
 }

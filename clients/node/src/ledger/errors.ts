@@ -53,8 +53,9 @@ export class NoTransactionError extends LedgerError {
 }
 
 /**
- * A write on the ledger was called in the async context of a ledger transaction. Nothing was stored. It is retryable,
- * because a shared queue can run another request's call in that context.
+ * A write on the ledger was called in the async context of a ledger transaction, and was not sent. If the work was still
+ * running, the transaction fails with this error too. It is retryable, because a shared queue can run another request's
+ * call in that context.
  */
 export class InsideTransactionError extends LedgerError {
     override readonly name = "InsideTransactionError";

@@ -83,7 +83,8 @@ export interface LedgerOptions<Db = LedgerConnection> extends Pick<LeaseOptions,
     /**
      * What a write, a transaction or a payment on the ledger does in the async context of a ledger transaction's work.
      *
-     * - `refuse`, the default: it fails at once with an `InsideTransactionError`.
+     * - `refuse`, the default: it fails at once with an `InsideTransactionError`, and so does the transaction. After the
+     *   work has ended, it waits for the commit, and fails without one.
      * - `alone`: it commits by itself, even if the transaction rolls back. Use it for a queue that requests share.
      */
     insideTransaction?: "refuse" | "alone" | undefined;

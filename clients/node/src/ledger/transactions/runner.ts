@@ -13,7 +13,7 @@ import { JoinedLink } from "./joined.js";
 import type { Transact } from "./link.js";
 import { ownTransactions } from "./own.js";
 import { Restarts } from "./restarts.js";
-import { runAsWork } from "./running-work.js";
+import { withWorkContext } from "./running-work.js";
 import { type Entry, failureUnder, type Held, Scope } from "./scope.js";
 import { Seats } from "./seats.js";
 import { Transaction } from "./transaction.js";
@@ -69,12 +69,14 @@ export class Runner<Db> {
         const locks = entry.player === undefined ? fences.map(({ name }) => name) : [playerLease(entry.player)];
         const statements = await this.database.schema.statements();
         const attempt = (waitMs: number, onEntered: () => void): Promise<T> =>
-            this.#transact(async (link) => {
-                const scope = new Scope(link, statements, lease);
-                await scope.enter(entry, waitMs);
-                onEntered();
-                return scope.run(() => runAsWork(() => work(new Transaction(scope, this.telemetry))));
-            }).catch((error: unknown) => {
+            withWorkContext((runAsWork) =>
+                this.#transact(async (link) => {
+                    const scope = new Scope(link, statements, lease);
+                    await scope.enter(entry, waitMs);
+                    onEntered();
+                    return scope.run(() => runAsWork(() => work(new Transaction(scope, this.telemetry))));
+                }),
+            ).catch((error: unknown) => {
                 throw statementFailure(failureUnder(lease, error));
             });
         return this.#restarts.untilEntered(locks.join(), (...turn) => this.#seats.run(() => attempt(...turn)));

@@ -1,11 +1,15 @@
-// Tells whether a call is made in the async context of a ledger transaction's work.
+// Tells whether a call is made in the async context of a ledger transaction's work. Timers and sockets inherit that
+// context and keep it, so it has no effect once the transaction has settled.
 
 import { AsyncLocalStorage } from "node:async_hooks";
 
-interface Work {
-    /** Timers and sockets keep their context after the work has returned. */
+export interface Work {
     isRunning: boolean;
-    readonly outer: Work | undefined;
+    /** The first write that was refused while the work ran. It fails the transaction. */
+    refusal?: Error;
+    /** Whether the transaction commits. It is set from the end of the work until that is known. */
+    willCommit?: Promise<boolean> | undefined;
+    outer: Work | undefined;
 }
 
 interface Shared {
@@ -13,29 +17,50 @@ interface Shared {
     running: number;
 }
 
+type RunAsWork = <T>(work: () => T | Promise<T>) => Promise<T>;
+
 /** All copies of the package in a process share this, so that each sees the transactions of the others. */
 const KEY = Symbol.for("fence-client.running-work");
 const shared = ((globalThis as { [KEY]?: Shared })[KEY] ??= { storage: new AsyncLocalStorage(), running: 0 });
 const { storage } = shared;
 
-function enclosingWork(): Work | undefined {
-    let work = storage.getStore();
-    while (work && !work.isRunning) work = work.outer;
+/** The innermost work, from this one outwards, whose transaction has not settled. */
+export function unsettled(work: Work | undefined): Work | undefined {
+    while (work && !work.isRunning && !work.willCommit) work = work.outer;
     return work;
 }
 
-export function isInsideWork(): boolean {
-    return enclosingWork() !== undefined;
+export function enclosingWork(): Work | undefined {
+    return unsettled(storage.getStore());
 }
 
-export async function runAsWork<T>(work: () => T | Promise<T>): Promise<T> {
+/** `transact` must run its work through its argument, and resolve only after a commit. */
+export async function withWorkContext<T>(transact: (runAsWork: RunAsWork) => Promise<T>): Promise<T> {
     const context: Work = { isRunning: true, outer: enclosingWork() };
+    let settle!: (hasCommitted: boolean) => void;
+    const willCommit = new Promise<boolean>((resolve) => (settle = resolve));
+    const runAsWork: RunAsWork = async (work) => {
+        try {
+            // The `await` is inside the context, because a lazy query starts only in its `then`.
+            const result = await storage.run(context, async () => await work());
+            if (context.refusal) throw context.refusal;
+            return result;
+        } finally {
+            context.isRunning = false;
+            context.willCommit = willCommit;
+        }
+    };
     shared.running++;
+    let hasCommitted = false;
     try {
-        // The `await` is inside the context, because a lazy query starts only in its `then`.
-        return await storage.run(context, async () => await work());
+        const result = await transact(runAsWork);
+        hasCommitted = true;
+        return result;
     } finally {
-        context.isRunning = false;
+        context.willCommit = undefined;
+        // Transactions that each start the next would otherwise form an endless chain.
+        context.outer = unsettled(context.outer);
+        settle(hasCommitted);
         // On Node.js 20, an enabled storage slows down every promise of the process.
         if (--shared.running === 0) storage.disable();
     }
