@@ -29,6 +29,7 @@ type Way = (subject: Subject, player: string, work: (tx: LedgerTransaction<Joina
 
 const PGBOUNCER_PORT = Number(process.env.LEASE_TEST_PGBOUNCER_PORT);
 const BIGINT_MAX = 2n ** 63n - 1n;
+const DUPLICATE = "INSERT INTO credit VALUES (0, 'a'), (0, 'b')";
 const reason = "refunded";
 const game = await createGame();
 const plain = new Ledger(client, game.url);
@@ -84,7 +85,7 @@ const REFUSALS: [error: string, call: (tx: LedgerTransaction<Joinable>, player: 
     ["SchemaError", (tx, player) => tx.balances(player)],
 ];
 
-function testWay(connect: Connect, name: string, way: Way, showsRollback: boolean): void {
+function testWay(connect: Connect, name: string, way: Way): void {
     test(`${name}: a grant commits or rolls back with the library's own write, once`, async (t) => {
         const [subject, player] = [await start(t, connect), newId()];
         await assert.rejects(pay(subject, way, player, true), /undo/);
@@ -100,10 +101,6 @@ function testWay(connect: Connect, name: string, way: Way, showsRollback: boolea
             assert.deepEqual((await tx.grant({ ...key, ...details })).balances, details.items);
             const { items, metadata } = (await tx.get(key)) ?? assert.fail();
             assert.deepEqual({ items, metadata }, details);
-            assert.equal(await credit(tx, key.player), 1);
-            const rows = await tx.query("SELECT subject FROM credit WHERE subject = $1", [key.player]);
-            assert.deepEqual([...rows], [{ subject: key.player }]);
-            assert.equal(await tx.update("DELETE FROM credit WHERE subject = $1", [key.player]), 1);
             assert.deepEqual((await tx.voidEvent({ ...key, reason })).balances, { rare_gems: 0n });
         });
     });
@@ -124,7 +121,6 @@ function testWay(connect: Connect, name: string, way: Way, showsRollback: boolea
         const ended: LedgerTransaction<Joinable>[] = [];
         await way(await start(t, connect), player, (tx) => Promise.resolve(ended.push(tx)));
         await assert.rejects(ended[0].grant(quest(player)), NoTransactionError);
-        await assert.rejects(credit(ended[0], player), NoTransactionError);
         assert.deepEqual(await stateOf(player), [0, 0]);
     });
 
@@ -134,8 +130,30 @@ function testWay(connect: Connect, name: string, way: Way, showsRollback: boolea
         assert.deepEqual(await stateOf(player), [0, 0]);
     });
 
-    const skip = name === "join" && !showsRollback;
-    test(`${name}: a statement in progress does not outlast a rollback`, { skip }, async (t) => {
+    test(`${name}: works behind PgBouncer`, { skip: !PGBOUNCER_PORT }, async (t) => {
+        const subject = await start(t, connect, withPort(game.url, PGBOUNCER_PORT));
+        const players = newPlayers(6);
+        await Promise.all([...players, ...players].map((player) => pay(subject, way, player)));
+        for (const player of players) assert.deepEqual(await stateOf(player), [500, 1]);
+    });
+}
+
+function testStatements(connect: Connect, name: string, way: Way): void {
+    test(`${name}: a statement returns its rows or their number, and none runs after the transaction`, async (t) => {
+        const player = newId();
+        const ended: LedgerTransaction<Joinable>[] = [];
+        await way(await start(t, connect), player, async (tx) => {
+            ended.push(tx);
+            assert.equal(await credit(tx, player), 1);
+            const rows = await tx.query("SELECT subject FROM credit WHERE subject = $1", [player]);
+            assert.deepEqual([...rows], [{ subject: player }]);
+            assert.equal(await tx.update("DELETE FROM credit WHERE subject = $1", [player]), 1);
+        });
+        await assert.rejects(credit(ended[0], player), NoTransactionError);
+        assert.deepEqual(await stateOf(player), [0, 0]);
+    });
+
+    test(`${name}: a statement in progress does not outlast a rollback`, async (t) => {
         const [subject, player] = [await start(t, connect), newId()];
         await abandon(subject, way, player, (tx) => tx.update(INSERT, [player]));
         await abandon(subject, way, player, (tx) => tx.query(INSERT, [player]));
@@ -148,19 +166,53 @@ function testWay(connect: Connect, name: string, way: Way, showsRollback: boolea
             const remove = (): Promise<number> => tx.update("DELETE FROM credit WHERE subject = $1", [player]);
             const [counts] = await Promise.all([
                 Promise.all([credit(tx, player), credit(tx, player), remove(), credit(tx, player)]),
-                subject.ledger.join(tx.db).then((other) => other.query("SELECT 1")),
+                subject.ledger.join(tx.db).then((other) => other.get({ player, event: "other" })),
                 tx.grant(quest(player)),
             ]);
             assert.deepEqual(counts, [1, 1, 2, 1]);
         });
         assert.deepEqual(await stateOf(player), [500, 1]);
     });
+}
 
-    test(`${name}: works behind PgBouncer`, { skip: !PGBOUNCER_PORT }, async (t) => {
-        const subject = await start(t, connect, withPort(game.url, PGBOUNCER_PORT));
-        const players = newPlayers(6);
-        await Promise.all([...players, ...players].map((player) => pay(subject, way, player)));
-        for (const player of players) assert.deepEqual(await stateOf(player), [500, 1]);
+function testRefusedStatements(connect: Connect): void {
+    test("join and fence: a statement on tx is refused, and fails the transaction even if it is not awaited", async (t) => {
+        const [{ driver, ledger }, player] = [await start(t, connect), newId()];
+        await using lease = await client.acquire(player);
+        for (const enter of [(db: Joinable) => ledger.join(db), (db: Joinable) => ledger.fence(db, lease)]) {
+            for (const call of ["query", "update"] as const) {
+                const entry = driver.begin(async (db) => {
+                    const tx = await enter(db);
+                    await tx.grant(quest(player));
+                    void Promise.allSettled([tx[call](INSERT, [player])]);
+                });
+                await assert.rejects(entry, { name: "TypeError", message: new RegExp(`^tx.${call} .* your own db`) });
+            }
+        }
+        assert.deepEqual(await stateOf(player), [0, 0]);
+    });
+}
+
+function testConfirm(connect: Connect): void {
+    test("join: commitId and confirm succeed only if the grant was committed", async (t) => {
+        const [{ driver, ledger }, player] = [await start(t, connect), newId()];
+        const grant = async (failing?: "before" | "after"): Promise<void> => {
+            const id = await driver.begin(async (db) => {
+                const ignoreDuplicate = (): Promise<unknown> => Promise.allSettled([driver.run(db, DUPLICATE)]);
+                await (await ledger.join(db)).grant(quest(player));
+                if (failing === "before") await ignoreDuplicate();
+                const commitId = await ledger.commitId(db);
+                if (failing === "after") await ignoreDuplicate();
+                return commitId;
+            });
+            await ledger.confirm(id as string);
+        };
+        // postgres.js and Kysely report the failure themselves.
+        await assert.rejects(grant("after"), /rolled back|duplicate key|was aborted/);
+        await assert.rejects(grant("before"), RolledBackError);
+        assert.deepEqual(await stateOf(player), [0, 0]);
+        await grant();
+        assert.deepEqual(await stateOf(player), [500, 0]);
     });
 }
 
@@ -257,7 +309,11 @@ function testBegin(connect: Connect): void {
 
 export function testDriver(name: string, connect: Connect, { survivesTakeover = true, showsRollback = true } = {}): void {
     describe(name, () => {
-        for (const [title, way] of Object.entries(WAYS)) testWay(connect, title, way, showsRollback);
+        for (const [title, way] of Object.entries(WAYS)) testWay(connect, title, way);
+        testStatements(connect, "begin", WAYS.begin);
+        if (showsRollback) testStatements(connect, "join", WAYS.join);
+        else testRefusedStatements(connect);
+        testConfirm(connect);
         testConnectionLimit(connect);
         testFences(connect, survivesTakeover);
         testBegin(connect);

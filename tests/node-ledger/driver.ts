@@ -1,6 +1,6 @@
 // What the tests need of a database library, and its form for pg. drivers.ts has the others.
 
-import type { Ledger } from "fence-client";
+import type { Ledger, QueryFunction } from "fence-client";
 import pg from "pg";
 
 import { inTransaction } from "./fixture.js";
@@ -13,6 +13,8 @@ export interface Driver<Transaction = Joinable> {
     readonly begin: (work: (transaction: Transaction) => Promise<unknown>) => Promise<unknown>;
     /** Inserts a credit through the library's own API. */
     readonly insert: (transaction: Transaction, subject: string) => PromiseLike<unknown>;
+    /** Runs a statement through the library's own API. */
+    readonly run: (transaction: Transaction, text: string) => PromiseLike<unknown>;
     readonly close: () => Promise<void>;
 }
 
@@ -28,6 +30,19 @@ export function onPg(connectionString: string, max?: number): Driver {
         root: pool,
         begin: (work) => inTransaction(pool, work),
         insert: (db, subject) => db.query(INSERT, [subject]),
+        run: (db, text) => db.query(text),
+        close: () => pool.end(),
+    });
+}
+
+/** An unknown library, which the application adapts. */
+export function onFunction(connectionString: string, max?: number): Driver {
+    const pool = new pg.Pool({ connectionString, max }).on("connect", (db) => db.on("error", () => undefined));
+    return driver<QueryFunction>({
+        root: (text: string, values: unknown[]) => pool.query(text, values),
+        begin: (work) => inTransaction(pool, (db) => work((text, values) => db.query(text, values))),
+        insert: (query, subject) => query(INSERT, [subject]),
+        run: (query, text) => query(text, []),
         close: () => pool.end(),
     });
 }

@@ -26,8 +26,7 @@ import { quest } from "./game.js";
 const FRAGILE = ["postgres.js 3", "Prisma 6"];
 
 for (const [name, connect] of Object.entries(DRIVERS)) {
-    // postgres.js 3 neither shows that it has sent ROLLBACK, nor refuses a statement after that.
-    testDriver(name, connect, { survivesTakeover: !FRAGILE.includes(name), showsRollback: name !== "postgres.js 3" });
+    testDriver(name, connect, { survivesTakeover: !FRAGILE.includes(name), showsRollback: !name.includes("postgres.js") });
 }
 
 // The transaction objects of pg, Drizzle on pg and postgres.js 3 do not know that they have ended.

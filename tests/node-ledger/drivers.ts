@@ -5,7 +5,7 @@ import { drizzle as drizzleOnPg } from "drizzle-orm/node-postgres";
 import { pgTable, text } from "drizzle-orm/pg-core";
 import { drizzle as drizzleOnPostgresJs } from "drizzle-orm/postgres-js";
 import knex, { type Knex } from "knex";
-import { Kysely, PostgresDialect } from "kysely";
+import { CompiledQuery, Kysely, PostgresDialect } from "kysely";
 import pg from "pg";
 import postgres from "postgres";
 import postgres3 from "postgres-3";
@@ -26,6 +26,7 @@ export const DRIVERS: Record<string, (url: string, max?: number) => Driver | Pro
             root: sql,
             begin: (work) => sql.begin(work),
             insert: (tx, subject) => tx`INSERT INTO credit ${tx({ subject })}`,
+            run: (tx, text) => tx.unsafe(text),
             close: () => sql.end({ timeout: 0 }),
         });
     },
@@ -35,6 +36,7 @@ export const DRIVERS: Record<string, (url: string, max?: number) => Driver | Pro
             root: sql,
             begin: (work) => sql.begin(work),
             insert: (tx, subject) => tx.unsafe(INSERT, [subject]),
+            run: (tx, text) => tx.unsafe(text),
             close: () => sql.end({ timeout: 0 }),
         });
     },
@@ -44,6 +46,7 @@ export const DRIVERS: Record<string, (url: string, max?: number) => Driver | Pro
             root: db,
             begin: (work) => db.transaction(work),
             insert: (tx, subject) => tx.transaction((nested) => nested.insert(credit).values({ subject })),
+            run: (tx, text) => tx.execute(text),
             close: () => db.$client.end(),
         });
     },
@@ -53,6 +56,7 @@ export const DRIVERS: Record<string, (url: string, max?: number) => Driver | Pro
             root: db,
             begin: (work) => db.transaction(work),
             insert: (tx, subject) => tx.insert(credit).values({ subject }),
+            run: (tx, text) => tx.execute(text),
             close: () => db.$client.end({ timeout: 0 }),
         });
     },
@@ -62,6 +66,7 @@ export const DRIVERS: Record<string, (url: string, max?: number) => Driver | Pro
             root: prisma,
             begin: (work) => prisma.$transaction(work, PRISMA_LIMITS),
             insert: (tx, subject) => tx.credit.create({ data: { subject } }),
+            run: (tx, text) => tx.$queryRawUnsafe(text),
             close: () => prisma.$disconnect(),
         });
     },
@@ -71,6 +76,7 @@ export const DRIVERS: Record<string, (url: string, max?: number) => Driver | Pro
             root: prisma,
             begin: (work) => prisma.$transaction(work, PRISMA_LIMITS),
             insert: (tx, subject) => tx.credit.create({ data: { subject } }),
+            run: (tx, text) => tx.$queryRawUnsafe(text),
             close: () => prisma.$disconnect(),
         });
     },
@@ -80,6 +86,7 @@ export const DRIVERS: Record<string, (url: string, max?: number) => Driver | Pro
             root: db,
             begin: (work) => db.transaction(work),
             insert: (tx, subject) => tx("credit").insert({ subject }),
+            run: (tx, text) => tx.raw(text),
             close: () => db.destroy(),
         });
     },
@@ -91,6 +98,7 @@ export const DRIVERS: Record<string, (url: string, max?: number) => Driver | Pro
             root: db,
             begin: (work) => db.transaction().execute(work),
             insert: (tx, subject) => tx.insertInto("credit").values({ subject }).execute(),
+            run: (tx, text) => tx.executeQuery(CompiledQuery.raw(text)),
             close: () => db.destroy(),
         });
     },
@@ -100,6 +108,7 @@ export const DRIVERS: Record<string, (url: string, max?: number) => Driver | Pro
             root: dataSource.manager,
             begin: (work) => dataSource.transaction(work),
             insert: (manager, subject) => manager.query(INSERT, [subject]),
+            run: (manager, text) => manager.query(text),
             close: () => dataSource.destroy(),
         });
     },

@@ -1,4 +1,4 @@
-// The application's own transactions on pg. drivers.test.ts has the other libraries.
+// The application's own transactions on pg and on a query function. drivers.test.ts has the other libraries.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -6,12 +6,13 @@ import { test } from "node:test";
 import { NoTransactionError } from "fence-client";
 import pg from "pg";
 
-import { onPg } from "./driver.js";
+import { onFunction, onPg } from "./driver.js";
 import { testDriver } from "./driver-cases.js";
 import { newId, open } from "./fixture.js";
 import { createGame, goldOf, quest } from "./game.js";
 
 testDriver("pg", onPg);
+testDriver("a query function", onFunction, { showsRollback: false });
 
 test("a prepared statement with a generic plan writes nothing after its transaction", async (t) => {
     const [game, player] = [await createGame(), newId()];

@@ -52,19 +52,16 @@ test("a setting that a transaction's work makes for its session does not reach l
     assert.equal(outcome, "OutcomeUnknownError");
 });
 
-test("the confirmation of a grant costs no round trip, and without a standby there is nothing to confirm", async (t) => {
+test("the confirmation of a grant costs no round trip", async (t) => {
     const ledger = open(t, pair.url());
     await ledger.grant(quest());
     const submit = t.mock.method(pg.Query.prototype, "submit");
     await ledger.grant(quest());
     await ledger.confirm(null);
     assert.equal(submit.mock.callCount(), 1);
-    assert.equal(await inTransaction(poolWithoutStandby, (db) => withoutStandby.commitId(db)), null);
 });
 
-test("commitId and confirm name the caller's mistakes", async (t) => {
-    const pool = poolOf(t, pair.url());
-    const ledger = open(t, pair.url());
+async function assertMistakesAreNamed(ledger: Ledger, pool: pg.Pool): Promise<void> {
     await assert.rejects(ledger.commitId(pool), { name: "NoTransactionError" });
     await assert.rejects(ledger.confirm("42"), RangeError);
     await assert.rejects(ledger.confirm(undefined as unknown as null), TypeError);
@@ -76,6 +73,11 @@ test("commitId and confirm name the caller's mistakes", async (t) => {
         return early;
     });
     await assert.rejects(ledger.confirm(id), { name: "RolledBackError" });
+}
+
+test("commitId and confirm name the caller's mistakes, with a standby and without", async (t) => {
+    await assertMistakesAreNamed(open(t, pair.url()), poolOf(t, pair.url()));
+    await assertMistakesAreNamed(withoutStandby, poolWithoutStandby);
 });
 
 const FIRST_CALLS: Record<string, (ledger: Ledger, player: string, pool: pg.Pool) => Promise<unknown>> = {

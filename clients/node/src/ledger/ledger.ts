@@ -34,6 +34,7 @@ import type {
     VoidReport,
 } from "./rewards/types.js";
 import { Telemetry, type Trace } from "./telemetry.js";
+import { commitIdOf, confirmCommit } from "./transactions/commits.js";
 import { Runner } from "./transactions/runner.js";
 import type { Held } from "./transactions/scope.js";
 import { Transaction } from "./transactions/transaction.js";
@@ -277,23 +278,21 @@ export class Ledger<Db = LedgerConnection> implements AsyncDisposable {
 
     /**
      * Identifies a transaction that you commit yourself. Call it after the writes, and pass the result to `confirm`.
-     * It is `null` if the commit will wait for no synchronous standby.
+     * Rejects with a `RolledBackError` if one of its statements has failed.
      */
-    async commitId(transaction: QueryFunction | object): Promise<string | null> {
-        const scope = await this.#runner.joined(transaction);
-        const [[id = null] = []] = await scope.call("commit_id", []);
-        return id;
+    commitId(transaction: QueryFunction | object): Promise<string> {
+        return commitIdOf(this.#runner.joined(transaction));
     }
 
     /**
-     * Waits until the synchronous standby has your transaction, or rejects with an `OutcomeUnknownError`. Call it after
-     * you have committed. For `null`, it sends nothing.
+     * Checks that your transaction has committed, and that the synchronous standby has it, if there is one. Otherwise it
+     * rejects with a `RolledBackError` or an `OutcomeUnknownError`. Call it after the commit. For `null`, it sends nothing.
      */
     async confirm(commitId: string | null): Promise<void> {
         if (commitId === null) return;
         sqlText(1, 100)(commitId, "cannot confirm: the id");
         try {
-            await this.#admission.read(() => this.#database.confirm(commitId));
+            await this.#admission.read(() => confirmCommit(this.#database, commitId));
         } catch (error) {
             throw error instanceof ClientClosedError ? unconfirmed(error) : error;
         }

@@ -123,7 +123,11 @@ export interface CallMetric {
 export interface LedgerTransaction<Db = unknown> {
     /** Your library's transaction, after `join` or with the option `begin`. Otherwise it has only pg's `query`. */
     readonly db: Db;
-    /** Runs a statement with the parameters `$1`, `$2` and so on, and returns its rows. */
+    /**
+     * Runs a statement with the parameters `$1`, `$2` and so on, and returns its rows.
+     *
+     * After `join` or `fence` on postgres.js or a query function, it throws a `TypeError`: use `db` instead.
+     */
     query<Row = Record<string, unknown>>(text: string, values?: readonly unknown[]): Promise<Row[]>;
     /** Like `query`, but returns the number of rows that the statement changed. */
     update(text: string, values?: readonly unknown[]): Promise<number>;

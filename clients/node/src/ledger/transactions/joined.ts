@@ -20,6 +20,8 @@ export class JoinedLink implements Link {
     id = "";
     /** Known only for a transaction of the option `begin`. */
     databaseName: string | undefined;
+    /** Never set under the option `begin`, where the ledger stops sending before the library rolls back. */
+    hidesRollback = false;
     /** Once set, nothing more is sent. */
     failure: Error | undefined;
 
@@ -32,6 +34,7 @@ export class JoinedLink implements Link {
     /** For a transaction that the application commits. */
     static async join(db: unknown, timeoutMs: number): Promise<JoinedLink> {
         const link = new JoinedLink(db, await libraryOf(db), timeoutMs);
+        link.hidesRollback = link.library.hidesRollback ?? false;
         [link.id] = await link.#row(READ_ID);
         return link;
     }

@@ -17,6 +17,8 @@ export interface Library {
     update?(text: string, values: unknown[]): Promise<number>;
     /** Whether the connection is running a statement. It is for a library that does not refuse one after its ROLLBACK. */
     isBusy?(): boolean;
+    /** Set if the library may neither refuse a statement after its ROLLBACK, nor show that it has sent one. */
+    readonly hidesRollback?: boolean;
 }
 
 /** Each library has some of these members. Only a pool has those that are `unknown`. */
@@ -61,8 +63,10 @@ function prisma(tx: Shapes): Library {
     };
 }
 
+/** Version 4 refuses a statement after the rollback, but looks the same as version 3. */
 function postgresJs(sql: Shapes): Library {
     return {
+        hidesRollback: true,
         query: async ({ name, text }, values) => resultOf(await sql.unsafe(text, values, { prepare: Boolean(name) })),
     };
 }
@@ -122,7 +126,10 @@ export async function libraryOf(transaction: unknown): Promise<Library> {
     if (has("query") && !has("orm")) return pg(open(!has("totalCount")));
     if (typeof transaction === "function") {
         const query = transaction as QueryFunction;
-        return { query: async ({ text }, values) => resultOf(await query(text, values as (string | null)[])) };
+        return {
+            hidesRollback: true,
+            query: async ({ text }, values) => resultOf(await query(text, values as (string | null)[])),
+        };
     }
     throw new TypeError(
         "the transaction must be one of pg, postgres.js, Drizzle, Prisma 6 or 7, Knex, Kysely or TypeORM, " +

@@ -12,6 +12,8 @@ export interface Link {
     readonly db?: unknown;
     /** The transaction's id, once a statement has returned it. */
     id?: string | undefined;
+    /** Set if the application's statement could be sent after a rollback, and would then commit by itself. */
+    readonly hidesRollback?: boolean;
     /** Runs one of the ledger's statements, within `callTimeoutMs`. It is a `SELECT` to which a `WHERE` can be added. */
     readonly call: Send;
     /** Like `call`, for the locks at the start. They do no harm if the transaction has ended, so that is not checked. */

@@ -23,6 +23,7 @@ import type {
 } from "../rewards/types.js";
 import type { Telemetry } from "../telemetry.js";
 import type { Id, LedgerTransaction } from "../types.js";
+import type { Link } from "./link.js";
 import type { Scope } from "./scope.js";
 
 type StepRow = [string, string, string | null];
@@ -31,6 +32,15 @@ type Callback = (error: unknown, reply?: unknown) => void;
 function checkStatement(text: string, values: readonly unknown[]): void {
     type("string")(text, "the statement");
     if (!Array.isArray(values)) throw new TypeError("the statement's values must be an array");
+}
+
+/** It throws instead of rejecting, so that the transaction fails even if the call is not awaited. */
+function checkLink({ hidesRollback }: Link, call: string): void {
+    if (!hidesRollback) return;
+    throw new TypeError(
+        `${call} could commit after a rollback in a joined transaction of postgres.js or a query function; ` +
+            "run the statement on your own db, which you passed to join or fence, or set the option begin",
+    );
 }
 
 /** pg's `query`, with pg's errors. The work never gets the client, which it could keep or release. */
@@ -58,12 +68,22 @@ export class Transaction<Db> implements LedgerTransaction<Db> {
         this.#calls = new Calls(transactionTarget(scope, scope.fences[0]), telemetry, "tx.");
     }
 
-    async query<Row>(text: string, values: readonly unknown[] = []): Promise<Row[]> {
+    query<Row>(text: string, values: readonly unknown[] = []): Promise<Row[]> {
+        checkLink(this.#scope.link, "tx.query");
+        return this.#query(text, values);
+    }
+
+    update(text: string, values: readonly unknown[] = []): Promise<number> {
+        checkLink(this.#scope.link, "tx.update");
+        return this.#update(text, values);
+    }
+
+    async #query<Row>(text: string, values: readonly unknown[]): Promise<Row[]> {
         checkStatement(text, values);
         return lastResult(await this.#scope.send((link) => link.query(text, [...values]))).rows as Row[];
     }
 
-    async update(text: string, values: readonly unknown[] = []): Promise<number> {
+    async #update(text: string, values: readonly unknown[]): Promise<number> {
         checkStatement(text, values);
         return this.#scope.send((link) => link.update(text, [...values]));
     }
