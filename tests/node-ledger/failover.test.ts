@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { Socket } from "node:net";
 import { describe, test, type TestContext } from "node:test";
 
-import { Ledger } from "fence-client";
+import { ConnectionLimit, Ledger, type LedgerConnection } from "fence-client";
 
 import { client, newId, open, relay, startRelay } from "./fixture.js";
 import { createGame, goldOf, newPlayers, quest, retried, until } from "./game.js";
@@ -73,6 +73,70 @@ test("the end of an idle connection does not end the process", async (t) => {
     await until(async () => (await game.pool.query(end, [name])).rowCount === 0);
     await retried(() => ledger.grant(quest(players[1])));
     assert.equal(await goldOf(game, ...players), 1000);
+});
+
+/** A relay whose open connections can be dropped unnoticed, as by a NAT while the process is frozen. */
+async function forgetfulRelay(t: TestContext): Promise<{ url: string; forget: () => void }> {
+    const pairs: [front: Socket, back: Socket][] = [];
+    const url = await startRelay(t, game.url, (front, back) => {
+        front.pipe(back).pipe(front);
+        pairs.push([front, back]);
+    });
+    const forget = (): void => {
+        for (const [front, back] of pairs.splice(0)) {
+            front.unpipe(back).on("data", () => front.resetAndDestroy()).resume();
+        }
+    };
+    return { url, forget };
+}
+
+/** Runs a transaction on each ledger, all at the same time. */
+async function openConnections(ledgers: Ledger[]): Promise<void> {
+    let begun = 0;
+    const meet = (): Promise<void> => {
+        begun++;
+        return until(() => begun === ledgers.length);
+    };
+    await Promise.all(ledgers.map((ledger) => ledger.withoutLease(meet)));
+}
+
+/** Grants on each ledger in turn, and then repeats the failed grants. Returns their number. */
+async function failuresInTurn(ledgers: Ledger[]): Promise<number> {
+    const players = newPlayers(ledgers.length);
+    const failed: (() => Promise<unknown>)[] = [];
+    for (const [n, ledger] of ledgers.entries()) {
+        const grant = (): Promise<unknown> => ledger.grant(quest(players[n]));
+        await grant().catch(() => failed.push(grant));
+    }
+    for (const grant of failed) await retried(grant);
+    assert.equal(await goldOf(game, ...players), 500 * players.length);
+    return failed.length;
+}
+
+test("eight dropped idle connections fail only one grant", async (t) => {
+    const { url, forget } = await forgetfulRelay(t);
+    const ledgers = Array<Ledger>(8).fill(open(t, { connectionString: url, idleTimeoutMillis: 0 }));
+    await openConnections(ledgers);
+    forget();
+    assert.equal(await failuresInTurn(ledgers), 1);
+});
+
+test("the dropped idle connections of eight ledgers that share a limit fail only one grant", async (t) => {
+    const { url, forget } = await forgetfulRelay(t);
+    const config = { connectionString: url, max: new ConnectionLimit(10), idleTimeoutMillis: 0 };
+    const ledgers = Array.from({ length: 8 }, () => open(t, config));
+    await openConnections(ledgers);
+    forget();
+    assert.equal(await failuresInTurn(ledgers), 1);
+});
+
+test("eight idle connections to a former primary fail only one grant", async (t) => {
+    let isFormer = true;
+    const onConnect = (db: LedgerConnection): unknown => isFormer && db.query("SET default_transaction_read_only = on");
+    const ledgers = Array<Ledger>(8).fill(open(t, { connectionString: game.url, onConnect, idleTimeoutMillis: 0 }));
+    await openConnections(ledgers);
+    isFormer = false;
+    assert.equal(await failuresInTurn(ledgers), 1);
 });
 
 /** The first connection that sends `text` silently loses its server. */

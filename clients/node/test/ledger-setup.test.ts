@@ -50,6 +50,7 @@ test("a mistake in the configuration is refused, without showing the password", 
         [{ connectionString: URL, query_timeout: 5000 }, /cannot have query_timeout; use the option callTimeoutMs/],
         [{ connectionString: URL, Client: pg.Client }, /cannot have Client/],
         [{ connectionString: URL, max: 0 }, /max must be a whole number of at least 1/],
+        [`${URL}?connection_limit=many`, /the URL's parameter connection_limit must be a whole number/],
     ];
     for (const [database, message] of cases) {
         const isExpected = (error: Error): boolean => message.test(error.message) && !error.message.includes("secret");
@@ -61,7 +62,17 @@ test("a mistake in the configuration is refused, without showing the password", 
 test("a pool's own options keep their hidden password, and may give max as text", () => {
     const { options } = new pg.Pool({ password: "secret", max: "3" }) as unknown as { options: object };
     const { password, max } = configOf(options);
-    assert.deepEqual({ password, max }, { password: "secret", max: 3 });
+    assert.deepEqual([password, max.max], ["secret", 3]);
+});
+
+test("max comes from the configuration, or else from the URL", () => {
+    const connectionString = `${URL}?schema=public&connection_limit=4`;
+    const databases = [URL, connectionString, `${URL}?max=5`, { connectionString }, { connectionString, max: 6 }];
+    assert.deepEqual(
+        databases.map((database) => configOf(database).max.max),
+        [10, 4, 5, 4, 6],
+    );
+    assert.throws(() => new api.ConnectionLimit(0), /max must be a whole number of at least 1/);
 });
 
 test("a remote server is verified unless the settings say otherwise, and never less than by pg", (t) => {

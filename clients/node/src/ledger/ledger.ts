@@ -109,9 +109,10 @@ export class Ledger<Db = LedgerConnection> implements AsyncDisposable {
         const { ttlMs, waitMs = 30_000, callTimeoutMs = 10_000, begin, schema, prepare } = options;
         this.#hasClient = client !== null;
         this.#telemetry = new Telemetry(client, options.onMetric);
-        this.#database = new Database(new Pool(config, callTimeoutMs), this.#telemetry, { schema, prepare });
+        const pool = new Pool(config, config.max.capacity, callTimeoutMs);
+        this.#database = new Database(pool, this.#telemetry, { schema, prepare });
         this.#admission = new Admission(options.insideTransaction);
-        const settings = { ttlMs, waitMs, begin, connections: config.max };
+        const settings = { ttlMs, waitMs, begin, limit: config.max };
         this.#runner = new Runner(client, this.#database, this.#telemetry, settings);
         const leases = client ? new PlayerLeases(client, options) : undefined;
         this.#calls = new Calls(poolTarget(this.#database, leases, waitMs), this.#telemetry);

@@ -1,5 +1,6 @@
 import type { Fence, MultiLease } from "../leases/lease.js";
 import type { LeaseOptions } from "../options.js";
+import type { ConnectionLimit } from "./connection-limit.js";
 import type {
     Amounts,
     EventRefund,
@@ -35,8 +36,11 @@ export interface ConnectionConfig {
     statement_timeout?: number | false | undefined;
     lock_timeout?: number | undefined;
     idle_in_transaction_session_timeout?: number | undefined;
-    /** The default is 10. Transactions leave two free. */
-    max?: number | undefined;
+    /**
+     * The most connections, or a limit that several ledgers share. The default is the URL's `connection_limit` or `max`,
+     * or else 10. Transactions leave two free.
+     */
+    max?: number | ConnectionLimit | undefined;
     min?: number | undefined;
     maxUses?: number | undefined;
     maxLifetimeSeconds?: number | undefined;

@@ -21,6 +21,10 @@ export class Slots {
         this.#free = count;
     }
 
+    get free(): number {
+        return this.#free;
+    }
+
     claim(task: Task): Slot {
         const slot = new Slot(task);
         if (this.#free > 0) this.#free--;

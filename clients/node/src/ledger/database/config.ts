@@ -3,6 +3,7 @@
 import { range, type } from "../../options.js";
 import { isLoopback } from "../../transport/dialer.js";
 import { callback } from "../arguments.js";
+import { ConnectionLimit } from "../connection-limit.js";
 import type { ConnectionConfig } from "../types.js";
 import type { Client, Pg } from "./pg.js";
 
@@ -17,6 +18,9 @@ const UPGRADE =
 const URL_START = /^(postgres(ql)?:\/\/|socket:|\/)/i;
 /** Prisma and postgres.js take a search path from these. */
 const SCHEMA_PARAMETERS = ["schema", "search_path"];
+/** They take the size of their pools from these. */
+const MAX_PARAMETERS = ["connection_limit", "max"];
+const DEFAULT_MAX = 10;
 
 /** pg ignores a misspelled key, and would then connect to its default database. */
 const KEYS = [
@@ -26,9 +30,9 @@ const KEYS = [
     ...["statement_timeout", "lock_timeout", "idle_in_transaction_session_timeout", "connectionTimeoutMillis"],
     ...["max", "min", "maxUses", "maxLifetimeSeconds", "idleTimeoutMillis", "allowExitOnIdle", "onConnect", "log"],
 ];
-const DEFAULTS = { max: 10, connectionTimeoutMillis: 5000, allowExitOnIdle: true };
+const DEFAULTS = { connectionTimeoutMillis: 5000, allowExitOnIdle: true };
 
-export type Config = ConnectionConfig & { readonly max: number };
+export type Config = ConnectionConfig & { readonly max: ConnectionLimit };
 
 /** Jest has its own `Object`, so this does not compare the prototype. */
 function isPlain(value: unknown): value is object {
@@ -37,12 +41,16 @@ function isPlain(value: unknown): value is object {
     return prototype === null || Reflect.getPrototypeOf(prototype) === null;
 }
 
+function parametersOf(url: string): URLSearchParams {
+    return new URLSearchParams(/\?[^#]*/.exec(url)?.[0]);
+}
+
 function checkUrl(url: unknown): void {
     type("string")(url, `${FAILURE}: the database's URL`);
     if (!URL_START.test(url as string)) {
         throw new TypeError(`${FAILURE}: it needs PostgreSQL, and a URL that starts with postgres://`);
     }
-    for (const [key, value] of new URLSearchParams(/\?[^#]*/.exec(url as string)?.[0])) {
+    for (const [key, value] of parametersOf(url as string)) {
         if (!SCHEMA_PARAMETERS.includes(key) || value === "public") continue;
         throw new TypeError(
             `${FAILURE}: pg ignores the URL's parameter ${key}, and could reach another ledger or other tables; ` +
@@ -60,23 +68,30 @@ function checkKeys(config: object): void {
     throw new TypeError(`${FAILURE}: the pg configuration cannot have ${key}; use ${remedy}`);
 }
 
+function limitOf({ max, connectionString = "" }: ConnectionConfig): ConnectionLimit {
+    if (max instanceof ConnectionLimit) return max;
+    const parameters = parametersOf(connectionString);
+    const key = max === undefined ? MAX_PARAMETERS.find((name) => parameters.has(name)) : undefined;
+    // pg also accepts the text of an environment variable.
+    const count = Number(key ? parameters.get(key) : String(max ?? DEFAULT_MAX));
+    range(1, Infinity)(count, key ? `${FAILURE}: the URL's parameter ${key}` : `${FAILURE}: max`);
+    return new ConnectionLimit(count);
+}
+
 /** Checks and copies the constructor's argument, and adds the defaults. */
 export function configOf(database: unknown): Config {
     if (database === undefined || typeof database === "string") {
         checkUrl(database);
-        return { ...DEFAULTS, connectionString: database };
+        return configOf({ connectionString: database });
     }
     if (!isPlain(database)) throw new TypeError(UPGRADE);
     checkKeys(database);
     // A pool's `options` have a password that is not enumerable.
     const entries = KEYS.map((key): [string, unknown] => [key, Reflect.get(database, key)]);
-    const config: Config = { ...DEFAULTS, ...Object.fromEntries(entries.filter(([, value]) => value !== undefined)) };
+    const config: ConnectionConfig = { ...DEFAULTS, ...Object.fromEntries(entries.filter(([, value]) => value !== undefined)) };
     if (config.connectionString !== undefined) checkUrl(config.connectionString);
     if (config.onConnect !== undefined) callback(Reflect.get(config, "onConnect"), `${FAILURE}: onConnect`);
-    // pg also accepts the text of an environment variable.
-    const max = Number(String(config.max));
-    range(1, Infinity)(max, `${FAILURE}: max`);
-    return { ...config, max };
+    return { ...config, max: limitOf(config) };
 }
 
 /** Verifies a remote server, unless the configuration or the environment says how to connect to it. */

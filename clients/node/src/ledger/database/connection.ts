@@ -1,4 +1,6 @@
 import { startTimeout } from "../../runtime/clock.js";
+import { clearTimeout, setTimeout } from "../../runtime/timers.js";
+import { LedgerError } from "../errors.js";
 import { asRetryable, serverErrorOf, timeoutError, UnconfirmedError } from "../failures.js";
 import type { Client, Notice, Result } from "./pg.js";
 
@@ -6,6 +8,8 @@ import type { Client, Notice, Result } from "./pg.js";
 const STANDBY_WAIT = "SyncRepWaitForLSN";
 const READ_ONLY = "25006";
 const TIMER_MS_MAX = 2 ** 31 - 1;
+/** How long the server gets to end an idle session. */
+const RETIRE_MS = 1000;
 
 /** One of the ledger's own connections. It runs one statement at a time, and closes if that gets no reply. */
 export class Connection {
@@ -14,7 +18,7 @@ export class Connection {
     /** As of the last reply: `I` outside a transaction, `T` inside one, and `E` inside one that has failed. */
     status = "I";
     /** Whether the server has refused a write, as a former primary does. */
-    #isReadOnly = false;
+    isReadOnly = false;
     #canceledWait: Notice | undefined;
     /** The server's error for the current statement. */
     #refusal: Error | undefined;
@@ -35,7 +39,12 @@ export class Connection {
     }
 
     get isReusable(): boolean {
-        return !this.failure && !this.#isReadOnly && this.status === "I";
+        return !this.failure && !this.isReadOnly && this.status === "I";
+    }
+
+    /** Whether it has broken or gone silent, and was not ended by the server or the ledger. */
+    get isLost(): boolean {
+        return this.failure !== undefined && !(this.failure instanceof LedgerError) && !serverErrorOf(this.failure);
     }
 
     /** When this settles, `status` and `failure` are current. */
@@ -71,10 +80,22 @@ export class Connection {
         this.#reject?.(this.failure);
     }
 
+    /** Takes an idle connection out of its pool at once. Resolves when the server no longer counts the session. */
+    async retire(): Promise<void> {
+        const { stream } = this.client.connection;
+        this.failure ??= new LedgerError("the idle connection was closed");
+        // pg's pool removes and ends an idle client that reports an error.
+        this.client.emit("error", this.failure);
+        if (stream.destroyed) return;
+        const timer = setTimeout(() => stream.destroy(), RETIRE_MS).unref();
+        await new Promise((resolve) => stream.once("close", resolve));
+        clearTimeout(timer);
+    }
+
     /** pg rejects before the server has said whether the session and its transaction continue. */
     #failed(error: Error): void {
         const state = serverErrorOf(error)?.state;
-        this.#isReadOnly ||= state === READ_ONLY;
+        this.isReadOnly ||= state === READ_ONLY;
         if (this.client.readyForQuery) this.#reject?.(error);
         else if (state === undefined) this.close(error);
         else this.#refusal = error;

@@ -22,6 +22,7 @@ export interface Client {
     };
     on(event: "error", listener: (error: Error) => void): unknown;
     on(event: "notice", listener: (notice: Notice) => void): unknown;
+    emit(event: "error", error: Error): unknown;
     /** Text with several statements has a result for each. */
     query(query: string | object, values?: unknown[]): Promise<Result | Result[]>;
     release(destroy: boolean): void;
@@ -29,7 +30,8 @@ export interface Client {
 
 export interface Pool {
     readonly totalCount: number;
-    on(event: "connect" | "error", listener: (client: Client) => void): unknown;
+    on(event: "connect" | "acquire" | "remove" | "error", listener: (client: Client) => void): unknown;
+    on(event: "release", listener: (isDestroyed: unknown, client: Client) => void): unknown;
     connect(): Promise<Client>;
     end(): Promise<void>;
 }

@@ -37,6 +37,19 @@ interface Rivals {
     queued?: object | undefined;
 }
 
+/** The connections on which transactions may wait long, for all ledgers that share a limit. */
+export class LongWaits {
+    /** How many more locks may have a waiter in the database's queue. */
+    freeQueues: number;
+    /** Of the transactions that cannot stay in a queue, the one that has its turn there. */
+    inTurn: object | undefined;
+
+    /** @param seats The number of transactions that can run at once. */
+    constructor(seats: number) {
+        this.freeQueues = seats > 2 ? Math.floor(seats / 2) : 0;
+    }
+}
+
 /**
  * Begins a transaction again while another has its fence or its player. The waiters take turns on few connections.
  *
@@ -45,19 +58,13 @@ interface Rivals {
 export class Restarts {
     readonly #retries = new Gate(2);
     readonly #rivals = new Map<string, Rivals>();
-    /** How many more locks may have a waiter in the database's queue. */
-    #freeQueues: number;
-    /** Of the transactions that cannot stay in a queue, the one that has its turn there. */
-    #longWaiter: object | undefined;
     /** The longest wait that the timeouts allow one transaction. */
     readonly #fullWaitMs: number;
 
-    /** @param seats The number of transactions that can run at once. */
     constructor(
-        seats: number,
+        private readonly longWaits: LongWaits,
         private readonly blockedMsMax: number,
     ) {
-        this.#freeQueues = seats > 2 ? Math.floor(seats / 2) : 0;
         this.#fullWaitMs = Math.max(blockedMsMax - REPLY_MS, blockedMsMax / 2);
     }
 
@@ -88,7 +95,7 @@ export class Restarts {
                     if (progress.hasEntered || !isStillLocked(error)) throw error;
                     progress.refusal = error;
                     if (longMs === this.#fullWaitMs) rivals.refusedAt = now();
-                    else if (this.#longWaiter === progress) rivals.turnMs *= 2;
+                    else if (this.longWaits.inTurn === progress) rivals.turnMs *= 2;
                     return undefined;
                 } finally {
                     this.#endWait(progress, rivals);
@@ -106,21 +113,21 @@ export class Restarts {
     /** A short wait never reaches the front of the lock's queue while other sessions keep joining that. */
     #longWaitMs(waiter: object, rivals: Rivals, stuckMs: number): number {
         if (stuckMs < LONG_WAIT_AFTER_MS || rivals.queued) return 0;
-        if (this.#freeQueues > 0) {
-            this.#freeQueues--;
+        if (this.longWaits.freeQueues > 0) {
+            this.longWaits.freeQueues--;
             rivals.queued = waiter;
             return this.#fullWaitMs;
         }
-        if (this.#longWaiter) return 0;
-        this.#longWaiter = waiter;
+        if (this.longWaits.inTurn) return 0;
+        this.longWaits.inTurn = waiter;
         const isLastTurn = stuckMs + rivals.turnMs >= this.blockedMsMax;
         return isLastTurn ? this.#fullWaitMs : Math.min(rivals.turnMs, this.#fullWaitMs);
     }
 
     #endWait(waiter: object, rivals: Rivals): void {
-        if (this.#longWaiter === waiter) this.#longWaiter = undefined;
+        if (this.longWaits.inTurn === waiter) this.longWaits.inTurn = undefined;
         if (rivals.queued !== waiter) return;
-        this.#freeQueues++;
+        this.longWaits.freeQueues++;
         rivals.queued = undefined;
     }
 }

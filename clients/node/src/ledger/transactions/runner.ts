@@ -3,6 +3,7 @@ import type { LeaseLostError } from "../../errors.js";
 import type { Lease, MultiLease } from "../../leases/lease.js";
 import { checkOptions, LEASE_RULES, type LeaseOptions } from "../../options.js";
 import { fencesOf } from "../arguments.js";
+import type { ConnectionLimit } from "../connection-limit.js";
 import type { Database } from "../database/database.js";
 import { failureAfterLoss, statementFailure } from "../failures.js";
 import { playerLease } from "../rewards/encoding.js";
@@ -15,13 +16,13 @@ import { ownTransactions } from "./own.js";
 import { Restarts } from "./restarts.js";
 import { withWorkContext } from "./running-work.js";
 import { type Entry, failureUnder, type Held, Scope } from "./scope.js";
-import { Seats } from "./seats.js";
+import type { Seats } from "./seats.js";
 import { Transaction } from "./transaction.js";
 
 type Work<Db, T> = (tx: Transaction<Db>) => T | Promise<T>;
 
 interface Settings<Db> extends Pick<LedgerOptions<Db>, "ttlMs" | "waitMs" | "begin"> {
-    readonly connections: number;
+    readonly limit: ConnectionLimit;
 }
 
 /** Runs work under leases and in transactions, for `Ledger` and its payments. */
@@ -36,10 +37,10 @@ export class Runner<Db> {
         private readonly telemetry: Telemetry,
         private readonly settings: Settings<Db>,
     ) {
-        const { begin, connections } = settings;
+        const { begin, limit } = settings;
         this.#transact = begin ? libraryTransactions(database, begin) : ownTransactions(database);
-        this.#seats = new Seats(connections);
-        this.#restarts = new Restarts(this.#seats.count, database.pool.callTimeoutMs);
+        this.#seats = limit.seats;
+        this.#restarts = new Restarts(limit.longWaits, database.pool.callTimeoutMs);
     }
 
     /** Like `withLease`, but the work's result stands even if the lease was lost: the database has decided. */
