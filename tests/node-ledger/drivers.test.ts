@@ -5,10 +5,11 @@ import { EventEmitter, once } from "node:events";
 import { test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
 
+import { PrismaPg } from "@prisma/adapter-pg";
 import { drizzle } from "drizzle-orm/node-postgres";
 import { pgTable, text } from "drizzle-orm/pg-core";
 import { drizzle as drizzleOnPostgresJs } from "drizzle-orm/postgres-js";
-import { type LedgerTransaction, NoTransactionError } from "fence-client";
+import { type LedgerOptions, type LedgerTransaction, NoTransactionError } from "fence-client";
 import knex from "knex";
 import { CamelCasePlugin, Kysely, PostgresDialect } from "kysely";
 import pg from "pg";
@@ -19,8 +20,9 @@ import { addTransactionalDataSource, initializeTransactionalContext, runInTransa
 import type { Joinable } from "./driver.js";
 import { testDriver } from "./driver-cases.js";
 import { DRIVERS } from "./drivers.js";
-import { creditsOf, ledger, newId, open, pool, url } from "./fixture.js";
-import { quest } from "./game.js";
+import { credit, creditsOf, ledger, newId, open, pool, url } from "./fixture.js";
+import { APPROVING, quest, retried, until } from "./game.js";
+import { PrismaClient } from "./generated/client.js";
 
 /** After a takeover, postgres.js 3 ends the process, and Prisma 6 keeps the connection and cannot disconnect. */
 const FRAGILE = ["postgres.js 3", "Prisma 6"];
@@ -57,6 +59,59 @@ test("Drizzle on postgres.js 3 sends nothing more in a transaction that it has g
     await nextTurn();
     await sql`SELECT 1`;
     assert.doesNotMatch(sent.join(), /rollback|commit/);
+});
+
+test("a payment is retryable if Prisma's pool is full after the charge, and is then recorded once", async (t) => {
+    const prisma = new PrismaClient({ adapter: new PrismaPg({ connectionString: url, max: 1 }) });
+    t.after(() => prisma.$disconnect());
+    const order = newId();
+    let maxWait = 60_000;
+    let busy: Promise<unknown> | undefined;
+    const fillPool = (onFull: () => void): Promise<unknown> =>
+        prisma.$transaction(
+            async () => {
+                maxWait = 50;
+                onFull();
+                await until(() => maxWait > 50);
+            },
+            { maxWait, timeout: 60_000 },
+        );
+    async function charge(): Promise<{ result: "approved"; amount: number }> {
+        if (!busy) await new Promise<void>((resolve) => void (busy = fillPool(resolve)));
+        return APPROVING.gateway.charge();
+    }
+    const checkout = open<unknown>(t, url, { begin: (work) => prisma.$transaction(work, { maxWait }) }).checkout({
+        ...APPROVING,
+        gateway: { ...APPROVING.gateway, charge },
+        record: (tx) => credit(tx, order),
+    });
+    await assert.rejects(checkout.pay({ order }), { code: "P2028", retryable: true }).finally(() => (maxWait = 60_000));
+    await busy;
+    await retried(() => checkout.pay({ order }));
+    assert.equal(await creditsOf(order), 1);
+});
+
+test("a transaction that Prisma's timeout has ended is retryable", async (t) => {
+    const prisma = new PrismaClient({ adapter: new PrismaPg({ connectionString: url }) });
+    t.after(() => prisma.$disconnect());
+    const begun = open<unknown>(t, url, { begin: (work) => prisma.$transaction(work, { timeout: 100 }) });
+    const id = newId();
+    const endless = begun.withoutLease((tx) => until(() => credit(tx, id).then(() => false)));
+    await assert.rejects(endless, { code: "P2028", retryable: true });
+    assert.equal(await creditsOf(id), 0);
+});
+
+test("a library's failure to begin is retryable, unless its setup is wrong", async (t) => {
+    const db = knex({ client: "pg", connection: url, pool: { min: 0, max: 1 }, acquireConnectionTimeout: 5000 });
+    const missing = await DRIVERS["Prisma 7"](`${url}-missing`);
+    t.after(() => Promise.all([db.destroy(), missing.close()]));
+    const isRetryable = (begin: LedgerOptions<never>["begin"]): Promise<unknown> =>
+        open(t, url, { begin })
+            .withoutLease(() => assert.fail("the work ran"))
+            .catch((error: unknown) => (error as { retryable?: boolean }).retryable);
+    assert.equal(await db.transaction(() => isRetryable((work) => db.transaction(work as never))), true);
+    assert.equal(await isRetryable(missing.begin as never), undefined);
+    assert.equal(await isRetryable(() => Promise.reject(new TypeError("db.transact is not a function"))), undefined);
 });
 
 const ON_TX: Record<string, (tx: LedgerTransaction, subject: string) => PromiseLike<unknown>> = {

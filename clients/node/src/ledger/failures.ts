@@ -67,6 +67,8 @@ const ENDED_MESSAGES = [
 const UNVERIFIED_CODE = /CERT|^UNABLE_TO_VERIFY/;
 /** A full server, or an error of the network or the resolver. */
 const PASSING_LOGIN_CODE = /^(53...|E[A-Z]+|EAI_AGAIN)$/;
+/** A refused password, or a missing database or privilege. */
+const SETUP_STATE = /^(28|3D|42)/;
 const NO_TLS_MESSAGE = "The server does not support SSL connections";
 
 /** The server has committed, but its synchronous standby may lack the commit. */
@@ -150,6 +152,13 @@ export function loginFailure(cause: unknown): unknown {
     return isPassing ? asRetryable(cause) : cause;
 }
 
+/** For a library that could not begin a transaction, as when its pool is full. Nothing was stored. */
+export function beginFailure(cause: unknown): unknown {
+    if (cause instanceof FenceError || typeof cause !== "object" || cause === null) return cause;
+    const isMistake = cause instanceof TypeError || SETUP_STATE.test(serverErrorOf(cause)?.state ?? "");
+    return isMistake ? cause : asRetryable(cause);
+}
+
 /** Reads the message, because Prisma drops the constraint's name. */
 function conflict(message: string, cause: unknown): ConflictError {
     if (/^the event \S+ was voided/.test(message)) return new ClaimVoidedError(message, "void", { cause });
@@ -189,7 +198,7 @@ export function statementFailure(cause: unknown): unknown {
         case "57014":
             return asRetryable(cause);
         default:
-            return cause;
+            return hasExpired(cause) ? asRetryable(cause) : cause;
     }
 }
 

@@ -4,7 +4,7 @@ import { startTimeout } from "../../runtime/clock.js";
 import { nextTurn } from "../../runtime/timers.js";
 import type { Database } from "../database/database.js";
 import { NoTransactionError } from "../errors.js";
-import { timeoutError } from "../failures.js";
+import { beginFailure, timeoutError } from "../failures.js";
 import type { LedgerOptions } from "../types.js";
 import { checkCommit, failedCommit } from "./commits.js";
 import { JoinedLink } from "./joined.js";
@@ -90,7 +90,7 @@ export function libraryTransactions(database: Database, begin: Begin): Transact 
             throw new TypeError(`the option begin must use the ledger's database ${name}, not ${String(link.databaseName)}`);
         }, pool.callTimeoutMs);
         const failure = await attempt.run(begin);
-        if (!attempt.result) throw failure as Error;
+        if (!attempt.result) throw beginFailure(failure);
         // The work's own error comes first. The library may also have given up before the work, which needs its lease.
         const result = await attempt.result;
         const { id } = attempt.link as JoinedLink;
