@@ -2,9 +2,10 @@
 
 import assert from "node:assert/strict";
 import { test, type TestContext } from "node:test";
+import { inspect } from "node:util";
 
 import { Queue, QueueEvents, Worker } from "bullmq";
-import { type CallMetric, Ledger } from "fence-client";
+import { type Attempt, type CallMetric, Ledger } from "fence-client";
 
 import { client, newId } from "./fixture.js";
 import { createGame, goldOf, quest, sword } from "./game.js";
@@ -101,4 +102,31 @@ test("a payment's results serialize, even if the gateway's exception has a cycle
     status = () => Promise.resolve({ result: "approved", amount: 4900 });
     assert.equal(viaJson(await checkout.pay({ order })).outcome, "approved");
     assert.equal(await goldOf(game, order), 4900);
+});
+
+test("a card's token is in no result's JSON or log line, but the gateway gets it", async () => {
+    const [order, data] = [newId(), "tok_secret"];
+    const sent: (string | null)[] = [];
+    const pending = (attempt: Attempt) => {
+        sent.push(viaJson(attempt).data);
+        return { result: "pending" as const };
+    };
+    const checkout = ledger.checkout({
+        gateway: { name: "tokens", keyLifetimeMs: 0, charge: pending, status: pending, cancel: pending },
+        price,
+        record: () => undefined,
+    });
+    const paid = await checkout.pay({ order, data });
+    const results = [
+        ...[paid, { ...paid }, paid.attempt],
+        await checkout.notify({ order, attemptId: paid.attempt?.attemptId }),
+        await checkout.cancel(order),
+        await checkout.finishAbandoned(0),
+        await checkout.attempts(order),
+        await ledger.openPayments(),
+    ];
+    for (const text of results.flatMap((result) => [JSON.stringify(result), inspect(result)])) {
+        assert(text.includes(order) && !text.includes(data), text);
+    }
+    assert.deepEqual(new Set([paid.attempt?.data, ...sent]), new Set([data]));
 });

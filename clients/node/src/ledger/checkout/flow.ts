@@ -13,7 +13,7 @@ import { outcomeOf, type Telemetry } from "../telemetry.js";
 import type { Runner } from "../transactions/runner.js";
 import type { Id } from "../types.js";
 import { canonical, findingOf, paymentOf, type Request } from "./encoding.js";
-import { reportOf } from "./report.js";
+import { reportOf, withHiddenData } from "./report.js";
 import { PaymentRun } from "./run.js";
 import type { Attempt, CheckoutCalls, CheckoutGateway, CheckoutReport, CheckoutSettings, Notice } from "./types.js";
 
@@ -61,7 +61,7 @@ function call(sql: Sql, action: string, name: FunctionName, values: (string | nu
 export async function listAttempts(sql: Sql, list: FunctionName, olderThanMs: number): Promise<Attempt[]> {
     duration(olderThanMs, "cannot list payments: olderThanMs");
     const rows = await call(sql, "list payments", list, [`${olderThanMs / 1000} seconds`]);
-    return rows.map(([json]) => paymentOf(json).attempt);
+    return rows.map(([json]) => withHiddenData(paymentOf(json).attempt));
 }
 
 export class CheckoutFlow<Db> implements CheckoutCalls {
@@ -106,7 +106,7 @@ export class CheckoutFlow<Db> implements CheckoutCalls {
     async attempts(order: Id): Promise<Attempt[]> {
         const values = [textOf(order), this.hooks.kind ?? null];
         const rows = await this.admission.read(() => call(this.database, "read attempts", "order_payments", values));
-        return rows.map(([json]) => paymentOf(json).attempt);
+        return rows.map(([json]) => withHiddenData(paymentOf(json).attempt));
     }
 
     async closeUnrecorded(request: { attemptId: string; reason: string }): Promise<boolean> {

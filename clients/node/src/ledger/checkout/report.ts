@@ -1,6 +1,6 @@
 import { LedgerError } from "../errors.js";
 import { serializable } from "../json.js";
-import type { CheckoutReport, PaymentGroup } from "./types.js";
+import type { Attempt, CheckoutReport, PaymentGroup } from "./types.js";
 
 /** What a call has found out. The rest of its report follows from that. */
 export type RunResult = Omit<CheckoutReport, "group" | "reason" | "blocked"> & { readonly blocked?: boolean | undefined };
@@ -28,12 +28,17 @@ function blockedError(): LedgerError {
     return Object.assign(new LedgerError(message), { retryable: true });
 }
 
+/** For an attempt that a call returns. `data` can be a card's token, so it stays out of JSON, logs and copies. */
+export function withHiddenData(attempt: Attempt): Attempt {
+    return Object.defineProperty(serializable({ ...attempt }), "data", { value: attempt.data, enumerable: false });
+}
+
 export function reportOf(result: RunResult): CheckoutReport {
     const { outcome, attempt, recorded, cause, action, blocked = false } = result;
     return serializable({
         group: GROUPS[outcome],
         outcome,
-        attempt,
+        attempt: attempt && withHiddenData(attempt),
         recorded,
         blocked,
         reason: outcome === "failed" ? attempt?.note : undefined,

@@ -19,7 +19,7 @@ export interface Attempt {
     readonly gateway: string | null;
     /** The gateway's own id, once a reply or a webhook has given it. */
     readonly reference: string | null;
-    /** What `pay` was given when it started this attempt. */
+    /** What `pay` was given when it started this attempt. In a call's result it is not enumerable, so JSON omits it. */
     readonly data: string | null;
     readonly note: string;
     readonly ageMs: number;
