@@ -4,11 +4,11 @@ import assert from "node:assert/strict";
 import { EventEmitter, once } from "node:events";
 import { test, type TestContext } from "node:test";
 
-import { InsideTransactionError, type Ledger } from "fence-client";
+import { type FenceError, InsideTransactionError, type Ledger } from "fence-client";
 
 import { onPg } from "./driver.js";
-import { credit, creditsOf, newId, open } from "./fixture.js";
-import { APPROVING, createGame, goldOf, holdLock, outcomeOf, quest, sessionsOf, until } from "./game.js";
+import { credit, creditsOf, newId, open, relay, watchedClient } from "./fixture.js";
+import { APPROVING, createGame, fee, goldOf, holdLock, outcomeOf, quest, sessionsOf, until } from "./game.js";
 
 const game = await createGame();
 // A commit with a row in this table waits for a lock, and then fails if the row says so.
@@ -86,3 +86,30 @@ for (const [name, openLedger] of Object.entries(LEDGERS)) {
         assert.deepEqual([await outcome, await stateOf(player)], ["applied", [0, 500]]);
     });
 }
+
+test("a listener that repeats retryable errors does not pay a gift whose cost was rolled back", async (t) => {
+    const [ledger, sender, friend] = [open(t, game.url), newId(), newId()];
+    await ledger.grant(quest(sender));
+    const give = (): Promise<{ outcome: string }> =>
+        ledger.grant(quest(friend)).catch(async (error: unknown) => {
+            if (!(error as FenceError).retryable) throw error;
+            await Promise.allSettled([gift]);
+            return give();
+        });
+    const { emit, outcome } = listen(give);
+    const gift = ledger.playerTransaction(sender, (tx) => tx.spend(fee(sender)).then(emit));
+    await assert.rejects(gift, InsideTransactionError);
+    assert.deepEqual([await outcome, await goldOf(game, sender, friend)], ["InsideTransactionError", 500]);
+});
+
+test("a grant during a commit whose reply is lost is refused with a warning", async (t) => {
+    const [[client, warnings], player] = [watchedClient(t), newId()];
+    const steps = new EventEmitter();
+    const url = await relay(t, game.url, (reply) => reply.includes("COMMIT\0") && steps.emit("commit"));
+    const ledger = open(t, url, {}, client);
+    const { emit, outcome } = listen(() => once(steps, "commit").then(() => ledger.grant(quest(player))));
+    const transaction = ledger.withoutLease((tx) => credit(tx, player).then(emit));
+    await assert.rejects(transaction, { name: "OutcomeUnknownError" });
+    assert.deepEqual([await outcome, await stateOf(player)], ["InsideTransactionError", [1, 0]]);
+    assert.match(warnings.join(), /grant was not sent.* may or may not have committed/);
+});

@@ -69,7 +69,7 @@ test("every write on a ledger is refused at once, and fails the transaction alth
             checkout.closeUnrecorded({ attemptId: newId(), reason }),
             open(t, game.url).spend(fee(player)),
         ];
-        const refusal = { name: "InsideTransactionError", message: /\btx\b/, retryable: true };
+        const refusal = { name: "InsideTransactionError", message: /\btx\b/, retryable: false };
         const refusals = Promise.all(calls.map((call) => assert.rejects(call, refusal)));
         await Promise.race([refusals, new Promise(setImmediate).then(() => assert.fail("a call is waiting"))]);
         await tx.spend(fee(player));

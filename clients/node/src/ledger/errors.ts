@@ -54,12 +54,10 @@ export class NoTransactionError extends LedgerError {
 
 /**
  * A write on the ledger was called in the async context of a ledger transaction, and was not sent. If the work was still
- * running, the transaction fails with this error too. It is retryable, because a shared queue can run another request's
- * call in that context.
+ * running, the transaction fails with this error too. A retry would then commit without it.
  */
 export class InsideTransactionError extends LedgerError {
     override readonly name = "InsideTransactionError";
-    override readonly retryable: boolean = true;
 }
 
 /** The wallet function raised an error or returned null. Nothing was stored, so the grant can be repeated later. */

@@ -3,12 +3,16 @@
 
 import { AsyncLocalStorage } from "node:async_hooks";
 
+import { OutcomeUnknownError } from "../../errors.js";
+
+type Outcome = "committed" | "failed" | "unknown";
+
 export interface Work {
     isRunning: boolean;
     /** The first write that was refused while the work ran. It fails the transaction. */
     refusal?: Error;
-    /** Whether the transaction commits. It is set from the end of the work until that is known. */
-    willCommit?: Promise<boolean> | undefined;
+    /** It is set from the end of the work until the transaction has settled. */
+    outcome?: Promise<Outcome> | undefined;
     outer: Work | undefined;
 }
 
@@ -26,7 +30,7 @@ const { storage } = shared;
 
 /** The innermost work, from this one outwards, whose transaction has not settled. */
 export function unsettled(work: Work | undefined): Work | undefined {
-    while (work && !work.isRunning && !work.willCommit) work = work.outer;
+    while (work && !work.isRunning && !work.outcome) work = work.outer;
     return work;
 }
 
@@ -37,8 +41,8 @@ export function enclosingWork(): Work | undefined {
 /** `transact` must run its work through its argument, and resolve only after a commit. */
 export async function withWorkContext<T>(transact: (runAsWork: RunAsWork) => Promise<T>): Promise<T> {
     const context: Work = { isRunning: true, outer: enclosingWork() };
-    let settle!: (hasCommitted: boolean) => void;
-    const willCommit = new Promise<boolean>((resolve) => (settle = resolve));
+    let settle!: (outcome: Outcome) => void;
+    const outcome = new Promise<Outcome>((resolve) => (settle = resolve));
     const runAsWork: RunAsWork = async (work) => {
         try {
             // The `await` is inside the context, because a lazy query starts only in its `then`.
@@ -47,20 +51,21 @@ export async function withWorkContext<T>(transact: (runAsWork: RunAsWork) => Pro
             return result;
         } finally {
             context.isRunning = false;
-            context.willCommit = willCommit;
+            context.outcome = outcome;
         }
     };
     shared.running++;
-    let hasCommitted = false;
     try {
         const result = await transact(runAsWork);
-        hasCommitted = true;
+        settle("committed");
         return result;
+    } catch (error) {
+        settle(error instanceof OutcomeUnknownError ? "unknown" : "failed");
+        throw error;
     } finally {
-        context.willCommit = undefined;
+        context.outcome = undefined;
         // Transactions that each start the next would otherwise form an endless chain.
         context.outer = unsettled(context.outer);
-        settle(hasCommitted);
         // On Node.js 20, an enabled storage slows down every promise of the process.
         if (--shared.running === 0) storage.disable();
     }
