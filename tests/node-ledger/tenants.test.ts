@@ -68,6 +68,17 @@ test("tenants take turns on a server that has less room than their limit", async
     assert.equal(await goldOf(game, ...players), 4 * 500);
 });
 
+test("a tenant whose role is full fails at once, and costs the others at most one connection", async (t) => {
+    const [url, max] = [await createRole(game), new ConnectionLimit(4)];
+    const others = openTenants(t, 3, url, max);
+    const [full] = openTenants(t, 1, await createRole(game, "CONNECTION LIMIT 0"), max);
+    const players = newPlayers(4);
+    for (const [n, { ledger }] of others.entries()) await ledger.grant(quest(players[n]));
+    await assert.rejects(full.ledger.grant(quest(players[3])), { code: "53300", retryable: true });
+    assert.equal(await sessionsOf(game, `usename = '${new URL(url).username}'`), 2);
+    assert.equal(await goldOf(game, ...players), 3 * 500);
+});
+
 test("closing one ledger leaves the limit to the others", async (t) => {
     const url = await createRole(game);
     const [closed, other] = openTenants(t, 2, url, new ConnectionLimit(1));

@@ -137,7 +137,7 @@ export function asRetryable<E>(error: E): E {
 
 export function timeoutError(timeoutMs: number): OutcomeUnknownError {
     const problem = `the database did not answer within callTimeoutMs (${timeoutMs} ms), or the pool was full`;
-    return new OutcomeUnknownError(`${problem}; a ledger call is safe to repeat`);
+    return new OutcomeUnknownError(`${problem} (see max, and the URL's connection_limit); a ledger call is safe to repeat`);
 }
 
 /** For a connection that could not be opened. Nothing was sent on it. */

@@ -1,5 +1,5 @@
 import { startTimeout } from "../../runtime/clock.js";
-import type { Slot } from "../../runtime/slots.js";
+import { type Slot, Slots } from "../../runtime/slots.js";
 import { Task } from "../../runtime/task.js";
 import { setTimeout, withRealTicks } from "../../runtime/timers.js";
 import { LedgerError } from "../errors.js";
@@ -18,6 +18,7 @@ const SERVER_FULL_MS = 1000;
 interface Loan {
     readonly pool: PgPool;
     readonly connection: Connection;
+    readonly turn: Slot;
     readonly slot: Slot;
 }
 
@@ -28,6 +29,8 @@ function missingPg(cause: unknown): never {
 /** The ledger's own connections. Callers queue here, so that pg's `connectionTimeoutMillis` limits only logins. */
 export class Pool {
     readonly #pool: PgPool | Promise<PgPool>;
+    /** A full server reduces these, and not the slots that other ledgers share. */
+    readonly #turns: Slots;
     readonly #connections = new WeakMap<Client, Connection>();
     readonly #prepared = new WeakSet<Connection>();
 
@@ -36,6 +39,7 @@ export class Pool {
         private readonly capacity: Capacity,
         readonly callTimeoutMs: number,
     ) {
+        this.#turns = new Slots(capacity.max);
         const pg = loadPg(missingPg);
         this.#pool = "then" in pg ? pg.then((loaded) => this.#create(loaded)) : this.#create(pg);
         // The first call reports the failure.
@@ -85,33 +89,36 @@ export class Pool {
 
     async #open(task: Task): Promise<Loan> {
         const pool = await this.#pool;
-        const { slots } = this.capacity;
-        for (;;) {
-            const slot = slots.claim(task);
+        for (let hasMadeRoom = false; ;) {
+            const turn = this.#turns.claim(task);
             try {
-                while (!slot.isGranted()) await task.sleep(Infinity);
-                return { pool, connection: await this.#connect(pool), slot };
+                while (!turn.isGranted()) await task.sleep(Infinity);
+                return await this.#connect(pool, turn);
             } catch (error) {
-                if (serverErrorOf(error)?.state !== TOO_MANY_CONNECTIONS || this.capacity.isUnused) {
-                    slots.giveUp(slot);
-                    throw loginFailure(error);
+                const isFull = serverErrorOf(error)?.state === TOO_MANY_CONNECTIONS;
+                if (isFull && pool.totalCount > 0) {
+                    // The turn stays taken, so that this caller queues for an open connection. Its timeout keeps the process alive.
+                    setTimeout(() => this.#turns.giveUp(turn), SERVER_FULL_MS).unref();
+                } else {
+                    this.#turns.giveUp(turn);
+                    // Only once, because the limit may be that of this ledger's own role or database.
+                    hasMadeRoom = isFull && !hasMadeRoom && (await this.capacity.closeOldestSpare());
+                    if (!hasMadeRoom) throw loginFailure(error);
                 }
-                // The slot stays taken, so that this caller queues for an open connection. Its timeout keeps the process alive.
-                setTimeout(() => slots.giveUp(slot), SERVER_FULL_MS).unref();
                 task.throwIfAborted();
             }
         }
     }
 
-    async #connect(pool: PgPool): Promise<Connection> {
-        await this.capacity.enter(pool);
+    async #connect(pool: PgPool, turn: Slot): Promise<Loan> {
+        const slot = await this.capacity.enter(pool, turn.task);
         try {
             const client = await withRealTicks(() => pool.connect());
             const connection = this.#connections.get(client) as Connection;
             if (!this.#prepared.has(connection)) await this.#prepare(connection);
-            return connection;
+            return { pool, connection, turn, slot };
         } catch (error) {
-            this.capacity.leave(pool);
+            this.capacity.leave(pool, slot);
             throw error;
         }
     }
@@ -133,12 +140,12 @@ export class Pool {
         return task.waitFor(step).finally(stopTimeout);
     }
 
-    #release({ pool, connection, slot }: Loan): void {
+    #release({ pool, connection, turn, slot }: Loan): void {
         // The idle connections have probably met the same fate, and each would fail one more call.
         if (connection.isLost) this.capacity.closeIdle();
         else if (connection.isReadOnly) this.capacity.closeIdle(pool);
         connection.client.release(!connection.isReusable);
-        this.capacity.leave(pool);
-        this.capacity.slots.giveUp(slot);
+        this.capacity.leave(pool, slot);
+        this.#turns.giveUp(turn);
     }
 }
