@@ -20,7 +20,7 @@ import { addTransactionalDataSource, initializeTransactionalContext, runInTransa
 import type { Joinable } from "./driver.js";
 import { testDriver } from "./driver-cases.js";
 import { DRIVERS } from "./drivers.js";
-import { credit, creditsOf, ledger, newId, open, pool, url } from "./fixture.js";
+import { credit, creditsOf, ledger, newId, open, pool, url, withPort } from "./fixture.js";
 import { APPROVING, quest, retried, until } from "./game.js";
 import { PrismaClient } from "./generated/client.js";
 
@@ -104,14 +104,16 @@ test("a transaction that Prisma's timeout has ended is retryable", async (t) => 
 test("a library's failure to begin is retryable, unless its setup is wrong", async (t) => {
     const db = knex({ client: "pg", connection: url, pool: { min: 0, max: 1 }, acquireConnectionTimeout: 5000 });
     const missing = await DRIVERS["Prisma 7"](`${url}-missing`);
-    t.after(() => Promise.all([db.destroy(), missing.close()]));
+    const down = await DRIVERS["Prisma 7"](withPort(url, 1));
+    t.after(() => Promise.all([db.destroy(), missing.close(), down.close()]));
     const isRetryable = (begin: LedgerOptions<never>["begin"]): Promise<unknown> =>
         open(t, url, { begin })
             .withoutLease(() => assert.fail("the work ran"))
             .catch((error: unknown) => (error as { retryable?: boolean }).retryable);
     assert.equal(await db.transaction(() => isRetryable((work) => db.transaction(work as never))), true);
+    assert.equal(await isRetryable(down.begin as never), true);
     assert.equal(await isRetryable(missing.begin as never), undefined);
-    assert.equal(await isRetryable(() => Promise.reject(new TypeError("db.transact is not a function"))), undefined);
+    assert.equal(await isRetryable(() => Promise.reject(new ReferenceError("database is not defined"))), undefined);
 });
 
 const ON_TX: Record<string, (tx: LedgerTransaction, subject: string) => PromiseLike<unknown>> = {

@@ -67,8 +67,8 @@ const ENDED_MESSAGES = [
 const UNVERIFIED_CODE = /CERT|^UNABLE_TO_VERIFY/;
 /** A full server, or an error of the network or the resolver. */
 const PASSING_LOGIN_CODE = /^(53...|E[A-Z]+|EAI_AGAIN)$/;
-/** A refused password, or a missing database or privilege. */
-const SETUP_STATE = /^(28|3D|42)/;
+/** Prisma cannot reach the server, or its pool or the server is full. */
+const PASSING_PRISMA_CODE = /^P(1001|1002|2024|2028|2037)$/;
 const NO_TLS_MESSAGE = "The server does not support SSL connections";
 
 /** The server has committed, but its synchronous standby may lack the commit. */
@@ -147,16 +147,19 @@ export function loginFailure(cause: unknown): unknown {
     if (message === NO_TLS_MESSAGE || UNVERIFIED_CODE.test(String(code))) {
         return new LedgerError(`cannot verify the database server: ${String(message)}; ${TLS_REMEDY}`, { cause });
     }
-    // Other failures, such as a wrong password, need a change to the setup.
-    const isPassing = PASSING_LOGIN_CODE.test(String(code)) || isSessionEnd(cause) || /timeout/.test(String(message));
-    return isPassing ? asRetryable(cause) : cause;
+    return isPassing(cause) ? asRetryable(cause) : cause;
+}
+
+/** Other failures to get a connection, such as a wrong password, need a change to the setup. */
+function isPassing(cause: DriverError): boolean {
+    return PASSING_LOGIN_CODE.test(String(cause.code)) || isSessionEnd(cause) || /timeout/i.test(String(cause.message));
 }
 
 /** For a library that could not begin a transaction, as when its pool is full. Nothing was stored. */
 export function beginFailure(cause: unknown): unknown {
     if (cause instanceof FenceError || typeof cause !== "object" || cause === null) return cause;
-    const isMistake = cause instanceof TypeError || SETUP_STATE.test(serverErrorOf(cause)?.state ?? "");
-    return isMistake ? cause : asRetryable(cause);
+    const { code } = cause as DriverError;
+    return PASSING_PRISMA_CODE.test(String(code)) || isPassing(cause) ? asRetryable(cause) : cause;
 }
 
 /** Reads the message, because Prisma drops the constraint's name. */
