@@ -51,6 +51,7 @@ test("each of forty orders is delivered by its listener, or is not marked as pai
   await app.close();
   assert.equal(deliveries.length, 40);
   for (const [n, order] of orders.entries()) {
+    if (order % 4 === 0) assert.equal(results[n].reason?.name, "InsideTransactionError");
     const rows = await ledger.withoutLease((tx) => tx.query("SELECT FROM orders WHERE id = $1", [order]));
     const found = [rows.length, await ledger.balances(order)];
     assert.deepEqual(found, results[n].status === "fulfilled" ? [1, { gold: 5n }] : [0, {}]);
