@@ -138,6 +138,14 @@ test("a transaction limits its statements and its pauses, unless the role has it
     assert.deepEqual(await limitsOf(open(t, url)), { statement: "7s", idle: "5min" });
 });
 
+test("the role's transaction_timeout replaces the limit of pauses", async (t) => {
+    const { rowCount } = await game.pool.query("SELECT FROM pg_settings WHERE name = 'transaction_timeout'");
+    if (rowCount === 0) return t.skip("needs PostgreSQL 17");
+    const url = await createRole(game);
+    await game.pool.query(`ALTER USER "${new URL(url).username}" SET transaction_timeout = '5min'`);
+    assert.deepEqual(await limitsOf(open(t, url)), { statement: "10s", idle: "0" });
+});
+
 test("no value travels in a statement's text", async (t) => {
     const submit = t.mock.method(pg.Query.prototype, "submit");
     const ledger = open(t, game.url);

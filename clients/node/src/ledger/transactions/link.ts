@@ -36,6 +36,7 @@ export type Transact = <T>(work: (link: Link) => Promise<T>) => Promise<T>;
 export function limitColumns(callTimeoutMs: number): string {
     return `CASE WHEN current_setting('statement_timeout')::interval NOT BETWEEN '1 ms' AND '${callTimeoutMs} ms'
             THEN set_config('statement_timeout', '${callTimeoutMs}', true) END AS statement,
-        CASE current_setting('idle_in_transaction_session_timeout')
-            WHEN '0' THEN set_config('idle_in_transaction_session_timeout', '${IDLE_MS_MAX}', true) END AS idle`;
+        CASE WHEN current_setting('idle_in_transaction_session_timeout') = '0'
+                AND coalesce(current_setting('transaction_timeout', true), '0') = '0'
+            THEN set_config('idle_in_transaction_session_timeout', '${IDLE_MS_MAX}', true) END AS idle`;
 }
