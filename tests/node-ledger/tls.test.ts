@@ -1,14 +1,14 @@
 // Which servers the ledger's connections accept. Every host name in these tests leads to a relay on loopback.
 
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
-import { readFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { Socket } from "node:net";
 import { test, type TestContext } from "node:test";
 import { TLSSocket } from "node:tls";
 
 import type { ConnectionConfig } from "fence-client";
 
+import { issue } from "./certificates.js";
 import { open, relayTo, url } from "./fixture.js";
 import { quest } from "./game.js";
 
@@ -16,10 +16,8 @@ const NAME = "db.invalid";
 const SSL_REQUEST = 80_877_103;
 const { username, pathname, port: serverPort } = new URL(url);
 
-const request = ["req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "1"];
-const names = ["-subj", `/CN=${NAME}`, "-addext", `subjectAltName=DNS:${NAME}`];
-execFileSync("openssl", [...request, ...names, "-keyout", "db.key", "-out", "db.crt"], { stdio: "ignore" });
-const [key, cert] = ["db.key", "db.crt"].map((file) => readFileSync(file, "utf8"));
+const { key, cert } = issue(`/CN=${NAME}`, [`subjectAltName=DNS:${NAME}`]);
+writeFileSync("db.crt", cert);
 
 /** A server with TLS has a self-signed certificate for `NAME`. Both kinds also accept plain text. */
 type Server = "TLS" | "no TLS";
@@ -62,6 +60,9 @@ const CASES: [host: string, settings: string | ConnectionConfig, Server, Login][
     [NAME, "sslrootcert=db.crt", "TLS", "encrypted"],
     [NAME, { ssl: { ca: cert } }, "TLS", "encrypted"],
     ["other.invalid", "sslrootcert=db.crt", "TLS", "refused"],
+    ["other.invalid", "sslmode=verify-ca&sslrootcert=db.crt", "TLS", "encrypted"],
+    [NAME, "sslmode=verify-ca", "TLS", "refused"],
+    [NAME, "sslrootcert=system", "TLS", "refused"],
     [NAME, "sslmode=disable", "no TLS", "plain"],
     [NAME, { ssl: false }, "no TLS", "plain"],
     [NAME, "sslmode=no-verify", "TLS", "encrypted"],
@@ -71,7 +72,7 @@ const CASES: [host: string, settings: string | ConnectionConfig, Server, Login][
     // pg 8 verifies these, although libpq does not.
     [NAME, "sslmode=require", "TLS", "refused"],
     [NAME, "sslmode=prefer", "no TLS", "refused"],
-    ["other.invalid", "sslmode=verify-ca&sslrootcert=db.crt", "TLS", "refused"],
+    ["other.invalid", "sslmode=require&sslrootcert=db.crt", "TLS", "refused"],
     ["127.0.0.1", "sslmode=require", "TLS", "refused"],
     ["127.0.0.1", { ssl: true }, "TLS", "refused"],
     // pg takes the host from this parameter.

@@ -3,19 +3,22 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { once } from "node:events";
-import { cpSync, mkdirSync, symlinkSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import { join } from "node:path";
 import { test, type TestContext } from "node:test";
+import { createServer as createTlsServer } from "node:tls";
 import { pathToFileURL } from "node:url";
 import { promisify } from "node:util";
 
 import { build } from "esbuild";
 
 import * as api from "../src/index.js";
-import { configOf, withVerification } from "../src/ledger/database/config.js";
+import { configOf } from "../src/ledger/database/config.js";
 import { loadPg } from "../src/ledger/database/load-pg.js";
 import type { Pg } from "../src/ledger/database/pg.js";
+import { newClient } from "../src/ledger/database/tls.js";
 import { temporaryDirectory, waitUntil } from "./fixture.js";
 
 const { Ledger } = api;
@@ -89,6 +92,7 @@ test("a remote server is verified unless the settings say otherwise, and never l
         [{}, { PGHOST: "db.example" }, true],
         [remote, { PGSSLMODE: "allow" }, true],
         [`${remote}?sslmode=verify-full`, { PGSSLMODE: "disable" }, {}],
+        [`${remote}?sslrootcert=system`, { PGSSLMODE: "disable" }, {}],
         [`${remote}?sslmode=disable`, {}, false],
         [`${remote}?sslmode=no-verify`, {}, unverified],
         [{ connectionString: remote, ssl: false }, {}, false],
@@ -105,8 +109,43 @@ test("a remote server is verified unless the settings say otherwise, and never l
     for (const [database, environment, expected] of cases) {
         process.env = { ...environment };
         // A client that is never connected shows what pg would do.
-        const { ssl } = new pg.Client(withVerification(pg, configOf(database)));
+        const { ssl } = newClient(pg, configOf(database));
         assert.deepEqual(ssl, expected, JSON.stringify([database, environment]));
+    }
+});
+
+test("the public authorities are never trusted without the host's name", (t) => {
+    t.mock.method(process, "emitWarning", () => undefined);
+    for (const mode of ["verify-ca", "require&uselibpqcompat=true", "no-verify"]) {
+        assert.throws(() => new Ledger(null, `${URL}?sslrootcert=system&sslmode=${mode}`), /must be verify-full/);
+    }
+    const { ssl } = newClient(pg, configOf(`${URL}?sslmode=verify-ca`)).connection;
+    assert.deepEqual(ssl, { host: "127.0.0.1" });
+});
+
+test("pg 8.16 verifies an address as itself, and presents the client's certificate", async (t) => {
+    const oldPg = createRequire(__filename)("pg-8.16") as Pg;
+    const directory = temporaryDirectory(t);
+    const [keyFile, certFile] = [join(directory, "key.pem"), join(directory, "cert.pem")];
+    const request = ["req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=db"];
+    for (const [name, message] of [
+        ["IP:127.0.0.1", /Connection terminated/],
+        ["DNS:localhost", /does not match certificate's altnames/],
+    ] as const) {
+        const output = ["-addext", `subjectAltName=${name}`, "-keyout", keyFile, "-out", certFile];
+        await promisify(execFile)("openssl", [...request, ...output]);
+        const [key, cert] = [keyFile, certFile].map((file) => readFileSync(file));
+        let logins = 0;
+        const server = createTlsServer({ key, cert, ca: cert, requestCert: true }, (secure) => {
+            secure.on("error", () => undefined).once("data", () => secure.end(() => logins++));
+        });
+        const url = await serverThat(t, (socket) =>
+            socket.once("data", () => socket.write("S", () => server.emit("connection", socket))),
+        );
+        const files = `sslrootcert=${certFile}&sslcert=${certFile}&sslkey=${keyFile}`;
+        const client = newClient(oldPg, configOf(`${url}?sslmode=verify-full&${files}`));
+        await assert.rejects((client as unknown as { connect(): Promise<void> }).connect(), message);
+        await waitUntil(() => logins === (name.startsWith("IP") ? 1 : 0));
     }
 });
 

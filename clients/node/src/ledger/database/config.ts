@@ -1,11 +1,9 @@
 // Turns the constructor's URL or configuration into that of a pg pool.
 
 import { range, type } from "../../options.js";
-import { isLoopback } from "../../transport/dialer.js";
 import { callback } from "../arguments.js";
 import { ConnectionLimit } from "../connection-limit.js";
 import type { ConnectionConfig } from "../types.js";
-import type { Client, Pg } from "./pg.js";
 
 const FAILURE = "cannot create a ledger";
 const UPGRADE =
@@ -92,16 +90,4 @@ export function configOf(database: unknown): Config {
     if (config.connectionString !== undefined) checkUrl(config.connectionString);
     if (config.onConnect !== undefined) callback(Reflect.get(config, "onConnect"), `${FAILURE}: onConnect`);
     return { ...config, max: limitOf(config) };
-}
-
-/** Verifies a remote server, unless the configuration or the environment says how to connect to it. */
-export function withVerification(pg: Pg, config: Config): Config {
-    // This client only resolves the settings, so it gets no stream. A URL's `sslmode` overrides the `ssl` that is added here.
-    const resolver = new pg.Client({ ...config, stream: undefined });
-    const { host, ssl, connection } = resolver as Partial<Client> & Pick<Client, "host">;
-    // pg-native hides the warning that a commit has not reached the standby.
-    if (!connection) throw new TypeError(`${FAILURE}: it does not support pg-native; unset NODE_PG_FORCE_NATIVE`);
-    const isStated = Boolean(ssl) || config.ssl === false || process.env.PGSSLMODE === "disable";
-    const isLocal = host.startsWith("/") || host.toLowerCase() === "localhost" || isLoopback(host);
-    return isStated || isLocal ? config : { ...config, ssl: true };
 }

@@ -18,6 +18,8 @@ export interface Client {
     readonly readyForQuery: boolean;
     readonly connection: {
         readonly stream: Duplex;
+        /** The options that it will pass to `tls.connect`. */
+        ssl: boolean | string | object;
         on(event: "readyForQuery", listener: (message: { status: string }) => void): unknown;
     };
     on(event: "error", listener: (error: Error) => void): unknown;

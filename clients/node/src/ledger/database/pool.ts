@@ -6,10 +6,11 @@ import { LedgerError } from "../errors.js";
 import { loginFailure, serverErrorOf, timeoutError } from "../failures.js";
 import type { LedgerConnection } from "../types.js";
 import type { Capacity } from "./capacity.js";
-import { type Config, withVerification } from "./config.js";
+import type { Config } from "./config.js";
 import { Connection } from "./connection.js";
 import { loadPg } from "./load-pg.js";
 import type { Client, Pg, Pool as PgPool } from "./pg.js";
+import { newClient } from "./tls.js";
 
 const TOO_MANY_CONNECTIONS = "53300";
 /** How long the pool stays smaller after the server has refused a connection. */
@@ -62,10 +63,17 @@ export class Pool {
     }
 
     #create(pg: Pg): PgPool {
+        const { config } = this;
         const { max, idle } = this.capacity;
         const connectionOf = (client: Client): Connection => this.#connections.get(client) as Connection;
+        // This reports unusable settings at once.
+        newClient(pg, { ...config, stream: undefined });
+        // The pool calls it with `new`.
+        function VerifyingClient(): Client {
+            return newClient(pg, config);
+        }
         // Only recent versions of pg have `onConnect`, and they do not limit its time.
-        const pool = new pg.Pool({ ...withVerification(pg, this.config), max, onConnect: undefined });
+        const pool = new pg.Pool({ ...config, max, Client: VerifyingClient, onConnect: undefined });
         pool.on("connect", (client) => this.#connections.set(client, new Connection(client, this.callTimeoutMs)));
         pool.on("release", (isDestroyed, client) => isDestroyed || idle.set(connectionOf(client), pool));
         pool.on("acquire", (client) => idle.delete(connectionOf(client)));
