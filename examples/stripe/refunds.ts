@@ -7,9 +7,9 @@ import { type Purchase, reconcile, type Refunded } from "./purchases.js";
 
 const BUYER = "SELECT player FROM orders WHERE id = $1";
 
-/** What the checkout grants for an order, and what its refund takes back. */
-export function purchaseOf(player: string, order: string, intent: string): Purchase {
-    return { player, event: `purchase:${order}`, sourceKey: intent, items: { gold: 500 } };
+/** What the checkout grants, and a refund takes back. An order's id could have a space, which an event id cannot. */
+export function purchaseOf(player: string, intent: string): Purchase {
+    return { player, event: `purchase:${intent}`, sourceKey: intent, items: { gold: 500 } };
 }
 
 /** Ignores an event that is not about a refund or a dispute. */
@@ -28,7 +28,7 @@ export async function handleRefund(
         if (!(await checkout.attempts(order)).some((attempt) => attempt.attemptId === attemptId)) return;
         throw new Error(`the order ${order} of ${intent.id} is missing, so its refund cannot be applied`);
     }
-    await reconcile(ledger, purchaseOf(buyer.player, order, intent.id), () => refundedOf(stripe, intent));
+    await reconcile(ledger, purchaseOf(buyer.player, intent.id), () => refundedOf(stripe, intent));
 }
 
 /** The paid intent whose refunds or disputes the event is about, if this gateway has created it. */

@@ -20,7 +20,7 @@ export function createCheckout(ledger: Ledger, stripe: Stripe): CheckoutCalls {
         async record(tx, { order, reference }) {
             if (!reference) throw new Error("a refund will need the id of the PaymentIntent");
             const [{ player }] = await tx.query<{ player: string }>(MARK_PAID, [order]);
-            await tx.grant(purchaseOf(player, order, reference));
+            await tx.grant(purchaseOf(player, reference));
         },
     });
 }

@@ -191,7 +191,8 @@ async function assertAccountedFor(sale: Sale): Promise<void> {
     assert(charges <= 1 && records <= charges, `${charges} charges, ${records} records`);
     assert(records === charges || takenBack.has(sale.order) || (await sale.isListed()), "a charge is not listed");
 
-    const owed = (await ledger.get({ player: sale.order, event: `purchase:${sale.order}` }))?.owed?.gold ?? 0;
+    const event = `purchase:${sale.mock.intents.find(({ status }) => status === "succeeded")?.id ?? "none"}`;
+    const owed = (await ledger.get({ player: sale.order, event }))?.owed?.gold ?? 0;
     const keepsGold = records === 1 && sale.otherCharges.length === 0 && !takenBack.has(sale.order);
     assert.equal(await goldOf(game, sale.order), keepsGold ? 500 : Number(owed));
 }

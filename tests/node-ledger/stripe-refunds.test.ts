@@ -2,12 +2,16 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
+import { test } from "node:test";
 
 import { NotGrantedError, WalletRejectedError } from "fence-client";
 
+import { newId, open } from "./fixture.js";
 import { goldOf } from "./game.js";
 import { REWARD_LEDGER } from "./mixed-processes.js";
-import { game, ledger, type Sale, withSale } from "./stripe-fixture.js";
+import { reconcile } from "./purchases.js";
+import { purchaseOf } from "./refunds.js";
+import { game, ledger, Sale, withSale } from "./stripe-fixture.js";
 import type { DisputeFields, Intent } from "./stripe-mock.js";
 
 /** Delivers the waiting events, newest first, and then all of them again. */
@@ -194,6 +198,97 @@ withPurchase("an operator's void stays, whatever Stripe reports", async (sale, i
     await ledger.voidSource({ sourceKey: intent.id, reason: "fraud" });
     sale.mock.dispute(intent, "won");
     assert.equal(await goldAfterEvents(sale), 0);
+});
+
+/** Support takes back 250 of the 500 gold. */
+function takeHalf(sourceKey: string): void {
+    operator("void", "--source-key", sourceKey, "--refunded", "1", "--price", "2", "--reason", "goodwill");
+}
+
+withPurchase("an operator's partial refund stays when the shop wins a dispute", async (sale, intent) => {
+    takeHalf(intent.id);
+    sale.mock.dispute(intent, "won");
+    assert.equal(await goldAfterEvents(sale), 250);
+    assert.equal(await ledger.get({ player: sale.order, event: `purchase:${intent.id}:v2` }), null);
+});
+
+for (const isFirst of [true, false]) {
+    const name = `an operator's partial refund ${isFirst ? "before" : "after"} Stripe's stays when Stripe's are canceled`;
+    withPurchase(name, async (sale, intent) => {
+        if (isFirst) takeHalf(intent.id);
+        const small = sale.mock.refund(intent, 1470);
+        await goldAfterEvents(sale);
+        if (!isFirst) takeHalf(intent.id);
+        // The operator's entry is not on the first page of the history.
+        const items = Object.fromEntries(Array.from({ length: 32 }, (_, index) => [`card-${index}`, 1]));
+        for (let pack = 0; pack < 16; pack++) await ledger.grant({ player: sale.order, event: `pack-${pack}`, items });
+
+        for (const [amount, gold] of [[1960, 150] as const, [3430, 0] as const]) {
+            const refund = sale.mock.refund(intent, amount);
+            assert.equal(await goldAfterEvents(sale), gold);
+            sale.mock.endRefund(refund, "canceled");
+            assert.equal(await goldAfterEvents(sale), 250);
+        }
+        sale.mock.endRefund(small, "canceled");
+        assert.equal(await goldAfterEvents(sale), 250);
+        auditWallet();
+    });
+}
+
+test("an operator's refund that arrives while the history is read stays, on a single connection", async (t) => {
+    const single = open(t, { connectionString: game.url, max: 1 });
+    const purchase = purchaseOf(newId(), newId());
+    await single.grant(purchase);
+    await reconcile(single, purchase, () => Promise.resolve({ refunded: 1470, price: 4900 }));
+
+    const history = single.history.bind(single);
+    t.mock.method(single, "history", (player: string, options: object) =>
+        history(player, options).finally(() => takeHalf(purchase.sourceKey)),
+    );
+    await reconcile(single, purchase, () => Promise.resolve({ refunded: 0, price: 4900 }));
+    assert.equal(await goldOf(game, String(purchase.player)), 250);
+});
+
+test("a seller that does not reply frees the player before the transaction's limit", async (t) => {
+    const sale = await Sale.open();
+    t.after(() => sale.end());
+    await sale.pay("visa");
+    sale.mock.refund(sale.mock.intents[0], 1470);
+    const notice = sale.mock.events.splice(0).slice(-1);
+
+    const clock = new AbortController();
+    const timeout = t.mock.method(AbortSignal, "timeout", () => clock.signal);
+    const hang = async (): Promise<void> => {
+        clock.abort();
+        await delivery.catch(() => undefined);
+    };
+    // The first request reads the intent, and the second its refunds.
+    const skip = (): Promise<unknown> => Promise.resolve((sale.mock.pause = { when: "before", during: hang }));
+    sale.mock.pause = { when: "after", during: skip };
+    const delivery = sale.deliver(notice);
+    await assert.rejects(delivery, /the seller has not replied/);
+    assert(Number(timeout.mock.calls[0].arguments[0]) < 25_000);
+    timeout.mock.restore();
+
+    await ledger.grant({ player: sale.order, event: "quest-1", items: { gold: 1000 } });
+    await sale.deliver(notice);
+    assert.equal(await goldOf(game, sale.order), 1350);
+});
+
+withSale("an order whose id has a space is delivered and refunded", async (sale) => {
+    await sale.query("INSERT INTO orders VALUES ('ORD ' || $1, $1, 4900)");
+    await sale.checkout.pay({ order: `ORD ${sale.order}`, data: "visa" });
+    assert.equal(await goldOf(game, sale.order), 500);
+    sale.mock.refund(sale.mock.intents[0], 1470);
+    assert.equal(await goldAfterEvents(sale), 350);
+});
+
+test("an operator's void stays if the purchase was granted under another event id", async () => {
+    const purchase = purchaseOf(newId(), newId());
+    await ledger.grant({ ...purchase, event: "purchase:order-7" });
+    await ledger.voidSource({ sourceKey: purchase.sourceKey, reason: "fraud" });
+    await reconcile(ledger, purchase, () => Promise.resolve({ refunded: 0, price: 4900 }));
+    assert.equal(await goldOf(game, String(purchase.player)), 0);
 });
 
 withSale("a charge that is refunded before it is recorded is closed, and pays if the refund fails", async (sale) => {
