@@ -1,68 +1,57 @@
-// The shop of examples/app-store, on Apple's library and a model of its server. The library verifies no signature in the
-// environment LocalTesting.
+// The shop of examples/app-store, on Apple's library and a model of its servers.
 
 import assert from "node:assert/strict";
-import { generateKeyPairSync, randomUUID } from "node:crypto";
+import { randomUUID } from "node:crypto";
 import { after, test } from "node:test";
 
-import {
-    AppStoreServerAPIClient,
-    Environment,
-    type JWSTransactionDecodedPayload,
-    SignedDataVerifier,
-} from "@apple/app-store-server-library";
+import { Environment, type JWSTransactionDecodedPayload as Transaction } from "@apple/app-store-server-library";
 import { FenceClient, Ledger } from "fence-client";
 
-import { type AppStore, handleNotification, syncPurchase } from "./app-store.js";
+import { handleNotification, syncPurchase } from "./app-store.js";
+import { AppleMock } from "./apple-mock.js";
 import { newId, PATIENT, servers } from "./fixture.js";
 import { createGame, goldOf } from "./game.js";
-
-const APP = { bundleId: "com.example", environment: Environment.LOCAL_TESTING };
 
 const game = await createGame();
 const client = await FenceClient.connect(servers, PATIENT);
 const ledger = new Ledger(client, game.url);
 after(() => client.close());
 
-function unsigned(payload: object): string {
-    const parts = [{ alg: "none" }, payload].map((part) => Buffer.from(JSON.stringify(part)).toString("base64url"));
-    return `${parts.join(".")}.`;
-}
+const [production, sandbox] = [new AppleMock(Environment.PRODUCTION), new AppleMock(Environment.SANDBOX)];
+const store = { production, sandbox, reviewers: new Set<string>() };
+const OFFER_CODE = { appAccountToken: undefined, offerType: 3 };
 
 /** One transaction for two packs of 500 gold. */
 class Sale {
-    readonly id = newId();
-    readonly player = randomUUID();
-    readonly store: AppStore;
-    #revocation: JWSTransactionDecodedPayload = {};
+    readonly player: string = randomUUID();
+    readonly bought: Transaction;
+    /** What the app got when it bought. */
+    readonly receipt: string;
 
-    constructor() {
-        const { privateKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
-        const key = privateKey.export({ type: "pkcs8", format: "pem" }).toString();
-        const api = new AppStoreServerAPIClient(key, "key", "issuer", APP.bundleId, APP.environment);
-        Reflect.set(api, "makeFetchRequest", (path: string) => {
-            assert.equal(path, `/inApps/v1/transactions/${this.id}`);
-            return Response.json({ signedTransactionInfo: this.#transaction() });
-        });
-        this.store = { api, verifier: new SignedDataVerifier([], false, APP.environment, APP.bundleId) };
+    constructor(
+        private readonly apple = production,
+        fields: Transaction = {},
+    ) {
+        const product = { productId: "com.example.gold500", quantity: 2 };
+        this.bought = { transactionId: newId(), appAccountToken: this.player, ...product, ...fields };
+        this.receipt = apple.put(this.bought);
     }
 
     /** Changes the transaction, and returns Apple's notification. */
-    change(notificationType: string, revocation: JWSTransactionDecodedPayload): string {
-        this.#revocation = revocation;
-        return unsigned({ notificationType, data: { ...APP, signedTransactionInfo: this.#transaction() } });
+    change(notificationType: string, revocation: Transaction): string {
+        return this.apple.notification(notificationType, this.apple.put({ ...this.bought, ...revocation }));
     }
 
-    async goldAfter(...notifications: string[]): Promise<number> {
-        for (const notification of notifications) await handleNotification(ledger, this.store, notification);
-        // The app can report its purchase again at any time.
-        await syncPurchase(ledger, this.store, this.id);
+    async goldAfterNotices(...notifications: string[]): Promise<number> {
+        for (const notification of notifications) await handleNotification(ledger, store, notification);
         return goldOf(game, this.player);
     }
 
-    #transaction(): string {
-        const bought = { transactionId: this.id, appAccountToken: this.player, productId: "com.example.gold500" };
-        return unsigned({ ...APP, ...bought, quantity: 2, ...this.#revocation });
+    /** The app can report its purchase again at any time. */
+    async goldAfter(...notifications: string[]): Promise<number> {
+        await this.goldAfterNotices(...notifications);
+        await syncPurchase(ledger, store, this.player, this.receipt);
+        return goldOf(game, this.player);
     }
 }
 
@@ -98,4 +87,70 @@ test("a refund can arrive before the app reports its purchase", async () => {
         assert.equal(await sale.goldAfter(sale.change("REFUND", revocation)), gold);
         assert.equal(await sale.goldAfter(sale.change("REFUND_REVERSED", {})), 1000);
     }
+});
+
+test("App Review's purchase is paid and refunded, also before the app's first release", async (t) => {
+    production.isReleased = false;
+    t.after(() => (production.isReleased = true));
+    const sale = new Sale(sandbox);
+    store.reviewers.add(sale.player);
+    assert.equal(await sale.goldAfter(), 1000);
+    assert.equal(await sale.goldAfterNotices(sale.change("REFUND", PART)), 700);
+});
+
+test("a tester's purchase in the sandbox pays nothing, even if a reviewer reports it", async () => {
+    const [sale, reviewer] = [new Sale(sandbox), randomUUID()];
+    store.reviewers.add(reviewer);
+    assert.equal(await sale.goldAfterNotices(sale.change("ONE_TIME_CHARGE", {})), 0);
+    for (const reporter of [sale.player, reviewer]) {
+        await assert.rejects(syncPurchase(ledger, store, reporter, sale.receipt), /not one of the reviewers/);
+    }
+    assert.equal(await goldOf(game, sale.player, reviewer), 0);
+});
+
+test("a purchase in the sandbox stays apart from a real one with the same id", async () => {
+    const real = new Sale();
+    const free = new Sale(sandbox, real.bought);
+    store.reviewers.add(real.player);
+    assert.equal(await real.goldAfter(free.change("ONE_TIME_CHARGE", {})), 2000);
+    assert.equal(await real.goldAfter(free.change("REFUND", WHOLE)), 1000);
+});
+
+test("a receipt that was altered pays nothing", async () => {
+    const [real, free] = [new Sale(), new Sale(sandbox)];
+    const forged = real.receipt.replace(/[^.]*$/, free.receipt.split(".")[2]);
+    await assert.rejects(syncPurchase(ledger, store, real.player, forged), { status: 1 });
+    assert.equal(await goldOf(game, real.player), 0);
+});
+
+test("an offer code pays the first player who reports it, and its refunds need no report", async () => {
+    const [sale, other] = [new Sale(production, OFFER_CODE), randomUUID()];
+    assert.equal(await sale.goldAfterNotices(sale.change("ONE_TIME_CHARGE", {})), 0);
+    assert.equal(await sale.goldAfter(), 1000);
+    for (const [revocation, gold] of [[WHOLE, 0] as const, [PART, 700] as const]) {
+        assert.equal(await sale.goldAfterNotices(sale.change("REFUND", revocation)), gold);
+        assert.equal(await sale.goldAfterNotices(sale.change("REFUND_REVERSED", {})), 1000);
+        await syncPurchase(ledger, store, other, sale.receipt);
+        assert.equal(await goldOf(game, other), 0);
+    }
+});
+
+test("an empty appAccountToken counts as none", async () => {
+    assert.equal(await new Sale(production, { ...OFFER_CODE, appAccountToken: "" }).goldAfter(), 1000);
+});
+
+test("an offer code that is refunded before its report keeps its owner after a reversal", async () => {
+    const sale = new Sale(production, OFFER_CODE);
+    assert.equal(await sale.goldAfter(sale.change("REFUND", WHOLE)), 0);
+    assert.equal(await sale.goldAfter(sale.change("REFUND_REVERSED", {})), 1000);
+    assert.equal(await sale.goldAfterNotices(sale.change("REFUND", WHOLE)), 0);
+});
+
+test("two players who report one offer code at once are paid once, and its refund takes that", async () => {
+    const sale = new Sale(production, OFFER_CODE);
+    const players = [sale.player, randomUUID()];
+    await Promise.allSettled(players.map((player) => syncPurchase(ledger, store, player, sale.receipt)));
+    assert.equal(await goldOf(game, ...players), 1000);
+    await handleNotification(ledger, store, sale.change("REFUND", WHOLE));
+    assert.equal(await goldOf(game, ...players), 0);
 });
