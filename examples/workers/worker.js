@@ -3,8 +3,8 @@
 //
 // Setup:
 //   npm ci && npm install --no-save PATH/fence-client-0.9.0.tgz
-//   reward-ledger migrate --store postgres://USER@HOST/DATABASE --schema ledger
-//   psql -f wallet.sql
+//   reward-ledger migrate --store 'postgres://USER@HOST/DATABASE?sslmode=verify-full' --schema ledger
+//   psql 'postgres://USER@HOST/DATABASE?sslmode=verify-full' -f wallet.sql
 //
 // node worker.js PLAYER EVENT AMOUNT TTL_MS WORK_MS
 //   LEASE_SERVERS    the nodes, such as 10.0.0.1:7420,10.0.0.2:7420,10.0.0.3:7420

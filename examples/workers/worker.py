@@ -2,7 +2,8 @@
 
 python worker.py PLAYER EVENT AMOUNT TTL_MS WORK_MS
     REDIS_URL   the lease store, such as redis://127.0.0.1:7420
-    PGHOST, PGUSER, PGDATABASE   as libpq reads them
+    PGHOST, PGUSER, PGDATABASE, PGSSLROOTCERT   as libpq reads them
+    PGSSLMODE   verify-full by default; set it to disable for a server on loopback without TLS
 The database needs the setup in worker.js.
 Prints one line: applied, replayed, voided, stale or held. WORK_MS stands for the work, and for whatever pauses it.
 """
@@ -19,6 +20,8 @@ from psycopg.types.json import Jsonb
 # Another worker holds the lease, or has held it since. This worker must not retry.
 STALE = "FN001"
 GRANT = "SELECT outcome FROM ledger.ledger_grant(%s, %s, %s, %s, %s)"
+# By default, libpq gives the password to any server that answers.
+SSLMODE = os.environ.get("PGSSLMODE", "verify-full")
 
 
 def work(player: int, event: str, amount: int, ttl_ms: int, work_ms: int) -> str:
@@ -38,7 +41,7 @@ def work(player: int, event: str, amount: int, ttl_ms: int, work_ms: int) -> str
         token = issued
         time.sleep(work_ms / 1000)
         # The fence is checked in the transaction that writes, so that no pause in between matters.
-        with psycopg.connect("", autocommit=True) as db:
+        with psycopg.connect("", sslmode=SSLMODE, autocommit=True) as db:
             (outcome,) = db.execute(GRANT, (player, event, Jsonb({"gold": amount}), lease, token)).fetchone()
             return outcome
     except psycopg.Error as error:

@@ -12,6 +12,7 @@ mod workspace;
 // The rules.
 mod arrows;
 mod commands;
+mod database_urls;
 mod exports;
 mod habits;
 mod imports;
