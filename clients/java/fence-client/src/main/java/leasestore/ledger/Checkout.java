@@ -126,7 +126,7 @@ public final class Checkout {
      */
     public List<CheckoutResult> finishAbandoned(Duration olderThan) {
         refuseInTransaction();
-        long millis = Ledger.notNegative("the age", olderThan).toMillis();
+        long millis = Arguments.notNegative("the age", olderThan).toMillis();
         var results = new ArrayList<CheckoutResult>();
         for (PaymentAttempt attempt : ledger.readAttempts("ledger_due_payments(? * interval '1 millisecond')", millis)) {
             if (Thread.currentThread().isInterrupted()) {

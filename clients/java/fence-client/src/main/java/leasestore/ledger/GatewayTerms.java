@@ -9,10 +9,10 @@ final class GatewayTerms {
 
     static void check(Gateway gateway) {
         Objects.requireNonNull(gateway.name(), "the gateway's name");
-        Ledger.notNegative("the gateway's key lifetime", gateway.keyLifetime());
-        gateway.resendWindow().ifPresent(time -> Ledger.notNegative("the gateway's resend window", time));
-        gateway.lookupLag().ifPresent(time -> Ledger.notNegative("the gateway's look-up lag", time));
-        gateway.pendingLifetime().ifPresent(time -> Ledger.notNegative("the gateway's pending lifetime", time));
+        Arguments.notNegative("the gateway's key lifetime", gateway.keyLifetime());
+        gateway.resendWindow().ifPresent(time -> Arguments.notNegative("the gateway's resend window", time));
+        gateway.lookupLag().ifPresent(time -> Arguments.notNegative("the gateway's look-up lag", time));
+        gateway.pendingLifetime().ifPresent(time -> Arguments.notNegative("the gateway's pending lifetime", time));
         if (gateway.pendingLifetime().isPresent() && !canCancel(gateway)) {
             throw new IllegalArgumentException("a gateway with a pending lifetime must implement cancel");
         }

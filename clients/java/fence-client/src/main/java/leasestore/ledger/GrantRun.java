@@ -78,7 +78,7 @@ final class GrantRun {
         if (unsettled == null) {
             admit();
         }
-        boolean ownsLease = !leases.holds(Ledger.playerLease(request.player()));
+        boolean ownsLease = !leases.holds(Arguments.playerLease(request.player()));
         try (var lease = new PendingLease<>(options.maxWait(), this::acquire, Use::close)) {
             Reply reply = sendUntilSettled(lease).orElse(null);
             // The lease is given up meanwhile: the pool's connections may belong to transactions that wait for it.

@@ -70,10 +70,7 @@ public final class Ledger {
 
     /** Returns the name of the lease that {@link #grant}, {@link #spend} and {@link #playerTransaction(String, LedgerWork)} take. */
     public static String playerLease(String player) {
-        if (player == null) {
-            throw new IllegalArgumentException("the player id is null");
-        }
-        return "lock:player-" + player;
+        return Arguments.playerLease(player);
     }
 
     /** Like {@link #playerLease(String)}. */
@@ -123,12 +120,12 @@ public final class Ledger {
 
     /** Sets the TTL of the leases. The default is the client's. */
     public Ledger ttl(Duration ttl) {
-        return with(new LeaseOptions(notNegative("the TTL", ttl), options.maxWait(), options.whenUnavailable(), null));
+        return with(new LeaseOptions(Arguments.notNegative("the TTL", ttl), options.maxWait(), options.whenUnavailable(), null));
     }
 
     /** Sets how long a call waits for its lease, 30 s by default. */
     public Ledger waitUpTo(Duration wait) {
-        return with(new LeaseOptions(options.ttl(), notNegative("the wait", wait), options.whenUnavailable(), null));
+        return with(new LeaseOptions(options.ttl(), Arguments.notNegative("the wait", wait), options.whenUnavailable(), null));
     }
 
     /** Sets what {@link #grant} and {@link #spend} do in an outage of the store. By default, it fails. */
@@ -392,7 +389,7 @@ public final class Ledger {
 
     /** Lists the unresolved and unrecorded payment attempts of at least this age, oldest first. It only reads. */
     public List<PaymentAttempt> openPayments(Duration olderThan) {
-        return readAttempts("ledger_open_payments(? * interval '1 millisecond')", notNegative("the age", olderThan).toMillis());
+        return readAttempts("ledger_open_payments(? * interval '1 millisecond')", Arguments.notNegative("the age", olderThan).toMillis());
     }
 
     List<PaymentAttempt> readAttempts(String function, Object... arguments) {
@@ -456,12 +453,5 @@ public final class Ledger {
             database.transactions.acquired(lease);
         }
         return isCallers;
-    }
-
-    static Duration notNegative(String what, Duration duration) {
-        if (duration == null || duration.isNegative()) {
-            throw new IllegalArgumentException(what + " must not be null or negative, but is " + duration);
-        }
-        return duration;
     }
 }

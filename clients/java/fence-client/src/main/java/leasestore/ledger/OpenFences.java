@@ -32,7 +32,7 @@ final class OpenFences {
 
     /** {@code current} is the connection of the transaction that the call joins, or null. */
     void checkPlayer(String player, Connection current) {
-        Connection fenced = byName.get().get(Ledger.playerLease(player));
+        Connection fenced = byName.get().get(Arguments.playerLease(player));
         if (fenced != null && fenced != current) {
             throw new IllegalStateException("this thread has suspended a transaction that locks player " + player
                 + ", so the call would wait for itself; call the ledger in that transaction, without REQUIRES_NEW or NOT_SUPPORTED");

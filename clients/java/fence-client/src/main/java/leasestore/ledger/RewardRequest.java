@@ -66,7 +66,7 @@ record RewardRequest(String player, String event, Map<String, String> cost, Orde
 
     /** Returns the name of the lease under which the request is recorded. */
     String resource(Lease lease) {
-        String own = Ledger.playerLease(player);
+        String own = Arguments.playerLease(player);
         return own.equals(lease.name()) || lease.names().contains(own) ? own : lease.name();
     }
 

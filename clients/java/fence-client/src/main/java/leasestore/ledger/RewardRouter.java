@@ -128,12 +128,12 @@ final class RewardRouter {
     private Lease leaseIn(Transactions.Joined open, String player, ThreadLeases leases, LeaseOptions options) {
         Optional<RunningWork> fenced =
             RunningWork.find(work -> work.transactions() == transactions && work.lease() != null && work.connection() == open.connection());
-        if (fenced.isPresent() && !leases.holds(Ledger.playerLease(player))) {
+        if (fenced.isPresent() && !leases.holds(Arguments.playerLease(player))) {
             return fenced.get().lease();
         }
         // The holder of the player's lease may be waiting for this transaction's lock.
         Map<String, Lease> locked = database.openFences.lockedPlayers(open.connection());
-        if (locked.containsKey(player) && !leases.holds(Ledger.playerLease(player))) {
+        if (locked.containsKey(player) && !leases.holds(Arguments.playerLease(player))) {
             return locked.get(player);
         }
         ThreadLeases.Use use = leases.takeForTransaction(player, options.waitingAtMost(Lanes.MAX_BLOCKED).within(transactions));

@@ -81,7 +81,7 @@ final class ThreadLeases {
         if (client == null) {
             return Use.UNFENCED;
         }
-        List<String> names = List.of(Ledger.playerLease(player));
+        List<String> names = List.of(Arguments.playerLease(player));
         try {
             return reuse(names).orElseGet(() -> {
                 Use use = acquire.apply(names);
