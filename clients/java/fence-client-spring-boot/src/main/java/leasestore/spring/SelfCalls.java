@@ -3,13 +3,17 @@ package leasestore.spring;
 import java.io.IOException;
 import java.lang.reflect.Method;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Set;
 import java.util.TreeSet;
+import java.util.regex.Pattern;
 import java.util.stream.Collectors;
+import java.util.stream.Stream;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
+import org.springframework.aop.support.AopUtils;
 import org.springframework.asm.ClassReader;
 import org.springframework.asm.ClassVisitor;
 import org.springframework.asm.Handle;
@@ -23,28 +27,32 @@ import org.springframework.util.ClassUtils;
 /** Finds calls of a {@link WithLease} method on {@code this} in a bean's class files. No proxy sees them at run time. */
 final class SelfCalls extends ClassVisitor {
     private static final Logger LOG = LoggerFactory.getLogger(SelfCalls.class);
+    private static final Pattern EXPRESSION = Pattern.compile("#\\{[^}]*}");
 
-    private final String target;
-    /** Methods that take the same lease themselves. */
+    private final Set<String> targets = new HashSet<>();
+    /** Methods that take the same lease themselves, or that never run. */
     private final Set<String> exempt = new HashSet<>();
     private final List<Body> bodies = new ArrayList<>();
     private Type self;
 
-    private SelfCalls(LeasedBean bean, Method method) {
+    private SelfCalls() {
         super(SpringAsmInfo.ASM_VERSION);
-        target = signature(method);
-        bean.methods().stream().filter(other -> template(other).equals(template(method))).map(SelfCalls::signature).forEach(exempt::add);
     }
 
     static Set<String> callers(LeasedBean bean, Method method) {
-        var search = new SelfCalls(bean, method);
-        for (Class<?> type = bean.type(); type != Object.class; type = type.getSuperclass()) {
-            search.self = Type.getType(type);
-            try (var file = type.getResourceAsStream(ClassUtils.getClassFileName(type))) {
-                new ClassReader(file).accept(search, ClassReader.SKIP_DEBUG);
-            } catch (IOException | IllegalArgumentException error) {
-                LOG.debug("cannot read the class file of {}", type, error);
+        var search = new SelfCalls();
+        for (Class<?> type : supertypes(bean.type())) {
+            // A generic supertype calls the method by its erased signature.
+            for (Method declared : type.getDeclaredMethods()) {
+                Method actual = AopUtils.getMostSpecificMethod(declared, bean.type());
+                if (actual.equals(method)) {
+                    search.targets.add(signature(declared));
+                }
+                if (bean.methods().contains(actual) && hasSameLease(actual, method) || declared.isDefault() && !actual.equals(declared)) {
+                    search.exempt.add(Type.getType(type) + signature(declared));
+                }
             }
+            search.read(type);
         }
         return search.bodies.stream().filter(body -> body.callsTarget && !search.holdsLease(body, new HashSet<>()))
             .map(body -> body.name).collect(Collectors.toCollection(TreeSet::new));
@@ -60,9 +68,18 @@ final class SelfCalls extends ClassVisitor {
         return body;
     }
 
+    private void read(Class<?> type) {
+        self = Type.getType(type);
+        try (var file = type.getResourceAsStream(ClassUtils.getClassFileName(type))) {
+            new ClassReader(file).accept(this, ClassReader.SKIP_DEBUG);
+        } catch (IOException | IllegalArgumentException error) {
+            LOG.debug("cannot read the class file of {}", type, error);
+        }
+    }
+
     /** A private method, which includes a lambda, holds the lease if all of its callers do. */
     private boolean holdsLease(Body body, Set<Body> seen) {
-        if (exempt.contains(body.signature) || !seen.add(body)) {
+        if (exempt.contains(body.type + body.signature) || !seen.add(body)) {
             return true;
         }
         List<Body> callers = bodies.stream().filter(caller -> caller.type.equals(body.type) && caller.calls.contains(body.signature)).toList();
@@ -71,6 +88,19 @@ final class SelfCalls extends ClassVisitor {
 
     private static String signature(Method method) {
         return method.getName() + Type.getMethodDescriptor(method);
+    }
+
+    /** The JDK's interfaces are left out, or {@code Predicate.negate} would be a caller in every bean that implements one. */
+    private static List<Class<?>> supertypes(Class<?> type) {
+        Stream<Class<?>> parents = Stream.concat(Stream.ofNullable(type.getSuperclass()), Arrays.stream(type.getInterfaces()));
+        Stream<Class<?>> inherited = parents.filter(parent -> !parent.getName().startsWith("java.")).flatMap(parent -> supertypes(parent).stream());
+        return Stream.concat(Stream.of(type), inherited).distinct().toList();
+    }
+
+    /** Overloads have other parameters, so they need other expressions for one name. */
+    private static boolean hasSameLease(Method one, Method other) {
+        return template(one).equals(template(other))
+            || one.getName().equals(other.getName()) && Arrays.equals(EXPRESSION.split(template(one), -1), EXPRESSION.split(template(other), -1));
     }
 
     private static String template(Method method) {
@@ -110,7 +140,7 @@ final class SelfCalls extends ClassVisitor {
         public void visitMethodInsn(int opcode, String owner, String name, String descriptor, boolean isInterface) {
             if (owner.equals(self.getInternalName())) {
                 calls.add(name + descriptor);
-                callsTarget |= !hasOtherInstance && target.equals(name + descriptor);
+                callsTarget |= !hasOtherInstance && targets.contains(name + descriptor);
             }
             hasOtherInstance |= descriptor.endsWith(self.getDescriptor());
         }

@@ -3,6 +3,7 @@ package leasestore.spring;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import jakarta.annotation.PostConstruct;
 import java.net.InetSocketAddress;
@@ -11,6 +12,7 @@ import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Flow;
 import java.util.concurrent.Future;
+import java.util.function.Predicate;
 import java.util.function.Supplier;
 import java.util.stream.Stream;
 import kotlin.coroutines.Continuation;
@@ -21,6 +23,7 @@ import org.junit.jupiter.api.extension.RegisterExtension;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.beans.factory.config.BeanPostProcessor;
+import org.springframework.boot.autoconfigure.aop.AopAutoConfiguration;
 import org.springframework.boot.builder.SpringApplicationBuilder;
 import org.springframework.context.annotation.Bean;
 import org.springframework.core.PriorityOrdered;
@@ -157,6 +160,67 @@ class StartupTest {
         }
     }
 
+    abstract static class Handler<T> {
+        public void receive(T message) {
+            handle(message);
+        }
+
+        public abstract void handle(T message);
+    }
+
+    interface Job {
+        void run();
+
+        default void tick() {
+            run();
+        }
+    }
+
+    interface DailyJob extends Job {}
+
+    static class Inheriting extends Handler<String> implements DailyJob {
+        @Override
+        @WithLease(name = "a")
+        public void handle(String message) {}
+
+        @Override
+        @WithLease(name = "b")
+        public void run() {}
+
+        @WithLease(name = "c-#{#from}")
+        public void send(long from, long to) {
+            credit(to);
+        }
+
+        @WithLease(name = "c-#{#to}")
+        public void credit(long to) {}
+
+        @WithLease(name = "d-#{#to}")
+        public void credit(String to) {
+            credit(Long.parseLong(to));
+        }
+    }
+
+    static class Overloaded implements Job, Predicate<String> {
+        @Override
+        @WithLease(name = "player-#{#name.strip()}")
+        public boolean test(String name) {
+            return test(name.strip(), 1);
+        }
+
+        @WithLease(name = "player-#{#id}")
+        public boolean test(String id, int times) {
+            return Leases.held("player-" + id).isPresent();
+        }
+
+        @Override
+        @WithLease(name = "job")
+        public void run() {}
+
+        @Override
+        public void tick() {}
+    }
+
     static class Seeder {
         static boolean hasRun;
 
@@ -264,6 +328,21 @@ class StartupTest {
         Fixtures.assertContains("shared: a proxy cannot intercept a static", message);
         Fixtures.assertContains("closed: a proxy cannot intercept a final", message);
         Fixtures.assertContains("target: the call from helper and otherName and reference in the same bean", message);
+    }
+
+    @Test
+    void soIsOneThatASupertypeCalls() {
+        String message = failure(Fixtures.application(STORE, Inheriting.class, AopAutoConfiguration.class));
+        Fixtures.assertContains("handle: the call from receive in the same bean", message);
+        Fixtures.assertContains("run: the call from tick in the same bean", message);
+        Fixtures.assertContains("credit: the call from credit and send in the same bean", message);
+    }
+
+    @Test
+    void anOverloadCanSpellTheSameNameDifferently() {
+        try (var context = Fixtures.application(STORE, Overloaded.class, AopAutoConfiguration.class).run()) {
+            assertTrue(context.getBean(Overloaded.class).test(" ann "));
+        }
     }
 
     @Test
