@@ -3,6 +3,7 @@ package leasestore.spring;
 import java.lang.reflect.Method;
 import java.util.ArrayList;
 import java.util.Arrays;
+import java.util.Calendar;
 import java.util.Collection;
 import java.util.Date;
 import java.util.HashMap;
@@ -79,9 +80,9 @@ final class StableText {
             throw new IllegalArgumentException("a " + value.getClass().getName() + " has no stable text, because its order differs between"
                 + " processes. Use a list or a sorted collection");
         }
-        if (value != null && value.getClass() == Date.class) {
-            throw new IllegalArgumentException("a java.util.Date has no stable text, because each process prints it in its own time zone."
-                + " Use its toInstant(), or a LocalDate");
+        if (value instanceof Date || value instanceof Calendar) {
+            throw new IllegalArgumentException("a " + value.getClass().getName() + " has no stable text, because each process prints it in its own"
+                + " time zone. Use an Instant or a LocalDate, as from toInstant() or toLocalDate()");
         }
         elements(value).forEach(StableText::checkParts);
     }

@@ -4,10 +4,13 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import java.math.BigDecimal;
+import java.sql.Time;
+import java.sql.Timestamp;
 import java.time.DayOfWeek;
 import java.time.LocalDate;
 import java.time.temporal.ChronoUnit;
 import java.util.Date;
+import java.util.GregorianCalendar;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
@@ -109,9 +112,10 @@ class NameTest {
     @ParameterizedTest
     @ValueSource(strings = {"#{#value}", "#{'a' + #value}"})
     void aDateInTheLocalTimeZoneIsRefused(String template) {
-        List.of(new Date(0), new Key(new Date(0))).forEach(value -> assertUnstable(template, value));
+        List.of(new Date(0), new Key(new Date(0)), new java.sql.Date(0), new Time(0), new Timestamp(0), new GregorianCalendar())
+            .forEach(value -> assertUnstable(template, value));
         assertEquals("1970-01-01T00:00:00Z", name("#{#value.toInstant()}", new Date(0)));
-        assertEquals("2026-01-02", name("#{#value}", java.sql.Date.valueOf(DAY)));
+        assertEquals("2026-01-02", name("#{#value.toLocalDate()}", java.sql.Date.valueOf(DAY)));
     }
 
     private void assertUnstable(String template, Object value) {
