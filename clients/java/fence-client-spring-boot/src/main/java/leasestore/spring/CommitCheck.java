@@ -12,20 +12,28 @@ import org.springframework.transaction.ConfigurableTransactionManager;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionExecution;
 import org.springframework.transaction.TransactionExecutionListener;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /** Makes every transaction manager roll back instead of committing on a thread that has lost a lease. */
 final class CommitCheck implements BeanPostProcessor, SmartInitializingSingleton {
     private static final TransactionExecutionListener LISTENER = new TransactionExecutionListener() {
         @Override
         public void beforeBegin(TransactionExecution transaction) {
-            HeldLease.transactionBegan(transaction);
+            MethodLease.all().forEach(held -> held.transactionBegan(transaction));
+        }
+
+        @Override
+        public void afterBegin(TransactionExecution transaction, Throwable failure) {
+            if (failure == null && transaction.isNewTransaction() && TransactionSynchronizationManager.isSynchronizationActive()) {
+                OpenTransaction.began(transaction);
+            }
         }
 
         @Override
         public void beforeCommit(TransactionExecution transaction) {
             // The release of a savepoint commits nothing.
             if (transaction.isNewTransaction()) {
-                HeldLease.checkCommit(held -> held.covers(transaction));
+                MethodLease.all().forEach(held -> held.checkCommit(transaction));
             }
         }
     };

@@ -9,7 +9,9 @@ import leasestore.client.FenceClient;
 import leasestore.client.Lease;
 import leasestore.client.LeaseException;
 import leasestore.client.LeaseHeldException;
+import leasestore.ledger.HeldLease;
 import leasestore.ledger.PendingLease;
+import leasestore.ledger.Transactions.Check;
 import org.aopalliance.intercept.MethodInterceptor;
 import org.aopalliance.intercept.MethodInvocation;
 import org.springframework.aop.ProxyMethodInvocation;
@@ -26,18 +28,20 @@ final class LeaseInterceptor implements MethodInterceptor, SmartInitializingSing
      */
     static final MethodInterceptor INNERMOST = LeaseInterceptor::runMethod;
 
-    /** An attribute of the invocation, because advice can move the method to another thread. */
-    private record Running(LeaseMethod method, Supplier<HeldLease> held) {}
+    /** An attribute of the invocation, because advice can move the method to another thread. The caller is null without spring-tx. */
+    private record Running(LeaseMethod method, Supplier<HeldLease> held, LeaseCaller caller, DefaultFences fences) {}
 
     private final Supplier<FenceClient> client;
     private final ObjectProvider<LeaseMeters> meterBeans;
+    private final Supplier<DefaultFences> fences;
     private final Environment environment;
     private final Map<Method, LeaseMethod> methods = new ConcurrentHashMap<>();
     private volatile LeaseMeters meters = LeaseMeters.NONE;
 
-    LeaseInterceptor(Supplier<FenceClient> client, ObjectProvider<LeaseMeters> meterBeans, Environment environment) {
+    LeaseInterceptor(Supplier<FenceClient> client, ObjectProvider<LeaseMeters> meterBeans, Supplier<DefaultFences> fences, Environment environment) {
         this.client = client;
         this.meterBeans = meterBeans;
+        this.fences = fences;
         this.environment = environment;
     }
 
@@ -45,6 +49,8 @@ final class LeaseInterceptor implements MethodInterceptor, SmartInitializingSing
     @Override
     public void afterSingletonsInstantiated() {
         meters = meterBeans.getIfAvailable(() -> LeaseMeters.NONE);
+        // At shutdown, it would be too late to create this bean.
+        fences.get();
     }
 
     LeaseMethod parse(Method method) {
@@ -54,64 +60,54 @@ final class LeaseInterceptor implements MethodInterceptor, SmartInitializingSing
     @Override
     public Object invoke(MethodInvocation call) throws Throwable {
         LeaseMethod method = parse(AopUtils.getMostSpecificMethod(call.getMethod(), AopUtils.getTargetClass(call.getThis())));
-        var key = new HeldLease.Key(client.get(), method.name(call.getArguments()));
-        Map<HeldLease.Key, HeldLease> leases = HeldLease.BY_THREAD.get();
-        HeldLease reused = leases.get(key);
+        String name = method.name(call.getArguments());
+        HeldLease reused = HeldLease.find(client.get(), name).orElse(null);
         if (reused != null) {
-            reused.lease.check();
+            reused.lease().check();
             reused.checkReuse(method::refuse);
             return proceed(call, method, () -> reused);
         }
         if (Libraries.TRANSACTIONS && method.canAcquireAgain() && TransactionalCall.applies(call)) {
-            return new TransactionalCall(method, key, wait -> acquire(method, key, wait)).run(call);
+            return new TransactionalCall(method, wait -> acquire(method, name, wait)).run(call, this);
         }
-        HeldLease held = acquire(method, key, method.wait);
+        HeldLease held = acquire(method, name, method.wait);
         if (held == null) {
             return Results.skipped(call.getMethod().getReturnType());
         }
-        leases.put(key, held);
-        Runnable end = () -> {
-            leases.remove(key);
-            held.leave();
-        };
         try {
             return proceed(call, method, () -> held);
         } finally {
-            if (!Libraries.TRANSACTIONS || !Transactions.runAfterCurrent(end)) {
-                end.run();
+            if (!Libraries.TRANSACTIONS || !Transactions.runAfterCurrent(held::close)) {
+                held.close();
             }
         }
     }
 
     /** Runs the inner advice and the method. Until the method begins, {@link TransactionalCall} can replace its lease. */
-    static Object proceed(MethodInvocation call, LeaseMethod method, Supplier<HeldLease> held) throws Throwable {
-        ((ProxyMethodInvocation) call).setUserAttribute(Running.class.getName(), new Running(method, held));
-        HeldLease first = held.get();
+    Object proceed(MethodInvocation call, LeaseMethod method, Supplier<HeldLease> held) throws Throwable {
+        LeaseCaller caller = Libraries.TRANSACTIONS ? new LeaseCaller(method.allowsEarlierReads, call.getArguments()) : null;
+        ((ProxyMethodInvocation) call).setUserAttribute(Running.class.getName(), new Running(method, held, caller, fences.get()));
         Lease outerLease = Leases.CURRENT.get();
-        StaleEntities outerWatch = first.staleEntities;
-        Leases.CURRENT.set(first.lease);
-        try (StaleEntities watch = StaleEntities.watch(first.lease)) {
-            first.staleEntities = watch;
+        Leases.CURRENT.set(held.get().lease());
+        try {
             Object result = call.proceed();
             return Results.holdDuring(result, call.getMethod().getReturnType(), held.get());
         } finally {
-            first.staleEntities = outerWatch;
             Leases.CURRENT.set(outerLease);
         }
     }
 
     private static Object runMethod(MethodInvocation call) throws Throwable {
-        if (Libraries.TRANSACTIONS) {
-            TransactionalCall.transactionBegan(call);
-            Transactions.checkBeforeCommit(Leases.CURRENT.get());
-        }
         if (!(((ProxyMethodInvocation) call).getUserAttribute(Running.class.getName()) instanceof Running running)) {
             return call.proceed();
+        }
+        if (Libraries.TRANSACTIONS) {
+            TransactionalCall.transactionBegan(call);
         }
         HeldLease held = running.held.get();
         held.join();
         try {
-            Object result = call.proceed();
+            Object result = Libraries.TRANSACTIONS ? runChecked(call, running, held) : call.proceed();
             Results.check(result, running.method);
             return Results.holdDuring(result, call.getMethod().getReturnType(), held);
         } finally {
@@ -119,9 +115,22 @@ final class LeaseInterceptor implements MethodInterceptor, SmartInitializingSing
         }
     }
 
+    private static Object runChecked(MethodInvocation call, Running running, HeldLease held) throws Throwable {
+        if (held instanceof MethodLease own) {
+            Transactions.checkBeforeCommit(own);
+        } else if (running.caller.isSuspended()) {
+            throw running.method.refuse("the ledger holds " + held.lease().name() + " for a suspended transaction, whose locks this method would"
+                + " wait for. Call it after that transaction, or without REQUIRES_NEW and NOT_SUPPORTED");
+        }
+        Check check = running.caller.enter(held.lease(), held);
+        try (check) {
+            return running.method.isFenced ? running.fences.proceed(call, held, running.caller.isJoined()) : call.proceed();
+        }
+    }
+
     /** Returns null if the call is to be skipped. */
-    private HeldLease acquire(LeaseMethod method, HeldLease.Key key, Duration wait) {
-        Supplier<Lease> acquire = () -> method.request(key.client(), key.name(), wait).acquire();
+    private HeldLease acquire(LeaseMethod method, String name, Duration wait) {
+        Supplier<Lease> acquire = () -> method.request(client.get(), name, wait).acquire();
         long start = System.nanoTime();
         Lease lease;
         try {
@@ -138,8 +147,9 @@ final class LeaseInterceptor implements MethodInterceptor, SmartInitializingSing
         }
         try {
             meters.acquireEnded(method, "granted", start);
-            StaleEntities.note(lease);
-            return new HeldLease(lease, meters.holdStarted(method, lease));
+            var held = new MethodLease(client.get(), lease, meters.holdStarted(method, lease));
+            held.open();
+            return held;
         } catch (RuntimeException error) {
             lease.close();
             throw error;

@@ -19,6 +19,8 @@ final class LeaseMethod {
     private static final Duration MIN_TTL = Duration.ofMillis(21);
 
     final boolean skipIfHeld;
+    final boolean isFenced;
+    final boolean allowsEarlierReads;
     final Duration wait;
     private final Method method;
     private final String label;
@@ -32,6 +34,8 @@ final class LeaseMethod {
         label = ClassUtils.getQualifiedMethodName(method);
         WithLease annotation = AnnotatedElementUtils.findMergedAnnotation(method, WithLease.class);
         skipIfHeld = annotation.skipIfHeld();
+        isFenced = annotation.fenced();
+        allowsEarlierReads = annotation.allowEarlierReads();
         try {
             Results.checkSignature(method, this);
             name = new NameTemplate(environment.resolveRequiredPlaceholders(annotation.name()), method);

@@ -2,6 +2,7 @@ package leasestore.spring;
 
 import io.micrometer.core.instrument.MeterRegistry;
 import java.nio.file.Path;
+import java.util.List;
 import java.util.Optional;
 import leasestore.client.FenceClient;
 import leasestore.client.FenceClientBuilder;
@@ -68,8 +69,10 @@ public class LeaseStoreAutoConfiguration {
 
     @Bean
     @Role(BeanDefinition.ROLE_INFRASTRUCTURE)
-    static LeaseInterceptor withLeaseInterceptor(ObjectProvider<FenceClient> client, ObjectProvider<LeaseMeters> meters, Environment environment) {
-        return new LeaseInterceptor(SingletonSupplier.of(client::getObject), meters, environment);
+    static LeaseInterceptor withLeaseInterceptor(ObjectProvider<FenceClient> client, ObjectProvider<LeaseMeters> meters,
+                                                 ObjectProvider<DefaultFences> fences, Environment environment) {
+        var fencesOrNone = SingletonSupplier.of(() -> fences.getIfAvailable(() -> new DefaultFences(List::of)));
+        return new LeaseInterceptor(SingletonSupplier.of(client::getObject), meters, fencesOrNone, environment);
     }
 
     @Bean

@@ -4,6 +4,7 @@ import java.util.List;
 import java.util.Optional;
 import java.util.function.Supplier;
 import leasestore.client.Lease;
+import leasestore.ledger.HeldLease;
 
 /** Gives a {@link WithLease} method its lease. */
 public final class Leases {
@@ -24,36 +25,22 @@ public final class Leases {
         return lease;
     }
 
-    /** Returns the lease that {@link WithLease} holds under this name on this thread. It may have been lost. */
+    /** Returns the lease that {@link WithLease} or the ledger holds under this name on this thread. It may have been lost. */
     public static Optional<Lease> held(String name) {
-        return find(name).map(held -> held.lease);
+        return HeldLease.ofThread().stream().map(HeldLease::lease).filter(lease -> lease.names().contains(name)).findAny();
     }
 
     /**
-     * Like {@link #held}, for further work under that lease. The ledger calls it.
-     *
-     * @throws IllegalStateException if a future that was returned under the lease has not completed
-     */
-    public static Optional<Lease> reuse(String name) {
-        find(name).ifPresent(held -> held.checkReuse(IllegalStateException::new));
-        return held(name);
-    }
-
-    /**
-     * Runs {@code work}, whose transactions commit even if a lease that this thread already has is lost. Use it for a
-     * record that must survive the loss, such as a gateway's answer. A transaction that commits later is checked as usual.
+     * Runs {@code work}, whose transactions are not fenced, and commit even if a lease that this thread already has is lost. Use it
+     * for a record that must survive the loss, such as a gateway's answer. A transaction that commits later is checked as usual.
      */
     public static <T> T withoutCommitCheck(Supplier<T> work) {
-        List<HeldLease> checked = HeldLease.BY_THREAD.get().values().stream().filter(held -> held.checksCommits).toList();
+        List<MethodLease> checked = MethodLease.all().filter(held -> held.checksCommits).toList();
         checked.forEach(held -> held.checksCommits = false);
         try {
             return work.get();
         } finally {
             checked.forEach(held -> held.checksCommits = true);
         }
-    }
-
-    private static Optional<HeldLease> find(String name) {
-        return HeldLease.BY_THREAD.get().values().stream().filter(held -> held.lease.name().equals(name)).findAny();
     }
 }

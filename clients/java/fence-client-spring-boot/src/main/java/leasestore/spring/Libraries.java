@@ -10,6 +10,7 @@ final class Libraries {
     static final boolean JDBC = has("org.springframework.jdbc.datasource.ConnectionHolder");
     static final boolean JPA = has("jakarta.persistence.EntityManager") && has("org.springframework.orm.jpa.EntityManagerHolder");
     static final boolean HIBERNATE = has("org.hibernate.Session");
+    static final boolean TESTS = has("org.springframework.test.context.transaction.TestTransaction");
 
     private Libraries() {}
 

@@ -2,6 +2,7 @@ package leasestore.spring;
 
 import jakarta.persistence.EntityManager;
 import java.util.List;
+import org.hibernate.FlushMode;
 import org.hibernate.Session;
 import org.hibernate.engine.spi.SessionImplementor;
 import org.hibernate.resource.jdbc.spi.LogicalConnectionImplementor;
@@ -16,6 +17,11 @@ final class PersistenceContexts {
     static List<SessionImplementor> sessions() {
         return holders().stream().map(EntityManagerHolder::getEntityManager).filter(EntityManager::isOpen).map(EntityManager::getDelegate)
             .filter(SessionImplementor.class::isInstance).map(SessionImplementor.class::cast).toList();
+    }
+
+    /** Requires Hibernate. Spring gives a read-only transaction the manual mode. */
+    static void flush() {
+        sessions().stream().filter(session -> session.isTransactionInProgress() && session.getHibernateFlushMode() != FlushMode.MANUAL).forEach(Session::flush);
     }
 
     /** Returns whether this is a context of open-in-view that has neither a connection nor entities, which a rollback would detach. */

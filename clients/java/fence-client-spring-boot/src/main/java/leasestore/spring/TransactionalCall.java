@@ -1,9 +1,9 @@
 package leasestore.spring;
 
 import java.time.Duration;
-import java.util.Map;
 import java.util.function.Function;
 import leasestore.client.Lease;
+import leasestore.ledger.HeldLease;
 import leasestore.ledger.PendingLease;
 import org.aopalliance.aop.Advice;
 import org.aopalliance.intercept.MethodInvocation;
@@ -28,13 +28,10 @@ final class TransactionalCall {
     }
 
     private final LeaseMethod method;
-    private final HeldLease.Key key;
     private final Function<Duration, HeldLease> acquire;
-    private final Map<HeldLease.Key, HeldLease> leases = HeldLease.BY_THREAD.get();
 
-    TransactionalCall(LeaseMethod method, HeldLease.Key key, Function<Duration, HeldLease> acquire) {
+    TransactionalCall(LeaseMethod method, Function<Duration, HeldLease> acquire) {
         this.method = method;
-        this.key = key;
         this.acquire = acquire;
     }
 
@@ -72,16 +69,16 @@ final class TransactionalCall {
         }
     }
 
-    Object run(MethodInvocation call) throws Throwable {
+    Object run(MethodInvocation call, LeaseInterceptor interceptor) throws Throwable {
         boolean canRestart = canRestart();
         Lease outer = Leases.CURRENT.get();
         var invocation = (ProxyMethodInvocation) call;
-        try (var pending = new PendingLease<>(method.wait, this::hold, HeldLease::leave)) {
+        try (var pending = new PendingLease<>(method.wait, this::hold, HeldLease::close)) {
             invocation.setUserAttribute(ATTRIBUTE, (Runnable) () -> begin(pending, canRestart));
             while (true) {
                 pending.beforeConnect();
                 try {
-                    return LeaseInterceptor.proceed(invocation.invocableClone(), method, pending::get);
+                    return interceptor.proceed(invocation.invocableClone(), method, pending::get);
                 } catch (Restart restart) {
                     if (Libraries.JPA) {
                         PersistenceContexts.disconnect();
@@ -91,7 +88,6 @@ final class TransactionalCall {
         } finally {
             // The tries of a retry library share the attributes, and the next try may not come through here.
             invocation.setUserAttribute(ATTRIBUTE, null);
-            leases.remove(key);
             Leases.CURRENT.set(outer);
         }
     }
@@ -107,16 +103,14 @@ final class TransactionalCall {
         }
         // The level is a default of the pool or the database. A new lease would be younger than the snapshot, so this one is reported lost.
         if (Transactions.mayHaveSnapshot()) {
-            leases.get(key).lease.check();
+            Leases.current().check();
         }
         pending.afterConnect(false);
     }
 
     private HeldLease hold(Duration wait) {
-        leases.remove(key);
         HeldLease held = acquire.apply(wait);
-        leases.put(key, held);
-        Leases.CURRENT.set(held.lease);
+        Leases.CURRENT.set(held.lease());
         return held;
     }
 

@@ -3,7 +3,6 @@ package leasestore.spring;
 import java.sql.Connection;
 import java.util.Collection;
 import java.util.stream.Stream;
-import leasestore.client.Lease;
 import org.springframework.jdbc.datasource.ConnectionHolder;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
@@ -43,12 +42,12 @@ final class Transactions {
         return true;
     }
 
-    static void checkBeforeCommit(Lease lease) {
+    static void checkBeforeCommit(MethodLease held) {
         if (TransactionSynchronizationManager.isSynchronizationActive() && TransactionSynchronizationManager.isActualTransactionActive()) {
             TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
                 @Override
                 public void beforeCommit(boolean readOnly) {
-                    HeldLease.checkCommit(held -> held.lease == lease);
+                    held.checkCommit(this);
                 }
             });
         }

@@ -12,18 +12,18 @@ import java.lang.annotation.Target;
  * <pre>
  * &#64;WithLease(name = "lock:player-#{#playerId}", waitUpTo = "10s")
  * &#64;Transactional
- * public void grant(long playerId) { write(Leases.current().token()); }
+ * public void levelUp(long playerId) { players.findById(playerId).orElseThrow().level++; }
  * </pre>
  *
- * <p>The lease is acquired before the method's transaction begins, and released after it has ended. If the caller
- * already has a transaction, the lease is kept until that one ends. Once the lease is lost, every transaction on
- * this thread rolls back at its commit, with a {@link leasestore.client.LeaseLostException}. A process can pause after
- * this check, so writes still need the token.
+ * <p>The lease is acquired before the method's transaction begins, and released after it has ended. A call that would join its
+ * caller's transaction is refused, and so is saving an entity that was not read under the lease. Once the lease is lost, every
+ * transaction on this thread rolls back at its commit, with a {@link leasestore.client.LeaseLostException}. A process can pause
+ * after this check, so writes that are not {@linkplain #fenced fenced} still need the token.
  *
  * <p>If the method returns a {@code CompletionStage}, the lease is kept until it completes. Other results that can work
  * after the return, such as a stream or a plain {@code Future}, are refused.
  *
- * <p>A thread that holds a name through this annotation reuses that lease in further annotated calls. If the lease cannot
+ * <p>A thread that holds a name through this annotation or the ledger reuses that lease in nested calls. If the lease cannot
  * be acquired, the method does not run and the caller gets a {@link leasestore.client.LeaseException}. A proxy takes the
  * lease, so startup refuses private, static, final, init and destroy methods, and the calls within the bean that it can detect.
  */
@@ -56,4 +56,16 @@ public @interface WithLease {
 
     /** How long after the grant the lease is lost, even if the method is still running. The method is not interrupted. */
     String maxHold() default "";
+
+    /**
+     * Whether the application's ledger, if it has one, fences the transactions that the method begins on the ledger's transaction manager.
+     * It must be false if one of them writes at a level above {@code READ COMMITTED}.
+     */
+    boolean fenced() default true;
+
+    /**
+     * Declares that the caller reads nothing that the lease protects. The method can then join the caller's transaction, which keeps the
+     * lease until it ends, and save entities that were read before the lease.
+     */
+    boolean allowEarlierReads() default false;
 }

@@ -71,12 +71,12 @@ class WithLeaseTest {
             return work.get();
         }
 
-        @WithLease(name = "lock:player-#{#p0}")
+        @WithLease(name = "lock:player-#{#p0}", allowEarlierReads = true)
         public <T> T plain(Object player, Supplier<T> work) {
             return work.get();
         }
 
-        @WithLease(name = NAME)
+        @WithLease(name = NAME, allowEarlierReads = true)
         public CompletableFuture<String> later(CompletableFuture<String> work) {
             return work;
         }

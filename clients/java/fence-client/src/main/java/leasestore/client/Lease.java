@@ -26,6 +26,7 @@ public final class Lease implements AutoCloseable {
     /** Whether {@link LeaseRequest#call} releases it. Only the acquirer uses this field. */
     boolean endsWithWork;
     private final FenceClient client;
+    private final long acquiredAt = System.nanoTime();
     private final CompletableFuture<LeaseLostException> loss;
     private final AtomicBoolean released = new AtomicBoolean();
 
@@ -83,6 +84,11 @@ public final class Lease implements AutoCloseable {
     /** Returns whether {@link #release()} or {@link #close()} has been called. */
     public boolean isReleased() {
         return released.get();
+    }
+
+    /** Returns whether it was acquired no later than a reading of {@link System#nanoTime()}. */
+    public boolean wasAcquiredBy(long nanoTime) {
+        return acquiredAt - nanoTime <= 0;
     }
 
     /**

@@ -144,7 +144,7 @@ public final class Checkout {
         return ledger.metrics().measure("payment." + request.intent(), CheckoutResult::outcome, () -> {
             String own = orderLease(OrderIds.complete(request.order()));
             try (ThreadLeases.Use use = leasing.take(List.of(own))) {
-                return new PaymentRun(leasing, use.lease(), callbacks, kind).run(request);
+                return ledger.database().transactions.runCheckout(() -> new PaymentRun(leasing, use.lease(), callbacks, kind).run(request));
             }
         });
     }

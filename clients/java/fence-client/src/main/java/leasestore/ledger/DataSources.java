@@ -9,11 +9,12 @@ import javax.sql.DataSource;
 final class DataSources {
     private static final String DRIVER_SOURCE = "org.postgresql.ds.PGSimpleDataSource";
     private static final String HIKARI = "com.zaxxer.hikari.HikariDataSource";
-    /** These are null without Spring. */
-    private static final Class<?> SYNCHRONIZATIONS = spring("transaction.support.TransactionSynchronizationManager");
-    private static final Class<?> DELEGATING = spring("jdbc.datasource.DelegatingDataSource");
-    private static final Class<?> LENDING = spring("jdbc.datasource.TransactionAwareDataSourceProxy");
-    private static final Class<?> LAZY = spring("jdbc.datasource.LazyConnectionDataSourceProxy");
+    /** These are null without their library. */
+    private static final Class<?> HIKARI_CLASS = load(HIKARI);
+    private static final Class<?> SYNCHRONIZATIONS = load("org.springframework.transaction.support.TransactionSynchronizationManager");
+    private static final Class<?> DELEGATING = load("org.springframework.jdbc.datasource.DelegatingDataSource");
+    private static final Class<?> LENDING = load("org.springframework.jdbc.datasource.TransactionAwareDataSourceProxy");
+    private static final Class<?> LAZY = load("org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy");
 
     private DataSources() {}
 
@@ -45,6 +46,16 @@ final class DataSources {
             Object pool = behindLazyProxy(source);
             return pool.getClass().getName().equals(HIKARI) && isPlain(pool) && (boolean) get(pool, "isAutoCommit");
         } catch (ReflectiveOperationException unknownVersion) {
+            return false;
+        }
+    }
+
+    /** With autocommit off, HikariCP sets a connection's schema in a transaction that it leaves open. The first rollback undoes that. */
+    static boolean canLoseSchema(DataSource source) {
+        try {
+            Object pool = HIKARI_CLASS != null && source.isWrapperFor(HIKARI_CLASS) ? source.unwrap(HIKARI_CLASS) : null;
+            return pool != null && !(boolean) get(pool, "isAutoCommit") && get(pool, "getSchema") != null;
+        } catch (ReflectiveOperationException | SQLException | RuntimeException unknownWrapper) {
             return false;
         }
     }
@@ -93,9 +104,9 @@ final class DataSources {
         return (boolean) SYNCHRONIZATIONS.getMethod(question).invoke(null);
     }
 
-    private static Class<?> spring(String name) {
+    private static Class<?> load(String name) {
         try {
-            return Class.forName("org.springframework." + name, false, DataSources.class.getClassLoader());
+            return Class.forName(name, false, DataSources.class.getClassLoader());
         } catch (ClassNotFoundException absent) {
             return null;
         }

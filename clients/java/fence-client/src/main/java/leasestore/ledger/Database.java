@@ -102,6 +102,17 @@ final class Database {
             + "then runs in a transaction, and needs a second connection after a commit. For a Ledger bean of your own, call shareStatements");
     }
 
+    /** Calls check this each time, because a data source can select a pool by tenant. */
+    Optional<String> poolProblem() {
+        try {
+            return Optional.of("HikariCP has a schema and no autocommit, so a rollback returns a connection to the default schema, whose wallet "
+                + "would then be paid; remove HikariCP's schema, and add currentSchema to the JDBC URL")
+                .filter(problem -> DataSources.canLoseSchema(transactions.dataSource()));
+        } catch (UnsupportedOperationException onlyTransactionsWork) {
+            return Optional.empty();
+        }
+    }
+
     /** A ledger on a data source would write on a second connection, and its entries would outlast the transaction's rollback. */
     void refuseBesideSpringTransaction() {
         if (transactions instanceof JdbcTransactions && DataSources.hasSpringTransaction(transactions.dataSource())) {
@@ -138,6 +149,9 @@ final class Database {
 
     /** Like {@link #schema}, and refuses a ledger that is missing or older than this client. It must not run under another call's timeout. */
     Schema checkedSchema(Connection connection) throws SQLException {
+        poolProblem().ifPresent(problem -> {
+            throw new IllegalStateException(problem);
+        });
         Schema schema = Jdbc.withTimeout(connection, callTimeout, () -> schema(connection));
         String place = place(connection, schema);
         if (!checked.contains(place)) {
@@ -204,6 +218,15 @@ final class Database {
             sharedSchema = found.get(place);
         }
         return found.get(place);
+    }
+
+    /** An application's tests can replace its database with one that has no ledger. A failure is left to the next statement. */
+    static boolean isSupported(Connection connection) {
+        try {
+            return SUPPORTED.matcher(connection.getMetaData().getDatabaseProductName()).find();
+        } catch (SQLException unknown) {
+            return true;
+        }
     }
 
     static void checkProduct(Connection connection) throws SQLException {

@@ -120,17 +120,25 @@ public final class Ledger {
 
     /** Sets the TTL of the leases. The default is the client's. */
     public Ledger ttl(Duration ttl) {
-        return with(new LeaseOptions(Arguments.notNegative("the TTL", ttl), options.maxWait(), options.whenUnavailable(), null));
+        return with(options.withTtl(Arguments.notNegative("the TTL", ttl)));
     }
 
     /** Sets how long a call waits for its lease, 30 s by default. */
     public Ledger waitUpTo(Duration wait) {
-        return with(new LeaseOptions(options.ttl(), Arguments.notNegative("the wait", wait), options.whenUnavailable(), null));
+        return with(options.waiting(Arguments.notNegative("the wait", wait)));
     }
 
     /** Sets what {@link #grant} and {@link #spend} do in an outage of the store. By default, it fails. */
     public Ledger whenStoreUnavailable(WhenStoreUnavailable action) {
-        return with(new LeaseOptions(options.ttl(), options.maxWait(), Objects.requireNonNull(action, "action"), null));
+        return with(options.withOutageAction(Objects.requireNonNull(action, "action")));
+    }
+
+    /**
+     * Declares that the callers of {@code transaction}, {@code playerTransaction} and {@code fence} read nothing that the lease protects.
+     * In Spring, those calls can then take a lease inside an open transaction, and save entities that were read before it.
+     */
+    public Ledger allowEarlierReads() {
+        return with(options.allowingEarlierReads());
     }
 
     /** Installs or upgrades the schema. It changes nothing in a ledger that is up to date. */
@@ -174,6 +182,11 @@ public final class Ledger {
      */
     public Optional<String> sharingProblem() {
         return database.sharingProblem();
+    }
+
+    /** Returns why the pool's settings could send a call to the wrong schema. It needs no connection. The Spring Boot module calls it at startup. */
+    public Optional<String> poolProblem() {
+        return database.poolProblem();
     }
 
     /** Returns the unquoted name of the ledger's schema, for use in your own SQL. It may need a connection, unless the schema was set. */
@@ -293,9 +306,10 @@ public final class Ledger {
 
     /**
      * Acquires the lease, runs the work in a fenced transaction, commits and releases. A committed transaction returns
-     * its result even if the lease was lost meanwhile. The call joins an open Spring transaction, and then keeps the
+     * its result even if the lease was lost meanwhile. If the call joins an open Spring transaction, it keeps the
      * lease until that one ends.
      *
+     * @throws IllegalStateException if a Spring transaction began before the lease, unless {@link #allowEarlierReads} was called
      * @throws LeaseHeldException if another holder kept the lease for the whole wait
      * @throws StaleTokenException if a later holder has taken over
      * @throws UnknownOutcomeException if the reply to the acquire or the commit was lost, or the wait for a synchronous standby was canceled
@@ -312,7 +326,7 @@ public final class Ledger {
     /** Like {@link #transaction(String, LedgerWork)}, under a lease that the caller holds and releases. */
     public <T, E extends Exception> T transaction(Lease lease, LedgerWork<T, E> work) throws E {
         database.refuseBesideSpringTransaction();
-        return database.metrics.measureTransaction(() -> run(Objects.requireNonNull(lease, "lease"), work));
+        return database.metrics.measureTransaction(() -> run(Objects.requireNonNull(lease, "lease"), checked(work)));
     }
 
     /** Like {@link #transaction(String, LedgerWork)}, under the player's lease. The player's grants, spends and voids wait for it. */
@@ -367,11 +381,20 @@ public final class Ledger {
         if (!isInTransaction()) {
             throw new NoTransactionException("a fence needs an open transaction; make the method @Transactional, or use Ledger.transaction");
         }
-        Transactions.Joined open = database.transactions.join();
-        if (adopt(lease)) {
-            open.refuseStaleChanges(lease);
+        LedgerTransaction tx = under(lease).attach(database.transactions.join());
+        caller().enterUntilCommit(lease, leases.holderOf(lease).orElse(null));
+        return tx;
+    }
+
+    /** Fences a transaction that a framework has just begun under a lease, if this ledger can. It is for framework integrations. */
+    public void fenceByDefault(HeldLease held) {
+        // A suspended transaction that has the fence would block this one.
+        if (leases.hasClientOf(held) && !database.openFences.has(held.lease().name()) && database.transactions.acceptsDefaultFence()) {
+            Transactions.Joined open = database.transactions.join();
+            if (Database.isSupported(open.connection())) {
+                under(held.lease()).attachByDefault(open);
+            }
         }
-        return under(lease).attach(open);
     }
 
     /** Joins the caller's transaction without a lease. End it with {@link LedgerTransaction#commit}. */
@@ -420,7 +443,8 @@ public final class Ledger {
         return new Ledger(database, rewards, leases, changed);
     }
 
-    private <T, E extends Exception> T acquireAndRun(List<String> names, Consumer<LedgerTransaction> locks, LedgerWork<T, E> work) throws E {
+    private <T, E extends Exception> T acquireAndRun(List<String> names, Consumer<LedgerTransaction> locks, LedgerWork<T, E> unchecked) throws E {
+        LedgerWork<T, E> work = checked(unchecked);
         if (isInTransaction()) {
             Transactions.Joined open = database.transactions.join();
             ThreadLeases.Use use = PoolStalls.awaitLease(() -> leases.take(names, options.within(database.transactions)));
@@ -440,18 +464,21 @@ public final class Ledger {
         if (!isInTransaction()) {
             return under(lease).inNew(false, work);
         }
-        if (lease != null) {
-            adopt(lease);
-        }
         return under(lease).inJoined(database.transactions.join(), work);
     }
 
-    /** Returns whether the caller has acquired the lease itself. For the framework, such a lease begins at its first fence. */
-    private boolean adopt(Lease lease) {
-        boolean isCallers = !lease.names().stream().allMatch(leases::holds);
-        if (isCallers) {
-            database.transactions.acquired(lease);
-        }
-        return isCallers;
+    /** Lets the framework refuse work that could act on what its caller has read before the lease. */
+    private <T, E extends Exception> LedgerWork<T, E> checked(LedgerWork<T, E> work) {
+        Transactions.Caller caller = caller();
+        return tx -> {
+            Transactions.Check check = caller.enter(tx.lease(), leases.holderOf(tx.lease()).orElse(null));
+            try (check) {
+                return work.run(tx);
+            }
+        };
+    }
+
+    private Transactions.Caller caller() {
+        return database.transactions.caller(options.allowsEarlierReads());
     }
 }

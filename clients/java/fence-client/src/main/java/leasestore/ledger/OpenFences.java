@@ -25,6 +25,10 @@ final class OpenFences {
         };
     }
 
+    boolean has(String name) {
+        return byName.get().containsKey(name);
+    }
+
     /** Returns the players that a transaction has locked, each with its lease or null. Changes last only if the transaction was added. */
     Map<String, Lease> lockedPlayers(Connection connection) {
         return playersByConnection.get().getOrDefault(connection, new HashMap<>());

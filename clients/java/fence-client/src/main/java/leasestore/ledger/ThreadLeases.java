@@ -1,11 +1,8 @@
 package leasestore.ledger;
 
 import java.util.List;
-import java.util.Map;
 import java.util.Optional;
-import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.BooleanSupplier;
-import java.util.function.Consumer;
 import java.util.function.Function;
 import leasestore.client.FenceClient;
 import leasestore.client.Lease;
@@ -15,7 +12,7 @@ import leasestore.client.LeaseRequest;
 import leasestore.client.StoreUnavailableException;
 import leasestore.client.UnknownOutcomeException;
 
-/** The leases that a ledger holds for each thread. Leases are not reentrant, so a nested call must reuse one. */
+/** Acquires the leases of a ledger's calls, or reuses those that the thread holds. */
 final class ThreadLeases {
     /** One call's use of a lease. Closing it releases the lease if that call acquired it. */
     record Use(Lease lease, Runnable release) implements AutoCloseable {
@@ -30,8 +27,6 @@ final class ThreadLeases {
     /** Null in a ledger without a store. */
     private final FenceClient client;
     private final Transactions transactions;
-    /** Another thread can release a {@link PendingLease}. */
-    private final ThreadLocal<Map<String, Lease>> held = ThreadLocal.withInitial(ConcurrentHashMap::new);
     private final LeaseLoans loans = new LeaseLoans();
 
     ThreadLeases(FenceClient client, Transactions transactions) {
@@ -41,7 +36,17 @@ final class ThreadLeases {
 
     /** Returns whether the ledger or the framework holds this name for this thread. */
     boolean holds(String name) {
-        return name != null && held.get().containsKey(name) || transactions.heldLease(name).isPresent();
+        return find(name).isPresent();
+    }
+
+    /** Returns nothing for a lease that the application has acquired itself. */
+    Optional<HeldLease> holderOf(Lease lease) {
+        return HeldLease.find(client, lease.name()).filter(held -> held.lease() == lease);
+    }
+
+    /** The tokens of another client's store must not reach this ledger's fences. */
+    boolean hasClientOf(HeldLease held) {
+        return held.client == client;
     }
 
     Use take(List<String> names, LeaseOptions options) {
@@ -51,7 +56,8 @@ final class ThreadLeases {
         LeaseRequest request = request(names, options).waitUpTo(options.maxWait());
         return reuse(names).orElseGet(() -> {
             transactions.beforeWait();
-            return hold(request.acquire(), Lease::close);
+            Lease lease = request.acquire();
+            return hold(new Use(lease, lease::close));
         });
     }
 
@@ -83,10 +89,7 @@ final class ThreadLeases {
         }
         List<String> names = List.of(Arguments.playerLease(player));
         try {
-            return reuse(names).orElseGet(() -> {
-                Use use = acquire.apply(names);
-                return hold(use.lease(), lease -> use.close());
-            });
+            return reuse(names).orElseGet(() -> hold(acquire.apply(names)));
         } catch (StoreUnavailableException | UnknownOutcomeException outage) {
             if (options.whenUnavailable() == WhenStoreUnavailable.FAIL) {
                 throw outage;
@@ -115,7 +118,7 @@ final class ThreadLeases {
 
     private Optional<Use> reuse(List<String> names) {
         for (String name : names) {
-            Lease outer = transactions.heldLease(name).orElse(held.get().get(name));
+            Lease outer = find(name).orElse(null);
             if (outer != null && outer.names().containsAll(names)) {
                 return Optional.of(new Use(outer, () -> {}));
             } else if (outer != null) {
@@ -125,14 +128,15 @@ final class ThreadLeases {
         return Optional.empty();
     }
 
-    private Use hold(Lease lease, Consumer<Lease> release) {
-        Map<String, Lease> leases = held.get();
-        List<String> names = lease.names();
-        transactions.acquired(lease);
-        names.forEach(name -> leases.put(name, lease));
-        return new Use(lease, () -> {
-            names.forEach(leases::remove);
-            release.accept(lease);
-        });
+    private Optional<Lease> find(String name) {
+        Optional<HeldLease> found = HeldLease.find(client, name);
+        found.ifPresent(held -> held.checkReuse(IllegalStateException::new));
+        return found.map(HeldLease::lease);
+    }
+
+    private Use hold(Use acquired) {
+        var held = new HeldLease(client, acquired.lease(), acquired::close);
+        held.open();
+        return new Use(acquired.lease(), held::close);
     }
 }

@@ -5,6 +5,7 @@ import java.sql.SQLException;
 import java.util.function.Consumer;
 import java.util.function.Supplier;
 import leasestore.client.Lease;
+import leasestore.client.LeaseLostException;
 import leasestore.client.UnknownOutcomeException;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -67,12 +68,7 @@ final class TransactionRun {
 
     /** Runs the work in the caller's transaction. */
     <T, E extends Exception> T inJoined(Transactions.Joined transaction, LedgerWork<T, E> work) throws E {
-        return runJoined(transaction, tx -> {
-            Runnable lastCheck = lease == null ? () -> {} : transaction.refuseStaleChanges(lease);
-            T result = runWork(tx.takeOver(false), work);
-            lastCheck.run();
-            return result;
-        });
+        return runJoined(transaction, tx -> runWork(tx.takeOver(false), work));
     }
 
     /** Like {@link #inJoined}, for a call that fences the transaction itself, within its own time limit. */
@@ -156,6 +152,33 @@ final class TransactionRun {
         } catch (RuntimeException error) {
             discardAfter(transaction, error);
             throw error;
+        }
+    }
+
+    /** Like {@link #attach}, for code that has not called the ledger. It learns of a takeover as of any other loss of its lease. */
+    void attachByDefault(Transactions.Joined transaction) {
+        try {
+            attach(transaction);
+        } catch (LedgerException error) {
+            if ("25000".equals(error.sqlState())) {
+                throw new IllegalStateException("the ledger cannot fence a transaction above READ COMMITTED with " + lease
+                    + "; use that level, or set fenced = false on @WithLease", error);
+            }
+            throw error;
+        } finally {
+            transaction.translateFailure(error -> asLoss(translate(error)));
+        }
+    }
+
+    private RuntimeException asLoss(RuntimeException error) {
+        try {
+            if (error instanceof StaleTokenException) {
+                lease.check();
+            }
+            return error;
+        } catch (LeaseLostException lost) {
+            LOG.debug("{} was taken over", lease, error);
+            return lost;
         }
     }
 

@@ -6,6 +6,7 @@ import java.time.Duration;
 import java.util.Optional;
 import java.util.concurrent.Callable;
 import java.util.function.Consumer;
+import java.util.function.Supplier;
 import java.util.function.UnaryOperator;
 import javax.sql.DataSource;
 import leasestore.client.Lease;
@@ -72,14 +73,6 @@ public interface Transactions {
         /** Returns its connection. */
         Connection connection();
 
-        /**
-         * Refuses changes to the rows that the framework had cached before this call. This lasts until the
-         * transaction ends, or until the result is run, which makes a last check.
-         */
-        default Runnable refuseStaleChanges(Lease lease) {
-            return () -> {};
-        }
-
         /** Prevents its commit. */
         void setRollbackOnly();
 
@@ -94,6 +87,26 @@ public interface Transactions {
 
         /** Offers a replacement for the exception with which it fails. */
         void translateFailure(UnaryOperator<RuntimeException> translator);
+    }
+
+    /** The code that has called for work under a lease. It may have read data before that lease. */
+    interface Caller {
+        /**
+         * Runs just before the work, and throws {@link IllegalStateException} to refuse it.
+         *
+         * @param held null if the application has acquired the lease itself
+         */
+        Check enter(Lease lease, HeldLease held);
+
+        /** Like {@link #enter}, when the work is the rest of the caller's transaction. */
+        default void enterUntilCommit(Lease lease, HeldLease held) {}
+    }
+
+    /** Keeps work from saving what its caller has read. */
+    interface Check extends AutoCloseable {
+        /** Runs just after the work, and can refuse it too. */
+        @Override
+        void close();
     }
 
     /**
@@ -121,13 +134,20 @@ public interface Transactions {
     /** Returns this thread's open transaction. It is called only if {@link #isActive()}. */
     Joined join();
 
-    /** Returns the lease of this name that the framework holds for this thread. It throws if other work is still using that lease. */
-    default Optional<Lease> heldLease(String name) {
-        return Optional.empty();
+    /** Notes what this thread has open, before a call takes its lease and begins a transaction. */
+    default Caller caller(boolean allowsEarlierReads) {
+        return (lease, held) -> () -> {};
     }
 
-    /** Tells the framework that the rows which it has cached so far are older than the lease. Only the first call for a lease counts. */
-    default void acquired(Lease lease) {}
+    /** Runs a checkout's call. A refusal in its callbacks could follow the charge. */
+    default <T> T runCheckout(Supplier<T> call) {
+        return call.get();
+    }
+
+    /** Returns whether this thread's innermost transaction is one of the application's on this database, and may write. */
+    default boolean acceptsDefaultFence() {
+        return false;
+    }
 
     /** Gives up what this thread should not keep while it waits for a lease, such as an idle connection. */
     default void beforeWait() {}

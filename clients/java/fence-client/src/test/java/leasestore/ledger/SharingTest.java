@@ -20,6 +20,7 @@ import javax.sql.DataSource;
 import leasestore.client.UnknownOutcomeException;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
+import org.junit.jupiter.api.function.Executable;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.postgresql.ds.PGSimpleDataSource;
@@ -47,6 +48,19 @@ class SharingTest extends WalletFixture {
             }
             admin.execute("DROP DATABASE " + database);
         }
+    }
+
+    @Test
+    void aPoolThatLosesItsSchemaInARollbackIsRefused() {
+        try (var unsafe = newPool(1)) {
+            unsafe.setSchema(schema.name());
+            unsafe.setAutoCommit(false);
+            Ledger refusing = Ledger.create(client, unsafe).schema(schema.name());
+            List<Executable> calls = List.of(() -> refusing.grant(gold(player, "quest-1")),
+                () -> refusing.playerTransaction(player, tx -> tx.grant(gold(player, "quest-1"))));
+            calls.forEach(call -> assertTrue(assertThrows(IllegalStateException.class, call).getMessage().contains("currentSchema")));
+        }
+        assertEquals(0, totalGold());
     }
 
     @Test

@@ -1,5 +1,6 @@
 package leasestore.spring.ledger;
 
+import java.util.Objects;
 import java.util.function.UnaryOperator;
 import leasestore.spring.WithLease;
 import org.aopalliance.intercept.MethodInterceptor;
@@ -29,6 +30,12 @@ final class FailureTranslation implements MethodInterceptor {
                 }
             }
         });
+    }
+
+    /** The errors after a failed statement are its consequences. Hibernate's find can even return null. */
+    static void replaceWith(RuntimeException first) {
+        UnaryOperator<RuntimeException> translator = Objects.requireNonNullElse(TRANSLATOR.get(), UnaryOperator.identity());
+        use(consequence -> translator.apply(first));
     }
 
     @Override

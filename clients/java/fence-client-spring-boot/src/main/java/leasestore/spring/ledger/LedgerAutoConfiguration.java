@@ -5,6 +5,7 @@ import leasestore.client.FenceClient;
 import leasestore.ledger.Checkout;
 import leasestore.ledger.Ledger;
 import leasestore.ledger.LedgerListener;
+import leasestore.spring.DefaultFences;
 import leasestore.spring.LeaseStoreAutoConfiguration;
 import leasestore.spring.WithLease;
 import org.flywaydb.core.api.callback.Callback;
@@ -63,6 +64,11 @@ public class LedgerAutoConfiguration {
     @Bean
     LedgerCheck leaseStoreLedgerCheck(ConfigurableListableBeanFactory beans, LedgerProperties properties) {
         return new LedgerCheck(beans, properties);
+    }
+
+    @Bean
+    DefaultFences leaseStoreDefaultFences(ConfigurableListableBeanFactory beans, LedgerProperties properties) {
+        return new DefaultFences(new ConfiguredLedgers(beans, properties)::get);
     }
 
     @Bean

@@ -12,8 +12,8 @@ import org.springframework.context.ApplicationListener;
 import org.springframework.core.Ordered;
 
 /**
- * Fails the startup if the wallet needs a guard, or the application must choose whether calls share statements. It runs just before the
- * application is reported as ready, because migrations, runners and the listeners of {@code ApplicationReadyEvent} can all guard the wallet.
+ * Fails the startup if the wallet needs a guard, the pool is unsafe, or the application must choose whether calls share statements. It runs just
+ * before the application is reported as ready, because migrations, runners and the listeners of {@code ApplicationReadyEvent} can all guard the wallet.
  */
 final class LedgerCheck implements ApplicationListener<AvailabilityChangeEvent<ReadinessState>>, Ordered {
     private static final Logger LOG = LoggerFactory.getLogger(LedgerCheck.class);
@@ -56,7 +56,7 @@ final class LedgerCheck implements ApplicationListener<AvailabilityChangeEvent<R
     private Optional<String> problemOf(String name) {
         try {
             Ledger ledger = beans.getBean(name, Ledger.class);
-            return ledger.sharingProblem().or(ledger::walletGuardProblem);
+            return ledger.sharingProblem().or(ledger::poolProblem).or(ledger::walletGuardProblem);
         } catch (RuntimeException error) {
             LOG.info("cannot check the wallet's guard at startup: {}", error.getMessage());
             return Optional.empty();

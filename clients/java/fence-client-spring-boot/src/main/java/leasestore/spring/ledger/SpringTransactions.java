@@ -10,11 +10,10 @@ import java.util.function.Supplier;
 import java.util.function.UnaryOperator;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
-import leasestore.client.Lease;
 import leasestore.ledger.Ledger;
 import leasestore.ledger.Transactions;
+import leasestore.spring.LeaseCaller;
 import leasestore.spring.Leases;
-import leasestore.spring.StaleEntities;
 import org.springframework.jdbc.datasource.ConnectionHolder;
 import org.springframework.jdbc.datasource.DataSourceTransactionManager;
 import org.springframework.jdbc.datasource.DataSourceUtils;
@@ -45,6 +44,8 @@ public final class SpringTransactions implements Transactions {
     /** Since Spring 6.1. */
     private static final boolean HAS_LISTENERS =
         ClassUtils.isPresent("org.springframework.transaction.TransactionExecutionListener", SpringTransactions.class.getClassLoader());
+    /** Names the transactions that the ledger begins. They choose their own fences, and a payment's must commit under a lost lease. */
+    private static final String OWN_NAME = Ledger.class.getName();
 
     private final PlatformTransactionManager manager;
     private final DataSource database;
@@ -175,13 +176,19 @@ public final class SpringTransactions implements Transactions {
     }
 
     @Override
-    public Optional<Lease> heldLease(String name) {
-        return Leases.reuse(name);
+    public Caller caller(boolean allowsEarlierReads) {
+        return new LeaseCaller(allowsEarlierReads, null);
     }
 
     @Override
-    public void acquired(Lease lease) {
-        StaleEntities.note(lease);
+    public <T> T runCheckout(Supplier<T> call) {
+        return LeaseCaller.runCheckout(call);
+    }
+
+    @Override
+    public boolean acceptsDefaultFence() {
+        return isActive() && progress().filter(TransactionProgress::isSuspended).isEmpty() && !TransactionSynchronizationManager.isCurrentTransactionReadOnly()
+            && !OWN_NAME.equals(TransactionSynchronizationManager.getCurrentTransactionName());
     }
 
     @Override
@@ -292,6 +299,7 @@ public final class SpringTransactions implements Transactions {
 
     private TransactionStatus transaction(int propagation) {
         var definition = new DefaultTransactionDefinition(propagation);
+        definition.setName(OWN_NAME);
         // Under validateExistingTransaction, only a read-only definition may join a read-only transaction.
         definition.setReadOnly(propagation == TransactionDefinition.PROPAGATION_MANDATORY);
         return manager.getTransaction(definition);
@@ -375,13 +383,6 @@ public final class SpringTransactions implements Transactions {
         @Override
         public Connection connection() {
             return boundConnection();
-        }
-
-        @Override
-        public Runnable refuseStaleChanges(Lease lease) {
-            StaleEntities stale = StaleEntities.watch(lease);
-            afterCompletion(stale::stop);
-            return stale::close;
         }
 
         @Override

@@ -9,6 +9,7 @@ import java.util.WeakHashMap;
 import java.util.function.Supplier;
 import javax.sql.DataSource;
 import leasestore.ledger.Transactions.CommitWatch;
+import leasestore.spring.DefaultFences;
 import leasestore.spring.Leases;
 import org.springframework.transaction.ConfigurableTransactionManager;
 import org.springframework.transaction.PlatformTransactionManager;
@@ -48,6 +49,7 @@ final class TransactionProgress implements TransactionSynchronization {
                 var progress = new TransactionProgress();
                 LATEST.put(holder, progress);
                 TransactionSynchronizationManager.registerSynchronization(progress);
+                progress.fence();
             }
         }
 
@@ -76,6 +78,9 @@ final class TransactionProgress implements TransactionSynchronization {
     private final WatchedCommit commit = new WatchedCommit();
     private final List<Runnable> endActions = new ArrayList<>();
     private boolean finished;
+    private boolean suspended;
+    /** Null unless its default fence has failed. */
+    private RuntimeException fenceFailure;
 
     private TransactionProgress() {}
 
@@ -115,6 +120,11 @@ final class TransactionProgress implements TransactionSynchronization {
         return finished;
     }
 
+    /** A transaction of another manager suspends only the synchronizations, and leaves this one bound. */
+    boolean isSuspended() {
+        return suspended;
+    }
+
     void watchCommit(CommitWatch watch) {
         commit.add(watch);
     }
@@ -129,6 +139,23 @@ final class TransactionProgress implements TransactionSynchronization {
     }
 
     @Override
+    public void suspend() {
+        suspended = true;
+    }
+
+    @Override
+    public void resume() {
+        suspended = false;
+    }
+
+    @Override
+    public void beforeCommit(boolean readOnly) {
+        if (fenceFailure != null) {
+            throw fenceFailure;
+        }
+    }
+
+    @Override
     public void afterCommit() {
         finish();
         commit.afterCommit();
@@ -138,6 +165,16 @@ final class TransactionProgress implements TransactionSynchronization {
     public void afterCompletion(int status) {
         finish();
         commit.afterCompletion(status);
+    }
+
+    /** Spring would not clean up after an exception here. So it fails the commit, and replaces the method's own exception. */
+    private void fence() {
+        try {
+            DefaultFences.transactionBegan();
+        } catch (RuntimeException error) {
+            fenceFailure = error;
+            FailureTranslation.replaceWith(error);
+        }
     }
 
     private void check(TransactionExecution transaction) {

@@ -178,7 +178,7 @@ class JpaTest {
     }
 
     private static void write() {
-        var counter = new Counter();
+        Counter counter = counters.findById(1L).orElseThrow();
         counter.total = 1;
         counters.save(counter);
     }

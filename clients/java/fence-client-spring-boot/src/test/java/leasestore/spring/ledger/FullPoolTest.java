@@ -45,7 +45,7 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 @EnabledIfEnvironmentVariable(named = "JDBC_URL", matches = ".+")
 class FullPoolTest {
     static class Methods {
-        @WithLease(name = "coupon", waitUpTo = "60s")
+        @WithLease(name = "coupon", waitUpTo = "60s", fenced = false)
         @Transactional(isolation = Isolation.REPEATABLE_READ)
         public void repeatableRead(Runnable work) {
             work.run();
@@ -70,7 +70,7 @@ class FullPoolTest {
 
         @Transactional
         public void waitWithConnection(Ledger ledger) {
-            ledger.transaction("busy", tx -> null);
+            ledger.allowEarlierReads().transaction("busy", tx -> null);
         }
     }
 

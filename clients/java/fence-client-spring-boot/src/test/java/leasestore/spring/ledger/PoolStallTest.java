@@ -64,13 +64,19 @@ class PoolStallTest {
             tokens.add(Leases.current().token());
         }
 
-        @WithLease(name = "#{#name}", waitUpTo = "60s")
+        @WithLease(name = "#{#name}", waitUpTo = "60s", fenced = false)
+        @Transactional
+        public void unfenced(String name, List<Long> tokens) {
+            tokens.add(Leases.current().token());
+        }
+
+        @WithLease(name = "#{#name}", waitUpTo = "60s", fenced = false)
         @Transactional(isolation = Isolation.REPEATABLE_READ)
         public void repeatableRead(String name, List<Long> tokens) {
             tokens.add(Leases.current().token());
         }
 
-        @WithLease(name = "#{#name}", waitUpTo = "60s")
+        @WithLease(name = "#{#name}", waitUpTo = "60s", fenced = false)
         @Transactional(isolation = Isolation.REPEATABLE_READ)
         public long readGold(String name) {
             return context.getBean(JdbcClient.class).sql("SELECT gold FROM wallet").query(Long.class).single();
@@ -284,7 +290,7 @@ class PoolStallTest {
 
     private CompletableFuture<Void> giveUpTheLeaseInARepeatableReadSession() throws SQLException {
         var taken = new CompletableFuture<Connection>();
-        CompletableFuture<Void> call = startWithEntities(taken, methods -> methods.plain("request", tokens));
+        CompletableFuture<Void> call = startWithEntities(taken, methods -> methods.unfenced("request", tokens));
         try (Connection connection = taken.join(); var statement = connection.createStatement()) {
             statement.execute("SET default_transaction_isolation = 'repeatable read'");
             acquireWithConnection("request", Duration.ofSeconds(20)).release();

@@ -72,7 +72,7 @@ class SpringGrantTest {
     static final LeaseStoreExtension STORE = new LeaseStoreExtension();
 
     static class Background {
-        @WithLease(name = "#{#name}")
+        @WithLease(name = "#{#name}", allowEarlierReads = true)
         public CompletableFuture<Void> start(String name, CompletableFuture<Void> work) {
             return work;
         }
@@ -143,7 +143,7 @@ class SpringGrantTest {
             List<Executable> calls = List.of(() -> ledger.playerTransaction(player, tx -> grant("quest-1")), () -> grant("quest-1"));
             calls.forEach(call -> Fixtures.assertContains("future has not completed", assertThrows(IllegalStateException.class, call).getMessage()));
             work.complete(null);
-            assertTrue(ledger.playerTransaction(player, tx -> grant("quest-1")).applied());
+            assertTrue(ledger.allowEarlierReads().playerTransaction(player, tx -> grant("quest-1")).applied());
         });
         assertEquals(1_500, gold());
     }
@@ -174,7 +174,7 @@ class SpringGrantTest {
         };
         var refund = new AtomicReference<CompletableFuture<Void>>();
         context.getBean(SpringLedgerContract.Annotated.class).inTransaction(() -> refund.set(switch (form) {
-            case "lease name" -> ledger.transaction(Ledger.playerLease(player), work);
+            case "lease name" -> ledger.allowEarlierReads().transaction(Ledger.playerLease(player), work);
             case "playerTransaction" -> ledger.playerTransaction(player, "wallet", work);
             default -> {
                 ledger.fence(Leases.current()).lockPlayer(player);
@@ -251,11 +251,11 @@ class SpringGrantTest {
         template.executeWithoutResult(status -> {
             grant("quest-1");
             assertThrows(InsufficientBalanceException.class, () -> ledger.spend(castle));
-            ledger.playerTransaction(player, tx -> assertThrows(InsufficientBalanceException.class, () -> tx.spend(castle)));
+            ledger.allowEarlierReads().playerTransaction(player, tx -> assertThrows(InsufficientBalanceException.class, () -> tx.spend(castle)));
             ledger.spend(Spend.of(player, "shop:2").cost("gold", 100));
         });
         template.executeWithoutResult(status -> {
-            assertThrows(InsufficientBalanceException.class, () -> ledger.playerTransaction(player, tx -> tx.spend(castle)));
+            assertThrows(InsufficientBalanceException.class, () -> ledger.allowEarlierReads().playerTransaction(player, tx -> tx.spend(castle)));
             assertTrue(status.isRollbackOnly(), "work that fails halfway must not commit");
             status.setRollbackOnly();
         });

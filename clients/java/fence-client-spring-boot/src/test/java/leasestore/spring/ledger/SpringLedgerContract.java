@@ -190,7 +190,7 @@ abstract class SpringLedgerContract {
 
     @Test
     void aCheckedExceptionRollsBackTheMethodsGrant() {
-        Runnable grants = () -> ledger.transaction("wallet", tx -> grant(tx, "checked"));
+        Runnable grants = () -> ledger.allowEarlierReads().transaction("wallet", tx -> grant(tx, "checked"));
         assertThrows(IOException.class, () -> annotated.failUnderLease(() -> grant(ledger.fence(Leases.current()), "checked")));
         assertThrows(IOException.class, () -> annotated.fail(grants));
         assertEquals(0, gold());
@@ -200,7 +200,7 @@ abstract class SpringLedgerContract {
 
     @Test
     void soDoesAFutureThatHasFailedWithOne() {
-        Runnable grants = () -> ledger.transaction("wallet", tx -> grant(tx, "future"));
+        Runnable grants = () -> ledger.allowEarlierReads().transaction("wallet", tx -> grant(tx, "future"));
         assertThrows(ExecutionException.class, annotated.failInFuture(grants)::get);
         assertEquals(0, gold());
         assertThrows(ExecutionException.class, annotated.failInFutureAndCommit(grants)::get);
@@ -235,8 +235,8 @@ abstract class SpringLedgerContract {
     @Test
     void aJoinedCallKeepsItsLeaseUntilTheCommit() {
         Lease lease = context.getBean(TransactionTemplate.class).execute(status -> {
-            Lease first = ledger.transaction("wallet", LedgerTransaction::lease);
-            assertSame(first, ledger.transaction("wallet", LedgerTransaction::lease));
+            Lease first = ledger.allowEarlierReads().transaction("wallet", LedgerTransaction::lease);
+            assertSame(first, ledger.allowEarlierReads().transaction("wallet", LedgerTransaction::lease));
             assertTrue(first.isValid());
             return first;
         });

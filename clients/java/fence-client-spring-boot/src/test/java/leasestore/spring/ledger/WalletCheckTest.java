@@ -181,6 +181,16 @@ class WalletCheckTest {
     }
 
     @Test
+    void aPoolThatCanLoseItsSchemaFailsTheStartup() {
+        register("guarded");
+        var application = application(false).properties("spring.datasource.hikari.schema=" + schema, "spring.datasource.hikari.auto-commit=false");
+        Fixtures.warnings(() -> {
+            String message = assertThrows(IllegalStateException.class, () -> application.run().close()).getMessage();
+            Fixtures.assertContains("currentSchema", message);
+        });
+    }
+
+    @Test
     void theApplicationStartsWhileTheDatabaseIsDown() throws Exception {
         // A socket that is bound but does not listen refuses connections.
         try (var down = new Socket()) {

@@ -1,7 +1,6 @@
 package com.example.rewards;
 
 import leasestore.ledger.Ledger;
-import leasestore.spring.Leases;
 import leasestore.spring.WithLease;
 import org.springframework.stereotype.Service;
 import org.springframework.transaction.annotation.Transactional;
@@ -28,7 +27,6 @@ public class Equipment {
     @WithLease(name = "lock:player-#{#player}", waitUpTo = "10s")
     @Transactional
     public void unequip(long player, String item) {
-        ledger.fence(Leases.current()).lockPlayer(player);
         wallets.findById(new Wallet.Key(player, item)).orElseThrow().equipped = false;
     }
 }

@@ -12,6 +12,7 @@ import java.util.concurrent.Phaser;
 import java.util.stream.Stream;
 import leasestore.junit.LeaseStoreExtension;
 import leasestore.ledger.Ledger;
+import leasestore.spring.WithLease;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
@@ -31,6 +32,11 @@ class BusyShopTest {
     static class Transactions {
         @Transactional
         public void run(Runnable work) {
+            work.run();
+        }
+
+        @WithLease(name = "lock:player-#{#player}", waitUpTo = "10s", allowEarlierReads = true)
+        public void underLease(long player, Runnable work) {
             work.run();
         }
     }
@@ -97,14 +103,15 @@ class BusyShopTest {
         Shop shop = context.getBean(Shop.class);
         Equipment equipment = context.getBean(Equipment.class);
         Transactions transactions = context.getBean(Transactions.class);
+        Ledger waived = context.getBean(Ledger.class).allowEarlierReads();
         switch (kind) {
             case "equip" -> equipment.equip(player, "sword");
             case "unequip" -> equipment.unequip(player, "sword");
             case "reward" -> shop.reward(player, event);
             case "unshared reward" -> new Shop(context.getBean(Ledger.class).shareStatements(false)).reward(player, event);
             case "purchase" -> transactions.run(() -> assertTrue(shop.sellSword(player, event).fenced()));
-            case "joined equip" -> transactions.run(() -> equipment.equip(player, "sword"));
-            case "joined unequip" -> transactions.run(() -> equipment.unequip(player, "sword"));
+            case "joined equip" -> transactions.run(() -> new Equipment(waived, context.getBean(Wallets.class)).equip(player, "sword"));
+            case "joined unequip" -> transactions.run(() -> transactions.underLease(player, () -> equipment.unequip(player, "sword")));
             case "purchase after commit" -> transactions.run(() -> afterCommit(() -> shop.sellSword(player, event)));
             default -> throw new IllegalArgumentException(kind);
         }
