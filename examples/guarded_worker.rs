@@ -69,6 +69,7 @@ async fn main() -> Result<()> {
     }
     let dir = arguments.dir.as_deref().unwrap_or(temporary.path());
     let ledger = Ledger::open(SledStore::open_existing(dir)?);
+    ledger.keep_balances().await?;
     let queue = fill_queue(arguments.jobs)?;
 
     let mut workers = JoinSet::new();

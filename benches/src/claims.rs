@@ -30,7 +30,7 @@ impl Claims {
     /// # Errors
     /// It cannot be opened.
     pub fn on_sled(directory: &Path) -> Result<Self, Error> {
-        SledStore::create(directory)?;
+        SledStore::create_with_outbox(directory)?;
         Ok(Self {
             runtime: Flavour::CurrentThread.runtime()?,
             ledger: Ledger::open(SledStore::open_existing(directory)?),

@@ -1565,11 +1565,11 @@ $$;
 CREATE OR REPLACE FUNCTION reward_bound_wallet(wallet text, entries ledger_entry[], path text) RETURNS bigint[]
 LANGUAGE sql AS $$ SELECT reward_unbound_wallet(wallet, entries, path) $$;
 
-CREATE OR REPLACE FUNCTION reward_bind_wallet(wallet text, wallet_spends text, waiver text) RETURNS void
+CREATE OR REPLACE FUNCTION reward_bind_wallet(wallet text, wallet_spends text, waiver text, outbox text) RETURNS void
 LANGUAGE plpgsql AS $$
 DECLARE
-    settings pg_catalog.jsonb := jsonb_strip_nulls(
-        jsonb_build_object('wallet', wallet, 'wallet_spends', wallet_spends, 'wallet_guard', waiver));
+    settings pg_catalog.jsonb := jsonb_strip_nulls(jsonb_build_object('wallet', wallet, 'wallet_spends', wallet_spends,
+        'wallet_guard', waiver, 'outbox', CASE WHEN wallet IS NULL THEN outbox END));
     body     pg_catalog.text := $body$
         DECLARE
             unused   pg_catalog.text;
@@ -1615,11 +1615,11 @@ LANGUAGE sql AS $$ SELECT reward_wallet_setting('wallet') $$;
 CREATE OR REPLACE FUNCTION reward_store_wallet(wallet text, wallet_spends text, waiver text DEFAULT NULL) RETURNS void
 LANGUAGE plpgsql AS $$
 BEGIN
-    DELETE FROM reward_setting WHERE name IN ('wallet', 'wallet_spends', 'wallet_guard');
+    DELETE FROM reward_setting WHERE name IN ('wallet', 'wallet_spends', 'wallet_guard', 'outbox');
     INSERT INTO reward_setting
     SELECT * FROM (VALUES ('wallet', wallet), ('wallet_spends', wallet_spends), ('wallet_guard', waiver)) settings (name, value)
     WHERE value IS NOT NULL;
-    PERFORM reward_bind_wallet(wallet, wallet_spends, waiver);
+    PERFORM reward_bind_wallet(wallet, wallet_spends, waiver, NULL);
 END
 $$;
 
@@ -1639,6 +1639,8 @@ BEGIN
         PERFORM reward_store_wallet(format('%I.%I', current_schema(), 'not in the dump; call ledger_set_wallet'), NULL);
         RAISE WARNING 'the dump does not name the wallet function; entries are refused until you call ledger_set_wallet'
             USING ERRCODE = '01FN0';
+    ELSIF reward_wallet_setting('outbox') IS NOT NULL THEN
+        PERFORM reward_store_outbox();
     END IF;
 END
 $$;
@@ -1704,7 +1706,11 @@ BEGIN
         PERFORM reward_lock_settings(), reward_begin(true);
         PERFORM reward_check_import();
         PERFORM reward_stop_keeping_balances() WHERE reward_keeps_balances();
-        PERFORM reward_store_wallet(resolved, spender, waiver);
+        IF resolved IS NULL THEN
+            PERFORM reward_store_outbox();
+        ELSE
+            PERFORM reward_store_wallet(resolved, spender, waiver);
+        END IF;
         ids := ARRAY(SELECT claim_id FROM reward_outbox WHERE due_ms IS NOT NULL AND resolved IS NOT NULL);
     END IF;
     closed := cardinality(ids);
@@ -1752,6 +1758,53 @@ BEGIN
     unused := pg_advisory_xact_lock_shared(reward_ledger_lock());
     registered := num_nonnulls(reward_wallet());
     unused := reward_lift_lock_limit(limited);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_check_outbox() RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF reward_wallet_setting('outbox') IS NULL THEN
+        RAISE 'this ledger would credit nobody; as its owner, choose kept balances (keepBalances or ledger_keep_balances), '
+            'a wallet function (ledger_set_wallet) or the outbox (useOutbox, ledger_use_outbox or reward-ledger settings --outbox)'
+            USING ERRCODE = '55000', CONSTRAINT = 'destination';
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_store_outbox() RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    DELETE FROM reward_setting WHERE name IN ('wallet', 'wallet_spends', 'wallet_guard', 'outbox');
+    INSERT INTO reward_setting VALUES ('outbox', 'on');
+    PERFORM reward_bind_wallet(NULL, NULL, NULL, 'on');
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_use_outbox(OUT changed ledger_number)
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused    text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(changed), 0)).schema || ', pg_temp', true);
+    is_chosen boolean := reward_bound_settings() ->> 'outbox' IS NOT NULL;
+BEGIN
+    changed := 0;
+    -- Any role may call this at every start, which must not stall the other writers.
+    IF has_table_privilege('reward_setting', 'SELECT') THEN
+        is_chosen := ARRAY(SELECT name FROM reward_setting WHERE name IN ('outbox', 'wallet', 'balances')) = '{outbox}';
+    END IF;
+    IF is_chosen THEN
+        RETURN;
+    END IF;
+
+    PERFORM reward_lock_settings(), reward_begin(true);
+    IF reward_keeps_balances() OR EXISTS (SELECT FROM reward_setting WHERE name = 'balances') THEN
+        RAISE 'this ledger keeps balances, which the outbox does not replace' USING ERRCODE = '55000', CONSTRAINT = 'settings';
+    ELSIF reward_wallet() IS NOT NULL THEN
+        RAISE 'the wallet function % gets the entries of this ledger, and is not replaced', reward_wallet()
+            USING ERRCODE = '55000', CONSTRAINT = 'settings';
+    END IF;
+    changed := (reward_wallet_setting('outbox') IS NULL)::integer;
+    PERFORM reward_store_outbox();
 END
 $$;
 
@@ -2135,6 +2188,10 @@ LANGUAGE plpgsql AS $$
 DECLARE
     unused pg_catalog.text;
 BEGIN
+    -- The copy of the setting is a constant, so a ledger that has it reads no table.
+    IF delivery = 'outbox' AND reward_bound_settings() ->> 'outbox' IS NULL THEN
+        unused := reward_check_outbox();
+    END IF;
     -- The numbers are drawn in quick succession, so that they form few runs.
     FOR place IN 1 .. cardinality(requests) LOOP
         ids[place] := CASE WHEN (decisions[place]).outcome <> 'applied' THEN NULL ELSE nextval('reward_claim_number') END;
@@ -2979,6 +3036,7 @@ BEGIN
     WITH claims AS MATERIALIZED (
         SELECT place, c.claim_id, c.player_id, c.reward_event_id, c.item, c.amount,
             CASE WHEN reward_is_cost(c.item) THEN reward_check_spends(reward_wallet()) END,
+            (SELECT reward_check_outbox() WHERE reward_bound_settings() = '{}' AND reward_wallet() IS NULL),
             CASE WHEN reward_may_have_parts(c.receipt) THEN reward_parts_to_return(c.player_id, c.claim_id, c.reward_event_id) END AS parts,
             CASE WHEN credited IS NOT true THEN 'pending' WHEN grant_state = 'delivered' THEN 'delivered' ELSE 'dead' END AS state
         FROM (SELECT id, min(ordinality) AS place FROM unnest(claim_ids) WITH ORDINALITY id GROUP BY id) wanted,
@@ -6482,7 +6540,8 @@ BEGIN
 
     PERFORM reward_bind_wallet(coalesce(reward_wallet(), bound ->> 'wallet'),
         coalesce(reward_wallet_setting('wallet_spends'), bound ->> 'wallet_spends'),
-        coalesce(reward_wallet_setting('wallet_guard'), bound ->> 'wallet_guard'));
+        coalesce(reward_wallet_setting('wallet_guard'), bound ->> 'wallet_guard'),
+        coalesce(reward_wallet_setting('outbox'), bound ->> 'outbox'));
 
     -- An upgrade changes no guard. That would lock its table, which the writers that wait for the upgrade may have read.
     FOR warning IN SELECT reward_guard_warnings() LOOP

@@ -40,7 +40,7 @@ pub enum RewardError {
         /// The cause.
         problem: String,
     },
-    /// The call needs balances that this ledger does not have.
+    /// The call needs balances that this ledger does not have, or the ledger has no destination for its entries yet.
     #[error("{problem}")]
     NoBalances {
         /// The cause and the remedy.
@@ -155,6 +155,9 @@ impl From<StoreError> for RewardError {
         }
         match error.public_failure() {
             Some(StorageFailure::SpendNotVoided { problem }) => Self::Rejected {
+                problem: problem.clone(),
+            },
+            Some(StorageFailure::NoDestination { problem }) => Self::NoBalances {
                 problem: problem.clone(),
             },
             Some(_) | None => Self::Store(error),

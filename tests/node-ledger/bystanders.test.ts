@@ -56,6 +56,7 @@ test("a character that the database cannot store fails only its own grant", asyn
     const { url } = await emptyDatabase("TEMPLATE template0 ENCODING LATIN1 LC_COLLATE 'C' LC_CTYPE 'C'");
     const latin = new Ledger(null, url);
     await latin.installSchema();
+    await latin.keepBalances();
     const [refused, ...calls] = ["추석", "a", "b", "c"].map((note) => latin.grant({ ...quest(), metadata: { note } }));
     await assert.rejects(refused, { code: "22P05" });
     for (const { outcome } of await Promise.all(calls)) assert.equal(outcome, "applied");

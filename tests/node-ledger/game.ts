@@ -33,7 +33,7 @@ export async function emptyDatabase(options = ""): Promise<Game> {
     return { url: href, pool: new pg.Pool({ connectionString: href, allowExitOnIdle: true }) };
 }
 
-/** It has a ledger without a wallet, and the table `credit`. */
+/** It has a ledger that uses the outbox, and the table `credit`. */
 export async function installedDatabase(): Promise<Game> {
     const copy = await emptyDatabase(`TEMPLATE "${new URL(url).pathname.slice(1)}-template"`);
     await copy.pool.query("SELECT ledger.ledger_set_name('test')");

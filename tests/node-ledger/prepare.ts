@@ -6,6 +6,7 @@ import pg from "pg";
 const url = new URL(String(process.env.DATABASE_URL));
 const ledger = new Ledger(null, url.href);
 await ledger.installSchema();
+await ledger.useOutbox();
 await ledger.withoutLease((tx) => tx.query("CREATE TABLE credit (id serial PRIMARY KEY, subject text NOT NULL)"));
 await ledger.close();
 

@@ -117,6 +117,7 @@ test("a ledger installs a schema with any name, and keeps 64-bit values exact", 
     const reward = { ...key, items: { gold: BIGINT_MAX } };
     await assert.rejects(named.grant(reward), { name: "SchemaError", message: /installSchema/ });
     await named.installSchema();
+    await named.useOutbox();
     assert.equal((await named.grant(reward)).delivery, "outbox");
     await named.installSchema();
     assert.deepEqual((await named.get(key))?.items, reward.items);

@@ -14,7 +14,7 @@ import { Ledger } from "fence-client";
 import pg from "pg";
 
 import { client, inTransaction, newId, open, pool, url, watchedClient } from "./fixture.js";
-import { createGame, emptyDatabase, fee, goldOf, quest } from "./game.js";
+import { createGame, createRole, emptyDatabase, fee, goldOf, quest } from "./game.js";
 
 const run = promisify(execFile);
 
@@ -76,12 +76,37 @@ test("an existing ledger is used, and a choice between two is refused", async (t
     await assert.rejects(early.grant(reward), { name: "SchemaError" });
     const inPublic = open(t, url, { schema: "public" });
     await inPublic.installSchema();
+    await inPublic.keepBalances();
     await open(t, url).installSchema();
     assert.equal((await inPublic.grant(reward)).outcome, "applied");
     assert.deepEqual([(await early.grant(reward)).outcome, await early.schema()], ["replayed", "public"]);
 
     await open(t, url, { schema: "ledger" }).installSchema();
     await assert.rejects(open(t, url).grant(reward), { name: "SchemaError", message: /schema/ });
+});
+
+test("a new ledger refuses grants until its owner chooses where they go", async (t) => {
+    const game = await emptyDatabase();
+    const owner = open(t, game.url);
+    await owner.installSchema();
+    const worker = open(t, await createRole(game));
+    const reward = quest();
+    const refusal = { name: "SchemaError", message: /keepBalances.*ledger_set_wallet.*useOutbox/ };
+    await assert.rejects(worker.grant(reward), refusal);
+    await assert.rejects(
+        worker.withoutLease((tx) => tx.grant(reward)),
+        refusal,
+    );
+    await assert.rejects(worker.useOutbox(), { name: "SchemaError", message: /only the owner/ });
+
+    await owner.useOutbox();
+    await worker.useOutbox();
+    const { outcome, delivery } = await worker.grant(reward);
+    assert.deepEqual([outcome, delivery], ["applied", "outbox"]);
+
+    await owner.keepBalances({ pending: "credit" });
+    assert.deepEqual(await worker.balances(reward.player), { gold: 500n });
+    await assert.rejects(owner.useOutbox(), { name: "SchemaError", message: /keeps balances/ });
 });
 
 test("an older schema is refused by every kind of call, until it is upgraded", async (t) => {
@@ -121,6 +146,7 @@ const PROGRAM = `
     const client = FenceClient.create(process.env.LEASE_SERVERS);
     const ledger = new Ledger(client, process.argv[2]);
     ledger.installSchema()
+        .then(() => ledger.useOutbox())
         .then(() => ledger.grant({ player: process.argv[3], event: "quest-1", items: { gold: 1 } }))
         .then(({ outcome }) => console.log(outcome))
         .finally(() => client.close());`;

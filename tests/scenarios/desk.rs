@@ -84,7 +84,7 @@ impl Home {
             Place::Memory => Self::Memory,
             Place::Sled => {
                 let dir = tempfile::tempdir().unwrap();
-                SledStore::create(dir.path()).unwrap();
+                SledStore::create_with_outbox(dir.path()).unwrap();
                 Self::Sled {
                     dir: dir.path().to_owned(),
                     _owner: Some(dir),

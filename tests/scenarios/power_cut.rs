@@ -41,7 +41,7 @@ async fn child_main() {
         .unwrap();
     let opened = match SledStore::open_with(config.clone()) {
         Err(OpenError::NoLedger { .. }) => {
-            SledStore::create(&dir).and_then(|()| SledStore::open_with(config))
+            SledStore::create_with_outbox(&dir).and_then(|()| SledStore::open_with(config))
         }
         opened => opened,
     };

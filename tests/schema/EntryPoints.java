@@ -23,6 +23,7 @@ final class EntryPoints {
         System.out.println(switch (action) {
           case "prepare" -> migrate(database, "1");
           case "migrate" -> migrate(database, "latest");
+          case "install" -> install(client, database);
           case "grant" -> grant(client, database, Long.parseLong(arguments[1]), arguments[2]);
           default -> throw new IllegalArgumentException("unknown action " + action);
         });
@@ -34,8 +35,12 @@ final class EntryPoints {
     return Flyway.configure().dataSource(database).target(target).load().migrate().targetSchemaVersion;
   }
 
-  private static String grant(FenceClient client, DataSource database, long player, String event) {
+  private static String install(FenceClient client, DataSource database) {
     Ledger.create(client, database).installSchema();
+    return "installed";
+  }
+
+  private static String grant(FenceClient client, DataSource database, long player, String event) {
     return new PlainRewards(client, database).grant(player, event) ? "applied" : "replayed";
   }
 }

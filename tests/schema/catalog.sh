@@ -4,6 +4,8 @@
 # Compares the ledgers that test_psql has upgraded with the one that it has created. Their dumps had no privileges.
 compare_catalogs() {
     local start
+    # An upgrade chooses the outbox, which shows in the catalog.
+    for start in empty service; do sql "psql-$start" --command "SELECT ledger_use_outbox()" >/dev/null; done
     for start in "${STARTS[@]:1}"; do
         # A wallet function changes the catalog. test_privileges covers that release's migrations.
         [[ $(sql "psql-$start" --command "SELECT ledger_has_wallet()") == 0 ]] || continue
@@ -19,7 +21,7 @@ test_privileges() {
         sql "$name" --command "ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO service" \
             --command "ALTER DEFAULT PRIVILEGES GRANT ALL ON FUNCTIONS TO service"
     done
-    expect "is at migration" sql new --file "$SCHEMA"
+    expect "is at migration" sql new --file "$SCHEMA" --command "SELECT ledger_use_outbox()"
     sed 's/is_new := installed = 0 .*/is_new := latest < 0;/' "$SCHEMA" >"${work:?}/without-baseline.sql"
     grep --quiet 'is_new := latest < 0;' "$work/without-baseline.sql"
     expect "is at migration" sql migrated --file "$work/without-baseline.sql"

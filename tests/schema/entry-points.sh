@@ -32,6 +32,12 @@ has_backlog() {
     [[ -n $schema && -n $(sql "$1" --command "SELECT claim_id FROM $schema.reward_outbox WHERE due_ms IS NOT NULL") ]]
 }
 
+choose_outbox_unless_wallet() {
+    local schema
+    schema=$(ledger_schemas "$1")
+    sql "$1" --command "SELECT $schema.ledger_use_outbox() WHERE $schema.ledger_has_wallet() = 0" >/dev/null
+}
+
 # in_jvm ACTION DATABASE
 in_jvm() {
     local reply
@@ -62,6 +68,7 @@ grant_in_sql() {
 
 pay_command_line() {
     ledger "$1" migrate >/dev/null
+    choose_outbox_unless_wallet "$1"
     claim "$(url "$1")"
 }
 
@@ -81,11 +88,16 @@ pay_node_tutorial() {
     DATABASE_URL=$(url "$1") env -C "$work" node pay.mjs
 }
 
-pay_java_guide() { in_jvm grant "$1"; }
+pay_java_guide() {
+    in_jvm install "$1" >/dev/null
+    choose_outbox_unless_wallet "$1"
+    in_jvm grant "$1"
+}
 
 pay_service() {
     local address
     ledger "$1" migrate >/dev/null
+    choose_outbox_unless_wallet "$1"
     "$program" serve --store "$(url "$1")" --trust-local-users --listen 127.0.0.1:0 >"$work/ready" &
     read -r _ address <"$work/ready"
     claim "${address#http=}"
@@ -95,11 +107,13 @@ pay_service() {
 
 pay_sql_file() {
     expect "is at migration" sql "$1" --file "$SCHEMA"
+    choose_outbox_unless_wallet "$1"
     grant_in_sql "$1"
 }
 
 pay_flyway() {
     in_jvm migrate "$1" >/dev/null
+    choose_outbox_unless_wallet "$1"
     grant_in_sql "$1"
 }
 

@@ -20,7 +20,7 @@ const CLAIM_ALL = `
 
 /** Returns the time per claim in the large transaction as a multiple of that in the small one. */
 export async function compareBatches(setup: Setup, { onePlayer }: { onePlayer: boolean }): Promise<number> {
-    await using database = await createDatabase(setup.postgres, ledgerSchema());
+    await using database = await createDatabase(setup.postgres, `${ledgerSchema()}; SELECT ledger.ledger_use_outbox()`);
     let claimed = 0;
 
     const microsecondsPerClaim = (length: number): Promise<number> => {

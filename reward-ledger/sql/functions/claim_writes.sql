@@ -135,6 +135,10 @@ LANGUAGE plpgsql AS $$
 DECLARE
     unused pg_catalog.text;
 BEGIN
+    -- The copy of the setting is a constant, so a ledger that has it reads no table.
+    IF delivery = 'outbox' AND reward_bound_settings() ->> 'outbox' IS NULL THEN
+        unused := reward_check_outbox();
+    END IF;
     -- The numbers are drawn in quick succession, so that they form few runs.
     FOR place IN 1 .. cardinality(requests) LOOP
         ids[place] := CASE WHEN (decisions[place]).outcome <> 'applied' THEN NULL ELSE nextval('reward_claim_number') END;

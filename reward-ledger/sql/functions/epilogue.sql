@@ -71,7 +71,8 @@ BEGIN
 
     PERFORM reward_bind_wallet(coalesce(reward_wallet(), bound ->> 'wallet'),
         coalesce(reward_wallet_setting('wallet_spends'), bound ->> 'wallet_spends'),
-        coalesce(reward_wallet_setting('wallet_guard'), bound ->> 'wallet_guard'));
+        coalesce(reward_wallet_setting('wallet_guard'), bound ->> 'wallet_guard'),
+        coalesce(reward_wallet_setting('outbox'), bound ->> 'outbox'));
 
     -- An upgrade changes no guard. That would lock its table, which the writers that wait for the upgrade may have read.
     FOR warning IN SELECT reward_guard_warnings() LOOP

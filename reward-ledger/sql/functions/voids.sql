@@ -14,6 +14,7 @@ BEGIN
     WITH claims AS MATERIALIZED (
         SELECT place, c.claim_id, c.player_id, c.reward_event_id, c.item, c.amount,
             CASE WHEN reward_is_cost(c.item) THEN reward_check_spends(reward_wallet()) END,
+            (SELECT reward_check_outbox() WHERE reward_bound_settings() = '{}' AND reward_wallet() IS NULL),
             CASE WHEN reward_may_have_parts(c.receipt) THEN reward_parts_to_return(c.player_id, c.claim_id, c.reward_event_id) END AS parts,
             CASE WHEN credited IS NOT true THEN 'pending' WHEN grant_state = 'delivered' THEN 'delivered' ELSE 'dead' END AS state
         FROM (SELECT id, min(ordinality) AS place FROM unnest(claim_ids) WITH ORDINALITY id GROUP BY id) wanted,

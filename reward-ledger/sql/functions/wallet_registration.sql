@@ -2,7 +2,7 @@
 --
 -- It has three settings: `wallet` is the function's qualified name, `wallet_spends` is the same name if it takes spends, and
 -- `wallet_guard` is the waiver that guard_waivers.sql describes.
--- reward_bind_wallet also writes them into reward_bound_settings and reward_bound_wallet.
+-- reward_bind_wallet also writes them, or the setting `outbox`, into reward_bound_settings and reward_bound_wallet.
 
 -- The name in both settings if the ledger keeps the balances. It has no schema, so no registered function can have it.
 CREATE OR REPLACE FUNCTION reward_kept_wallet() RETURNS text
@@ -35,11 +35,11 @@ CREATE OR REPLACE FUNCTION reward_bound_wallet(wallet text, entries ledger_entry
 LANGUAGE sql AS $$ SELECT reward_unbound_wallet(wallet, entries, path) $$;
 
 -- An import or replication can change the setting without binding it, so the static call first compares the names.
-CREATE OR REPLACE FUNCTION reward_bind_wallet(wallet text, wallet_spends text, waiver text) RETURNS void
+CREATE OR REPLACE FUNCTION reward_bind_wallet(wallet text, wallet_spends text, waiver text, outbox text) RETURNS void
 LANGUAGE plpgsql AS $$
 DECLARE
-    settings pg_catalog.jsonb := jsonb_strip_nulls(
-        jsonb_build_object('wallet', wallet, 'wallet_spends', wallet_spends, 'wallet_guard', waiver));
+    settings pg_catalog.jsonb := jsonb_strip_nulls(jsonb_build_object('wallet', wallet, 'wallet_spends', wallet_spends,
+        'wallet_guard', waiver, 'outbox', CASE WHEN wallet IS NULL THEN outbox END));
     body     pg_catalog.text := $body$
         DECLARE
             unused   pg_catalog.text;
@@ -86,11 +86,11 @@ LANGUAGE sql AS $$ SELECT reward_wallet_setting('wallet') $$;
 CREATE OR REPLACE FUNCTION reward_store_wallet(wallet text, wallet_spends text, waiver text DEFAULT NULL) RETURNS void
 LANGUAGE plpgsql AS $$
 BEGIN
-    DELETE FROM reward_setting WHERE name IN ('wallet', 'wallet_spends', 'wallet_guard');
+    DELETE FROM reward_setting WHERE name IN ('wallet', 'wallet_spends', 'wallet_guard', 'outbox');
     INSERT INTO reward_setting
     SELECT * FROM (VALUES ('wallet', wallet), ('wallet_spends', wallet_spends), ('wallet_guard', waiver)) settings (name, value)
     WHERE value IS NOT NULL;
-    PERFORM reward_bind_wallet(wallet, wallet_spends, waiver);
+    PERFORM reward_bind_wallet(wallet, wallet_spends, waiver, NULL);
 END
 $$;
 
@@ -113,6 +113,8 @@ BEGIN
         PERFORM reward_store_wallet(format('%I.%I', current_schema(), 'not in the dump; call ledger_set_wallet'), NULL);
         RAISE WARNING 'the dump does not name the wallet function; entries are refused until you call ledger_set_wallet'
             USING ERRCODE = '01FN0';
+    ELSIF reward_wallet_setting('outbox') IS NOT NULL THEN
+        PERFORM reward_store_outbox();
     END IF;
 END
 $$;
@@ -157,7 +159,7 @@ BEGIN
 END
 $$;
 
--- Registers the wallet function, or removes it if `wallet` is null. Returns the number of open outbox rows that it closed.
+-- Registers the wallet function, or replaces it with the outbox if `wallet` is null. Returns the number of open rows that it closed.
 -- If `spends` or `guarded` is null, a function that is registered already keeps that choice.
 CREATE OR REPLACE FUNCTION reward_set_wallet(wallet text, spends boolean, guarded boolean, pending text, path text, OUT closed bigint)
 LANGUAGE plpgsql AS $$
@@ -183,7 +185,11 @@ BEGIN
         PERFORM reward_lock_settings(), reward_begin(true);
         PERFORM reward_check_import();
         PERFORM reward_stop_keeping_balances() WHERE reward_keeps_balances();
-        PERFORM reward_store_wallet(resolved, spender, waiver);
+        IF resolved IS NULL THEN
+            PERFORM reward_store_outbox();
+        ELSE
+            PERFORM reward_store_wallet(resolved, spender, waiver);
+        END IF;
         ids := ARRAY(SELECT claim_id FROM reward_outbox WHERE due_ms IS NOT NULL AND resolved IS NOT NULL);
     END IF;
     closed := cardinality(ids);

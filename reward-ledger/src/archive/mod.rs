@@ -23,6 +23,8 @@ pub(crate) use reader::Reader;
 pub(crate) use verify::verify;
 
 /// The format of every new export. Each format since 3 only allows more kinds of rows and settings, so one reader serves all.
-const FORMAT: u64 = 7;
+const FORMAT: u64 = 8;
+/// The first format whose settings say whether the ledger uses the outbox.
+const FORMAT_WITH_OUTBOX: u64 = 8;
 /// The format of 0.1.0, which has no checksums.
 const FORMAT_WITHOUT_CHECKSUMS: u64 = 2;

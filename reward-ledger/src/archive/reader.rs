@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::checksum::Sums;
 use super::order::{AttemptOrder, Order};
-use super::{FORMAT, FORMAT_WITHOUT_CHECKSUMS, ImportError};
+use super::{FORMAT, FORMAT_WITH_OUTBOX, FORMAT_WITHOUT_CHECKSUMS, ImportError};
 use crate::json::{BadField, Count, Fields, Millis, read_archived, read_line};
 use crate::store::{Archived, ArchivedClaim};
 use crate::types::{Settings, UnixMillis};
@@ -62,7 +62,8 @@ impl<R: BufRead> Reader<R> {
             let problem = "expected \"begin\"; this is not the first line of an export";
             return Err(BadField::new("row", problem));
         }
-        match fields.get::<Count>("format")?.0 {
+        let Count(format) = fields.get("format")?;
+        match format {
             FORMAT_WITHOUT_CHECKSUMS => self.order = Order::any_of(AttemptOrder::ALL),
             3..=FORMAT => {
                 Sums::default().unseal(&line)?;
@@ -86,6 +87,9 @@ impl<R: BufRead> Reader<R> {
                 "settings",
                 format!("exceed the limit of {SETTINGS_BYTES_MAX} bytes"),
             ));
+        }
+        if format < FORMAT_WITH_OUTBOX {
+            self.settings.default_to_outbox();
         }
         let Millis(at) = fields.get("at_ms")?;
         fields.end()?;

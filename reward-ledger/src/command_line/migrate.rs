@@ -20,6 +20,10 @@ pub(super) struct MigrateArgs {
     /// Change nothing, and exit with 4 if the PostgreSQL ledger is missing, out of date or in need of repair
     #[arg(long)]
     check: bool,
+    /// Write the entries to the outbox, for serve --target; otherwise a new ledger refuses them until it has kept balances or a
+    /// wallet function
+    #[arg(long, conflicts_with_all = ["print", "check"])]
+    outbox: bool,
 }
 
 /// Makes `--store` optional with `--print`.
@@ -50,6 +54,11 @@ pub(super) async fn migrate(args: MigrateArgs, common: &Common) -> Result<Ended,
         PostgresStore::repair_schema(&config).await?;
         let installed = PostgresStore::install_schema(config).await;
         installed.map_err(OpenPostgresError::concise)?;
+        if args.outbox {
+            let ledger = common.store.open(super::Intent::Write).await?.open();
+            ledger.use_outbox().await?;
+            ledger.close().await?;
+        }
         return common.end(Ended::Done, UP_TO_DATE, json!({"up_to_date": true}));
     }
     common.store.check()?;

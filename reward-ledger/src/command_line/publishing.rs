@@ -18,7 +18,7 @@ const GIVE_BACK_WITHIN: Duration = Duration::from_secs(2);
 
 #[derive(Args)]
 pub(super) struct PublishArgs {
-    /// Deliver outbox rows to the downstream service at this URL; requires --target-remembers
+    /// Deliver outbox rows to the downstream service at this URL; requires --target-remembers, and a ledger that uses the outbox
     #[arg(
         long,
         env = "REWARD_LEDGER_TARGET",
@@ -155,6 +155,10 @@ impl TargetReloader {
 }
 
 impl PublishArgs {
+    pub(super) const fn has_target(&self) -> bool {
+        self.target.is_some()
+    }
+
     /// Checks the target's timing, so that a mistake is reported before the ledger is opened and upgraded.
     pub(super) fn check(&self) -> Result<(), Failure> {
         match self.target {

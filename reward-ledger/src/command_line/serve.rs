@@ -20,6 +20,7 @@ use crate::ledger::Ledger;
 use crate::limits::BULK_ROWS_MAX;
 use crate::outbox::spawn;
 use crate::store::Health;
+use crate::types::Settings;
 
 /// How often token, header and CA files are checked for changes.
 const RELOAD_EVERY: Duration = Duration::from_millis(500);
@@ -125,9 +126,6 @@ pub(super) async fn serve(args: ServeArgs, common: &Common) -> Result<Ended, Fai
         service = service.encrypted_by(tls);
     }
     let (publishing, mut target) = args.publish.start(&ledger)?.unzip();
-    if target.is_some() {
-        warn_of_wallet(&ledger).await;
-    }
     spawn(keep_reloading(hangup, move || {
         for (tokens, file) in &mut token_files {
             if file.reload() {
@@ -181,7 +179,21 @@ async fn open_ledger(args: &ServeArgs, common: &Common) -> Result<Ledger, Failur
         (true, false) => ledger.keep_balances().await?,
         (false, _) => ledger.store().check_wallet_guard().await?,
     }
+    if args.publish.has_target() {
+        check_outbox(&ledger.settings().await?)?;
+    }
     Ok(ledger)
+}
+
+/// Fails if a target would never get an entry.
+fn check_outbox(settings: &Settings) -> Result<(), &'static str> {
+    if settings.uses_outbox() {
+        return Ok(());
+    }
+    Err(
+        "--target needs the outbox, which this ledger does not use; if it has kept balances or a wallet function, remove \
+         --target, and otherwise run `reward-ledger settings --outbox` as its owner",
+    )
 }
 
 /// Refuses zero, which could be meant as no pruning.
@@ -250,16 +262,5 @@ async fn keep_reloading(mut hangup: Signal, mut reload: impl FnMut() + Send + 's
             Ok(again) => reload = again,
             Err(_) => return,
         }
-    }
-}
-
-async fn warn_of_wallet(ledger: &Ledger) {
-    let settings = ledger.settings().await.unwrap_or_default();
-    if settings.keeps_balances() {
-        tracing::warn!("this ledger keeps balances, so --target receives no entries");
-    } else if settings.values().contains_key("wallet") {
-        tracing::warn!(
-            "a wallet function is registered; on PostgreSQL, it receives the entries instead of --target"
-        );
     }
 }

@@ -9,6 +9,7 @@ use super::backend::Backend;
 use super::output::printable;
 use super::{BadArguments, Common, Ended, Failure, Intent};
 use crate::error::SettingError;
+use crate::ledger::Ledger;
 use crate::types::{InvalidField, PlayerId, PlayerIdType};
 
 #[derive(Args)]
@@ -17,19 +18,25 @@ pub(super) struct SettingsArgs {
     /// run it as the owner of the tables
     #[arg(long, value_name = "TYPE")]
     player_id_type: Option<PlayerIdType>,
+    /// Write the entries to the outbox, for serve --target; refused if the ledger has kept balances or a wallet function
+    #[arg(long)]
+    outbox: bool,
 }
 
 pub(super) async fn settings(args: SettingsArgs, common: &Common) -> Result<Ended, Failure> {
-    let intent = args.player_id_type.map_or(Intent::Read, |_| Intent::Write);
+    let intent = match args.outbox || args.player_id_type.is_some() {
+        true => Intent::Write,
+        false => Intent::Read,
+    };
     let backend = common.open(intent).await?;
-    if let Some(id_type) = args.player_id_type {
+    if intent == Intent::Write {
         let Backend::Local(ledger) = backend else {
             return Err(BadArguments(
                 "--store: changing a setting needs the storage itself, not a service's URL",
             )
             .into());
         };
-        match ledger.set_player_id_type(id_type).await {
+        match change(ledger, args).await {
             Err(SettingError::Refused { problem }) => {
                 let result = json!({ "outcome": "refused", "detail": problem });
                 return common.end(Ended::Refused, &format!("refused: {problem}"), result);
@@ -42,6 +49,16 @@ pub(super) async fn settings(args: SettingsArgs, common: &Common) -> Result<Ende
         .iter()
         .map(|(name, value)| printable(&format!("{name} = {value}")));
     common.end(Ended::Done, &Vec::from_iter(lines).join("\n"), &values)
+}
+
+async fn change(ledger: &Ledger, args: SettingsArgs) -> Result<(), SettingError> {
+    if let Some(id_type) = args.player_id_type {
+        ledger.set_player_id_type(id_type).await?;
+    }
+    if args.outbox {
+        ledger.use_outbox().await?;
+    }
+    Ok(())
 }
 
 impl Common {

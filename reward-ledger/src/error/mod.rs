@@ -155,6 +155,7 @@ impl StoreError {
             Self::Unavailable { failure, .. } => !matches!(
                 **failure,
                 StorageFailure::CorruptRow { .. }
+                    | StorageFailure::NoDestination { .. }
                     | StorageFailure::RuntimeEnded
                     | StorageFailure::SchemaUnusable { .. }
                     | StorageFailure::ServiceMismatch { .. }
@@ -296,6 +297,12 @@ pub enum StorageFailure {
         /// The cause.
         problem: String,
     },
+    /// The ledger has no kept balances, wallet function or outbox, so an entry would credit nobody.
+    #[error("{problem}")]
+    NoDestination {
+        /// The calls that choose one.
+        problem: String,
+    },
     /// The wallet function cannot run, for example because a column is missing. Repair it and retry.
     #[error("{problem}")]
     WalletBroken {
@@ -342,6 +349,9 @@ impl StorageFailure {
             let root = std::iter::successors(Some(first), |&cause| cause.source()).last();
             return format!("{self}: {}", root.unwrap_or(first));
         }
+        if let Self::NoDestination { .. } = self {
+            return "the ledger has no kept balances, wallet function or outbox".to_owned();
+        }
         match matches!(
             self,
             Self::JournalLost
@@ -360,6 +370,7 @@ impl StorageFailure {
             Self::CorruptRow { .. }
             | Self::ImportUnfinished
             | Self::LoadedDump { .. }
+            | Self::NoDestination { .. }
             | Self::PlayerIdTypeChanged
             | Self::SettingRefused { .. }
             | Self::WalletBroken { .. }

@@ -1,14 +1,29 @@
-//! The public methods that list the outbox and resolve dead letters.
+//! The public methods that choose the outbox, list it and resolve dead letters.
 
 use std::time::Duration;
 
 use super::Ledger;
-use crate::error::StoreError;
+use super::settings::setting_error;
+use crate::error::{SettingError, StoreError};
 use crate::limits::QUERY_ROWS_MAX;
 use crate::store::{AmendRequest, Amended, Amendment, Deliveries, OutboxQuery, PruneRequest, Pruned};
 use crate::types::{ClaimId, Reason};
 
 impl Ledger {
+    /// Makes the ledger write its entries to the outbox, from which a [publisher](crate::Publisher) delivers them. A new
+    /// ledger refuses entries until it has the outbox, [kept balances](Ledger::keep_balances) or a wallet function.
+    ///
+    /// Every process can call it at each start. On PostgreSQL, the first call needs the ledger's owner.
+    ///
+    /// # Errors
+    /// [`SettingError::Refused`] if the ledger keeps balances or has a wallet function, or if the role does not own it.
+    ///
+    /// # Cancel safety
+    /// A dropped call may or may not have changed the setting.
+    pub async fn use_outbox(&self) -> Result<(), SettingError> {
+        self.store().use_outbox().await.map_err(setting_error)
+    }
+
     /// Returns a page of outbox rows: at most `rows_max`, capped at 500.
     ///
     /// # Errors

@@ -44,6 +44,8 @@ pub(crate) const MIGRATIONS: &[Migration] = &[
     migration!(21, "guard waiver", "0021_guard_waiver.sql"),
     migration!(22, "retired functions", "0022_retired_functions.sql"),
     migration!(23, "functions", "0023_functions.sql"),
+    migration!(24, "outbox choice", "0024_outbox_choice.sql"),
+    migration!(25, "functions", "0025_functions.sql"),
 ];
 
 pub(crate) const FUNCTIONS: &str = include_str!("../../sql/functions.sql");

@@ -196,6 +196,9 @@ pub trait Store: Sealed + fmt::Debug + Send + Sync + 'static {
     #[doc(hidden)]
     fn keep_balances(&self, backlog: Backlog, at: UnixMillis) -> StoreFuture<'_, ()>;
 
+    #[doc(hidden)]
+    fn use_outbox(&self) -> StoreFuture<'_, ()>;
+
     /// Fails if a wallet function has neither a guard nor a waiver.
     #[doc(hidden)]
     fn check_wallet_guard(&self) -> StoreFuture<'_, ()> {

@@ -20,6 +20,34 @@ pub struct Settings {
 impl Settings {
     /// Present if a ledger keeps balances.
     const BALANCES: &str = "balances";
+    /// The name of a wallet function.
+    const WALLET: &str = "wallet";
+    /// `on` if a ledger uses the outbox. For the embedded stores' own form, see [`Settings::of_new_ledger`].
+    const OUTBOX: &str = "outbox";
+    const ON: &str = "on";
+    const OFF: &str = "off";
+
+    /// What an embedded store writes into a new ledger. Its older ledgers have no such setting, and use the outbox.
+    pub(crate) fn of_new_ledger() -> Self {
+        let mut settings = Self::default();
+        settings.set(Self::OUTBOX, Self::OFF);
+        settings
+    }
+
+    /// Whether an embedded ledger with these stored settings refuses entries.
+    pub(crate) fn lack_destination(&self) -> bool {
+        !self.keeps_balances() && self.others.get(Self::OUTBOX).is_some_and(|it| it == Self::OFF)
+    }
+
+    /// Converts the stored settings of an embedded ledger to the form that all stores show and export.
+    pub(crate) fn shown(mut self) -> Self {
+        let uses_outbox = !self.keeps_balances() && !self.lack_destination();
+        self.others.remove(Self::OUTBOX);
+        if uses_outbox {
+            self.use_outbox();
+        }
+        self
+    }
 
     /// Returns the type of player id.
     #[must_use]
@@ -43,7 +71,28 @@ impl Settings {
     }
 
     pub(crate) fn keep_balances(&mut self) {
-        self.others.insert(Self::BALANCES.to_owned(), "kept".to_owned());
+        self.set(Self::BALANCES, "kept");
+    }
+
+    /// Returns whether the ledger's entries go to [the outbox](crate::Ledger::use_outbox).
+    #[must_use]
+    pub fn uses_outbox(&self) -> bool {
+        self.others.get(Self::OUTBOX).is_some_and(|it| it == Self::ON)
+    }
+
+    pub(crate) fn use_outbox(&mut self) {
+        self.set(Self::OUTBOX, Self::ON);
+    }
+
+    /// For the settings of 0.9.0 and earlier, where a ledger without balances or a wallet function used the outbox.
+    pub(crate) fn default_to_outbox(&mut self) {
+        if !self.keeps_balances() && !self.others.contains_key(Self::WALLET) {
+            self.use_outbox();
+        }
+    }
+
+    fn set(&mut self, name: &str, value: &str) {
+        self.others.insert(name.to_owned(), value.to_owned());
     }
 
     /// Takes over those settings of `other` that do not have their default.

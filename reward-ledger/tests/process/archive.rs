@@ -129,7 +129,7 @@ async fn a_ledger_that_moved_from_sled_to_postgresql_answers_as_before() {
         );
         run(store, &words)
     };
-    done(&run(&sled, "create"), "created");
+    done(&run(&sled, "create --outbox"), "created");
     done(&claim(&sled, 7, "kept", "k1"), "applied");
     done(&claim(&sled, 7, "refunded", "k2"), "applied");
     for void in ["ann refunded", "ann early", "--source-key k3"] {

@@ -100,7 +100,7 @@ fn on_sled_only_create_makes_a_ledger() {
     fails(&run(&store, &["migrate"]), 2, "reward-ledger create");
     assert_eq!(fs::read_dir(&dir).unwrap().count(), 0);
 
-    done(&run(&store, &["create"]), "created");
+    done(&run(&store, &["create", "--outbox"]), "created");
     fails(&run(&store, &["create"]), 1, "already a ledger");
     assert_usable(&store);
     fails(
@@ -118,7 +118,7 @@ async fn on_postgres_only_migrate_makes_a_ledger() {
     fails(&pay(&store, "--dry-run", "1,s34,gold,5"), 1, "no ledger");
     fails(&run(&store, &["create"]), 2, "reward-ledger migrate");
     for _ in 0..2 {
-        done(&run(&store, &["migrate"]), "up to date");
+        done(&run(&store, &["migrate", "--outbox"]), "up to date");
     }
     assert_usable(&store);
     let mistyped = [&SERVE[..], &["--schema", "legder"]].concat();

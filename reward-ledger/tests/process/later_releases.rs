@@ -134,6 +134,10 @@ fn assert_rows_are_enforced(store: &str, export: &str) {
         _ => "5 claims of 3 players, 2 reversals",
     };
     done(&run(store, &["audit"]), summary);
+    // sled calls no wallet function, so such an import has no destination yet.
+    if store.starts_with("sled:") && (has_spends || export == WITH_WALLET) {
+        done(&run(store, &["settings", "--outbox"]), "outbox = on");
+    }
     let service = Serving::start(store);
     assert_claims_are_enforced(&service);
     if has_spends || export == WITH_WALLET {

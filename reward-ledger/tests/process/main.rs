@@ -16,6 +16,7 @@ mod checkout;
 mod claim_rules;
 mod contradictions;
 mod creation;
+mod destinations;
 mod environment;
 mod frameworks;
 mod later_releases;
@@ -119,11 +120,14 @@ fn database_name(address: &str) -> &str {
     address.rsplit(['=', '/']).next().unwrap()
 }
 
-/// Creates the store's ledger. On PostgreSQL it is in `public`, where a test's own SQL finds it.
+/// Creates the store's ledger, with the outbox. On PostgreSQL it is in `public`, where a test's own SQL finds it.
 fn created(store: String) -> String {
     match store.strip_prefix("sled:") {
-        Some(dir) => SledStore::create(dir).unwrap(),
-        None => done(&run(&store, &["migrate", "--schema", "public"]), "up to date"),
+        Some(dir) => SledStore::create_with_outbox(dir).unwrap(),
+        None => done(
+            &run(&store, &["migrate", "--outbox", "--schema", "public"]),
+            "up to date",
+        ),
     }
     store
 }

@@ -20,7 +20,7 @@ fn store_in(dir: &Path) -> String {
 #[test]
 fn a_creation_and_a_repair_are_logged_and_the_repair_is_counted() {
     let dir = tempfile::tempdir().unwrap();
-    let created = run(&store_in(dir.path()), &["create"]);
+    let created = run(&store_in(dir.path()), &["create", "--outbox"]);
     assert!(
         created.stderr.contains("creating a new, empty ledger"),
         "{created:?}"

@@ -28,7 +28,7 @@ use test_servers::http::Request;
 async fn the_rules_hold_on_sled() {
     for case in all_cases() {
         let dir = tempfile::tempdir().unwrap();
-        SledStore::create(dir.path()).unwrap();
+        SledStore::create_with_outbox(dir.path()).unwrap();
         run_case(Ledger::open(SledStore::open_existing(dir.path()).unwrap()), case).await;
     }
 }

@@ -108,7 +108,7 @@ fn a_ledger_that_is_missing_or_has_no_balances_is_left_alone() {
         missing.code == Some(1) && missing.stderr.contains("no ledger"),
         "{missing:#?}"
     );
-    done(&command(&store, "create"), "created");
+    done(&command(&store, "create --outbox"), "created");
     done(&claim(&store, "102", "welcome", "500"), "applied");
     refused(&spend(&store, TICKET), "balances");
     done(

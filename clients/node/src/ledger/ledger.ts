@@ -144,6 +144,16 @@ export class Ledger<Db = LedgerConnection> implements AsyncDisposable {
         await this.#admission.write("keepBalances", () => this.#database.keepBalances(options.pending ?? null));
     }
 
+    /**
+     * Makes the ledger write its entries to the outbox, from which its service delivers them. A new ledger refuses entries
+     * until it has the outbox, kept balances or a wallet function, and this call replaces neither of those.
+     *
+     * The first call needs the ledger's owner. Any role can repeat it.
+     */
+    useOutbox(): Promise<void> {
+        return this.#admission.write("useOutbox", () => this.#database.useOutbox());
+    }
+
     /** The name of the ledger's schema, without quotes. */
     schema(): Promise<string> {
         return this.#admission.read(() => this.#database.schema.name());

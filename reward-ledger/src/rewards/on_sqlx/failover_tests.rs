@@ -220,6 +220,7 @@ async fn unsafe_settings_and_a_missing_privilege_are_named_once_and_fail_no_call
             .connect_lazy_with(primary_options(&pair).username("game").database("postgres"));
         let rewards = Rewards::unfenced(SqlxLedger::new(pool));
         rewards.ledger().install_schema().await.unwrap();
+        rewards.ledger().use_outbox().await.unwrap();
         for event in ["first", "second"] {
             rewards.grant(42, event, GOLD).await.unwrap();
         }
@@ -281,6 +282,7 @@ async fn a_commit_is_unknown_if_its_second_wait_for_the_standby_is_cut_off() {
     let pool = PgPoolOptions::new().connect_lazy_with(login);
     let rewards = Rewards::unfenced(SqlxLedger::new(pool.clone()));
     rewards.ledger().install_schema().await.unwrap();
+    rewards.ledger().use_outbox().await.unwrap();
 
     pair.stall().await.unwrap();
     let mut grant = Box::pin(grant_in_a_transaction(&rewards, &pool));

@@ -27,6 +27,7 @@ const SELECT_SCHEMA: &str =
     "SELECT set_config('reward.schema', $1, true), set_config('reward.default_schema', $2, true)";
 const KEEP_BALANCES: &str = "ledger_keep_balances()";
 const KEEP_AND_CREDIT: &str = "ledger_keep_balances(pending => 'credit')";
+const USE_OUTBOX: &str = "ledger_use_outbox()";
 /// One statement can run while the other waits for its commit.
 const LANES: usize = 2;
 /// How long one try of a void or a partial refund waits for a lock.
@@ -42,6 +43,7 @@ const VOID_WAIT: Duration = Duration::from_millis(100);
 /// # async fn example(pool: sqlx::PgPool) -> Result<(), RewardError> {
 /// let ledger = SqlxLedger::new(pool);
 /// ledger.install_schema().await?;
+/// ledger.keep_balances().await?;
 /// Rewards::unfenced(ledger).grant(42, "s34:rank-3", [("gold", 500)]).await?;
 /// # Ok(())
 /// # }
@@ -151,7 +153,7 @@ impl SqlxLedger {
     /// # Cancel safety
     /// A dropped call may or may not have changed the setting.
     pub async fn keep_balances(&self) -> Result<(), RewardError> {
-        self.keep(KEEP_BALANCES).await
+        self.choose(KEEP_BALANCES).await
     }
 
     /// Like [`SqlxLedger::keep_balances`], but also credits the entries that wait in the outbox. Discarded ones do not count.
@@ -162,14 +164,27 @@ impl SqlxLedger {
     /// # Cancel safety
     /// A dropped call may or may not have changed the setting.
     pub async fn keep_balances_and_credit_pending(&self) -> Result<(), RewardError> {
-        self.keep(KEEP_AND_CREDIT).await
+        self.choose(KEEP_AND_CREDIT).await
     }
 
-    async fn keep(&self, function: &'static str) -> Result<(), RewardError> {
+    /// Makes the ledger write its entries to the outbox, as [`Ledger::use_outbox`](crate::Ledger::use_outbox) does. Every
+    /// process can call it at each start. The first call needs the ledger's owner.
+    ///
+    /// # Errors
+    /// [`RewardError::NoBalances`] if the ledger keeps balances or has a wallet function, or if the role does not own it.
+    ///
+    /// # Cancel safety
+    /// A dropped call may or may not have changed the setting.
+    pub async fn use_outbox(&self) -> Result<(), RewardError> {
+        self.choose(USE_OUTBOX).await
+    }
+
+    /// Calls a function that chooses where entries go.
+    async fn choose(&self, function: &'static str) -> Result<(), RewardError> {
         let mut connection = Box::pin(self.connections.connect_for_transaction()).await?;
         let mut transaction = connection.begin_with(BEGIN).await.map_err(not_applied)?;
         let schema = self.connections.schemas.find_current(&mut transaction).await?;
-        // After an import, this reads every entry, so it has no time limit.
+        // After an import, keeping balances reads every entry, so this has no time limit.
         let kept = fetch(&mut transaction, &schema, function, &[]).await;
         kept.map_err(not_kept)?;
         Box::pin(super::transaction::commit(transaction, &self.connections)).await

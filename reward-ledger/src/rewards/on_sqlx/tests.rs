@@ -251,6 +251,7 @@ async fn a_named_schema_is_quoted_and_a_blocked_void_is_retried() {
     assert!(SqlxLedger::in_schema(pool.clone(), "").is_err());
     let rewards = Rewards::unfenced(SqlxLedger::in_schema(pool.clone(), "Our \"Game\"").unwrap());
     rewards.ledger().install_schema().await.unwrap();
+    rewards.ledger().use_outbox().await.unwrap();
     let mut tx = pool.begin().await.unwrap();
     rewards.join(&mut tx).grant(42, "pack", GOLD).await.unwrap();
 

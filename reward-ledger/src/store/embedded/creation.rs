@@ -9,6 +9,7 @@ use std::thread;
 use super::row_store::RowStore;
 use super::transaction::Transaction;
 use crate::error::{Cause, OpenError, StoreError};
+use crate::types::Settings;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Contents {
@@ -29,13 +30,13 @@ impl Contents {
     }
 }
 
-/// Makes the first commit of a store that was just opened, and closes it.
-pub(super) fn create(store: &impl RowStore, dir: &Path) -> Result<(), OpenError> {
+/// Makes the first commit of a store that was just opened, which stores `settings`, and closes it.
+pub(super) fn create(store: &impl RowStore, dir: &Path, settings: Settings) -> Result<(), OpenError> {
     let found = block_on(dir, "create the ledger", async {
         let found = store.run(1, |transaction| {
             let found = Contents::of(transaction);
             if found == Contents::Nothing {
-                transaction.force_commit();
+                transaction.update_settings(|stored| *stored = settings)?;
             }
             Ok(found)
         });

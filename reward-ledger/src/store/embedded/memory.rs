@@ -27,7 +27,7 @@ pub struct MemoryStore {
 }
 
 impl MemoryStore {
-    /// Creates an empty store.
+    /// Creates an empty store, which [uses the outbox](crate::Ledger::use_outbox) unless you make it keep balances.
     #[must_use]
     pub fn new() -> Self {
         Self::with(Protections::ALL)

@@ -240,7 +240,7 @@ impl<S: RowStore> Store for S {
     }
 
     fn settings(&self) -> StoreFuture<'_, Settings> {
-        self.read(|transaction| transaction.settings())
+        self.read(|transaction| transaction.settings().map(Settings::shown))
     }
 
     fn set_player_id_type(&self, id_type: PlayerIdType) -> StoreFuture<'_, ()> {
@@ -258,7 +258,7 @@ impl<S: RowStore> Store for S {
     }
 
     fn restore_settings(&self, settings: Settings) -> StoreFuture<'_, ()> {
-        self.run(1, |it| it.update_settings(|stored| stored.merge(settings)))
+        self.run(1, |it| it.restore_settings(settings))
     }
 
     fn standing(&self) -> StoreFuture<'_, Standing> {
@@ -410,6 +410,10 @@ impl<S: RowStore> Store for S {
             }
             Ok(())
         })
+    }
+
+    fn use_outbox(&self) -> StoreFuture<'_, ()> {
+        self.serve(|it| it.use_outbox())
     }
 }
 

@@ -98,6 +98,10 @@ impl Store for PostgresStore {
         Box::pin(balances::keep(self, backlog))
     }
 
+    fn use_outbox(&self) -> StoreFuture<'_, ()> {
+        self.run(Import, (), |link, ()| Box::pin(settings::use_outbox(link)))
+    }
+
     fn check_wallet_guard(&self) -> StoreFuture<'_, ()> {
         self.run(Inspect, (), |link, ()| Box::pin(settings::check_guard(link)))
     }

@@ -9,11 +9,14 @@ use crate::types::{PlayerIdType, Settings};
 
 /// The migration that creates `reward_setting`.
 const MIGRATION: i32 = 10;
+/// The migration that introduces the setting `outbox`.
+const OUTBOX_MIGRATION: i32 = 24;
 const ACTION: &str = "change a setting";
 /// `key_origin` describes this database, so it must not move with an export. See `sql/functions/dumps.sql`.
 const SELECT: &str = "SELECT name, value FROM reward_setting WHERE name <> 'key_origin'";
 const SET_NAME: &str = "SELECT FROM ledger_set_name($1)";
 const SET_TYPE: &str = "SELECT FROM ledger_set_player_id_type($1)";
+const USE_OUTBOX: &str = "SELECT FROM ledger_use_outbox()";
 const PUT: &str =
     "INSERT INTO reward_setting VALUES ($1, $2) ON CONFLICT (name) DO UPDATE SET value = excluded.value";
 
@@ -44,6 +47,10 @@ pub(super) async fn has_kept_wallet(link: &Link) -> Result<bool, TransactionErro
 /// Kept balances have the same setting as in the other stores, so an export moves them in any direction.
 pub(super) async fn read(link: &Link) -> Result<Settings, TransactionError> {
     let mut values = stored(link).await?;
+    // An import can add these beside the outbox, and they take precedence.
+    if has_wallet(&values) {
+        values.remove("outbox");
+    }
     let is_kept = values.get("wallet").is_some_and(|name| name == KEPT_WALLET);
     values.retain(|name, _| !(is_kept && WALLET.contains(&name.as_str())));
     values.retain(|name, value| (name.as_str(), value.as_str()) != WAIVED_BY_UPGRADE);
@@ -52,7 +59,18 @@ pub(super) async fn read(link: &Link) -> Result<Settings, TransactionError> {
     if is_kept {
         settings.keep_balances();
     }
+    if !link.has_migration(OUTBOX_MIGRATION) {
+        settings.default_to_outbox();
+    }
     Ok(settings)
+}
+
+fn has_wallet(values: &BTreeMap<String, String>) -> bool {
+    values.contains_key("wallet") || values.contains_key("balances")
+}
+
+pub(super) async fn use_outbox(link: &Link) -> Result<(), TransactionError> {
+    link.rows(ACTION, USE_OUTBOX, &[]).await.map(drop)
 }
 
 pub(super) async fn check_guard(link: &Link) -> Result<(), TransactionError> {
@@ -70,7 +88,7 @@ pub(super) async fn set_player_id_type(link: &Link, id_type: &PlayerIdType) -> R
 /// Writes only what differs, so that only an import that changes a setting requires the owner.
 ///
 /// With the setting `balances`, the ledger awaits `ledger_keep_balances` or `ledger_fill_wallet`. A ledger that keeps balances
-/// already goes on doing so.
+/// already goes on doing so, and no wallet is replaced by the outbox.
 pub(super) async fn restore(link: &Link, settings: &Settings) -> Result<(), TransactionError> {
     let stored = read(link).await?.values();
     let is_kept = has_kept_wallet(link).await?;
@@ -78,6 +96,8 @@ pub(super) async fn restore(link: &Link, settings: &Settings) -> Result<(), Tran
         if stored.get(&name) != Some(&value) && !(is_kept && WALLET.contains(&name.as_str())) {
             match name.as_str() {
                 "name" => link.rows(ACTION, SET_NAME, &[&value]).await?,
+                "outbox" if has_wallet(&stored) => continue,
+                "outbox" => link.rows(ACTION, USE_OUTBOX, &[]).await?,
                 _ => link.rows(ACTION, PUT, &[&name, &value]).await?,
             };
         }

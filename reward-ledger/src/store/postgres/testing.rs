@@ -13,8 +13,8 @@ const REPLACE_CLAIMS: &str = "DROP INDEX IF EXISTS reward_ledger_once; \
      CREATE TRIGGER replace_claim BEFORE INSERT ON reward_claim FOR EACH ROW EXECUTE FUNCTION replace_claim();";
 
 impl PostgresStore {
-    /// Installs or upgrades a test's ledger, and opens it. Unless a schema is named, a new ledger is in `public`, where the
-    /// test's own SQL finds it.
+    /// Installs or upgrades a test's ledger, and opens it. A new ledger uses the outbox. Unless a schema is named, it is in
+    /// `public`, where the test's own SQL finds it.
     ///
     /// # Errors
     /// As [`PostgresStore::install_schema`] and [`PostgresStore::open_with`].
@@ -29,11 +29,15 @@ impl PostgresStore {
         let selected = schema::locate(&link, &config).await?.selected;
         link.roll_back().await?;
         drop(link);
-        install
-            .options
-            .schema
-            .get_or_insert(selected.unwrap_or_else(|| "public".to_owned()));
+        let is_new = selected.is_none();
+        let schema = selected.unwrap_or_else(|| "public".to_owned());
+        let schema = schema::quoted(install.options.schema.get_or_insert(schema));
         Self::install_schema(install).await?;
+        if is_new {
+            let choose = format!("SELECT FROM {schema}.ledger_use_outbox()");
+            let link = Link::open(&config).await?;
+            link.transact("choose the outbox", &choose, &[]).await?;
+        }
         Self::open_with(config).await
     }
 

@@ -53,6 +53,9 @@ impl TransactionError {
             Some(("55000" | "42501", Some("settings"))) => {
                 return StorageFailure::SettingRefused { problem: message() }.into();
             }
+            Some(("55000", Some("destination"))) => {
+                return StorageFailure::NoDestination { problem: message() }.into();
+            }
             Some(("55000", Some("wallet_function" | "balances"))) => {
                 return StorageFailure::WalletBroken { problem: message() }.into();
             }

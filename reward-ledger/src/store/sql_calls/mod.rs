@@ -317,7 +317,7 @@ pub(crate) fn refusal(code: &str, constraint: Option<&str>, message: &str) -> Op
             item: item.unwrap_or_default().to_owned(),
         },
         ("FN012", _) => RewardError::NotGranted { problem },
-        ("55000", Some("spends" | "kept_balances")) => RewardError::NoBalances { problem },
+        ("55000", Some("spends" | "kept_balances" | "destination")) => RewardError::NoBalances { problem },
         _ if code == "23514" || code.starts_with("22") => RewardError::Invalid { problem },
         _ => return None,
     })

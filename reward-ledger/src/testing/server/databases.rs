@@ -35,7 +35,7 @@ impl PostgresServer {
         self.url(&name.expect("a database can be made"))
     }
 
-    /// Like [`PostgresServer::database`], with an empty ledger in the schema `ledger`.
+    /// Like [`PostgresServer::database`], with an empty ledger in the schema `ledger`. It uses the outbox.
     ///
     /// # Panics
     /// If either cannot be created.
@@ -123,6 +123,7 @@ impl PostgresServer {
         for schema in schemas {
             let config = PostgresConfig::builder(self.url(&name)).schema(*schema);
             PostgresStore::install_schema(config.build()?).await?;
+            execute(&self.url(&name), &format!("SELECT {schema}.ledger_use_outbox()")).await?;
         }
         Ok(name)
     }

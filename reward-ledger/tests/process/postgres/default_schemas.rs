@@ -69,7 +69,7 @@ async fn the_search_path_of_a_role_selects_its_own_ledger() {
         "CREATE ROLE {name} LOGIN; CREATE SCHEMA tenant AUTHORIZATION {name}; ALTER ROLE {name} SET search_path = tenant"
     );
     sql(&admin, &setup).await;
-    done(&run(&tenant, "migrate"), "up to date");
+    done(&run(&tenant, "migrate --outbox"), "up to date");
     done(&run(&tenant, &claim(1)), "applied");
     done(&run(&admin, "migrate --schema ledger"), "up to date");
     done(&run(&tenant, &claim(1)), "replayed");
@@ -88,7 +88,7 @@ async fn the_schema_of_a_role_selects_its_own_ledger() {
         &format!("CREATE ROLE {name} LOGIN; CREATE SCHEMA AUTHORIZATION {name}"),
     )
     .await;
-    done(&run(&tenant, "migrate"), "up to date");
+    done(&run(&tenant, "migrate --outbox"), "up to date");
     done(&run(&tenant, &claim(1)), "applied");
     done(&run(&admin, "migrate --schema ledger"), "up to date");
     done(&run(&tenant, &claim(1)), "replayed");
@@ -150,7 +150,7 @@ async fn simultaneous_installations_create_one_ledger() {
     let server = PostgresServer::shared().await;
     let store = server.uri("postgres", &empty_database(server).await);
     let client = Transaction::begin(&store, &(client_installer() + "SELECT 1"));
-    let mut command_line = command(&store, "migrate").spawn().unwrap();
+    let mut command_line = command(&store, "migrate --outbox").spawn().unwrap();
     let with_snapshot = format!("BEGIN ISOLATION LEVEL REPEATABLE READ; {} COMMIT", installer());
     let (refusal, ()) = tokio::join!(execute(&store, &with_snapshot), async {
         wait_for_value(&store, &format!("{ADVISORY_LOCKS} AND NOT granted"), "2").await;

@@ -52,7 +52,10 @@ async fn a_loaded_dump_gets_the_originals_payment_keys_only_as_a_restore() {
     sql(&server.url("postgres"), "CREATE DATABASE game").await;
     let store = server.uri("postgres", "game");
     for schema in ["ledger", "tenant"] {
-        done(&run(&store, &format!("migrate --schema {schema}")), "up to date");
+        done(
+            &run(&store, &format!("migrate --outbox --schema {schema}")),
+            "up to date",
+        );
     }
     sql(&store, "SELECT ledger.ledger_set_name('production')").await;
     let open = pay(&store, "ledger", 6).await.unwrap();
@@ -87,7 +90,10 @@ async fn a_dump_is_detected_after_a_rename() {
     let (server, dir) = (own_server().await, tempfile::tempdir().unwrap());
     let admin = server.url("postgres");
     sql(&admin, "CREATE DATABASE beta").await;
-    done(&run(&server.uri("postgres", "beta"), "migrate"), "up to date");
+    done(
+        &run(&server.uri("postgres", "beta"), "migrate --outbox"),
+        "up to date",
+    );
     sql(&admin, "ALTER DATABASE beta RENAME TO game").await;
     let store = server.uri("postgres", "game");
     // The first payment records the new name without waiting for other writers.

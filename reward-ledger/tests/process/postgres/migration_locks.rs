@@ -80,6 +80,7 @@ async fn an_open_claim_does_not_delay_the_migration_of_another_schema() {
     let at_migration_7 = Transaction::begin(&owner, &claim_of_0_2_0(101));
     migrate(&owner, "second").await;
     drop(at_migration_7);
+    sql(&owner, "SELECT second.ledger_use_outbox()").await;
 
     let _up_to_date = Transaction::begin(
         &format!("{owner}?options=-csearch_path%3Dsecond"),

@@ -19,7 +19,7 @@ mod pending_grants;
 mod poolers;
 mod repairs;
 mod replication;
-mod restores;
+pub(crate) mod restores;
 mod retired;
 mod roles;
 mod settings;

@@ -9,7 +9,7 @@ const REFUSAL: [&str; 2] = ["schema \"ledger\" has already granted", "--separate
 
 async fn two_ledgers() -> String {
     let store = crate::ledger_in_own_schema().await;
-    done(&run(&store, "migrate --schema legder"), "up to date");
+    done(&run(&store, "migrate --outbox --schema legder"), "up to date");
     store
 }
 
@@ -71,7 +71,7 @@ async fn an_unreadable_ledger_is_only_a_warning() {
     .await;
     done(&pay(&admin, "--schema ledger", ROWS), "applied");
     let unchecked = "schema \"ledger\" could not be checked";
-    done(&run(&tenant, "migrate --schema tenant"), "up to date");
+    done(&run(&tenant, "migrate --outbox --schema tenant"), "up to date");
     let exit = pay(&tenant, "--schema tenant", ROWS);
     done(&exit, "applied: 1000");
     assert!(exit.stderr.contains(unchecked), "{exit:#?}");

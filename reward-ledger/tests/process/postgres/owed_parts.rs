@@ -119,7 +119,7 @@ async fn an_owed_part_and_rest_survive_an_export_and_reach_no_target() {
     change(&store, "ledger_spend", "shop", 400).await;
     sql(&store, &format!("{PART}; {CHARGEBACK}")).await;
     // 0.8.0 reads formats up to 6, and would owe the whole purchase.
-    done(&run(&store, "export"), r#""format":"7""#);
+    done(&run(&store, "export"), r#""format":"8""#);
     let dir = dir.path().display();
     done(&run(&store, &format!("export --to {dir}/export")), "");
     let (sled, copy) = (format!("sled:{dir}/copy"), buyers(0).await);

@@ -91,7 +91,11 @@ async fn a_schema_only_copy_of_any_release_becomes_an_empty_ledger() {
         "tests/data/0.1.0/postgres.sql",
     ];
     let releases = dumps.map(|dump| (dump, read(dump)));
-    let current = ("current", format!("SET reward.schema = public; {}", installer()));
+    let install = format!(
+        "SET reward.schema = public; {} SELECT ledger_use_outbox()",
+        installer()
+    );
+    let current = ("current", install);
     for (source, script) in sample(1, [current].into_iter().chain(releases)) {
         let store = copy(server, &script, "--schema-only").await;
         assert_problem(&store, "--schema-only");

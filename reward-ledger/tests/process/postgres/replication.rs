@@ -70,7 +70,7 @@ async fn a_commit_that_the_standby_never_confirmed_has_an_unknown_outcome() {
 async fn a_payout_rerun_waits_for_the_standby() {
     let primary = own_server().await;
     let admin = primary.uri("postgres", "postgres");
-    done(&run(&admin, "migrate --schema public"), "up to date");
+    done(&run(&admin, "migrate --outbox --schema public"), "up to date");
     let standby = primary.standby().await.unwrap();
     configure(&primary, "synchronous_standby_names", "*").await;
     configure(&standby, "primary_conninfo", "").await;

@@ -45,7 +45,7 @@ async fn backlog(server: &PostgresServer) -> String {
 }
 
 /// Runs a script with the server's own programs, on a database, and returns its output.
-pub(super) async fn shell(server: &PostgresServer, database: &str, dir: &Path, script: &str) -> String {
+pub(crate) async fn shell(server: &PostgresServer, database: &str, dir: &Path, script: &str) -> String {
     let programs = sql(
         &server.url("postgres"),
         "SELECT setting FROM pg_config WHERE name = 'BINDIR'",

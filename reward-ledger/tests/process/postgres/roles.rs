@@ -37,7 +37,7 @@ async fn the_grants_that_a_refusal_lists_are_sufficient() {
     let schema = r#"--schema My"Ledger;"#;
     let first = format!("{} {schema}", claim(1));
     fails(run(&app, &first), &["reward-ledger migrate"]);
-    done(&run(&owner, &format!("migrate {schema}")), "up to date");
+    done(&run(&owner, &format!("migrate --outbox {schema}")), "up to date");
 
     let refusal = fails(run(&app, &first), &["GRANT USAGE ON SCHEMA", "ON SEQUENCE"]);
     apply_remedy(&owner, &refusal).await;
@@ -116,14 +116,14 @@ async fn a_second_ledger_in_a_database_must_be_named() {
     let (admin, user) = (server.uri("postgres", &name), server.uri(&name, &name));
     let role = format!("CREATE ROLE {name} LOGIN; CREATE SCHEMA AUTHORIZATION {name}");
     sql(&admin, &role).await;
-    done(&run(&user, "migrate"), "up to date");
+    done(&run(&user, "migrate --outbox"), "up to date");
     done(&run(&user, &claim(1)), "applied");
 
     fails(run(&admin, &claim(1)), &[&name, "--schema"]);
     done(&run(&admin, &format!("{} --schema {name}", claim(1))), "replayed");
     // The name may be a typing error, so creating the ledger warns. Using it later does not.
     let warning = "can grant the same claim";
-    let exit = run(&admin, "migrate --schema second");
+    let exit = run(&admin, "migrate --outbox --schema second");
     assert!(exit.stderr.contains(warning), "{exit:#?}");
     let exit = run(&admin, &format!("{} --schema second --separate-ledger", claim(1)));
     done(&exit, "applied");
@@ -173,7 +173,10 @@ async fn a_renamed_schema_keeps_its_outbox_to_itself() {
     let server = PostgresServer::shared().await;
     for old in sample(1, ["public", "first"]) {
         let owner = server.uri("postgres", &empty_database(server).await);
-        done(&run(&owner, &format!("migrate --schema {old}")), "up to date");
+        done(
+            &run(&owner, &format!("migrate --outbox --schema {old}")),
+            "up to date",
+        );
         done(&run(&owner, &format!("{} --schema {old}", claim(1))), "applied");
         sql(&owner, &format!(r#"ALTER SCHEMA {old} RENAME TO "Moved;""#)).await;
         done(&run(&owner, &format!("{} --schema Moved;", claim(2))), "applied");

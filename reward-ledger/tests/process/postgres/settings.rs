@@ -102,7 +102,7 @@ async fn exact_ids_are_paid_once_and_move_between_stores() {
     let (store, copy) = (postgres_ledger().await, postgres_ledger().await);
     let (service, dir) = (Serving::start(&store), tempfile::tempdir().unwrap());
     let (url, path) = (format!("http://{}", service.address), dir.path().display());
-    done(&run(&store, "export"), r#""settings":{}"#);
+    done(&run(&store, "export"), r#""settings":{"outbox":"on"}"#);
     done(
         &run(&store, "settings --player-id-type text"),
         "player_id_type = text",
@@ -154,6 +154,7 @@ async fn exact_ids_are_paid_once_and_move_between_stores() {
         );
         done(&run(to, "audit"), "4 claims");
     }
+    done(&run(&sled, "settings --outbox"), "outbox = on");
     for player in [UPPER, "04102605"] {
         done(&claim(&sled, player, "a"), "replayed");
         refused(&claim(&sled, player, "b"), "voided");

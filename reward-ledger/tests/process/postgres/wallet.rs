@@ -92,7 +92,11 @@ async fn an_imported_pending_row_waits_for_an_operator() {
     sql(&store, REGISTER).await;
     let scratch = tempfile::tempdir().unwrap();
     let dir = scratch.path().display();
-    for line in ["create".to_owned(), claim(7), format!("export --to {dir}/export")] {
+    for line in [
+        "create --outbox".to_owned(),
+        claim(7),
+        format!("export --to {dir}/export"),
+    ] {
         done(&run(&format!("sled:{dir}/old"), &line), "");
     }
     refused(

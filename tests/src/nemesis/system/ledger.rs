@@ -34,7 +34,7 @@ pub(crate) struct Ledger {
 /// Runs the command that creates the ledger in `store`.
 fn create(host: &Host, command: &str, store: &str) -> Result {
     let mut program = Command::new(&host.binaries.ledger);
-    let output = program.args([command, "--store", store]).output()?;
+    let output = program.args([command, "--outbox", "--store", store]).output()?;
     match output.status.success() {
         true => Ok(()),
         false => Err(io::Error::other(String::from_utf8_lossy(&output.stderr).into_owned()).into()),

@@ -104,6 +104,15 @@ export class Database implements Sql {
         }
     }
 
+    async useOutbox(): Promise<void> {
+        const statements = await this.schema.statements();
+        try {
+            await this.#send(statements.get("use_outbox"), () => []);
+        } catch (error) {
+            throw functionFailure(error, statements.quotedSchema);
+        }
+    }
+
     #send(statement: Statement, valuesOf: (leftMs: number) => Parameter[]): Promise<Parameter[][]> {
         const deadline = now() + this.pool.callTimeoutMs;
         return this.pool.use((connection) => {

@@ -39,6 +39,7 @@ const FUNCTIONS = {
     get: ["text text", RECORD],
     try_get: ["text text", [...REFUSAL, ...RECORD]],
     keep_balances: ["text", ["changed"]],
+    use_outbox: ["", ["changed"]],
     kept_balances: ["text", ["item", "balance"]],
     try_kept_balances: ["text", [...REFUSAL, "item", "balance"]],
     internal_entries: [

@@ -61,6 +61,7 @@ use crate::error::{Cause, OpenError, StorageFailure};
 use crate::limits::PAGE_ROWS_MAX;
 use crate::mutex::lock;
 use crate::store::{ArchivePage, ArchiveTable, Cursor, Health, Sealed, Snapshot, StoreFuture, split_failure};
+use crate::types::Settings;
 use checkpointer::Verifier;
 use mailbox::{Intent, WriterHandle};
 use progress::Progress;
@@ -95,6 +96,9 @@ impl SledStore {
     /// installation, and never at each start: an empty ledger in place of a missing one pays every reward again. A restore
     /// does not need it.
     ///
+    /// The ledger refuses entries until it [keeps balances](crate::Ledger::keep_balances) or
+    /// [uses the outbox](crate::Ledger::use_outbox).
+    ///
     /// ```
     /// # use reward_ledger::{Ledger, SledStore};
     /// # let temporary = tempfile::tempdir()?;
@@ -109,7 +113,17 @@ impl SledStore {
     /// [`OpenError::AlreadyExists`], [`OpenError::ImportUnfinished`], or an error of the files.
     pub fn create(dir: impl Into<PathBuf>) -> Result<(), OpenError> {
         let dir = dir.into();
-        creation::create(&Self::open(&dir)?, &dir)
+        creation::create(&Self::open(&dir)?, &dir, Settings::of_new_ledger())
+    }
+
+    /// Like [`SledStore::create`], for a ledger that [uses the outbox](crate::Ledger::use_outbox).
+    ///
+    /// # Errors
+    /// See [`SledStore::create`].
+    pub fn create_with_outbox(dir: impl Into<PathBuf>) -> Result<(), OpenError> {
+        let (dir, mut settings) = (dir.into(), Settings::default());
+        settings.use_outbox();
+        creation::create(&Self::open(&dir)?, &dir, settings)
     }
 
     /// Fails if no ledger was ever opened in `dir`.

@@ -35,6 +35,7 @@ impl Transaction<'_> {
         at: UnixMillis,
         stored: Stored,
     ) -> Result<ClaimOutcome, StorageFailure> {
+        self.check_destination()?;
         self.check_player(claim.player())?;
         let view = self.view(claim, at)?;
         let decision = decide(&view, claim, self.protections);
@@ -124,6 +125,7 @@ impl Transaction<'_> {
                 );
                 return Err(StorageFailure::SpendNotVoided { problem });
             }
+            self.check_destination()?;
             self.put_reversal(claim, reversal, &self.reversal_progress(claim, at)?)?;
         }
         Ok(outcome)

@@ -29,6 +29,7 @@ pub(crate) use read::{
 
 use lease_core::FenceToken;
 
+use self::settings::Lifecycle;
 use super::open_payments::OpenPayments;
 use super::rows::{Overlay, Rows, Writes};
 use crate::core::Protections;
@@ -50,6 +51,7 @@ pub(crate) struct Transaction<'a> {
     import: Option<ImportRow>,
     id_type: PlayerIdType,
     keeps_balances: bool,
+    lifecycle: Lifecycle,
 }
 
 impl<'a> Transaction<'a> {
@@ -61,6 +63,7 @@ impl<'a> Transaction<'a> {
             import: rows.import()?,
             id_type: settings.player_id_type(),
             keeps_balances: settings.keeps_balances(),
+            lifecycle: Lifecycle::of(&settings),
             rows: Overlay::new(rows),
             protections,
             forgotten: None,
@@ -81,12 +84,6 @@ impl<'a> Transaction<'a> {
     #[cfg(feature = "sled")]
     pub(crate) const fn is_blank(&self) -> bool {
         self.head.commits == 0
-    }
-
-    /// Makes this transaction commit even if it changes nothing else.
-    #[cfg(feature = "sled")]
-    pub(crate) fn force_commit(&mut self) {
-        self.rows.put(Row::Head(self.head));
     }
 
     /// The ledger's counters.
@@ -133,6 +130,7 @@ impl<'a> Transaction<'a> {
                 self.import,
                 self.id_type,
                 self.keeps_balances,
+                self.lifecycle,
             ),
         );
         let result = work(self);
@@ -144,6 +142,7 @@ impl<'a> Transaction<'a> {
                 self.import,
                 self.id_type,
                 self.keeps_balances,
+                self.lifecycle,
             ) = before;
         }
         result

@@ -9,6 +9,26 @@ use crate::store::schema::{Range, Row, Tables as _};
 use crate::store::{ArchivedClaim, Cursor, Query};
 use crate::types::{PlayerId, PlayerIdType, Settings};
 
+const NO_DESTINATION: &str = "this ledger would credit nobody; choose kept balances (Ledger::keep_balances or serve \
+     --keep-balances), the outbox (Ledger::use_outbox or reward-ledger settings --outbox) or, on PostgreSQL, a wallet function";
+
+/// Which writes the settings allow.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Lifecycle {
+    /// All but entries, which have no destination yet.
+    New,
+    Live,
+}
+
+impl Lifecycle {
+    pub(super) fn of(settings: &Settings) -> Self {
+        match settings.lack_destination() {
+            true => Self::New,
+            false => Self::Live,
+        }
+    }
+}
+
 impl Transaction<'_> {
     pub(crate) fn settings(&self) -> Result<Settings, StorageFailure> {
         Ok(self.rows.settings()?.unwrap_or_default())
@@ -24,7 +44,34 @@ impl Transaction<'_> {
         if settings != before {
             self.id_type = settings.player_id_type();
             self.keeps_balances = settings.keeps_balances();
+            self.lifecycle = Lifecycle::of(&settings);
             self.rows.put(Row::Settings(settings));
+        }
+        Ok(())
+    }
+
+    /// Stores an export's settings. The ledger counts as new, unless its owner or the export has chosen a destination.
+    pub(crate) fn restore_settings(&mut self, exported: Settings) -> Result<(), StorageFailure> {
+        self.update_settings(|settings| {
+            let own = std::mem::replace(settings, Settings::of_new_ledger());
+            settings.merge(own);
+            settings.merge(exported);
+        })
+    }
+
+    pub(crate) fn use_outbox(&mut self) -> Result<(), StorageFailure> {
+        if self.keeps_balances {
+            let problem = "this ledger keeps balances, which the outbox does not replace".to_owned();
+            return Err(StorageFailure::SettingRefused { problem });
+        }
+        self.update_settings(Settings::use_outbox)
+    }
+
+    /// Fails if a new entry would credit nobody.
+    pub(super) fn check_destination(&self) -> Result<(), StorageFailure> {
+        if self.lifecycle == Lifecycle::New {
+            let problem = NO_DESTINATION.to_owned();
+            return Err(StorageFailure::NoDestination { problem });
         }
         Ok(())
     }

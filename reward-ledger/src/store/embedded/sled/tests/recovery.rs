@@ -48,7 +48,7 @@ async fn another_format_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     open(dir.path()).close().await.unwrap();
     let db = raw(dir.path());
-    db.insert(FORMAT_KEY, &12_u32.to_be_bytes()).unwrap();
+    db.insert(FORMAT_KEY, &13_u32.to_be_bytes()).unwrap();
     db.flush().unwrap();
     drop(db);
     let refused = SledStore::open(dir.path()).unwrap_err();
@@ -56,8 +56,8 @@ async fn another_format_is_refused() {
         matches!(
             refused,
             OpenError::Format {
-                found: 12,
-                known: 11,
+                found: 13,
+                known: 12,
                 ..
             }
         ),
@@ -191,7 +191,7 @@ async fn older_versions_are_shut_out_before_the_journal_has_a_commit() {
     let assert_upgraded = async || {
         let ledger = open(dir.path());
         let format = raw(killed(dir.path()).path()).get(FORMAT_KEY).unwrap();
-        assert_eq!(format.unwrap(), 11_u32.to_be_bytes());
+        assert_eq!(format.unwrap(), 12_u32.to_be_bytes());
         ledger.close().await.unwrap();
     };
     assert_upgraded().await;

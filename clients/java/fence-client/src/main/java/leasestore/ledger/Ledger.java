@@ -156,7 +156,7 @@ public final class Ledger {
      * @throws SchemaException if the ledger has a wallet function or claims without balances, or the role does not own it
      */
     public void keepBalances() {
-        run(null, tx -> KeptBalances.enable(tx.connection(), tx.checkedSchema(), null));
+        run(null, tx -> Destination.keepBalances(tx.connection(), tx.checkedSchema(), null));
     }
 
     /**
@@ -165,7 +165,17 @@ public final class Ledger {
      * @throws SchemaException if the ledger has a wallet function or has ever sent an entry, or the role does not own it
      */
     public void keepBalancesAndCreditPending() {
-        run(null, tx -> KeptBalances.enable(tx.connection(), tx.checkedSchema(), "credit"));
+        run(null, tx -> Destination.keepBalances(tx.connection(), tx.checkedSchema(), "credit"));
+    }
+
+    /**
+     * Makes the ledger write its entries to the outbox, from which its service delivers them. A new ledger refuses entries until it has
+     * the outbox, kept balances or a wallet function. The first call needs the ledger's owner. Any role can repeat it.
+     *
+     * @throws SchemaException if the ledger keeps balances or has a wallet function, or the role does not own it
+     */
+    public void useOutbox() {
+        run(null, tx -> Destination.useOutbox(tx.connection(), tx.checkedSchema()));
     }
 
     /**

@@ -18,8 +18,8 @@ final class SqlErrors {
     private static final Set<String> BLOCKED = Set.of("55P03", "40P01", "57014");
     /** A connection error, a rollback by the server, a lack of resources, a shutdown, a timeout, or a read-only server. */
     private static final Pattern TRANSIENT = Pattern.compile("(08|40|53|57)...|55P03|25P0[34]|25006");
-    /** The schema is older than this client, or the wallet function is broken or does not accept spends. */
-    private static final Set<String> SETUP = Set.of("schema", "wallet_function", "spends", "balances", "kept_balances");
+    /** The schema is older than this client, entries have no destination, or the wallet function is broken or does not accept spends. */
+    private static final Set<String> SETUP = Set.of("schema", "wallet_function", "spends", "balances", "kept_balances", "destination");
 
     /** An error that a function returned in a row, so that the rest of its statement and transaction could succeed. */
     static final class Refusal extends SQLException {

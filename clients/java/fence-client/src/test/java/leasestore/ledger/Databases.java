@@ -38,7 +38,9 @@ final class Databases {
         Runtime.getRuntime().addShutdownHook(new Thread(() -> drop(name)));
         var source = new PGSimpleDataSource();
         source.setUrl(urlOf(SERVER, name));
-        Ledger.withoutStore(source).schema(SCHEMA.name()).installSchema();
+        Ledger ledger = Ledger.withoutStore(source).schema(SCHEMA.name());
+        ledger.installSchema();
+        ledger.useOutbox();
         return name;
     }
 

@@ -38,6 +38,7 @@ class FindLedgerTest {
         Ledger unnamed = ledger(null);
         assertThrows(SchemaException.class, () -> unnamed.grant(GRANT));
         unnamed.schema("public").installSchema();
+        unnamed.schema("public").keepBalances();
         assertTrue(unnamed.schema("public").grant(GRANT).applied());
         unnamed.installSchema();
         assertFalse(unnamed.grant(GRANT).applied());
@@ -53,6 +54,7 @@ class FindLedgerTest {
     @ValueSource(booleans = {false, true})
     void aSearchPathDoesNotLeaveTheDefaultLedger(boolean ofRole) throws SQLException {
         ledger(null).installSchema();
+        ledger(null).keepBalances();
         ledger(null).grant(GRANT);
         ledger(null).schema("north").installSchema();
         if (ofRole) {
@@ -68,6 +70,7 @@ class FindLedgerTest {
     @Test
     void theInstallerPrefersTheDefaultLedgerToTheSearchPath() throws SQLException {
         ledger(null).installSchema();
+        ledger(null).keepBalances();
         execute(database(null), "CREATE SCHEMA north; CREATE TABLE north.reward_migration (unusable int)");
         execute(database("north"), Ledger.schemaSql());
         assertTrue(ledger("north").schema("ledger").grant(GRANT).applied());
@@ -77,6 +80,7 @@ class FindLedgerTest {
     void theSchemaOfTheApplicationsTablesGetsNoLedger() throws SQLException {
         execute(database(null), "CREATE SCHEMA shop");
         ledger("shop").installSchema();
+        ledger(null).schema("ledger").keepBalances();
         assertTrue(ledger(null).schema("ledger").grant(GRANT).applied());
         ledger("shop").installSchema();
         assertFalse(ledger("shop").grant(GRANT).applied());

@@ -83,16 +83,20 @@ class KeptBalancesTest extends LedgerFixture {
     }
 
     @Test
-    void earlierClaimsAreCreditedOnlyOnRequest() {
+    void aNewLedgerNeedsAChoiceAndCreditsItsOutboxOnlyOnRequest() {
         var other = new Schema("late-" + UUID.randomUUID());
         Ledger late = Ledger.withoutStore(pool).schema(other.name());
         late.installSchema();
         try {
-            late.grant(WalletFixture.gold(7, "quest"));
+            String refusal = assertThrows(SchemaException.class, () -> late.grant(WalletFixture.gold(7, "quest"))).getMessage();
+            assertTrue(refusal.matches(".*keepBalances.*ledger_set_wallet.*useOutbox.*"), refusal);
+            late.useOutbox();
+            assertTrue(late.grant(WalletFixture.gold(7, "quest")).applied());
             assertTrue(assertThrows(SchemaException.class, late::keepBalances).getMessage().contains("already has claims"));
             assertThrows(SchemaException.class, () -> late.balances(7));
             late.keepBalancesAndCreditPending();
             assertEquals(Map.of("gold", 500L), late.balances(7));
+            assertTrue(assertThrows(SchemaException.class, late::useOutbox).getMessage().contains("keeps balances"));
         } finally {
             sql("DROP SCHEMA " + other.quoted() + " CASCADE");
         }

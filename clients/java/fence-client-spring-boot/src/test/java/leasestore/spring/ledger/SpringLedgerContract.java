@@ -132,6 +132,7 @@ abstract class SpringLedgerContract {
         jdbc = context.getBean(JdbcClient.class);
         annotated = context.getBean(Annotated.class);
         ledger.installSchema();
+        ledger.useOutbox();
         jdbc.sql("CREATE TABLE wallet AS SELECT 1::bigint AS player, 0::bigint AS gold").update();
     }
 
