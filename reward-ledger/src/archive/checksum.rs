@@ -52,6 +52,11 @@ impl Sums {
         Ok(line)
     }
 
+    /// The sum without the deliveries, which is the same in a ledger and its imported copy.
+    pub(super) const fn of_rows(self) -> u32 {
+        self.rows
+    }
+
     /// The unsealed last line of an export with `lines` lines before it.
     pub(super) fn end(self, lines: u64) -> Value {
         json!({

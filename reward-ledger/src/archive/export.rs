@@ -85,7 +85,7 @@ impl Exporter {
         let at = self.ledger.now();
         let snapshot = self.ledger.store().snapshot().await?;
         // Read after the snapshot, because a change of a setting is valid for all rows before it.
-        let settings = self.ledger.settings().await?;
+        let settings = self.ledger.settings().await?.without_seal();
         let snapshot = self.snapshot.insert(snapshot);
         let order = match snapshot.sorts_attempts_by_length() {
             true => AttemptOrder::Length,

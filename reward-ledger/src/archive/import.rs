@@ -9,7 +9,7 @@ use crate::audit::{Against, Violation, audit};
 use crate::error::StoreError;
 use crate::ledger::Ledger;
 use crate::store::{ImportStart, Restored};
-use crate::types::PlayerIdType;
+use crate::types::{PlayerIdType, Settings, UnixMillis};
 
 /// Why an import stopped. Rows already imported remain, and the ledger serves no requests until the import is finished.
 #[derive(Debug, Error)]
@@ -90,24 +90,10 @@ pub(crate) async fn import_from(
     mut progress: impl FnMut(u64),
 ) -> Result<u64, ImportError> {
     let exported_at = reader.exported_at;
-    let not_here = |problem| Err(ImportError::NotHere { problem });
-    check_id_type(ledger, reader.settings.player_id_type()).await?;
-    match ledger.store().begin_import(exported_at).await? {
-        ImportStart::GoOn => {}
-        ImportStart::IsInAlready => {
-            while reader.batch()?.is_some() {}
-            return Ok(0);
-        }
-        ImportStart::OtherUnfinished => {
-            return not_here(
-                "the ledger has an unfinished import of another export; rerun that import, or use an empty ledger",
-            );
-        }
-        ImportStart::NotEmpty => return not_here("the ledger is not empty; import into an empty ledger"),
+    if !begin(ledger, exported_at, &reader.settings).await? {
+        while reader.batch()?.is_some() {}
+        return Ok(0);
     }
-    // The type could change until the import began.
-    check_id_type(ledger, reader.settings.player_id_type()).await?;
-    ledger.store().restore_settings(reader.settings.clone()).await?;
     let mut done = 0;
     while let Some(Batch { lines, rows }) = reader.batch()? {
         let restored = match reader.sums {
@@ -130,8 +116,32 @@ pub(crate) async fn import_from(
     Ok(done)
 }
 
+/// Begins or resumes an import, and stores its settings. Returns false if it has already finished.
+pub(super) async fn begin(
+    ledger: &Ledger,
+    exported_at: UnixMillis,
+    settings: &Settings,
+) -> Result<bool, ImportError> {
+    let not_here = |problem| Err(ImportError::NotHere { problem });
+    check_id_type(ledger, settings.player_id_type()).await?;
+    match ledger.store().begin_import(exported_at).await? {
+        ImportStart::GoOn => {}
+        ImportStart::IsInAlready => return Ok(false),
+        ImportStart::OtherUnfinished => {
+            return not_here(
+                "the ledger has an unfinished import of another export; rerun that import, or use an empty ledger",
+            );
+        }
+        ImportStart::NotEmpty => return not_here("the ledger is not empty; import into an empty ledger"),
+    }
+    // The type could change until the import began.
+    check_id_type(ledger, settings.player_id_type()).await?;
+    ledger.store().restore_settings(settings.clone()).await?;
+    Ok(true)
+}
+
 /// Fails if the ledger was given a type of player id that the export contradicts.
-async fn check_id_type(ledger: &Ledger, exported: PlayerIdType) -> Result<(), ImportError> {
+pub(super) async fn check_id_type(ledger: &Ledger, exported: PlayerIdType) -> Result<(), ImportError> {
     let own = ledger.player_id_type().await?;
     if own == PlayerIdType::Auto || own == exported || own.widened() == exported {
         return Ok(());

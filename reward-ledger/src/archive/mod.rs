@@ -9,6 +9,7 @@
 mod checksum;
 mod export;
 mod import;
+mod moving;
 mod order;
 mod reader;
 #[cfg(test)]
@@ -19,6 +20,7 @@ pub(crate) use export::Exporter;
 #[cfg(test)]
 pub(crate) use import::import;
 pub(crate) use import::{ImportError, import_from};
+pub(crate) use moving::move_ledger;
 pub(crate) use reader::Reader;
 pub(crate) use verify::verify;
 

@@ -18,12 +18,13 @@ use super::output::{counted, progress_every, say_progress, say_warning};
 use super::remote;
 use super::{Common, Ended, Failure, Intent, of_file};
 use crate::archive::{self, Exporter, ImportError, Reader, import_from};
+use crate::ledger::Ledger;
 use crate::rewards::RemoteLedger;
 
 /// The end of the year 9999, after which a time has no RFC 3339 form.
 const LAST_DATE_MS: u64 = 253_402_300_799_000;
 /// Rows between two lines of progress.
-const PROGRESS_ROWS: u64 = 25_600;
+pub(super) const PROGRESS_ROWS: u64 = 25_600;
 
 #[derive(Args)]
 pub(super) struct ExportArgs {
@@ -204,10 +205,28 @@ pub(super) async fn import(args: ImportArgs, common: &Common) -> Result<Ended, F
     // Before the ledger is created: an empty one that knows of no import would serve claims and pass audits.
     let reader = Reader::begin(input).map_err(cannot_import)?;
     let ledger = common.store.open(Intent::Import).await?.open();
+    let import = async {
+        let rows = import_from(&ledger, reader, progress_every(PROGRESS_ROWS)).await;
+        Ok(rows.map_err(cannot_import)?)
+    };
+    let describe = |rows| match rows {
+        0 => "0 rows imported: the export is empty or was already imported".to_owned(),
+        rows => format!("{rows} rows imported"),
+    };
+    fill(&ledger, common, Box::pin(import), describe).await
+}
+
+/// Runs an import or a move into `ledger`, closes that, and says what is left to do. `work` returns the number of rows.
+pub(super) async fn fill(
+    ledger: &Ledger,
+    common: &Common,
+    work: impl Future<Output = Result<u64, Failure>>,
+    describe: fn(u64) -> String,
+) -> Result<Ended, Failure> {
     super::operator::log_direct_write();
     #[cfg(feature = "postgres")]
     let kept_balances = ledger.settings().await.is_ok_and(|it| it.keeps_balances());
-    let rows = import_from(&ledger, reader, progress_every(PROGRESS_ROWS)).await;
+    let rows = work.await;
     #[cfg(feature = "postgres")]
     if rows.as_ref().is_ok_and(|&rows| rows > 0)
         && !kept_balances
@@ -215,37 +234,34 @@ pub(super) async fn import(args: ImportArgs, common: &Common) -> Result<Ended, F
         && ledger.settings().await.is_ok_and(|it| it.keeps_balances())
     {
         say_progress(
-            "the export has balances, which the ledger keeps once your program calls keep_balances; \
+            "the source has balances, which this ledger keeps once your program calls keep_balances; \
              for a table of your own, register its wallet function and call ledger_fill_wallet",
         );
     }
     #[cfg(feature = "postgres")]
     let held = match rows {
-        Ok(1..) => held_rows(&ledger).await?,
+        Ok(1..) => held_rows(ledger).await?,
         Ok(0) | Err(_) => 0,
     };
     let closed = ledger.close().await;
-    let rows = rows.map_err(cannot_import)?;
+    let rows = rows?;
     closed?;
     #[cfg(feature = "postgres")]
     if held > 0 {
         let words = format!(
-            "{rows} rows imported, but undelivered entries are not in the wallet: {held}; see `outbox list`, and resolve \
-             each with `outbox retry --reason` or `outbox discard`"
+            "{}, but undelivered entries are not in the wallet: {held}; see `outbox list`, and resolve each with \
+             `outbox retry --reason` or `outbox discard`",
+            describe(rows)
         );
         let result = json!({ "rows": rows.to_string(), "held": held.to_string() });
         return common.end(Ended::Refused, &words, result);
     }
-    let words = match rows {
-        0 => "0 rows imported: the export is empty or was already imported".to_owned(),
-        rows => format!("{rows} rows imported"),
-    };
-    common.end(Ended::Done, &words, json!({ "rows": rows.to_string() }))
+    common.end(Ended::Done, &describe(rows), json!({ "rows": rows.to_string() }))
 }
 
 /// Counts the rows that became dead letters because the ledger has a wallet function.
 #[cfg(feature = "postgres")]
-async fn held_rows(ledger: &crate::ledger::Ledger) -> Result<usize, Failure> {
+async fn held_rows(ledger: &Ledger) -> Result<usize, Failure> {
     use crate::store::OutboxQuery;
     use crate::types::DeliveryProgress;
 

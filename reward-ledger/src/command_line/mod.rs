@@ -15,6 +15,7 @@ mod claims;
 mod create;
 mod fences;
 mod migrate;
+mod moving;
 mod opening;
 mod operator;
 mod other_ledgers;
@@ -167,6 +168,8 @@ enum Command {
     Verify(archive::VerifyArgs),
     /// Import an export into a new or empty ledger on any store
     Import(Invocation<archive::ImportArgs>),
+    /// Move a sled ledger to an empty PostgreSQL database, as its owner, and seal the source; safe to repeat
+    Move(Invocation<moving::MoveArgs>),
     /// Show and reset fences
     #[command(subcommand)]
     Fence(fences::FenceCommand),
@@ -269,6 +272,7 @@ async fn carry_out(command: Command) -> Result<Ended, Failure> {
         Command::Export(it) => it.run(archive::export).await,
         Command::Verify(args) => archive::verify(args).await,
         Command::Import(it) => it.run(archive::import).await,
+        Command::Move(it) => it.run(moving::move_to_postgres).await,
         Command::Fence(command) => fences::fence(command).await,
         Command::Settings(it) => it.run(settings::settings).await,
         Command::Create(it) => it.run(create::create).await,
@@ -358,6 +362,7 @@ mod tests {
                 "reward-ledger outbox mark-restored",
                 "reward-ledger export",
                 "reward-ledger import",
+                "reward-ledger move",
                 "reward-ledger fence get",
                 "reward-ledger fence reset",
                 "reward-ledger settings",

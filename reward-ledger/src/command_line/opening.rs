@@ -137,6 +137,10 @@ impl StoreArgs {
         }
     }
 
+    pub(super) const fn is_postgres(&self) -> bool {
+        matches!(self.store, StoreAddress::Postgres(_))
+    }
+
     pub(super) const fn is_in_memory(&self) -> bool {
         matches!(self.store, StoreAddress::Memory)
     }
@@ -188,6 +192,23 @@ impl StoreArgs {
             StoreAddress::Unreadable => Err(UNREADABLE.into()),
         }
     }
+}
+
+/// Opens the source and the target of a move.
+///
+/// A mistyped source must not install a ledger in the target, and a mistyped target must not raise the source's format.
+#[cfg(feature = "sled")]
+pub(super) async fn open_for_move(dir: PathBuf, target: &StoreArgs) -> Result<(Ledger, Ledger), Failure> {
+    SledStore::require_files(&dir)?;
+    let target = target.open(Intent::Import).await?.open();
+    let source = tokio::task::spawn_blocking(move || SledStore::open_existing(dir));
+    Ok((Ledger::open(source.await??), target))
+}
+
+#[cfg(not(feature = "sled"))]
+#[expect(clippy::unused_async, reason = "it has the signature of the build with sled")]
+pub(super) async fn open_for_move(_: PathBuf, _: &StoreArgs) -> Result<(Ledger, Ledger), Failure> {
+    Err("this build has no sled store".into())
 }
 
 #[cfg(feature = "sled")]

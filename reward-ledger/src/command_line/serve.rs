@@ -187,6 +187,11 @@ async fn open_ledger(args: &ServeArgs, common: &Common) -> Result<Ledger, Failur
 
 /// Fails if a target would never get an entry.
 fn check_outbox(settings: &Settings) -> Result<(), &'static str> {
+    if settings.seal().is_some() {
+        return Err(
+            "the ledger was sealed by a move to PostgreSQL, and delivers nothing; serve the new ledger",
+        );
+    }
     if settings.uses_outbox() {
         return Ok(());
     }

@@ -158,6 +158,7 @@ impl StoreError {
                     | StorageFailure::NoDestination { .. }
                     | StorageFailure::RuntimeEnded
                     | StorageFailure::SchemaUnusable { .. }
+                    | StorageFailure::Sealed
                     | StorageFailure::ServiceMismatch { .. }
                     | StorageFailure::ServiceRefused { .. }
                     | StorageFailure::SettingRefused { .. }
@@ -276,6 +277,11 @@ pub enum StorageFailure {
         "an import into this ledger was not finished: run the same import again, or start over with an empty ledger"
     )]
     ImportUnfinished,
+    /// `reward-ledger move` has sealed this sled ledger, which would otherwise pay the new ledger's events again.
+    #[error(
+        "it only reads; use the PostgreSQL ledger, or repeat `reward-ledger move` if that did not finish"
+    )]
+    Sealed,
     /// The sequence of claim ids is behind the stored claims, for example after logical replication.
     #[error("{message}")]
     SequenceBehind {
@@ -352,6 +358,9 @@ impl StorageFailure {
         if let Self::NoDestination { .. } = self {
             return "the ledger has no kept balances, wallet function or outbox".to_owned();
         }
+        if let Self::Sealed = self {
+            return "the ledger was sealed by a move to PostgreSQL".to_owned();
+        }
         match matches!(
             self,
             Self::JournalLost
@@ -372,6 +381,7 @@ impl StorageFailure {
             | Self::LoadedDump { .. }
             | Self::NoDestination { .. }
             | Self::PlayerIdTypeChanged
+            | Self::Sealed
             | Self::SettingRefused { .. }
             | Self::WalletBroken { .. }
             | Self::SpendNotVoided { .. } => true,

@@ -21,7 +21,7 @@ use crate::clock::Clock;
 use crate::event_id::RewardEventId;
 use crate::ledger::Ledger;
 use crate::store::{ArchiveTable, MemoryStore, OutboxQuery};
-use crate::types::{Claim, Delivery, Doubt, Partition, PublisherId, Reason, UnixMillis};
+use crate::types::{Claim, Delivery, Doubt, Partition, PublisherId, Reason, Seal, UnixMillis};
 
 const WINDOW: Duration = Duration::from_secs(3_600);
 
@@ -95,6 +95,18 @@ async fn until(publisher: &Publisher, enough: impl FnMut(&Published) -> bool) ->
 async fn first_row(ledger: &Ledger) -> Delivery {
     let found = ledger.deliveries(OutboxQuery::All, None, 1).await.unwrap();
     found.deliveries.into_iter().next().unwrap()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_sealed_ledger_delivers_nothing() {
+    let (ledger, target) = (ledger(), Arc::new(MemoryTarget::new()));
+    claim(&ledger, 1, "a").await;
+    let (pending, at) = (first_row(&ledger).await, ledger.now());
+    ledger.store().seal(Seal { at, is_final: false }).await.unwrap();
+    let publisher = publisher(&ledger, &target);
+    let delivered = publisher.published_until(|published| published.delivered > 0);
+    assert!(tokio::time::timeout(WINDOW / 60, delivered).await.is_err());
+    assert_eq!(first_row(&ledger).await, pending);
 }
 
 /// S9: the ledger commits and the worker dies before the downstream call. The item still arrives.

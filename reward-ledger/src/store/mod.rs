@@ -67,7 +67,7 @@ pub use self::requests::{
     Amended, ArchiveTable, ClaimRecord, Deliveries, OutboxQuery, PaymentQuery, Payments, Query, Records,
     Standing,
 };
-pub(crate) use self::requests::{ArchivePage, Archived, ImportStart, Pruned};
+pub(crate) use self::requests::{ArchivePage, Archived, ImportStart, ImportState, Pruned};
 pub(crate) use self::rules::bundle_events;
 use self::schema::{Key, Range, Row};
 pub(crate) use self::totals::ItemTotal;
@@ -81,7 +81,7 @@ use crate::reward_error::RewardError;
 use crate::types::{
     Amounts, AttemptId, Claim, ClaimId, FenceState, HistoryEntry, InvalidField, Item, OrderId,
     PartialRefundResult, PaymentAttempt, PaymentStart, PlayerId, PlayerIdType, Receipt, RewardRecord,
-    RewardResult, Settings, Settled, SourceVoid, UnixMillis, Void, VoidResult,
+    RewardResult, Seal, Settings, Settled, SourceVoid, UnixMillis, Void, VoidResult,
 };
 
 /// The answer of a store, later.
@@ -327,6 +327,24 @@ pub trait Store: Sealed + fmt::Debug + Send + Sync + 'static {
 
     /// Marks the import as complete.
     fn finish_import(&self) -> StoreFuture<'_, ()>;
+
+    /// Reads what [`Store::begin_import`] decides on. Fails unless the caller may also store an export's settings.
+    #[doc(hidden)]
+    fn import_state(&self) -> StoreFuture<'_, ImportState>;
+
+    /// Like [`Store::snapshot`], also while an import is unfinished.
+    #[doc(hidden)]
+    fn snapshot_of_import(&self) -> StoreFuture<'_, Box<dyn Snapshot>>;
+
+    /// Refuses every later write, except another seal.
+    #[doc(hidden)]
+    fn seal(&self, _seal: Seal) -> StoreFuture<'_, ()> {
+        let unsupported = InvalidField::Format {
+            what: "ledger",
+            problem: "can be sealed only on sled",
+        };
+        Box::pin(async { Err(unsupported.into()) })
+    }
 
     /// Returns how often a sled ledger has rebuilt one copy of its rows from the other, including while it opened.
     fn repairs(&self) -> u64 {

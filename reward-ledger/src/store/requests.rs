@@ -6,7 +6,7 @@ use lease_core::{Fence, FenceToken, LeaseName};
 use serde::Serialize;
 
 use super::Cursor;
-use super::records::ReceiptShown;
+use super::records::{ImportRow, ReceiptShown};
 use crate::event_id::RewardEventId;
 use crate::types::{
     AttemptId, Claim, ClaimBody, ClaimField, ClaimId, Delivery, DeliveryProgress, FenceState, PartialRefund,
@@ -435,6 +435,14 @@ pub enum ImportStart {
     OtherUnfinished,
     /// The ledger is not empty.
     NotEmpty,
+}
+
+/// What a move finds in its target.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ImportState {
+    /// The import that the ledger began with.
+    pub(crate) import: Option<ImportRow>,
+    pub(crate) is_empty: bool,
 }
 
 /// The result of importing a batch of rows, which is all or nothing.

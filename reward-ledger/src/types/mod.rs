@@ -62,6 +62,7 @@ pub use reversal::{Owed, Reversal};
 pub use reward::{
     Amounts, PartialRefundResult, RewardDelivery, RewardOutcome, RewardRecord, RewardResult, VoidResult,
 };
+pub(crate) use settings::Seal;
 pub use settings::Settings;
 pub use text::{AttemptId, Item, Note, OrderId, PublisherId, Reason};
 pub use unix_millis::UnixMillis;

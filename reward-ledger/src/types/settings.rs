@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{InvalidField, PlayerIdType};
+use super::{InvalidField, PlayerIdType, UnixMillis};
 
 const PLAYER_ID_TYPE: &str = "player_id_type";
 
@@ -17,6 +17,15 @@ pub struct Settings {
     others: BTreeMap<String, String>,
 }
 
+/// The mark of a ledger that is being moved, or has been. Such a ledger only reads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Seal {
+    /// The target records the same time for its import, by which a rerun recognizes it.
+    pub(crate) at: UnixMillis,
+    /// Whether the target may serve. Until then, another target can take its place.
+    pub(crate) is_final: bool,
+}
+
 impl Settings {
     /// Present if a ledger keeps balances.
     const BALANCES: &str = "balances";
@@ -24,6 +33,10 @@ impl Settings {
     const WALLET: &str = "wallet";
     /// `on` if a ledger uses the outbox. For the embedded stores' own form, see [`Settings::of_new_ledger`].
     const OUTBOX: &str = "outbox";
+    /// [`Seal::at`].
+    const SEALED: &str = "sealed_at_ms";
+    /// Present if [`Seal::is_final`].
+    const MOVED: &str = "moved";
     const ON: &str = "on";
     const OFF: &str = "off";
 
@@ -89,6 +102,28 @@ impl Settings {
         if !self.keeps_balances() && !self.others.contains_key(Self::WALLET) {
             self.use_outbox();
         }
+    }
+
+    pub(crate) fn seal(&self) -> Option<Seal> {
+        let at = self.others.get(Self::SEALED)?.parse().unwrap_or_default();
+        Some(Seal {
+            at: UnixMillis::new(at),
+            is_final: self.others.contains_key(Self::MOVED),
+        })
+    }
+
+    pub(crate) fn set_seal(&mut self, seal: Seal) {
+        self.set(Self::SEALED, &seal.at.get().to_string());
+        if seal.is_final {
+            self.set(Self::MOVED, "yes");
+        }
+    }
+
+    /// The settings that a copy of the ledger gets.
+    pub(crate) fn without_seal(mut self) -> Self {
+        self.others.remove(Self::SEALED);
+        self.others.remove(Self::MOVED);
+        self
     }
 
     fn set(&mut self, name: &str, value: &str) {

@@ -24,15 +24,15 @@ use crate::event_id::RewardEventId;
 use crate::store::totals::Totals;
 use crate::store::{
     AmendRequest, Amended, Archived, Backlog, BatchRequest, ClaimRecord, ClaimRequest, Cursor, Decided,
-    Deliveries, Entry, Health, ImportStart, Inspection, ItemTotal, LeaseRequest, LeasedRows, OutboxQuery,
-    PartialRefundRequest, PaymentQuery, Payments, PruneRequest, Pruned, Query, Records, ResetRequest,
-    Restored, ReversalRequest, Sealed, SettleRequest, Snapshot, Standing, Store, StoreFuture, Table,
-    TablePages, split_failure,
+    Deliveries, Entry, Health, ImportStart, ImportState, Inspection, ItemTotal, LeaseRequest, LeasedRows,
+    OutboxQuery, PartialRefundRequest, PaymentQuery, Payments, PruneRequest, Pruned, Query, Records,
+    ResetRequest, Restored, ReversalRequest, Sealed, SettleRequest, Snapshot, Standing, Store, StoreFuture,
+    Table, TablePages, split_failure,
 };
 use crate::types::{
     Amounts, AttemptId, Claim, ClaimId, FenceState, HistoryEntry, Item, OrderId, PartialRefundResult,
-    PaymentAttempt, PaymentStart, PlayerId, PlayerIdType, Receipt, RewardRecord, RewardResult, Settings,
-    Settled, SourceVoid, UnixMillis, Void, VoidResult,
+    PaymentAttempt, PaymentStart, PlayerId, PlayerIdType, Receipt, RewardRecord, RewardResult, Seal,
+    Settings, Settled, SourceVoid, UnixMillis, Void, VoidResult,
 };
 
 const REPAIRED: &str = "the ledger has repaired damaged or missing files since it was opened; check its disk";
@@ -46,13 +46,13 @@ pub(crate) trait RowStore: Sealed + fmt::Debug + Send + Sync + 'static {
         job: impl FnOnce(&mut Transaction<'_>) -> Result<T, StorageFailure> + Send + 'static,
     ) -> StoreFuture<'_, T>;
 
-    /// As [`RowStore::run`], but for nobody while an import is unfinished.
+    /// As [`RowStore::run`], but not in a sealed ledger, or while an import is unfinished.
     fn serve<T: Send + 'static>(
         &self,
         job: impl FnOnce(&mut Transaction<'_>) -> Result<T, StorageFailure> + Send + 'static,
     ) -> StoreFuture<'_, T> {
         self.run(1, move |transaction| {
-            transaction.refuse_unfinished_import()?;
+            transaction.check_writable()?;
             job(transaction)
         })
     }
@@ -121,7 +121,7 @@ impl<S: RowStore> Store for S {
 
     fn preview(&self, claims: Vec<Claim>) -> StoreFuture<'_, Vec<Option<ClaimOutcome>>> {
         self.run(claims.len(), move |transaction| {
-            transaction.refuse_unfinished_import()?;
+            transaction.check_writable()?;
             claims.iter().map(|claim| transaction.preview(claim)).collect()
         })
     }
@@ -338,6 +338,20 @@ impl<S: RowStore> Store for S {
         self.run(1, |transaction| {
             transaction.finish_import();
             Ok(())
+        })
+    }
+
+    fn import_state(&self) -> StoreFuture<'_, ImportState> {
+        self.read(|transaction| transaction.import_state())
+    }
+
+    fn snapshot_of_import(&self) -> StoreFuture<'_, Box<dyn Snapshot>> {
+        RowStore::snapshot(self)
+    }
+
+    fn seal(&self, seal: Seal) -> StoreFuture<'_, ()> {
+        self.run(1, move |it| {
+            it.update_settings(|settings| settings.set_seal(seal))
         })
     }
 

@@ -6,11 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::decode::{Fields, columns, id_column, millis, signed, token_column};
 use super::link::Link;
 use super::lookup::Found;
-use super::transaction_error::TransactionError;
+use super::transaction_error::{TransactionError, failed};
 use super::{LOCK_LEDGER, claims, export, outbox, payments, reversals};
 use crate::core::delivery;
 use crate::store::records::{AnswerRow, AttemptRow, ImportRow, ReceiptShown, VoidRow};
-use crate::store::{Archived, ArchivedAttempt, ArchivedClaim, ArchivedGrant, ImportStart, Restored};
+use crate::store::{
+    Archived, ArchivedAttempt, ArchivedClaim, ArchivedGrant, ImportStart, ImportState, Restored,
+};
 use crate::types::{Delivery, DeliveryProgress, DeliveryState, PaymentAttempt, UnixMillis};
 
 const ACTION: &str = "import rows";
@@ -26,22 +28,36 @@ type Problem = Option<(usize, String)>;
 pub(super) async fn begin(link: &Link, exported_at: &UnixMillis) -> Result<ImportStart, TransactionError> {
     // Waits for the claims in flight. Later ones see the import.
     link.run(ACTION, LOCK_LEDGER).await?;
+    let state = read_state(link).await?;
+    let start = ImportStart::of(state.import, *exported_at, || Ok(state.is_empty))?;
+    if start == ImportStart::GoOn {
+        link.rows(ACTION, BEGIN, &[&millis(*exported_at)]).await?;
+    }
+    Ok(start)
+}
+
+/// Fails unless the role owns the ledger.
+pub(super) async fn state_for_owner(link: &Link) -> Result<ImportState, TransactionError> {
+    link.run(ACTION, "SELECT reward_lock_settings()").await?;
+    read_state(link).await
+}
+
+async fn read_state(link: &Link) -> Result<ImportState, TransactionError> {
     let read = |row: &mut Fields<'_>| {
         let import = row.number()?.zip(row.get()?);
         let import = import.map(|(exported_ms, is_finished)| ImportRow {
             exported_ms,
             is_finished,
         });
-        ImportStart::of(import, *exported_at, || row.get())
+        let is_empty = row.get()?;
+        Ok(ImportState { import, is_empty })
     };
-    let start = link
+    let mut rows = link
         .select(include_str!("sql/import_state.sql"), &[], read)
-        .await?
-        .pop();
-    if start == Some(ImportStart::GoOn) {
-        link.rows(ACTION, BEGIN, &[&millis(*exported_at)]).await?;
-    }
-    Ok(start.unwrap_or(ImportStart::NotEmpty))
+        .await?;
+    Ok(rows
+        .pop()
+        .ok_or_else(|| failed(ACTION, "the server returned no row"))?)
 }
 
 pub(super) async fn finish(link: &Link) -> Result<(), TransactionError> {

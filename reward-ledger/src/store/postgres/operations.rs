@@ -4,6 +4,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use lease_core::LeaseName;
+use tokio::sync::OwnedSemaphorePermit;
 
 use super::batcher::Batch;
 use super::export::PostgresSnapshot;
@@ -24,9 +25,10 @@ use crate::event_id::RewardEventId;
 use crate::mutex::lock;
 use crate::store::{
     AmendRequest, Amended, Archived, Backlog, BatchRequest, ClaimRecord, ClaimRequest, Cursor, Decided,
-    Deliveries, Health, ImportStart, Inspection, LeaseRequest, LeasedRows, OutboxQuery, PartialRefundRequest,
-    PaymentQuery, Payments, PruneRequest, Pruned, Query, Records, ResetRequest, Restored, ReversalRequest,
-    Sealed, SettleRequest, Snapshot, Standing, Store, StoreFuture, WalletDifferences,
+    Deliveries, Health, ImportStart, ImportState, Inspection, LeaseRequest, LeasedRows, OutboxQuery,
+    PartialRefundRequest, PaymentQuery, Payments, PruneRequest, Pruned, Query, Records, ResetRequest,
+    Restored, ReversalRequest, Sealed, SettleRequest, Snapshot, Standing, Store, StoreFuture,
+    WalletDifferences,
 };
 use crate::types::{
     Amounts, AttemptId, Claim, ClaimId, FenceState, HistoryEntry, Item, OrderId, PartialRefundResult,
@@ -172,20 +174,23 @@ impl Store for PostgresStore {
 
     fn snapshot(&self) -> StoreFuture<'_, Box<dyn Snapshot>> {
         Box::pin(async {
-            let _turn = Arc::clone(&self.export).acquire_owned().await.ok();
+            let turn = Arc::clone(&self.export).acquire_owned().await.ok();
             if let Some(warning) = self
                 .run(Read, (), |link, ()| Box::pin(origin::warning(link)))
                 .await?
             {
                 tracing::warn!("{warning}");
             }
-            let scan = self.spawn(Scan::begin(Arc::clone(&self.reads))).await?;
-            Ok(Box::new(PostgresSnapshot {
-                reading: None,
-                scan,
-                _turn,
-            }) as Box<dyn Snapshot>)
+            begin_snapshot(self, turn).await
         })
+    }
+
+    fn snapshot_of_import(&self) -> StoreFuture<'_, Box<dyn Snapshot>> {
+        Box::pin(begin_snapshot(self, None))
+    }
+
+    fn import_state(&self) -> StoreFuture<'_, ImportState> {
+        self.run(Import, (), |link, ()| Box::pin(import::state_for_owner(link)))
     }
 
     fn mark_restored(&self) -> StoreFuture<'_, Option<usize>> {
@@ -236,6 +241,17 @@ impl Store for PostgresStore {
             }
         })
     }
+}
+
+async fn begin_snapshot(
+    store: &PostgresStore,
+    turn: Option<OwnedSemaphorePermit>,
+) -> Result<Box<dyn Snapshot>, StoreError> {
+    Ok(Box::new(PostgresSnapshot {
+        reading: None,
+        scan: store.spawn(Scan::begin(Arc::clone(&store.reads))).await?,
+        _turn: turn,
+    }))
 }
 
 /// The one result of a request.

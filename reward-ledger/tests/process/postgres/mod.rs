@@ -22,6 +22,7 @@ mod replication;
 pub(crate) mod restores;
 mod retired;
 mod roles;
+mod sealing;
 mod settings;
 mod shared_statements;
 mod shop;

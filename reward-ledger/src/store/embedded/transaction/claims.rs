@@ -75,7 +75,7 @@ impl Transaction<'_> {
         request: &BatchRequest,
         stored: Stored,
     ) -> Result<Vec<ClaimOutcome>, StorageFailure> {
-        self.refuse_unfinished_import()?;
+        self.check_writable()?;
         self.forget_refusals(request.forget_before)?;
         let claims = request.claims.iter();
         claims

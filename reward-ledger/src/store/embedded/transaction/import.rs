@@ -3,10 +3,10 @@
 
 use super::Transaction;
 use crate::error::StorageFailure;
-use crate::store::ImportStart;
 use crate::store::embedded::rows::Rows as _;
 use crate::store::records::ImportRow;
 use crate::store::schema::{Range, Row};
+use crate::store::{ImportStart, ImportState};
 use crate::types::UnixMillis;
 
 impl Transaction<'_> {
@@ -20,6 +20,7 @@ impl Transaction<'_> {
 
     /// Begins the import of the export that was made at `exported_at`, or goes on with it.
     pub(crate) fn begin_import(&mut self, exported_at: UnixMillis) -> Result<ImportStart, StorageFailure> {
+        self.refuse_if_sealed()?;
         let start = ImportStart::of(self.import, exported_at, || self.is_empty())?;
         if start == ImportStart::GoOn {
             self.put_import(ImportRow {
@@ -28,6 +29,13 @@ impl Transaction<'_> {
             });
         }
         Ok(start)
+    }
+
+    pub(crate) fn import_state(&self) -> Result<ImportState, StorageFailure> {
+        Ok(ImportState {
+            import: self.import,
+            is_empty: self.is_empty()?,
+        })
     }
 
     /// All of it is in; the ledger serves.

@@ -25,7 +25,7 @@ type Answer<T> = Result<Decided<T>, StorageFailure>;
 
 impl Transaction<'_> {
     pub(crate) fn apply_reward(&mut self, request: &BatchRequest) -> Answer<RewardResult> {
-        self.refuse_unfinished_import()?;
+        self.check_writable()?;
         match request.claims.first().filter(|first| first.is_cost()) {
             Some(first) => match &first.extras.ordered_cost {
                 Some(cost) => self.spend_in_order(first, cost, request),

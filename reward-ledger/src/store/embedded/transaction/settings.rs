@@ -18,13 +18,18 @@ pub(super) enum Lifecycle {
     /// All but entries, which have no destination yet.
     New,
     Live,
+    /// None, after a move.
+    Sealed,
 }
 
 impl Lifecycle {
     pub(super) fn of(settings: &Settings) -> Self {
-        match settings.lack_destination() {
-            true => Self::New,
-            false => Self::Live,
+        if settings.seal().is_some() {
+            Self::Sealed
+        } else if settings.lack_destination() {
+            Self::New
+        } else {
+            Self::Live
         }
     }
 }
@@ -65,6 +70,19 @@ impl Transaction<'_> {
             return Err(StorageFailure::SettingRefused { problem });
         }
         self.update_settings(Settings::use_outbox)
+    }
+
+    /// Fails unless the ledger serves requests that may write. That includes replays, whose caller means to write.
+    pub(crate) fn check_writable(&self) -> Result<(), StorageFailure> {
+        self.refuse_unfinished_import()?;
+        self.refuse_if_sealed()
+    }
+
+    pub(super) const fn refuse_if_sealed(&self) -> Result<(), StorageFailure> {
+        match self.lifecycle {
+            Lifecycle::Sealed => Err(StorageFailure::Sealed),
+            Lifecycle::New | Lifecycle::Live => Ok(()),
+        }
     }
 
     /// Fails if a new entry would credit nobody.

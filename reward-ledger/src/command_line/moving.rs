@@ -1,0 +1,48 @@
+//! `move`: moves a sled ledger to PostgreSQL.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use lease_core::error_chain;
+
+use super::archive::{PROGRESS_ROWS, fill};
+use super::opening::open_for_move;
+use super::output::progress_every;
+use super::{BadArguments, Common, Ended, Failure};
+use crate::archive::move_ledger;
+
+const WRONG_STORES: BadArguments =
+    BadArguments("move takes the source as --from sled:DIR, and the target as --store postgres://..");
+
+#[derive(Args)]
+pub(super) struct MoveArgs {
+    /// The ledger to move to --store; stop its game first
+    #[arg(long, value_name = "sled:DIR")]
+    from: String,
+}
+
+pub(super) async fn move_to_postgres(args: MoveArgs, common: &Common) -> Result<Ended, Failure> {
+    let dir = args.from.strip_prefix("sled:").filter(|dir| !dir.is_empty());
+    let dir = dir.filter(|_| common.store.is_postgres()).ok_or(WRONG_STORES)?;
+    let (source, target) = Box::pin(open_for_move(PathBuf::from(dir), &common.store)).await?;
+    let work = async {
+        match move_ledger(&source, &target, progress_every(PROGRESS_ROWS)).await {
+            Ok(rows) => Ok(rows),
+            Err(error) => {
+                let is_sealed = source.settings().await.is_ok_and(|it| it.seal().is_some());
+                let state = if is_sealed { ", which is sealed" } else { "" };
+                Err(format!("cannot move {dir}{state}: {}", error_chain(&error)).into())
+            }
+        }
+    };
+    let ended = fill(&target, common, Box::pin(work), describe).await;
+    let closed = source.close().await;
+    ended.and_then(|ended| Ok(closed.map(|()| ended)?))
+}
+
+fn describe(rows: u64) -> String {
+    match rows {
+        0 => "the source is sealed, and was empty or had already moved".to_owned(),
+        rows => format!("the source is sealed, and {rows} rows were moved and verified"),
+    }
+}
