@@ -78,6 +78,8 @@ mod payout;
 mod reward_error;
 mod rewards;
 mod store;
+#[cfg(feature = "server")]
+mod table;
 #[cfg(any(test, feature = "test-util"))]
 pub mod testing;
 #[cfg(test)]
@@ -205,7 +207,7 @@ pub mod payments {
     };
 }
 
-/// Rewards from a CSV file.
+/// Rewards from a CSV file or a workbook.
 #[cfg(feature = "server")]
 pub mod payouts {
     pub use crate::payout::{InvalidPayout, Payout, PayoutOptions, PayoutRow};

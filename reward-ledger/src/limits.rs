@@ -55,6 +55,9 @@ pub(crate) const LEASED_ROWS_OF_PLAYER_MAX: usize = 16;
 pub(crate) const BATCH_CLAIMS_MAX: usize = 256;
 /// Default row limit of a payout or a counted reversal over HTTP. The service holds all of its rows in memory.
 pub(crate) const BULK_ROWS_MAX: usize = 100_000;
+/// Maximum bytes of an uploaded payout, or of an audit's records: about 50,000 receipts.
+#[cfg(feature = "service")]
+pub(crate) const BOOKS_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Maximum payment attempts per order, which ends a retry loop.
 pub(crate) const PAYMENT_ATTEMPTS_MAX: usize = 100;
 /// Maximum rows per query page.

@@ -89,7 +89,7 @@ function claimUnder({ name, token }: Fence, { id, job, serviceUrl }: Message): P
     if (via === "payout") {
         const file = `${mkdtempSync("payout-")}/sheet.csv`;
         writeFileSync(file, `player_id,amount\n${player},${gold}\n`);
-        return command("payout", file, ...common);
+        return command("payout", file, `--expect-total=${gold}`, "--new-item=gold", "--max-new-players=1", ...common);
     }
     const source = sourceKey ? [`--source-key=${sourceKey}`, "--source-once"] : [];
     return command("claim", `--player=${player}`, `--amount=${gold}`, `--attempt=try-${id}`, ...common, ...source);

@@ -181,6 +181,7 @@ fn the_ledgers_layers_depend_only_on_lower_ones() {
         "ledger",
         "rewards",
         "outbox",
+        "table",
         "payout",
         "json",
         "archive",

@@ -1,7 +1,6 @@
 //! The invariants of each row, together with the rows that it is joined to.
 
 use lease_core::FenceToken;
-use unicode_normalization::UnicodeNormalization as _;
 
 use super::debts::Debts;
 use super::examples::Examples;
@@ -95,20 +94,14 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
         }
         report.warnings.extend(self.effects.warning("deliveries"));
         report.warnings.extend(self.charges.warning("approved payments"));
-        report
-            .warnings
-            .extend(self.expectations.iter().flat_map(Matching::warnings));
+        let undelivered = report.outbox_dead + report.discarded;
+        for matching in &self.expectations {
+            report.warnings.extend(matching.warnings(undelivered));
+        }
         let unresolved = "payment attempts without a result, which the gateway may have charged";
         report.warnings.extend(self.unresolved.warning(unresolved));
         let unrecorded = "payment attempts that were charged but not recorded";
         report.warnings.extend(self.unrecorded.warning(unrecorded));
-        let undelivered = report.outbox_dead + report.discarded;
-        if undelivered > 0 && self.expectations.iter().any(Matching::has_matched) {
-            report.warnings.push(format!(
-                "expected amounts were compared with claims, but dead or discarded outbox rows exist: {undelivered}; \
-                 check that those players received their rewards"
-            ));
-        }
         if let Some((count, first)) = self.unexplained {
             report.warnings.push(format!(
                 "reversals delivered although their grant was discarded: {count}, the first is {first}; \
@@ -248,27 +241,12 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
     }
 
     fn amount(&mut self, entry: &ClaimEntry) {
-        let receipt = &entry.receipt;
-        let sets = self.expectations.iter_mut();
-        let amounts: Vec<_> = sets.filter_map(|set| set.expected_of(entry)).collect();
-        for (item, expected) in amounts {
-            if let Some(expected) = item.filter(|item| !item.as_str().nfc().eq(receipt.item().as_str().nfc()))
-            {
-                let (claim_id, granted) = (receipt.claim_id(), receipt.item().clone());
-                self.violated(Violation::UnexpectedItem {
-                    claim_id,
-                    granted,
-                    expected,
-                });
-            }
-            if expected != receipt.amount() {
-                self.violated(Violation::UnexpectedAmount {
-                    claim_id: receipt.claim_id(),
-                    event: receipt.event().clone(),
-                    granted: receipt.amount(),
-                    expected,
-                });
-            }
+        let (sets, reversal) = (
+            self.expectations.iter_mut(),
+            entry.reversal.as_ref().map(|it| &it.reversal),
+        );
+        for violation in Vec::from_iter(sets.flat_map(|set| set.compare(&entry.receipt, reversal))) {
+            self.violated(violation);
         }
     }
 

@@ -1,11 +1,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
+use unicode_normalization::UnicodeNormalization as _;
+
 use super::Violation;
 use super::examples::Examples;
 use crate::event_id::RewardEventId;
 use crate::limits::EXPECTATIONS_MAX;
-use crate::store::ClaimEntry;
-use crate::types::{Amount, InvalidField, Item, PlayerId, check_length};
+use crate::types::{Amount, InvalidField, Item, PlayerId, Receipt, Reversal, check_length};
 
 /// A player id of this length is not part of an event id by chance.
 const OWN_ID_BYTES_MIN: usize = 5;
@@ -97,7 +98,7 @@ impl Expectations {
 
 /// Expectations, and those of them that claims have matched.
 #[derive(Debug)]
-pub(super) struct Matching<'a> {
+pub(crate) struct Matching<'a> {
     expectations: &'a Expectations,
     kinds: BTreeSet<&'a str>,
     events: BTreeSet<&'a RewardEventId>,
@@ -124,7 +125,7 @@ fn shared(player: PlayerId, event: &RewardEventId) -> String {
 }
 
 impl<'a> Matching<'a> {
-    pub(super) fn with(expectations: &'a Expectations) -> Self {
+    pub(crate) fn with(expectations: &'a Expectations) -> Self {
         let grants = expectations.grants.keys();
         Self {
             expectations,
@@ -137,13 +138,37 @@ impl<'a> Matching<'a> {
         }
     }
 
-    pub(super) fn has_matched(&self) -> bool {
-        !self.kinds.is_empty() || !self.events.is_empty() || !self.grants.is_empty()
+    /// Compares a grant with what is expected of it.
+    pub(crate) fn compare(&mut self, receipt: &Receipt, reversal: Option<&Reversal>) -> Vec<Violation> {
+        let Some((item, expected)) = self.expected_of(receipt, reversal) else {
+            return Vec::new();
+        };
+        let (claim_id, mut violations) = (receipt.claim_id(), Vec::new());
+        if let Some(expected) = item.filter(|item| !item.as_str().nfc().eq(receipt.item().as_str().nfc())) {
+            violations.push(Violation::UnexpectedItem {
+                claim_id,
+                granted: receipt.item().clone(),
+                expected,
+            });
+        }
+        if expected != receipt.amount() {
+            violations.push(Violation::UnexpectedAmount {
+                claim_id,
+                event: receipt.event().clone(),
+                granted: receipt.amount(),
+                expected,
+            });
+        }
+        violations
     }
 
     /// The item and amount that this grant should have, if anything is said of it.
-    pub(super) fn expected_of(&mut self, claim: &ClaimEntry) -> Option<(Option<Item>, Amount)> {
-        let (receipt, is_kept) = (&claim.receipt, claim.reversal.is_none());
+    fn expected_of(
+        &mut self,
+        receipt: &Receipt,
+        reversal: Option<&Reversal>,
+    ) -> Option<(Option<Item>, Amount)> {
+        let is_kept = reversal.is_none();
         let Expectations {
             kinds,
             events,
@@ -178,15 +203,27 @@ impl<'a> Matching<'a> {
             .or(amount.map(|amount| (None, amount)))
     }
 
-    pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
+    /// `undelivered` is the number of dead or discarded outbox rows.
+    pub(crate) fn warnings(&self, undelivered: u64) -> impl Iterator<Item = String> {
+        let has_matched = !self.kinds.is_empty() || !self.events.is_empty() || !self.grants.is_empty();
+        let undelivered = (undelivered > 0 && has_matched).then(|| {
+            format!(
+                "expected amounts were compared with claims, but dead or discarded outbox rows exist: {undelivered}; \
+                 check that those players received their rewards"
+            )
+        });
         let reversed = "expected rewards that were granted and then reversed";
         let unlisted = "claims of an expected event by players who are not listed for it";
-        let warnings = [self.reversed.warning(reversed), self.unlisted.warning(unlisted)];
+        let warnings = [
+            self.reversed.warning(reversed),
+            self.unlisted.warning(unlisted),
+            undelivered,
+        ];
         warnings.into_iter().flatten()
     }
 
     /// What is left to report after the last claim.
-    pub(super) fn rest(&self) -> impl Iterator<Item = Violation> {
+    pub(crate) fn rest(&self) -> impl Iterator<Item = Violation> {
         let conflicts = self.expectations.conflicts.iter().cloned();
         let kinds = self.expectations.kinds.iter();
         let kinds = kinds.filter(|(kind, _)| !self.kinds.contains(kind.as_str()));

@@ -20,6 +20,8 @@ use std::collections::VecDeque;
 
 pub use details::RecordDetails;
 pub use expectations::Expectations;
+#[cfg(feature = "server")]
+pub(crate) use expectations::Matching;
 pub use outside::OutsideRecords;
 #[cfg(feature = "service")]
 pub(crate) use period::Period;

@@ -1,23 +1,23 @@
 //! `audit`.
 
-use std::fs::File;
-use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
-use std::path::{Path, PathBuf};
+use std::io::{self, Write as _};
+use std::path::PathBuf;
 
 use clap::Args;
-use lease_process::text::{Lines, TextError};
 use serde_json::{Value, json};
 
+use super::audit_input::Input;
 use super::backend::Backend;
 use super::output::{counted, list, printable, progress_every, say_progress, say_warning, text};
 use super::remote;
 use super::sheet::SheetArgs;
 use super::support::spent_and_owed;
-use super::{BadArguments, Common, Ended, Failure, Intent, of_file};
-use crate::audit::{AuditReport, Period, Violation};
-use crate::json::{self, BookKind, Books, Fields};
-use crate::ledger::Ledger;
-use crate::payout::{Payout, PayoutOptions, PayoutRow};
+use super::{BadArguments, Common, Ended, Failure, Intent};
+use crate::audit::{AuditReport, Matching, Period, Violation};
+use crate::json::{self, BookKind, Books, Fields, merged};
+use crate::ledger::{ClaimFilter, Ledger};
+use crate::limits::BOOKS_BYTES_MAX;
+use crate::payout::PayoutOptions;
 use crate::rewards::{Problem, RemoteLedger};
 
 #[derive(Args)]
@@ -26,7 +26,7 @@ pub(super) struct AuditArgs {
     /// Requires a postgres:// store
     #[arg(long, value_name = "QUERY_OR_TABLE", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     wallet: Option<String>,
-    /// Expected rewards: a payout's CSV file, or JSON lines such as {"kind": .., "amount": ..} or {"reward_event_id": ..,
+    /// Expected rewards: a payout's CSV file or workbook, or JSON lines such as {"kind": .., "amount": ..} or {"reward_event_id": ..,
     /// "amount": ..}. Each line must match a claim
     #[arg(long, value_name = "FILE")]
     expected: Option<PathBuf>,
@@ -55,13 +55,13 @@ const RECEIPTS: usize = 4_096;
 pub(super) async fn audit(args: AuditArgs, common: &Common) -> Result<Ended, Failure> {
     let period = Period::of(args.from_ms, args.to_ms).map_err(BadArguments)?;
     if args.expected.is_none() && args.sheet != SheetArgs::default() {
-        return Err(BadArguments("the options for a CSV file require --expected").into());
+        return Err(BadArguments("the options for a CSV file or a workbook require --expected").into());
     }
     let id_type = common.player_id_type(Intent::Read).await?;
     let options = PayoutOptions {
-        player_id_type: id_type.widened(),
+        player_id_type: id_type,
         allow_random_event_id: true,
-        ..args.sheet.options()
+        ..args.sheet.options()?
     };
     let files = [
         (&args.expected, BookKind::Expected),
@@ -78,7 +78,7 @@ pub(super) async fn audit(args: AuditArgs, common: &Common) -> Result<Ended, Fai
         said: 0,
         written: Ok(()),
     };
-    let books = Books::new(id_type);
+    let mut books = Books::new(id_type);
     let report = match backend {
         Backend::Local(ledger) => {
             let wallet = args.wallet.as_deref();
@@ -90,7 +90,10 @@ pub(super) async fn audit(args: AuditArgs, common: &Common) -> Result<Ended, Fai
             )
             .into());
         }
-        Backend::Remote(remote) => audit_there(remote, inputs, books, period, &mut findings).await?,
+        Backend::Remote(remote) => {
+            let upload = upload(inputs, &mut books, period)?;
+            audit_there((backend, remote), upload, &books, &mut findings).await?
+        }
     };
     findings.end(&report)?;
     Ok(match text(&report, "violations_found") {
@@ -137,20 +140,14 @@ async fn audit_here(
     Ok(json!(json::AuditReport::counts(&report)))
 }
 
-/// Like [`audit_here`]. The input is checked before it is sent, so that errors name their file and line.
+/// Like [`audit_here`], on a service.
 async fn audit_there(
-    remote: &RemoteLedger,
-    inputs: Vec<Input<'_>>,
-    mut books: Books,
-    period: Option<Period>,
+    (backend, remote): (&Backend, &RemoteLedger),
+    upload: Upload,
+    books: &Books,
     findings: &mut Findings,
 ) -> Result<Value, Failure> {
-    let (mut lines, mut report) = (Vec::new(), AuditReport::default());
-    for mut input in inputs {
-        while let Some(line) = input.read(&mut books)? {
-            lines.push(line);
-        }
-    }
+    let mut report = AuditReport::default();
     books.report_input(&mut report, |violation| {
         findings.say(&json!(json::Violation::from(violation)))
     });
@@ -158,8 +155,111 @@ async fn audit_there(
         report.warnings = vec!["the ledger was not audited, because the input is unusable".to_owned()];
         return Ok(json!(json::AuditReport::counts(&report)));
     }
+    match upload {
+        Upload::Whole(body) => request_audit(remote, body, findings).await,
+        Upload::WithoutExpected(body) => {
+            let report = request_audit(remote, body, findings).await?;
+            compare_in_pages(backend, books, report, findings).await
+        }
+    }
+}
+
+/// The body of an audit's request, if it needs one.
+enum Upload {
+    Whole(Option<Value>),
+    /// The expected rewards exceed the service's limit.
+    WithoutExpected(Option<Value>),
+}
+
+/// Reads the input before it is sent, so that errors name their file and line.
+fn upload(inputs: Vec<Input<'_>>, books: &mut Books, period: Option<Period>) -> Result<Upload, Failure> {
+    /// Room for the body's other fields.
+    const ENVELOPE_BYTES: usize = 128;
+
+    let (mut lines, mut expected) = (Vec::new(), Vec::new());
+    let (mut bytes, mut expected_bytes) = (ENVELOPE_BYTES, 0);
+    for mut input in inputs {
+        while let Some((kind, line)) = input.read(books)? {
+            let (list, size) = match kind {
+                BookKind::Expected => (&mut expected, &mut expected_bytes),
+                BookKind::Outside | BookKind::Receipt => (&mut lines, &mut bytes),
+            };
+            *size += line.to_string().len() + 1;
+            if *size <= BOOKS_BYTES_MAX {
+                list.push(line);
+            }
+        }
+    }
+    if bytes > BOOKS_BYTES_MAX {
+        return Err(format!(
+            "the records of --outside and --receipts exceed the service's limit of {BOOKS_BYTES_MAX} bytes; audit a \
+             shorter period with --from-ms and --to-ms, or give --store the ledger's storage"
+        )
+        .into());
+    }
     let [from, to] = [period.map(|it| it.from), period.map(|it| it.to)].map(|at| at.map(json::Millis));
-    let body = (!lines.is_empty()).then(|| json!({ "books": lines, "from_ms": from, "to_ms": to }));
+    let body = |lines: Vec<Value>| {
+        (!lines.is_empty()).then(|| json!({ "books": lines, "from_ms": from, "to_ms": to }))
+    };
+    if bytes + expected_bytes > BOOKS_BYTES_MAX {
+        return Ok(Upload::WithoutExpected(body(lines)));
+    }
+    expected.append(&mut lines);
+    Ok(Upload::Whole(body(expected)))
+}
+
+/// Compares the expected rewards with a service's claims in this process, and adds the result to the service's report.
+async fn compare_in_pages(
+    backend: &Backend,
+    books: &Books,
+    report: Value,
+    findings: &mut Findings,
+) -> Result<Value, Failure> {
+    let count = |field| text(&report, field).parse::<u64>();
+    let (mut found, undelivered) = (
+        count("violations_found")?,
+        count("outbox_dead")? + count("discarded")?,
+    );
+    let mut say = |violation: Violation| {
+        found += 1;
+        findings.say(&json!(json::Violation::from(&violation)));
+    };
+    let (mut matching, mut after) = (Matching::with(&books.expectations), None);
+    let (mut progress, mut rows) = (progress_every(PROGRESS_ROWS), 0);
+    loop {
+        let page = backend.search(&ClaimFilter::default(), after).await?;
+        rows += page.records.len() as u64;
+        progress(rows);
+        for record in page
+            .records
+            .into_iter()
+            .filter(|record| !record.receipt.is_cost())
+        {
+            let receipt = record.receipt.rekeyed(books.id_type);
+            matching
+                .compare(&receipt, record.reversal.as_ref())
+                .into_iter()
+                .for_each(&mut say);
+        }
+        after = page.next;
+        if after.is_none() {
+            break;
+        }
+    }
+    matching.rest().for_each(say);
+    let mut warnings = Vec::from_iter(list(&report, "warnings").cloned());
+    warnings.extend(matching.warnings(undelivered).map(Value::from));
+    let changes =
+        json!({ "clean": found == 0, "violations_found": json::Count(found), "warnings": warnings });
+    Ok(merged(report, changes))
+}
+
+/// Returns the counts of the service's report.
+async fn request_audit(
+    remote: &RemoteLedger,
+    body: Option<Value>,
+    findings: &mut Findings,
+) -> Result<Value, Failure> {
     let mut progress = progress_every(PROGRESS_ROWS);
     let take = |line: &[u8]| {
         let line: Value = serde_json::from_slice(line)?;
@@ -253,95 +353,4 @@ impl Findings {
             }
         }
     }
-}
-
-/// An input file, read line by line.
-struct Input<'a> {
-    file: &'a Path,
-    source: Source,
-    /// The kind of line that its option is for, until one is read.
-    awaited: Option<BookKind>,
-}
-
-enum Source {
-    JsonLines(Lines<BufReader<File>>),
-    Payout(std::vec::IntoIter<PayoutRow>),
-}
-
-impl<'a> Input<'a> {
-    fn open(file: &'a Path, kind: BookKind, options: &PayoutOptions) -> Result<Self, Failure> {
-        let mut reader = BufReader::new(File::open(file).map_err(of_file(file))?);
-        let is_json = is_json(reader.fill_buf().map_err(of_file(file))?);
-        let source = if kind == BookKind::Expected && !is_json {
-            let mut bytes = Vec::new();
-            reader.read_to_end(&mut bytes).map_err(of_file(file))?;
-            let payout =
-                Payout::read(&bytes, options).map_err(|error| format!("{}: {error}", file.display()))?;
-            payout.warnings().iter().for_each(|warning| say_warning(warning));
-            Source::Payout(payout.into_rows().into_iter())
-        } else if kind == BookKind::Expected
-            && (options.expect_rows.is_some() || options.expect_total.is_some())
-        {
-            return Err(BadArguments("--expect-rows and --expect-total apply only to a CSV file").into());
-        } else {
-            Source::JsonLines(Lines::new(reader))
-        };
-        Ok(Self {
-            file,
-            source,
-            awaited: Some(kind),
-        })
-    }
-
-    /// Puts the next line into `books` and returns it, if there is one.
-    fn read(&mut self, books: &mut Books) -> Result<Option<Value>, Failure> {
-        let file = self.file.display();
-        let next = match &mut self.source {
-            Source::JsonLines(lines) => {
-                let line = lines.next().transpose().map_err(unreadable(self.file))?;
-                line.map(|(number, text)| (number, json::read_line(&text).map(Fields::into_value)))
-            }
-            Source::Payout(rows) => rows.next().map(|row| (row.number, Ok(expectation(&row)))),
-        };
-        let Some((number, line)) = next else {
-            let (option, lines) = match self.awaited {
-                None => return Ok(None),
-                Some(BookKind::Expected) => ("--expected", "expected rewards"),
-                Some(BookKind::Outside) => ("--outside", "effects or charges"),
-                Some(BookKind::Receipt) => ("--receipts", "receipts"),
-            };
-            books.unusable(format!("{file} has no {lines}; check the file, or omit {option}"));
-            return Ok(None);
-        };
-        let place = format!("{file} line {number}");
-        let taken = line.and_then(|line| Ok((books.take(Fields::of(line.clone())?, &place)?, line)));
-        let (kind, line) = taken.map_err(|bad| printable(&format!("{place}: {bad}")))?;
-        self.awaited.take_if(|awaited| *awaited == kind);
-        Ok(Some(line))
-    }
-}
-
-/// Whether a file that starts like this is meant as JSON, even after a comment. A sheet's title may start with a bracket,
-/// but a quote inside its cells is doubled.
-fn is_json(start: &[u8]) -> bool {
-    // Skips byte-order marks, whitespace and the zero bytes of UTF-16.
-    let first = |bytes: &[u8]| Vec::from_iter(bytes.iter().copied().filter(u8::is_ascii_graphic).take(3));
-    let is_object = |line| matches!(first(line).as_slice(), [b'{', b'"', key] if *key != b'"');
-    matches!(
-        first(start).as_slice(),
-        [] | [b'{'] | [b'{', b'"' | b'\'', ..] | [b'[', b'{', ..]
-    ) || start.split(|byte| *byte == b'\n').any(is_object)
-}
-
-fn expectation(row: &PayoutRow) -> Value {
-    json!({
-        "player_id": row.player.to_string(),
-        "reward_event_id": row.event.as_str(),
-        "item": row.item.as_str(),
-        "amount": row.amount.to_string(),
-    })
-}
-
-fn unreadable(file: &Path) -> impl Fn(TextError) -> Failure {
-    move |error| of_file(file)(error.into())
 }

@@ -12,15 +12,13 @@ use crate::event_id::RewardEventId;
 use crate::json::{self, Fields, Response, merged};
 use crate::ledger::{ClaimFilter, CountedReversals, Ledger, Reversals};
 use crate::limits::QUERY_ROWS_MAX;
-use crate::payout::Payer;
 use crate::rewards::{Problem, RemoteLedger, RewardBackend, Rewards};
 use crate::store::{
     Amended, ClaimRecord, Cursor, Deliveries, OutboxQuery, PaymentQuery, Payments, Pruned, Records,
-    WalletCheck,
 };
 use crate::types::{
-    AttemptId, Bundle, Claim, ClaimId, Delivery, FenceState, OrderId, PartialRefund, PaymentAttempt,
-    PlayerId, PlayerIdType, Reason, Settings,
+    AttemptId, Bundle, ClaimId, Delivery, FenceState, OrderId, PartialRefund, PaymentAttempt, PlayerId,
+    PlayerIdType, Reason, Settings,
 };
 
 pub(super) enum Backend {
@@ -38,57 +36,7 @@ macro_rules! remote {
     };
 }
 
-impl Payer for Backend {
-    type Error = Failure;
-
-    async fn preview(&self, claims: Vec<Claim>) -> Result<Vec<Option<ClaimOutcome>>, Failure> {
-        let remote = remote!(self, ledger => ledger.preview(claims).await?);
-        batch(remote, &claims, Some(true)).await
-    }
-
-    async fn claim_each(&self, claims: Vec<Claim>) -> Result<Vec<ClaimOutcome>, Failure> {
-        let remote = remote!(self, ledger => ledger.claim_each(claims).await?);
-        Ok(batch(remote, &claims, None)
-            .await?
-            .into_iter()
-            .flatten()
-            .collect())
-    }
-
-    async fn search(&self, filter: &ClaimFilter, after: Option<Cursor>) -> Result<Records, Failure> {
-        let remote = remote!(self, ledger => ledger.search(filter, after, QUERY_ROWS_MAX).await?);
-        let paging = json!({ "after": after.map(json::Cursor), "limit": json::Limit(QUERY_ROWS_MAX) });
-        let query = merged(json!(json::ClaimFilter::of(filter.clone())?), paging);
-        let mut page = get(remote, "claims", &query).await??;
-        Ok(Records {
-            records: page.objects("claims")?,
-            next: page.get::<Option<json::Cursor>>("next")?.map(|it| it.0),
-        })
-    }
-
-    async fn check_wallet(&self, claims: Vec<Claim>) -> Result<WalletCheck, Failure> {
-        let remote = remote!(self, ledger => ledger.check_wallet(claims).await?);
-        let body = json!({ "claims": Vec::from_iter(claims.iter().map(json::claim_request)) });
-        let mut checked = post(remote, "wallet/check", &body).await??;
-        Ok(match checked.get("not_asked")? {
-            Some(reason) => WalletCheck::NotAsked(reason),
-            None => WalletCheck::Asked(checked.get("rejections")?),
-        })
-    }
-
-    async fn wallet_players(&self, players: Vec<PlayerId>) -> Result<Vec<PlayerId>, Failure> {
-        let remote = remote!(self, ledger => ledger.wallet_players(players).await?);
-        let body = json!({ "player_ids": Vec::from_iter(players.into_iter().map(json::Player)) });
-        let players: Vec<json::Player> = post(remote, "wallet/players", &body).await??.get("player_ids")?;
-        Ok(players.into_iter().map(|it| it.0).collect())
-    }
-
-    fn is_forbidden(error: &Failure) -> bool {
-        error
-            .downcast_ref::<Problem>()
-            .is_some_and(|problem| problem.kind == "forbidden")
-    }
-}
+pub(super) use remote;
 
 /// The object or the problem that the service replies with.
 type Reply = Result<Result<Fields, Problem>, Failure>;
@@ -101,26 +49,16 @@ async fn request(remote: &RemoteLedger, route: &str, query: &Value, body: Option
     Ok(remote.call(remote.url(route, &query), body).await?)
 }
 
-async fn get(remote: &RemoteLedger, route: &str, query: &Value) -> Reply {
+pub(super) async fn get(remote: &RemoteLedger, route: &str, query: &Value) -> Reply {
     request(remote, route, query, None).await
 }
 
-async fn post(remote: &RemoteLedger, route: &str, body: &Value) -> Reply {
+pub(super) async fn post(remote: &RemoteLedger, route: &str, body: &Value) -> Reply {
     request(remote, route, &Value::Null, Some(body)).await
 }
 
 fn claim_ids(player: PlayerId, event: &RewardEventId) -> Value {
     json!({ "player_id": json::Player(player), "reward_event_id": event.as_str() })
-}
-
-async fn batch(
-    remote: &RemoteLedger,
-    claims: &[Claim],
-    dry_run: Option<bool>,
-) -> Result<Vec<Option<ClaimOutcome>>, Failure> {
-    let claims = Vec::from_iter(claims.iter().map(json::claim_request));
-    let body = json!({ "mode": "each", "claims": claims, "dry_run": dry_run });
-    Ok(post(remote, "claims/batch", &body).await??.objects("results")?)
 }
 
 fn reversal_request(filter: &ClaimFilter, reason: Option<&Reason>) -> Result<Value, Failure> {
@@ -163,14 +101,8 @@ impl Backend {
 
     /// The outcomes of all items, or the first refusal.
     pub(super) async fn claim_bundle(&self, bundle: &Bundle) -> Result<Vec<ClaimOutcome>, Failure> {
-        let remote = remote!(self, ledger => json::bundle_outcomes(ledger.claim_bundle(bundle).await?));
-        let item =
-            |claim: &Claim| json!({ "item": claim.item().as_str(), "amount": claim.amount().to_string() });
-        let first = bundle.claims().first().map(json::claim_request);
-        let items = Vec::from_iter(bundle.claims().iter().map(item));
-        let items = json!({ "items": items, "item": null, "amount": null });
-        let body = json::without_nulls(merged(first.unwrap_or_default(), items));
-        match post(remote, "bundles", &body).await? {
+        let remote = remote!(self, ledger => ledger.claim_bundle(bundle).await?.into_bundle_outcomes());
+        match post(remote, "bundles", &json::bundle_request(bundle.claims())).await? {
             Ok(mut granted) => Ok(Response::read(&mut granted)?),
             Err(problem) => {
                 let mut result = Fields::of(json!({ "outcome": problem.kind, "refusal": problem.body }))?;
@@ -179,6 +111,21 @@ impl Backend {
                 ))
             }
         }
+    }
+
+    pub(super) async fn search(
+        &self,
+        filter: &ClaimFilter,
+        after: Option<Cursor>,
+    ) -> Result<Records, Failure> {
+        let remote = remote!(self, ledger => ledger.search(filter, after, QUERY_ROWS_MAX).await?);
+        let paging = json!({ "after": after.map(json::Cursor), "limit": json::Limit(QUERY_ROWS_MAX) });
+        let query = merged(json!(json::ClaimFilter::of(filter.clone())?), paging);
+        let mut page = get(remote, "claims", &query).await??;
+        Ok(Records {
+            records: page.objects("claims")?,
+            next: page.get::<Option<json::Cursor>>("next")?.map(|it| it.0),
+        })
     }
 
     pub(super) async fn record(

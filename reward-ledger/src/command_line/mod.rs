@@ -10,6 +10,7 @@
 
 mod archive;
 mod audit;
+mod audit_input;
 mod backend;
 mod claims;
 mod create;
@@ -21,6 +22,7 @@ mod operator;
 mod other_ledgers;
 mod outbox;
 mod output;
+mod payer;
 mod payout;
 mod publishing;
 mod remote;
@@ -153,7 +155,7 @@ enum Command {
     Void(Invocation<reversals::VoidArgs>),
     /// Take an amount from a player's balance at most once
     Spend(Invocation<spend::SpendArgs>),
-    /// Pay the rows of a CSV file, each at most once
+    /// Pay the rows of a CSV file or an .xlsx workbook, each at most once
     Payout(Invocation<payout::PayoutArgs>),
     /// List payment attempts
     Payments(Invocation<support::PaymentsArgs>),

@@ -25,7 +25,7 @@ const REFUSED_SHOWN_MAX: usize = 20;
 #[derive(Args)]
 #[expect(clippy::struct_excessive_bools, reason = "they are independent flags")]
 pub(super) struct PayoutArgs {
-    /// CSV file with the columns player_id, reward_event_id, item and amount
+    /// CSV file or .xlsx workbook with the columns player_id, reward_event_id, item and amount
     file: PathBuf,
     /// Name of the lease that fences the payout
     #[arg(long, env = "LEASE_NAME", required_unless_present = "dry_run")]
@@ -45,6 +45,12 @@ pub(super) struct PayoutArgs {
     /// Accept event ids that look random; every run must use the same ids, or they are paid again
     #[arg(long)]
     allow_random_event_id: bool,
+    /// Pay this item although the ledger has never had it; repeat it for each item
+    #[arg(long, value_name = "ITEM")]
+    new_item: Vec<String>,
+    /// Pay up to this many players whom the ledger has never had; a dry run lists them
+    #[arg(long, value_name = "N", default_value_t = 0)]
+    max_new_players: u64,
     #[command(flatten)]
     other_ledgers: OtherLedgerArgs,
     #[command(flatten)]
@@ -57,25 +63,13 @@ pub(super) async fn payout(args: PayoutArgs, common: &Common) -> Result<Ended, F
         None => None,
     };
     let intent = if args.dry_run { Intent::Read } else { Intent::Write };
-    let file = fs::read(&args.file).map_err(of_file(&args.file))?;
-    let options = PayoutOptions {
-        player_id_type: common.player_id_type(intent).await?,
-        allow_random_event_id: args.allow_random_event_id,
-        ..args.sheet.options()
-    };
-    let read = Payout::read(&file, &options);
-    let mut payout = read.map_err(|error| {
-        format!(
-            "nothing was paid, because {} cannot be used:\n{error}",
-            args.file.display()
-        )
-    })?;
+    let mut payout = read(&args, common, intent).await?;
     let path = args
         .results
         .clone()
         .or((!args.dry_run).then(|| args.file.with_added_extension("results.csv")));
-    let distinct = payout.rows().iter().filter(|row| row.duplicate_of.is_none());
-    let events = Vec::from_iter(distinct.map(|row| (&row.player, &row.event)));
+    let granting = payout.rows().iter().filter(|row| !row.is_zero());
+    let events = Vec::from_iter(granting.map(|row| (&row.player, &row.event)));
     args.other_ledgers.check(common, intent, &events, None).await?;
     let backend = common.open(intent).await?;
     payout.warnings().iter().for_each(|warning| say_warning(warning));
@@ -107,6 +101,32 @@ pub(super) async fn payout(args: PayoutArgs, common: &Common) -> Result<Ended, F
         say_progress(&format!("results are in {}", path.display()));
     }
     Ok(ended)
+}
+
+async fn read(args: &PayoutArgs, common: &Common, intent: Intent) -> Result<Payout, Failure> {
+    let stated = args.sheet.options()?;
+    let file = fs::read(&args.file).map_err(of_file(&args.file))?;
+    let options = PayoutOptions {
+        player_id_type: common.player_id_type(intent).await?,
+        allow_random_event_id: args.allow_random_event_id,
+        new_items: args.new_item.clone(),
+        max_new_players: args.max_new_players,
+        ..stated
+    };
+    let payout = Payout::read(&file, &options).map_err(|error| {
+        format!(
+            "nothing was paid, because {} cannot be used:\n{error}",
+            args.file.display()
+        )
+    })?;
+    if !args.dry_run && !options.has_totals() {
+        return Err(BadArguments(
+            "nothing was paid, because --expect-total is missing; give the sum that the file's author states, as N or as \
+             ITEM=N for each item. --bundle-column needs the latter",
+        )
+        .into());
+    }
+    Ok(payout)
 }
 
 fn create(path: &Path, input: &Path) -> Result<File, Failure> {
@@ -177,9 +197,17 @@ fn report(payout: &Payout, args: &PayoutArgs, common: &Common) -> Result<Ended, 
             ["result", "amount", "item", "rows"].map(|field| text(total, field));
         format!("\n{result}: {amount} {} in {rows} rows", printable(item))
     };
+    let new = payout.new_players();
+    let heading = match args.dry_run {
+        true => String::from_iter(new.iter().map(|player| format!("new player: {player}\n"))) + "dry run: ",
+        false => String::new(),
+    };
+    let of_them = match new.len() {
+        0 => String::new(),
+        count => format!(", {count} of them new"),
+    };
     let words = format!(
-        "{}{} rows for {} players{}",
-        if args.dry_run { "dry run: " } else { "" },
+        "{heading}{} rows for {} players{of_them}{}",
         text(&summary, "rows"),
         text(&summary, "players"),
         String::from_iter(list(&summary, "totals").map(line)),

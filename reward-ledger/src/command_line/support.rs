@@ -14,7 +14,6 @@ use crate::clock::{Clock as _, SystemClock};
 use crate::event_id::RewardEventId;
 use crate::json;
 use crate::ledger::ClaimFilter;
-use crate::payout::Payer as _;
 use crate::store::PaymentQuery;
 use crate::types::{Item, OrderId, PaymentAttempt, UnixMillis};
 

@@ -166,6 +166,15 @@ pub enum BatchOutcome {
 }
 
 impl BatchOutcome {
+    /// The outcomes of all items of a bundle, or its first refusal.
+    #[cfg(feature = "service")]
+    pub(crate) fn into_bundle_outcomes(self) -> Vec<ClaimOutcome> {
+        match self {
+            Self::Accepted(outcomes) => outcomes,
+            Self::Refused(refused) => refused.into_iter().take(1).map(|it| it.outcome).collect(),
+        }
+    }
+
     /// For each source key that pays once, the first of the batch's `claims` that was voided. Its void is older than the
     /// batch, so it can never be granted.
     pub(crate) fn first_voided_of_each_key(&self, claims: &[Claim]) -> Vec<Claim> {

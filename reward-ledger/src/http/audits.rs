@@ -20,11 +20,10 @@ use super::whole::JSON_LINES;
 use super::{BODY_BYTES_MAX, Reply, State};
 use crate::audit::{Period, Violation};
 use crate::json::{self, BadField, Books, Fields, Raw};
+use crate::limits::BOOKS_BYTES_MAX;
 use crate::mutex::lock;
 use crate::types::PlayerIdType;
 
-/// Maximum bytes of an audit's records: about 50,000 receipts. The command line takes files of any size.
-pub(super) const BOOKS_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Rows between two lines of progress: several a second, so that no proxy takes the answer for dead.
 const PROGRESS_ROWS: u64 = 10_000;
 

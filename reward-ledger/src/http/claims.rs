@@ -14,7 +14,7 @@ use crate::core::{BatchOutcome, ClaimOutcome};
 use crate::error::{ClaimError, StoreError};
 use crate::event_id::RewardEventId;
 use crate::json::{self, BadField, Fields, Raw};
-use crate::types::{Amount, Claim, ClaimBuilder, InvalidClaim, PlayerId};
+use crate::types::{Amount, Bundle, Claim, ClaimBuilder, InvalidClaim, PlayerId};
 
 // Without the fence, which `Fields::fence` reads, and without item and amount. `openapi::document` adds them.
 #[derive(Deserialize, ToSchema)]
@@ -43,12 +43,31 @@ fn read_claim(mut fields: Fields) -> Result<Claim, BadField> {
         .map_err(invalid)
 }
 
-pub(super) fn read_claims(claims: Vec<Raw>) -> Result<Vec<Claim>, BadField> {
-    let claims = claims.into_iter().enumerate().map(|(index, Raw(value))| {
+fn read_bundle(mut fields: Fields) -> Result<Bundle, BadField> {
+    let BundleRequest { items } = fields.part()?;
+    let mut items = items.into_iter().map(|it| (it.item.0, it.amount.0));
+    let (item, amount) = items
+        .next()
+        .ok_or_else(|| BadField::new("items", "must not be empty"))?;
+    builder(fields.part()?, fields, amount)?
+        .item(item)
+        .build_bundle(items)
+        .map_err(invalid)
+}
+
+/// The claims, followed by those of the bundles.
+pub(super) fn read_claims(claims: Vec<Raw>, bundles: Option<Vec<Raw>>) -> Result<Vec<Claim>, BadField> {
+    let mut all = Vec::new();
+    for (index, Raw(value)) in claims.into_iter().enumerate() {
         let claim = Fields::of(value).and_then(read_claim);
-        claim.map_err(|bad| bad.within(&format!("claims[{index}]")))
-    });
-    claims.collect()
+        all.push(claim.map_err(|bad| bad.within(&format!("claims[{index}]")))?);
+    }
+    for (index, Raw(value)) in bundles.into_iter().flatten().enumerate() {
+        let bundle = Fields::of(value).and_then(read_bundle);
+        let bundle = bundle.map_err(|bad| bad.within(&format!("bundles[{index}]")))?;
+        all.extend_from_slice(bundle.claims());
+    }
+    Ok(all)
 }
 
 /// Reads the remaining fields of a claim.
@@ -127,7 +146,7 @@ fn refusal(outcome: &ClaimOutcome) -> Problem {
 // Without the fields of a claim, which `openapi::document` adds.
 #[derive(Deserialize, ToSchema)]
 #[schema(as = Bundle)]
-struct BundleRequest {
+pub(super) struct BundleRequest {
     #[schema(inline, min_items = 1, max_items = 32)]
     items: Vec<BundleItem>,
 }
@@ -156,17 +175,10 @@ struct BundleReceipts {
     (status = 200, description = "Already granted; the original receipts", body = BundleReceipts),
     (status = 403), (status = 409), (status = 422),
 ))]
-pub(super) async fn bundle(state: State, Json(mut body): Json) -> Reply {
-    let BundleRequest { items } = body.part()?;
-    let mut items = items.into_iter().map(|it| (it.item.0, it.amount.0));
-    let (item, amount) = items
-        .next()
-        .ok_or_else(|| BadField::new("items", "must not be empty"))?;
-    let bundle = builder(body.part()?, body, amount)?
-        .item(item)
-        .build_bundle(items)
-        .map_err(invalid)?;
-    let outcomes = json::bundle_outcomes(state.metrics.timed(state.ledger.claim_bundle(&bundle)).await?);
+pub(super) async fn bundle(state: State, Json(body): Json) -> Reply {
+    let bundle = read_bundle(body)?;
+    let outcome = state.metrics.timed(state.ledger.claim_bundle(&bundle)).await?;
+    let outcomes = outcome.into_bundle_outcomes();
     roles::record_grants(&outcomes);
     let (mut code, mut receipts) = (StatusCode::OK, Vec::new());
     for outcome in &outcomes {
@@ -194,6 +206,9 @@ struct BatchRequest {
     mode: Mode,
     #[schema(value_type = Vec<ClaimRequest>, max_items = 256)]
     claims: Vec<Raw>,
+    /// Only with `dry_run`. Each item counts as a further claim, and has its own result
+    #[schema(value_type = Option<Vec<BundleRequest>>, max_items = 256)]
+    bundles: Option<Vec<Raw>>,
     /// Change nothing, and check each claim by itself. One that would be granted has the outcome would-apply
     dry_run: Option<bool>,
 }
@@ -223,11 +238,15 @@ pub(super) async fn batch(state: State, Json(body): Json) -> Reply {
     let BatchRequest {
         mode,
         claims,
+        bundles,
         dry_run,
     } = body.read()?;
-    let claims = read_claims(claims)?;
-    let players = Vec::from_iter(claims.iter().map(Claim::player));
-    let failed = |error| batch_problem(error, state.ledger.first_refused(&players));
+    if bundles.is_some() && dry_run != Some(true) {
+        return Err(BadField::new("bundles", "requires dry_run; grant each with POST /v1/bundles").into());
+    }
+    let (count, claims) = (claims.len(), read_claims(claims, bundles)?);
+    let players = Vec::from_iter(claims.iter().take(count).map(Claim::player));
+    let failed = |error| batch_problem(error, state.ledger.first_refused(&players), count);
     if dry_run == Some(true) {
         roles::record_dry_run();
         let outcomes = state.ledger.preview(claims).await.map_err(failed)?;
@@ -268,10 +287,10 @@ pub(super) async fn batch(state: State, Json(body): Json) -> Reply {
     }
 }
 
-/// Names the claim whose id was refused, if that is the error.
-fn batch_problem(error: ClaimError, refused: Option<usize>) -> Problem {
+/// Names the claim whose id was refused, if that is the error. The claims after `count` are those of bundles.
+fn batch_problem(error: ClaimError, refused: Option<usize>, count: usize) -> Problem {
     match (&error, refused) {
-        (ClaimError::MissingValue { index, field, .. }, _) => {
+        (ClaimError::MissingValue { index, field, .. }, _) if *index < count => {
             BadField::new(format!("claims[{index}].{field}"), error.to_string()).into()
         }
         (ClaimError::Store(StoreError::Field(invalid)), Some(index)) => {

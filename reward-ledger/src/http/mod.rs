@@ -19,6 +19,7 @@ mod connections_tests;
 mod fences;
 #[cfg(test)]
 mod golden_tests;
+mod known;
 mod metrics;
 mod openapi;
 mod outbox;
@@ -246,6 +247,8 @@ static API: LazyLock<Api> = LazyLock::new(|| {
         .routes(routes!(claims::record))
         .routes(routes!(wallet::check))
         .routes(routes!(wallet::players))
+        .routes(routes!(known::players))
+        .routes(routes!(known::items))
         .routes(routes!(search::totals))
         .routes(routes!(settings::get))
         .routes(routes!(fences::get))

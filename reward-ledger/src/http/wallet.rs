@@ -3,11 +3,11 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::claims::{ClaimRequest, read_claims};
+use super::claims::{BundleRequest, ClaimRequest, read_claims};
+use super::known::PlayersRequest;
 use super::request::{Json, ok};
 use super::{Reply, State};
-use crate::json::{self, BadField, Raw};
-use crate::limits::BATCH_CLAIMS_MAX;
+use crate::json::{self, Raw};
 use crate::store::WalletCheck;
 
 #[derive(Deserialize, ToSchema)]
@@ -15,6 +15,9 @@ use crate::store::WalletCheck;
 struct WalletCheckRequest {
     #[schema(value_type = Vec<ClaimRequest>, max_items = 256)]
     claims: Vec<Raw>,
+    /// Each item counts as a further claim
+    #[schema(value_type = Option<Vec<BundleRequest>>, max_items = 256)]
+    bundles: Option<Vec<Raw>>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -30,8 +33,9 @@ struct WalletCheckResult {
     (status = 200, description = "What the wallet function would reject", body = WalletCheckResult),
 ))]
 pub(super) async fn check(state: State, Json(body): Json) -> Reply {
-    let WalletCheckRequest { claims } = body.read()?;
-    let (rejections, not_asked) = match state.ledger.check_wallet(read_claims(claims)?).await? {
+    let WalletCheckRequest { claims, bundles } = body.read()?;
+    let claims = read_claims(claims, bundles)?;
+    let (rejections, not_asked) = match state.ledger.check_wallet(claims).await? {
         WalletCheck::Asked(rejections) => (rejections, None),
         WalletCheck::NotAsked(reason) => (Vec::new(), Some(reason)),
     };
@@ -41,29 +45,17 @@ pub(super) async fn check(state: State, Json(body): Json) -> Reply {
     })
 }
 
-#[derive(Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct WalletPlayersRequest {
-    #[schema(max_items = 256)]
-    player_ids: Vec<json::Player>,
-}
-
 #[derive(Serialize, ToSchema)]
 struct WalletPlayers {
     player_ids: Vec<json::Player>,
 }
 
 /// Get the spelling under which a payout credits each player
-#[utoipa::path(post, path = "/v1/wallet/players", operation_id = "getWalletPlayers", request_body = WalletPlayersRequest, responses(
+#[utoipa::path(post, path = "/v1/wallet/players", operation_id = "getWalletPlayers", request_body = PlayersRequest, responses(
     (status = 200, description = "The ids, in order; unchanged unless the ledger has the type uuid and a wallet", body = WalletPlayers),
 ))]
 pub(super) async fn players(state: State, Json(body): Json) -> Reply {
-    let WalletPlayersRequest { player_ids } = body.read()?;
-    if player_ids.len() > BATCH_CLAIMS_MAX {
-        return Err(BadField::new("player_ids", format!("must have at most {BATCH_CLAIMS_MAX} ids")).into());
-    }
-    let players = player_ids.into_iter().map(|it| it.0).collect();
-    let players = state.ledger.wallet_players(players).await?;
+    let players = state.ledger.wallet_players(PlayersRequest::read(body)?).await?;
     ok(WalletPlayers {
         player_ids: players.into_iter().map(json::Player).collect(),
     })

@@ -30,7 +30,7 @@ pub(crate) enum BookKind {
 /// What was read so far, by its kind.
 #[derive(Debug, Default)]
 pub(crate) struct Books {
-    id_type: PlayerIdType,
+    pub(crate) id_type: PlayerIdType,
     pub(crate) expectations: Expectations,
     /// `None` where no effect or charge was shown.
     pub(crate) outside: Option<OutsideRecords>,

@@ -30,6 +30,17 @@ pub(crate) fn claim_request(claim: &Claim) -> Value {
     }))
 }
 
+/// The request for a bundle with these claims.
+#[cfg(feature = "server")]
+pub(crate) fn bundle_request(claims: &[Claim]) -> Value {
+    let item = |claim: &Claim| json!({ "item": claim.item().as_str(), "amount": claim.amount().to_string() });
+    let items = json!({ "items": Vec::from_iter(claims.iter().map(item)), "item": null, "amount": null });
+    without_nulls(merged(
+        claims.first().map(claim_request).unwrap_or_default(),
+        items,
+    ))
+}
+
 /// `object` without its null fields.
 pub(crate) fn without_nulls(mut object: Value) -> Value {
     if let Some(fields) = object.as_object_mut() {

@@ -21,6 +21,8 @@ mod unique;
 
 pub(crate) use archive::{read_archived, write_archived};
 pub(crate) use books::{BookKind, Books};
+#[cfg(feature = "server")]
+pub(crate) use client::bundle_request;
 pub(crate) use client::{Response, claim_request, merged, without_nulls};
 pub(crate) use fields::{BadField, Fields, lease_name};
 pub(crate) use line::read_line;

@@ -14,7 +14,7 @@ use super::scalars::{
     Amount, Attempt, Count, Id, Item, Millis, Order, Player, Reason, Resource, ResourceHex, SignedAmount,
     SourceKey, StoredEvent, Token,
 };
-use crate::core::{BatchOutcome, ClaimOutcome, delivery};
+use crate::core::{ClaimOutcome, delivery};
 use crate::store;
 use crate::types::{
     self, Authority, Claim, DeliveryState, Extras, FoundBy, PartialRefund, PaymentStatus, SpendPart,
@@ -281,14 +281,6 @@ impl Receipt {
             receipt.claim_id.0,
             receipt.recorded_at_ms.0,
         ))
-    }
-}
-
-/// The outcomes of all items of a bundle, or its first refusal.
-pub(crate) fn bundle_outcomes(outcome: BatchOutcome) -> Vec<ClaimOutcome> {
-    match outcome {
-        BatchOutcome::Accepted(outcomes) => outcomes,
-        BatchOutcome::Refused(refused) => refused.into_iter().take(1).map(|it| it.outcome).collect(),
     }
 }
 

@@ -1,12 +1,25 @@
-//! What a payout needs to know about the wallet. Neither call modifies anything.
+//! What a payout needs to know before it pays. No call modifies anything.
 
 use super::settings::all_typed;
 use super::{Ledger, check_batch};
 use crate::error::{ClaimError, StoreError};
-use crate::store::{BatchRequest, WalletCheck};
-use crate::types::{Authority, Claim, PlayerId, UnixMillis};
+use crate::store::{BatchRequest, ItemPage, WalletCheck};
+use crate::types::{Authority, Claim, ClaimId, PlayerId, UnixMillis};
 
 impl Ledger {
+    /// Returns, for each player, whether the ledger has an entry.
+    pub(crate) async fn knows_players(&self, players: Vec<PlayerId>) -> Result<Vec<bool>, StoreError> {
+        let id_type = self.player_id_type().await?.widened();
+        let players = players.into_iter().map(|player| id_type.admit(player));
+        let players = players.collect::<Result<_, _>>()?;
+        self.store.knows_players(players).await
+    }
+
+    /// Returns the items of the newest claims before an id.
+    pub(crate) async fn items(&self, before: Option<ClaimId>) -> Result<ItemPage, StoreError> {
+        self.store.items(before.unwrap_or(ClaimId::new(u64::MAX))).await
+    }
+
     /// Passes new claims to the wallet function, and rolls back.
     pub(crate) async fn check_wallet(&self, claims: Vec<Claim>) -> Result<WalletCheck, ClaimError> {
         check_batch(&claims)?;

@@ -7,7 +7,9 @@ use crate::error::StoreError;
 use crate::event_id::RewardEventId;
 use crate::limits::QUERY_ROWS_MAX;
 use crate::store::{ClaimRecord, Cursor, ItemTotal, Query, Records, bundle_events};
-use crate::types::{ClaimId, Item, PartialRefund, PlayerId, Receipt, UnixMillis, check_source_key};
+use crate::types::{
+    ClaimId, HistoryPage, Item, PartialRefund, PlayerId, Receipt, UnixMillis, check_source_key,
+};
 
 /// Pages without a match after which a search returns an empty page, which bounds the time of one call.
 pub(super) const EMPTY_PAGES_MAX: usize = 32;
@@ -166,6 +168,27 @@ impl Ledger {
     ) -> Result<Option<ClaimRecord>, StoreError> {
         let record = self.store.record(player, event.clone()).await?;
         Ok(record.filter(|record| record.receipt.event().as_str() == event.as_str()))
+    }
+
+    /// Returns a page of a player's entries, newest first.
+    pub(crate) async fn history_page(
+        &self,
+        player: PlayerId,
+        before: Option<ClaimId>,
+        limit: usize,
+    ) -> Result<HistoryPage, StoreError> {
+        let (player, before) = (
+            self.resolve(player).await?,
+            before.unwrap_or(ClaimId::new(u64::MAX)),
+        );
+        // One more entry shows whether there is a next page.
+        let mut found = self.store.history(player, before, limit + 1).await?;
+        let has_more = found.len() > limit;
+        found.truncate(limit);
+        let next = found.last().filter(|_| has_more).map(|(_, entry)| entry.id);
+        let own = found.into_iter().filter(|(owner, _)| owner.is(player));
+        let entries = own.map(|(_, entry)| entry).collect();
+        Ok(HistoryPage { entries, next })
     }
 
     /// Returns a player's totals, by item name. They cover claims, whether or not those have been delivered.

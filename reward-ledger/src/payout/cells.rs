@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use crate::types::{Amount, PlayerId, PlayerIdType, spelling};
+use crate::types::spelling;
 
 /// Characters of a cell that a problem quotes.
 const VALUE_SHOWN_MAX: usize = 100;
@@ -30,12 +30,11 @@ pub(super) fn is_scientific(text: &str) -> bool {
     text.contains(['e', 'E']) && text.replace(',', ".").parse::<f64>().is_ok()
 }
 
-pub(super) fn player(text: &str, id_type: PlayerIdType) -> Result<PlayerId, String> {
-    // Only the other rows can show whether `12E15` is a hexadecimal id; see `exponents`.
-    if is_scientific(text) && !is_hexadecimal(text) {
-        return Err(format!("was rounded by a spreadsheet; {AS_TEXT}"));
-    }
-    id_type.parse(text).map_err(|error| error.to_string())
+/// A workbook's number, if it is whole to the 15 digits that a spreadsheet shows, and has no more than those. A formula
+/// such as `=100*1.1` stores `110.00000000000001`.
+pub(super) fn whole(number: f64) -> Option<i64> {
+    let shown: f64 = format!("{number:.14e}").parse().ok()?;
+    shown.to_string().parse().ok().filter(|_| shown.abs() < 1e15)
 }
 
 /// Whether a cell has an apostrophe that a results file puts before text that looks like a formula.
@@ -59,7 +58,7 @@ pub(super) fn is_error(text: &str) -> bool {
 
 /// Reads a whole number in any format that has only one reading: `1 000`, `1,000,000` and `500.00`. `1,000` needs the
 /// thousands separator.
-pub(super) fn amount(cell: &str, separator: Option<char>) -> Result<Amount, String> {
+pub(super) fn amount(cell: &str, separator: Option<char>) -> Result<u64, String> {
     let text = spelling::fold(cell);
     let text = text.strip_prefix('+').unwrap_or(&text);
     let digits = without_exponent(text);
@@ -70,12 +69,10 @@ pub(super) fn amount(cell: &str, separator: Option<char>) -> Result<Amount, Stri
     let mut readings = Vec::from_iter(readings(text, used).filter(|_| is_plain));
     readings.dedup();
     match readings.as_slice() {
-        [(digits, "")] => {
-            let number = digits
-                .parse()
-                .map_err(|_| "is above the limit of 2^63 - 1".to_owned())?;
-            Amount::new(number).map_err(|_| "must be 1 or more; remove a row that pays nothing".to_owned())
-        }
+        [(digits, "")] => match digits.parse::<i64>() {
+            Ok(number) => Ok(number.unsigned_abs()),
+            Err(_) => Err("is above the limit of 2^63 - 1".to_owned()),
+        },
         [_, _] => Err(match separator {
             Some(mark) => format!(
                 "seems to separate thousands with another mark, but --thousands-separator is {mark:?}; use one mark, or \
@@ -85,7 +82,7 @@ pub(super) fn amount(cell: &str, separator: Option<char>) -> Result<Amount, Stri
                      with --thousands-separator"
                 .to_owned(),
         }),
-        _ => Err("must be a positive whole number; write only its digits".to_owned()),
+        _ => Err("must be 0 or a positive whole number; write only its digits".to_owned()),
     }
 }
 
@@ -119,8 +116,4 @@ pub(super) fn readings(text: &str, separator: Option<char>) -> impl Iterator<Ite
 
 pub(super) fn is_digits(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit())
-}
-
-pub(super) fn is_hexadecimal(text: &str) -> bool {
-    !text.is_empty() && text.bytes().all(|b| b.is_ascii_hexdigit())
 }

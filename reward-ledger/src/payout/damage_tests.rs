@@ -1,27 +1,7 @@
 //! Files that a spreadsheet has damaged, and correct files that resemble them.
 
+use super::fixtures::{HEADER, options, read, read_with};
 use super::*;
-
-pub(super) const HEADER: &str = "player_id,reward_event_id,item,amount";
-
-pub(super) fn options(set: impl FnOnce(&mut PayoutOptions)) -> PayoutOptions {
-    let mut options = PayoutOptions::default();
-    set(&mut options);
-    options
-}
-
-/// The rows, or the problems.
-fn read_with(file: impl AsRef<[u8]>, options: &PayoutOptions) -> String {
-    let row = |row: &PayoutRow| format!("{} {} {} {}", row.player, row.event, row.item, row.amount);
-    match Payout::read(file.as_ref(), options) {
-        Ok(payout) => Vec::from_iter(payout.rows.iter().map(row)).join(" / "),
-        Err(invalid) => invalid.to_string(),
-    }
-}
-
-pub(super) fn read(file: impl AsRef<[u8]>) -> String {
-    read_with(file, &PayoutOptions::default())
-}
 
 #[test]
 fn marked_text_is_read_in_every_column() {
@@ -40,7 +20,7 @@ fn marked_text_is_read_in_every_column() {
 }
 
 #[test]
-fn an_error_value_is_refused_in_every_column() {
+fn an_error_value_is_no_event_id() {
     let lenient = options(|it| it.allow_suspect_cells = true);
     for error in [
         "#N/A",
@@ -53,13 +33,9 @@ fn an_error_value_is_refused_in_every_column() {
         "#####",
         "=\"#REF!\"",
     ] {
-        for (at, column) in sheet::COLUMNS.into_iter().enumerate() {
-            let mut cells = ["1", "e", "gold", "5"];
-            cells[at] = error;
-            let problem = read_with(format!("{HEADER}\n{}\n", cells.join(",")), &lenient);
-            let expected = format!("row 2: {column} {error:?}: is a spreadsheet's error");
-            assert!(problem.starts_with(&expected), "{problem}");
-        }
+        let problem = read_with(format!("{HEADER}\n1,{error},gold,5\n"), &lenient);
+        let expected = format!("row 2: reward_event_id {error:?}: is a spreadsheet's error");
+        assert!(problem.starts_with(&expected), "{problem}");
     }
 }
 
@@ -87,7 +63,6 @@ fn a_suspect_cell_is_refused_unless_it_is_allowed() {
             "1,1E+016,gold,5",
             "row 2: reward_event_id \"1E+016\": was rounded",
         ),
-        ("1,e,\"3,001E+15\",5", "row 2: item \"3,001E+15\": was rounded"),
         (&rounded, "row 2: reward_event_id \"2000000812345610\" and most"),
         (
             "1,fÃªte,gold,5",
@@ -98,106 +73,27 @@ fn a_suspect_cell_is_refused_unless_it_is_allowed() {
             "row 2: reward_event_id \"??-2026\": has lost characters",
         ),
         (
-            "1,e,\u{fffd}p\u{fffd}e,5",
-            "row 2: item \"\u{fffd}p\u{fffd}e\": has lost characters",
-        ),
-        ("1,e,?p?e,5", "row 2: item \"?p?e\": has lost characters"),
-        (
             "1,caf?,gold,5",
             "row 2: reward_event_id \"caf?\": has lost characters",
         ),
-        ("1,e,'gold,5", "row 2: item \"'gold\": starts with an apostrophe"),
+        (
+            "1,'e,gold,5",
+            "row 2: reward_event_id \"'e\": starts with an apostrophe",
+        ),
         (
             "1,NULL,gold,5",
             "row 2: reward_event_id \"NULL\": looks like a missing",
         ),
-        (
-            "Total,season-34-rank,gold,1200",
-            "row 2: player_id \"Total\": looks like a row of totals",
-        ),
-        (
-            "1,e,a,5\nGRAND_TOTAL:,e,a,9",
-            "row 3: player_id \"GRAND_TOTAL:\": looks like",
-        ),
-        (
-            "1,e,a,5\n2,e,a,7\nYhteensa,e,a,12",
-            "row 4: player_id \"Yhteensa\": looks like",
-        ),
-        ("20,e,=A1,5", "row 2: item \"=A1\": is a formula"),
-        (
-            "20,s34-#N/A,gold,5",
-            "row 2: reward_event_id \"s34-#N/A\": is a formula or",
-        ),
-        ("20,e,a#REF!:b,5", "row 2: item \"a#REF!:b\": is a formula or"),
-        ("20,e,a-Err:502,5", "row 2: item \"a-Err:502\": is a formula or"),
-        (
-            "1,e,a,5\nAverage,e,a,6",
-            "row 3: player_id \"Average\": looks like",
-        ),
+        ("20,=A1,gold,5", "row 2: reward_event_id \"=A1\": is a formula"),
     ] {
         assert_suspect(rows, expected);
     }
-}
-
-#[test]
-fn a_split_or_rounded_amount_is_refused_unless_it_is_allowed() {
-    for (rows, expected) in [
-        (
-            "21,e,gold,12,500\n22,e,gold,5,7",
-            "row 2: amount \"12,500\": may be one number",
-        ),
-        ("2,e,gold,12,500", "row 2: amount \"12,500\": may be one number"),
-        ("2,e,gold,12, 500", "row 2: amount \"12, 500\": may be one"),
-        ("2,e,gold,12 ,500", "row 2: amount \"12 ,500\": may be one"),
-        ("2,e,gold,12,50", "row 2: amount \"12,50\": may be one"),
-        ("1,e,a,5,\n2,e,a,1250,5", "row 3: amount \"1250,5\": may be one"),
-        ("1,e,a,1234567890123450", "row 2: amount \"1234567890123450\""),
-        ("1,e,a,1234567890123450000", "row 2: amount \"12345678901234500"),
-        ("1,e,a,1234567890123000000", "row 2: amount \"12345678901230000"),
-        ("1,e,a,1 234 567 890 123 450 000", "row 2: amount \"1 234 567"),
-        (
-            "1,e,gold,5,first\n2,e,gold,1,000.00",
-            "row 3: amount \"1,000.00\": may be one number",
-        ),
-        (
-            "1,e,gold,5,\n2,e,gold,5,2026\n3,e,gold,2,500",
-            "row 4: amount \"2,500\": may be one number",
-        ),
-    ] {
-        assert_suspect(rows, expected);
-    }
-}
-
-#[test]
-fn long_numbers_that_all_end_in_zero_get_a_warning() {
-    let warnings = |rows| {
-        Payout::read(format!("{HEADER}\n{rows}").as_bytes(), &options(|_| {}))
-            .unwrap()
-            .warnings
-    };
-    let found = warnings("76561198000000010,e,a,5\n76561198000000020,e,a,5");
-    assert!(found[0].starts_with("row 2: player_id \"76561198000000010\" ends in 0"));
-    assert!(warnings("76561198000000010,e,a,5\n76561198000000021,1766620800000000,a,5").is_empty());
 }
 
 #[test]
 fn correct_rows_that_resemble_damage_are_read() {
     for (file, expected) in [
-        (format!("{HEADER}\n1,e,e\u{301},5\n2,e,é,5"), "1 e é 5 / 2 e é 5"),
         (format!("{HEADER},rank\n1,e,a,500,100"), "1 e a 500"),
-        (
-            format!("{HEADER},순위\n1,e,a,500,1\n2,e,a,5,100"),
-            "1 e a 500 / 2 e a 5",
-        ),
-        (format!("{HEADER},note\n1,e,a,\"12\",500"), "1 e a 12"),
-        (
-            format!("{HEADER},note\n1,e,a,12,00\n2,e,a,5,2026"),
-            "1 e a 12 / 2 e a 5",
-        ),
-        (
-            format!("{HEADER},note\n1,e,a,12,1\n2,e,a,5,2"),
-            "1 e a 12 / 2 e a 5",
-        ),
         (
             format!("{HEADER}\n1,e,a,1500000000000000000"),
             "1 e a 1500000000000000000",
@@ -211,10 +107,6 @@ fn correct_rows_that_resemble_damage_are_read() {
             "1 e 100 5 / 2 e a 5",
         ),
         (
-            format!("{HEADER}\nann,e,a,5\nbo,e,a,5\ncy,e,a,10"),
-            "ann e a 5 / bo e a 5 / cy e a 10",
-        ),
-        (
             format!("{HEADER},note\n1,e,a,5,\"won\ngold, gems, keys, 5, and more\"\n2,e,a,5,"),
             "1 e a 5 / 2 e a 5",
         ),
@@ -224,17 +116,6 @@ fn correct_rows_that_resemble_damage_are_read() {
         ),
     ] {
         assert_eq!(read(file), expected);
-    }
-}
-
-#[test]
-fn rows_inside_a_stray_quote_are_refused() {
-    for file in [
-        format!("{HEADER},note\n1,e,a,5,\"open\n2,e,a,five,\n"),
-        format!("{HEADER},note\n1,e,a,5,\"open\n2,e,a,5,close\"\n"),
-        format!("note,{HEADER}\n\"open,1,e,a,5\nclose\",2,e,a,5\n"),
-    ] {
-        assert!(read(&file).contains("seems to contain the next rows"), "{file}");
     }
 }
 
@@ -258,11 +139,7 @@ fn an_amount_is_never_read_as_another_number() {
         ("500¹", None, None),
         ("10³", None, None),
     ] {
-        assert_eq!(
-            cells::amount(cell, separator).ok().map(Amount::get),
-            expected,
-            "{cell}"
-        );
+        assert_eq!(cells::amount(cell, separator).ok(), expected, "{cell}");
     }
     let problem = cells::amount("12.000", Some(',')).unwrap_err();
     assert!(problem.contains("--thousands-separator is ','"), "{problem}");
@@ -270,7 +147,7 @@ fn an_amount_is_never_read_as_another_number() {
 
 #[test]
 fn options_name_the_columns_and_check_the_totals() {
-    let file = "Season,34\n유저ID,수량,amount\n1,\"12,500\",x\n유저ID,수량\n2,5\n2,5\n";
+    let file = "Season,34\n유저ID,수량,amount\n1,\"12,500\",x\n유저ID,수량\n2,5\n3,5\n";
     let with = |change: fn(&mut PayoutOptions)| {
         let mut options = options(|it| {
             it.columns = vec![
@@ -283,7 +160,7 @@ fn options_name_the_columns_and_check_the_totals() {
         change(&mut options);
         read_with(file, &options)
     };
-    assert_eq!(with(|_| {}), "1 e a 12500 / 2 e a 5 / 2 e a 5");
+    assert_eq!(with(|_| {}), "1 e a 12500 / 2 e a 5 / 3 e a 5");
     assert_eq!(
         with(|it| it.expect_rows = Some(2)),
         "the file has 3 rows, but 2 were expected"
@@ -316,19 +193,4 @@ fn a_utf8_file_is_not_read_in_another_encoding() {
         read_with(format!("\u{feff}{HEADER}\n1,été,a,5\n"), &options),
         "1 été a 5"
     );
-}
-
-#[test]
-fn weak_signs_of_a_summary_or_a_split_amount_get_a_warning() {
-    let warns = |rows: &str, start: &str| {
-        let payout = Payout::read(format!("{HEADER},순위\n{rows}").as_bytes(), &options(|_| {}));
-        payout.unwrap().warnings.iter().any(|it| it.starts_with(start))
-    };
-    assert!(warns(
-        "1,e,a,5\n2,e,a,7\nMittel,e,a,6",
-        "row 4: player_id \"Mittel\""
-    ));
-    assert!(!warns("1,e,a,5\nann,e,a,7\n2,e,a,6", "row"));
-    assert!(warns("1,e,a,12,500\n2,e,a,5,7", "row 2: amount \"12,500\""));
-    assert!(warns("1,e,a,12,50", "row 2: amount \"12,50\""));
 }

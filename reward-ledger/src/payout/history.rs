@@ -1,116 +1,67 @@
-//! Compares a file with the ledger's earlier claims, for what a preview of its rows cannot show.
+//! Compares the unpaid rows with their players' earlier grants, to find an event id that has changed between two runs.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 use futures_util::future::try_join_all;
-use lease_core::Fence;
 
 use super::cells::{AS_TEXT, problem, unmarked};
 use super::likeness::{self, Reading};
-use super::{InvalidPayout, Payer, Payout, PayoutRow};
+use super::respellings::loose;
+use super::{CALLS_MAX, InvalidPayout, Payer, Payout, PayoutRow};
 use crate::core::{ClaimOutcome, ConflictSubject};
 use crate::event_id::RewardEventId;
-use crate::ledger::ClaimFilter;
-use crate::store::ClaimRecord;
-use crate::types::{ClaimField, PlayerId, PlayerIdType, Receipt};
+use crate::limits::QUERY_ROWS_MAX;
+use crate::types::{ClaimField, ClaimId, EntryKind, PlayerId};
 
-/// Searches that run at once. A file needs one for each player whose event id may be damaged.
-const SEARCHES_MAX: usize = 32;
+/// Rows with a plain event id that are compared. Each takes a call, and a single match stops the payout.
+const SAMPLE_ROWS_MAX: usize = 256;
+/// The entries that such a row is compared with. A changed id comes from a recent run.
+const NEWEST_ENTRIES: usize = 40;
 
-/// Passes each grant that matches one of the filters to `take`. No entry of a spend is a payment of a row.
-pub(super) async fn search<P: Payer>(
-    payer: &P,
-    id_type: PlayerIdType,
-    filters: Vec<ClaimFilter>,
-    mut take: impl FnMut(ClaimRecord),
-) -> Result<(), P::Error> {
-    let mut pending = Vec::from_iter(filters.into_iter().map(|filter| (filter, None)));
-    while !pending.is_empty() {
-        let batch = pending.split_off(pending.len().saturating_sub(SEARCHES_MAX));
-        let searches = Vec::from_iter(
-            batch
-                .iter()
-                .map(|(filter, after)| payer.search(filter, after.clone())),
-        );
-        let pages = try_join_all(searches).await?;
-        for ((filter, _), page) in batch.into_iter().zip(pages) {
-            for mut record in page.records.into_iter().filter(|it| !it.receipt.is_spend()) {
-                record.receipt = record.receipt.rekeyed(id_type);
-                take(record);
-            }
-            pending.extend(page.next.map(|next| (filter, Some(next))));
-        }
-    }
-    Ok(())
+/// How much of a player's history is read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Depth {
+    Newest,
+    All,
 }
 
-pub(super) fn filter(set: impl FnOnce(&mut ClaimFilter)) -> ClaimFilter {
-    let mut filter = ClaimFilter::default();
-    set(&mut filter);
-    filter
+/// An earlier grant that a row may repeat.
+#[derive(Clone)]
+struct Twin {
+    id: ClaimId,
+    event: RewardEventId,
+    kinship: Kinship,
 }
 
-/// The player's id, and the numbers that it is rounded to if it is long.
-fn player_readings(player: PlayerId) -> Vec<Reading> {
-    let id = player.canonical().to_string();
-    let mut readings = likeness::numbers(if likeness::is_long(&id) { &id } else { "" });
-    readings.dedup();
-    readings.push(Reading::Text(id));
-    readings
+/// How a row's event id relates to that of a grant, from the weakest evidence.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Kinship {
+    /// One is a damaged form of the other, but the row probably has the correct one.
+    Corrected,
+    /// They differ in case or punctuation.
+    Respelled,
+    /// A spreadsheet or an encoding turns one into the other.
+    Damaged,
+    /// The grant has the row's id with its marks of text, as an earlier release paid `="0042"`.
+    Marked,
 }
 
-/// The positions of rows, by each reading of their player and then of their event.
-type Index = HashMap<Reading, HashMap<Reading, Vec<usize>>>;
-
-fn add(index: &mut Index, at: usize, row: &PayoutRow) {
-    let readings = likeness::readings(row.event.as_str());
-    // Only a round id can be another player's.
-    let players = player_readings(row.player).into_iter();
-    for player in players.filter(|it| matches!(it, Reading::Text(_)) || row.has_round_player()) {
-        let events = index.entry(player).or_default();
-        for event in &readings {
-            events.entry(event.clone()).or_default().push(at);
-        }
-    }
-}
-
-fn rows_like(index: &Index, paid: &Receipt) -> Vec<usize> {
-    let (mut rows, id) = (Vec::new(), paid.event().as_str());
-    for events in player_readings(paid.player())
-        .iter()
-        .filter_map(|player| index.get(player))
-    {
-        let readings = likeness::readings(id)
-            .into_iter()
-            .chain(likeness::with_question_marks(id));
-        rows.extend(readings.filter_map(|event| events.get(&event)).flatten());
-    }
-    rows
+/// The rows of one player.
+#[derive(Default)]
+struct Rows<'a> {
+    /// The canonical event ids of all of them. A grant that the file also has intact is not being paid twice by accident.
+    listed: HashSet<&'a str>,
+    /// The positions of the unpaid ones, by their [`loose`] id and by each of its readings.
+    by_spelling: HashMap<String, Vec<usize>>,
+    by_reading: HashMap<Reading, Vec<usize>>,
 }
 
 impl PayoutRow {
-    pub(crate) fn is_unpaid(&self) -> bool {
-        self.duplicate_of.is_none() && self.outcome.is_none()
-    }
-
-    fn has_round_player(&self) -> bool {
-        likeness::is_round(&self.player.to_string())
-    }
-
     /// Whether an earlier version of the file may have had another event id in this row.
     fn has_fragile_event(&self) -> bool {
         let id = self.event.as_str();
         self.has_marked_event || !id.is_ascii() || id.contains('?') || likeness::is_converted(id)
-    }
-
-    /// Whether `paid` is this row with the marks of text in its event id, as an earlier release paid `="0042"`.
-    fn was_paid_as(&self, paid: &Receipt) -> bool {
-        self.player.is(paid.player()) && unmarked(paid.event().as_str()) == self.event.as_str()
-    }
-
-    /// Whether this row may be `paid` again, given that their ids share a reading.
-    fn resembles(&self, paid: &Receipt) -> bool {
-        self.event == *paid.event() || !likeness::are_distinct(self.event.as_str(), paid.event().as_str())
     }
 }
 
@@ -119,7 +70,7 @@ impl Payout {
     pub(super) fn note_reversed(&mut self) {
         let (mut count, mut first) = (0, None);
         for row in &mut self.rows {
-            if let Some(reversal) = row.outcome().and_then(ClaimOutcome::reversal) {
+            if let Some(reversal) = row.outcomes.iter().find_map(ClaimOutcome::reversal) {
                 row.note = Some(format!("reversed since it was paid: {}", reversal.reason));
                 count += 1;
                 first.get_or_insert(row.number);
@@ -133,116 +84,202 @@ impl Payout {
         }));
     }
 
-    /// Refuses the unpaid rows that the ledger has paid under ids which a spreadsheet would turn into theirs.
-    pub(super) async fn find_damaged<P: Payer>(
-        &mut self,
-        payer: &P,
-        fence: Option<&Fence>,
-    ) -> Result<(), P::Error> {
-        let (players, filters) = self.searches(fence);
-        if filters.is_empty() {
-            return Ok(());
-        }
-        let mut index = Index::new();
+    /// Refuses the unpaid rows that the ledger has paid under another form of their event id.
+    pub(super) async fn find_changed_events<P: Payer>(&mut self, payer: &P) -> Result<(), P::Error> {
+        let depths = self.depths();
+        let mut players = BTreeMap::<PlayerId, Vec<usize>>::new();
         for (at, row) in self.rows.iter().enumerate() {
-            if row.is_unpaid() && (players.contains(&row.player) || row.has_round_player()) {
-                add(&mut index, at, row);
+            if depths.contains_key(&row.player.canonical()) {
+                players.entry(row.player.canonical()).or_default().push(at);
             }
         }
-        let key = |player: PlayerId, event: &RewardEventId| (player.canonical(), event.to_canonical());
-        let listed = HashSet::<_>::from_iter(self.rows.iter().map(|row| key(row.player, &row.event)));
-        let mut twins = BTreeMap::<usize, ClaimRecord>::new();
-        search(payer, self.id_type, filters, |record| {
-            let paid = &record.receipt;
-            // A claim that the file also has intact is not being paid twice by accident.
-            if listed.contains(&key(paid.player(), paid.event())) {
-                return;
+        let (players, mut twins) = (
+            Vec::from_iter(players.into_iter().zip(depths.into_values())),
+            BTreeMap::new(),
+        );
+        for players in players.chunks(CALLS_MAX) {
+            let mut searches = Vec::new();
+            for ((player, places), depth) in players {
+                searches.push(self.twins(payer, *player, places, *depth));
             }
-            for at in rows_like(&index, paid) {
-                let Some(row) = self.rows.get(at) else { continue };
-                let is_weak = |twin: &ClaimRecord| twin.reversal.is_some() && !row.was_paid_as(&twin.receipt);
-                if row.was_paid_as(paid) || (twins.get(&at).is_none_or(is_weak) && row.resembles(paid)) {
-                    twins.insert(at, record.clone());
-                }
-            }
-        })
-        .await?;
+            twins.extend(try_join_all(searches).await?.into_iter().flatten());
+        }
         self.refuse(twins);
         Ok(())
     }
 
-    /// The players whose claims are all read, and the searches that find the claims which unpaid rows may repeat.
-    fn searches(&self, fence: Option<&Fence>) -> (BTreeSet<PlayerId>, Vec<ClaimFilter>) {
-        let unpaid = || self.rows.iter().filter(|row| row.is_unpaid());
-        let fragile = Vec::from_iter(unpaid().filter(|row| row.has_fragile_event()));
-        let players = BTreeSet::from_iter(fragile.iter().map(|row| row.player));
-        let round = unpaid().filter(|row| row.has_round_player());
-        let events = BTreeSet::from_iter(round.map(|row| &row.event));
-        let mut filters = Vec::from_iter(players.iter().map(|id| filter(|it| it.player = Some(*id))));
-        filters.extend(
-            events
-                .into_iter()
-                .map(|id| filter(|it| it.event = Some(id.clone()))),
-        );
-        // If both ids are damaged, only the lease's name leads to the claim.
-        if let Some(fence) = fence
-            && fragile.iter().any(|row| row.has_round_player())
-        {
-            filters.push(filter(|it| it.resource = Some(fence.resource.clone())));
+    /// The players to compare: all that have a fragile event id, and a sample of those with another free-form id. The
+    /// sample is taken from each event id in turn, and from all over the file.
+    fn depths(&self) -> BTreeMap<PlayerId, Depth> {
+        let new = HashSet::<_>::from_iter(self.new_players().iter().map(|player| player.canonical()));
+        let unpaid = self.rows.iter().filter(|row| row.is_unpaid());
+        let known = unpaid.filter(|row| !new.contains(&row.player.canonical()));
+        let (fragile, mut plain): (Vec<_>, Vec<_>) = known.partition(|row| row.has_fragile_event());
+
+        plain.retain(|row| row.event.parts().is_none());
+        plain.sort_by_cached_key(|row| BuildHasherDefault::<DefaultHasher>::new().hash_one(row.number));
+        let mut counts = HashMap::<&RewardEventId, usize>::new();
+        let mut ranked = Vec::with_capacity(plain.len());
+        for row in plain {
+            let count = counts.entry(&row.event).or_default();
+            *count += 1;
+            ranked.push((*count, row));
         }
-        (players, filters)
+        ranked.sort_by_key(|(rank, _)| *rank);
+
+        let sampled = ranked.into_iter().take(SAMPLE_ROWS_MAX);
+        let mut depths = BTreeMap::from_iter(sampled.map(|(_, row)| (row.player.canonical(), Depth::Newest)));
+        depths.extend(fragile.iter().map(|row| (row.player.canonical(), Depth::All)));
+        depths
     }
 
-    /// Refuses each row that has a twin. It only warns if the file has digits that a spreadsheet would have dropped, or
-    /// if the twin may be a damaged row that was reversed.
-    fn refuse(&mut self, twins: BTreeMap<usize, ClaimRecord>) {
-        let unpaid = self.rows.iter().filter(|row| row.is_unpaid());
-        let intact = unpaid.filter(|row| likeness::is_intact(&row.player.to_string()));
-        let are_players_intact = !twins.is_empty() && intact.count() > twins.len();
+    /// The closest twin of each unpaid row among `places`, which are all rows of one player.
+    async fn twins<P: Payer>(
+        &self,
+        payer: &P,
+        player: PlayerId,
+        places: &[usize],
+        depth: Depth,
+    ) -> Result<BTreeMap<usize, Twin>, P::Error> {
+        let rows = self.rows_at(places);
+        let (mut twins, mut reversed, mut before) = (BTreeMap::<usize, Twin>::new(), HashSet::new(), None);
+        let size = match depth {
+            Depth::Newest => NEWEST_ENTRIES,
+            Depth::All => QUERY_ROWS_MAX,
+        };
+        loop {
+            let page = payer.history(player, before, size).await?;
+            for entry in page.entries {
+                // A reversal is newer than its grant, so it comes first.
+                reversed.extend(entry.reverses);
+                let event = RewardEventId::stored(&entry.event).ok();
+                let Some(event) = event.filter(|_| entry.kind == EntryKind::Grant) else {
+                    continue;
+                };
+                let grant = Grant {
+                    id: entry.id,
+                    event: event.of(player),
+                    is_reversed: reversed.remove(&entry.id),
+                };
+                self.compare(&rows, &grant, &mut twins);
+            }
+            before = page.next;
+            if before.is_none() || depth == Depth::Newest {
+                return Ok(twins);
+            }
+        }
+    }
+
+    fn rows_at(&self, places: &[usize]) -> Rows<'_> {
+        let mut rows = Rows::default();
+        for (at, row) in places.iter().filter_map(|at| Some((*at, self.rows.get(*at)?))) {
+            if !row.is_zero() {
+                rows.listed.insert(row.event.canonical());
+            }
+            if !row.is_unpaid() {
+                continue;
+            }
+            rows.by_spelling.entry(loose(&row.event)).or_default().push(at);
+            for reading in likeness::readings(row.event.as_str()) {
+                rows.by_reading.entry(reading).or_default().push(at);
+            }
+        }
+        rows
+    }
+
+    /// Makes a grant the twin of each row that it resembles more than the row's twin so far.
+    fn compare(&self, rows: &Rows<'_>, grant: &Grant, twins: &mut BTreeMap<usize, Twin>) {
+        if rows.listed.contains(grant.event.canonical()) {
+            return;
+        }
+        let (paid, mut found) = (grant.event.as_str(), Vec::new());
+        if let Some(places) = rows
+            .by_spelling
+            .get(&loose(&grant.event))
+            .filter(|_| !grant.is_reversed)
+        {
+            found.extend(places.iter().map(|at| (*at, Kinship::Respelled)));
+        }
+        let readings = likeness::readings(paid)
+            .into_iter()
+            .chain(likeness::with_question_marks(paid));
+        for at in readings
+            .filter_map(|reading| rows.by_reading.get(&reading))
+            .flatten()
+        {
+            let kinship = self
+                .rows
+                .get(*at)
+                .and_then(|row| grant.kinship(row.event.as_str()));
+            found.extend(kinship.map(|kinship| (*at, kinship)));
+        }
+        for (at, kinship) in found {
+            if twins.get(&at).is_none_or(|twin| twin.kinship < kinship) {
+                let (id, event) = (grant.id, grant.event.clone());
+                twins.insert(at, Twin { id, event, kinship });
+            }
+        }
+    }
+
+    /// Refuses each row that has a twin, or warns of it.
+    fn refuse(&mut self, twins: BTreeMap<usize, Twin>) {
+        const OR_ALLOW: &str = "or pass --allow-suspect-cells to pay this row as well";
+
         let mut accepted = InvalidPayout::default();
-        for (at, twin) in twins {
-            let paid = &twin.receipt;
+        for (at, Twin { id, event, kinship }) in twins {
             let Some(row) = self.rows.get_mut(at) else {
                 continue;
             };
-            let (event, player) = (paid.event(), paid.player());
-            let (column, cell, field, is_intact) = match row.player.is(player) {
-                true => {
-                    let id = row.event.to_string();
-                    let is_original = likeness::is_intact(event.as_str()) || event.as_str().starts_with("00");
-                    let is_intact = likeness::is_intact(&id) || (twin.reversal.is_some() && !is_original);
-                    ("reward_event_id", id, ClaimField::Event, is_intact)
-                }
-                false => (
-                    "player_id",
-                    row.player.to_string(),
-                    ClaimField::Player,
-                    are_players_intact,
-                ),
-            };
             let why = format!(
-                "resembles claim {}, which paid {:?} to player {player}; a spreadsheet or an encoding may have changed \
-                 the id",
-                paid.claim_id(),
+                "resembles claim {id}, which paid {:?} to player {}",
                 event.as_str(),
+                row.player
             );
-            let note = problem(column, &cell, why);
-            let is_paid = row.was_paid_as(paid);
-            if !is_paid && (is_intact || self.allows_suspects) {
-                accepted.note(format!("row {}: {note}", row.number));
-            } else {
-                row.note = Some(match is_paid {
-                    true => format!("{note}; that claim paid this row, so remove the row"),
-                    false => {
-                        format!("{note}; {AS_TEXT}, or pass --allow-suspect-cells to pay this row as well")
-                    }
-                });
-                row.outcome = Some(ClaimOutcome::Conflict {
-                    subject: ConflictSubject::Event,
-                    fields: vec![field],
-                });
-            }
+            let note = problem("reward_event_id", row.event.as_str(), why);
+            row.note = Some(match (kinship, self.options.allow_suspect_cells) {
+                (Kinship::Marked, _) => format!("{note}; that claim paid this row, so remove the row"),
+                (Kinship::Corrected, _) | (_, true) => {
+                    accepted.note(format!("row {}: {note}", row.number));
+                    continue;
+                }
+                (Kinship::Respelled, false) => {
+                    format!("{note}; use that spelling for everyone who was paid under it, {OR_ALLOW}")
+                }
+                (Kinship::Damaged, false) => {
+                    format!(
+                        "{note}; a spreadsheet or an encoding may have changed the id; {AS_TEXT}, {OR_ALLOW}"
+                    )
+                }
+            });
+            row.outcomes = vec![ClaimOutcome::Conflict {
+                subject: ConflictSubject::Event,
+                fields: vec![ClaimField::Event],
+            }];
         }
         self.warnings.extend(accepted.lines());
+    }
+}
+
+/// A grant in a player's history.
+struct Grant {
+    id: ClaimId,
+    event: RewardEventId,
+    is_reversed: bool,
+}
+
+impl Grant {
+    /// How the grant relates to an event id that shares a reading with its own.
+    fn kinship(&self, id: &str) -> Option<Kinship> {
+        let paid = self.event.as_str();
+        let is_original = likeness::is_intact(paid) || paid.starts_with("00");
+        if unmarked(paid) == id {
+            Some(Kinship::Marked)
+        } else if likeness::are_distinct(id, paid) {
+            None
+        } else if likeness::is_intact(id) || (self.is_reversed && !is_original) {
+            Some(Kinship::Corrected)
+        } else {
+            Some(Kinship::Damaged)
+        }
     }
 }

@@ -34,17 +34,6 @@ fn hexadecimal_ids_are_read_as_typed() {
     }
 }
 
-#[test]
-fn an_id_that_lost_its_leading_zero_is_refused() {
-    let mut ids = hexadecimal_ids(0);
-    ids.push("4102605".to_owned());
-    let error = read(&ids, PlayerIdType::Text).unwrap_err().to_string();
-    assert!(
-        error.starts_with("row 1002: player_id \"4102605\": has fewer than the 8 digits"),
-        "{error}"
-    );
-}
-
 #[tokio::test]
 async fn a_sheet_that_was_read_for_another_type_is_refused() {
     let ledger = Ledger::open(MemoryStore::new());

@@ -2,56 +2,72 @@
 //!
 //! The ledger is the only record of progress: a run asks it about every row, and then pays the rows that are unpaid.
 
+#[cfg(test)]
+mod bundle_tests;
 mod cells;
 #[cfg(test)]
 mod damage_tests;
-mod exponents;
+#[cfg(test)]
+mod fixtures;
 mod history;
 #[cfg(test)]
 mod id_type_tests;
+mod layout;
 mod likeness;
+mod novelty;
 mod options;
-mod padding;
 #[cfg(test)]
 mod paid_damage_tests;
+mod parse;
+mod payer;
 mod read;
 mod respellings;
 mod results;
-mod shape;
-mod sheet;
+mod row;
+#[cfg(test)]
+mod stated_tests;
 mod suspects;
 #[cfg(test)]
 mod tests;
 mod wallet;
+#[cfg(test)]
+mod workbook_tests;
 
+use futures_util::future::join_all;
 use lease_core::Fence;
-use sha2::{Digest as _, Sha256};
 
 pub use options::PayoutOptions;
+pub(crate) use payer::Payer;
 pub use read::InvalidPayout;
+pub use row::PayoutRow;
 
 use crate::core::ClaimOutcome;
 use crate::error::{ClaimError, StoreError};
-use crate::event_id::RewardEventId;
-use crate::ledger::{ClaimFilter, Ledger};
-use crate::limits::{BATCH_CLAIMS_MAX, QUERY_ROWS_MAX};
-use crate::store::{Cursor, Records, WalletCheck};
-use crate::types::{
-    Amount, AttemptId, Authority, Claim, ClaimId, Extras, InvalidField, Item, PlayerId, PlayerIdType, Receipt,
-};
+use crate::ledger::Ledger;
+use crate::limits::BATCH_CLAIMS_MAX;
+use crate::types::{InvalidField, PlayerId};
 
-/// A CSV file with the columns `player_id`, `reward_event_id`, `item` and `amount`, and the result of each row.
+/// Calls that run at once, where each row or player needs its own.
+const CALLS_MAX: usize = 32;
+
+/// A CSV file or a workbook with the columns `player_id`, `reward_event_id`, `item` and `amount`, and the result of each
+/// row.
 ///
 /// ```
 /// use lease_core::{Fence, FenceToken, LeaseName};
-/// use reward_ledger::{Ledger, MemoryStore, Payout, PayoutOptions};
+/// use reward_ledger::{Ledger, Payout, PayoutOptions};
 ///
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// let file = b"player_id,reward_event_id,item,amount\n42,season-34-rank,gold,500\n";
-/// let mut payout = Payout::read(file, &PayoutOptions::default())?;
+/// let mut options = PayoutOptions::default();
+/// options.expect_total = Some(500);
+/// // This ledger has had neither the item nor the player.
+/// options.new_items = vec!["gold".to_owned()];
+/// options.max_new_players = 1;
+/// let mut payout = Payout::read(file, &options)?;
 /// let fence = Fence::new(LeaseName::new("lock:season-34")?, FenceToken::new(7)?);
-/// payout.pay(&Ledger::open(MemoryStore::new()), &fence, |_| {}).await?;
+/// payout.pay(&Ledger::in_memory(), &fence, |_| {}).await?;
 /// assert_eq!(payout.rows()[0].result(), "applied");
 /// # Ok(())
 /// # }
@@ -63,130 +79,9 @@ pub struct Payout {
     /// How many warnings are about the file alone. Each check replaces the rest.
     file_warnings: usize,
     delimiter: u8,
-    id_type: PlayerIdType,
-    allows_suspects: bool,
+    options: PayoutOptions,
+    new_players: Vec<PlayerId>,
     wallet_not_asked: Option<String>,
-}
-
-/// A row of a [`Payout`].
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-#[expect(clippy::struct_excessive_bools, reason = "they are independent flags")]
-pub struct PayoutRow {
-    /// The row's number, as a spreadsheet shows it.
-    pub number: u64,
-    /// The player. A check may change the spelling of a UUID to the one that the wallet knows.
-    pub player: PlayerId,
-    /// The reward event id.
-    pub event: RewardEventId,
-    /// The item.
-    pub item: Item,
-    /// The amount.
-    pub amount: Amount,
-    /// The number of an earlier row that this one repeats. Only that row is paid.
-    pub duplicate_of: Option<u64>,
-    outcome: Option<ClaimOutcome>,
-    /// What the ledger's earlier claims say about the row.
-    note: Option<String>,
-    has_marked_event: bool,
-    allows_random_look: bool,
-}
-
-impl PayoutRow {
-    /// Returns the ledger's result, or `None` if the row is a duplicate or not known to be paid or refused.
-    #[must_use]
-    pub const fn outcome(&self) -> Option<&ClaimOutcome> {
-        self.outcome.as_ref()
-    }
-
-    /// Returns `duplicate`, `unpaid`, or the [name](ClaimOutcome::name) of the outcome.
-    #[must_use]
-    pub fn result(&self) -> &'static str {
-        match self.duplicate_of {
-            Some(_) => "duplicate",
-            None => self.outcome().map_or("unpaid", ClaimOutcome::name),
-        }
-    }
-
-    pub(crate) fn claim_id(&self) -> Option<ClaimId> {
-        self.outcome()?.receipt().map(Receipt::claim_id)
-    }
-
-    /// Why the row is not paid.
-    pub(crate) fn detail(&self) -> String {
-        if let Some(note) = &self.note {
-            return note.clone();
-        }
-        match (self.duplicate_of, self.outcome()) {
-            (Some(first), _) => format!("repeats row {first}"),
-            (None, Some(outcome)) if !outcome.is_accepted() => outcome.to_string(),
-            (None, _) => String::new(),
-        }
-    }
-
-    /// The attempt id depends only on the claim's contents, so a reordered or corrected file can be run again.
-    fn claim(&self, fence: Option<&Fence>) -> Claim {
-        let mut hash = Sha256::new();
-        hash.update(format!(
-            "{}\n{}\n{}\n{}\n",
-            self.player.canonical(),
-            self.event,
-            self.item,
-            self.amount
-        ));
-        hash.update(fence.map_or(&[][..], |fence| fence.resource.as_bytes()));
-        Claim {
-            authority: fence.cloned().map_or(Authority::Unfenced, Authority::Fenced),
-            player: self.player,
-            event: self.event.clone(),
-            item: self.item.clone(),
-            amount: self.amount,
-            attempt: AttemptId::of_bits(hash.finalize().first_chunk().copied().unwrap_or_default()),
-            extras: Extras {
-                allows_random_look: self.allows_random_look,
-                ..Extras::default()
-            },
-        }
-    }
-}
-
-/// A ledger in this process or behind a URL.
-pub(crate) trait Payer {
-    type Error;
-    async fn preview(&self, claims: Vec<Claim>) -> Result<Vec<Option<ClaimOutcome>>, Self::Error>;
-    async fn claim_each(&self, claims: Vec<Claim>) -> Result<Vec<ClaimOutcome>, Self::Error>;
-    async fn search(&self, filter: &ClaimFilter, after: Option<Cursor>) -> Result<Records, Self::Error>;
-    async fn check_wallet(&self, claims: Vec<Claim>) -> Result<WalletCheck, Self::Error>;
-    async fn wallet_players(&self, players: Vec<PlayerId>) -> Result<Vec<PlayerId>, Self::Error>;
-
-    /// Whether the error means that the caller's role does not allow the request.
-    fn is_forbidden(_error: &Self::Error) -> bool {
-        false
-    }
-}
-
-impl Payer for Ledger {
-    type Error = ClaimError;
-
-    async fn preview(&self, claims: Vec<Claim>) -> Result<Vec<Option<ClaimOutcome>>, ClaimError> {
-        Self::preview(self, claims).await
-    }
-
-    async fn claim_each(&self, claims: Vec<Claim>) -> Result<Vec<ClaimOutcome>, ClaimError> {
-        Self::claim_each(self, claims).await
-    }
-
-    async fn search(&self, filter: &ClaimFilter, after: Option<Cursor>) -> Result<Records, ClaimError> {
-        Ok(Self::search(self, filter, after, QUERY_ROWS_MAX).await?)
-    }
-
-    async fn check_wallet(&self, claims: Vec<Claim>) -> Result<WalletCheck, ClaimError> {
-        Self::check_wallet(self, claims).await
-    }
-
-    async fn wallet_players(&self, players: Vec<PlayerId>) -> Result<Vec<PlayerId>, ClaimError> {
-        Ok(Self::wallet_players(self, players).await?)
-    }
 }
 
 impl Payout {
@@ -200,11 +95,9 @@ impl Payout {
         self.rows
     }
 
-    /// Returns the rows that the ledger has refused.
+    /// Returns the rows that are refused.
     pub fn refused(&self) -> impl Iterator<Item = &PayoutRow> {
-        self.rows
-            .iter()
-            .filter(|row| row.outcome().is_some_and(|outcome| !outcome.is_accepted()))
+        self.rows.iter().filter(|row| row.is_refused())
     }
 
     /// Returns what was ignored or looks doubtful in the file, and what the last check found in the ledger.
@@ -227,15 +120,15 @@ impl Payout {
         progress: impl FnMut(u64),
     ) -> Result<(), ClaimError> {
         let id_type = ledger.player_id_type().await?;
-        // Duplicates were found by comparing ids.
-        if id_type.widened() != self.id_type.widened() {
+        // Repeated rows were found by comparing ids.
+        if id_type.widened() != self.options.player_id_type.widened() {
             let (what, problem) = (
                 "player_id_type",
                 "differs from the ledger's; read the file again with the ledger's type",
             );
             return Err(StoreError::Field(InvalidField::Format { what, problem }).into());
         }
-        self.id_type = id_type;
+        self.options.player_id_type = id_type;
         self.check_with(ledger, fence, progress).await
     }
 
@@ -244,7 +137,8 @@ impl Payout {
     /// `progress` receives the number of rows checked plus the number paid.
     ///
     /// # Errors
-    /// [`ClaimError`]. Some rows may have been paid; call it again to pay the rest.
+    /// [`ClaimError`]. Some rows may have been paid; call it again to pay the rest. Nothing is paid if the options had no
+    /// [expected total](PayoutOptions::expect_total).
     ///
     /// # Cancel safety
     /// A dropped call may have paid some rows; call it again.
@@ -254,6 +148,14 @@ impl Payout {
         fence: &Fence,
         mut progress: impl FnMut(u64),
     ) -> Result<(), ClaimError> {
+        if !self.options.has_totals() {
+            let (what, problem) = (
+                "expect_total",
+                "is required to pay; set it to the sum that the file's author states, or set expect_item_totals, \
+                 which bundle columns need",
+            );
+            return Err(StoreError::Field(InvalidField::Format { what, problem }).into());
+        }
         self.check(ledger, Some(fence), &mut progress).await?;
         let checked = self.rows.len() as u64;
         self.pay_with(ledger, fence, |paid| progress(checked + paid))
@@ -269,21 +171,21 @@ impl Payout {
         self.warnings.truncate(self.file_warnings);
         self.wallet_not_asked = None;
         self.use_wallet_spellings(payer).await?;
-        let mut done = 0;
-        for rows in self.rows.chunks_mut(BATCH_CLAIMS_MAX) {
-            let outcomes = payer
-                .preview(rows.iter().map(|row| row.claim(fence)).collect())
-                .await?;
-            for (row, outcome) in rows.iter_mut().zip(outcomes) {
-                row.outcome = outcome.filter(|_| row.duplicate_of.is_none());
-                row.note = None;
-            }
+        let (mut done, size) = (0, self.batch_rows());
+        for rows in self.rows.chunks_mut(size) {
             done += rows.len() as u64;
+            for row in &mut *rows {
+                (row.novelty, row.note) = (None, None);
+            }
+            preview(payer, fence, &mut Vec::from_iter(rows)).await?;
             progress(done);
         }
         self.note_reversed();
-        self.find_damaged(payer, fence).await?;
-        self.find_respelled(payer).await
+        self.find_new_players(payer).await?;
+        self.find_changed_events(payer).await?;
+        self.refuse_new_items(payer).await?;
+        self.refuse_new_players();
+        Ok(())
     }
 
     pub(crate) async fn pay_with<P: Payer>(
@@ -292,39 +194,87 @@ impl Payout {
         fence: &Fence,
         mut progress: impl FnMut(u64),
     ) -> Result<(), P::Error> {
-        let mut is_refused = self.refused().next().is_some();
+        if self.refused().next().is_some() {
+            return Ok(());
+        }
+        let has_bundles = self.options.bundle_columns.len() > 1;
+        let size = if has_bundles {
+            self.batch_rows().min(CALLS_MAX)
+        } else {
+            BATCH_CLAIMS_MAX
+        };
         let (mut done, mut result) = (0, Ok(()));
-        for rows in self.rows.chunks_mut(BATCH_CLAIMS_MAX) {
-            if is_refused {
-                break;
-            }
+        for rows in self.rows.chunks_mut(size) {
             let size = rows.len();
-            let unpaid = Vec::from_iter(rows.iter_mut().filter(|row| row.is_unpaid()));
-            let claims = Vec::from_iter(unpaid.iter().map(|row| row.claim(Some(fence))));
-            let paid = match claims.is_empty() {
-                true => Ok(Vec::new()),
-                false => payer.claim_each(claims.clone()).await,
+            let mut unpaid = Vec::from_iter(rows.iter_mut().filter(|row| row.is_unpaid()));
+            let paid = match has_bundles {
+                true => pay_bundles(payer, fence, &mut unpaid).await,
+                false => pay_claims(payer, fence, &mut unpaid).await,
             };
-            let outcomes = match paid {
-                Ok(outcomes) => outcomes.into_iter().map(Some).collect(),
-                // A batch with a locked player fails after the others are paid.
-                Err(error) => match payer.preview(claims).await {
-                    Ok(outcomes) if unpaid.len() < size || outcomes.iter().any(Option::is_some) => {
-                        result = Err(error);
-                        outcomes
-                    }
-                    Ok(_) | Err(_) => return Err(error),
-                },
-            };
-            is_refused = outcomes.iter().flatten().any(stops_a_payout);
-            for (row, outcome) in unpaid.into_iter().zip(outcomes) {
-                row.outcome = outcome;
+            // A batch with a locked player fails after the others are paid.
+            if let Err(error) = paid {
+                unpaid.retain(|row| row.is_unpaid());
+                let is_answered = preview(payer, Some(fence), &mut unpaid).await.is_ok();
+                if !is_answered || unpaid.iter().filter(|row| row.is_unpaid()).count() == size {
+                    return Err(error);
+                }
+                result = Err(error);
             }
             done += size as u64;
             progress(done);
+            if rows.iter().filter_map(PayoutRow::outcome).any(stops_a_payout) {
+                break;
+            }
         }
         result
     }
+
+    /// The number of rows whose claims fit in one batch.
+    fn batch_rows(&self) -> usize {
+        BATCH_CLAIMS_MAX / self.options.bundle_columns.len().max(1)
+    }
+}
+
+/// Gives each row the result that it would get, unless it would be granted.
+async fn preview<P: Payer>(
+    payer: &P,
+    fence: Option<&Fence>,
+    rows: &mut [&mut PayoutRow],
+) -> Result<(), P::Error> {
+    let claims = Vec::from_iter(rows.iter().flat_map(|row| row.claims(fence)));
+    if !claims.is_empty() {
+        let mut outcomes = payer.preview(claims).await?.into_iter();
+        rows.iter_mut().for_each(|row| row.take_outcomes(&mut outcomes));
+    }
+    Ok(())
+}
+
+/// Pays rows that have one item, in one commit.
+async fn pay_claims<P: Payer>(payer: &P, fence: &Fence, rows: &mut [&mut PayoutRow]) -> Result<(), P::Error> {
+    let claims = Vec::from_iter(rows.iter().flat_map(|row| row.claims(Some(fence))));
+    if !claims.is_empty() {
+        let mut outcomes = payer.claim_each(claims).await?.into_iter().map(Some);
+        rows.iter_mut().for_each(|row| row.take_outcomes(&mut outcomes));
+    }
+    Ok(())
+}
+
+/// Pays each row whole or not at all. The calls run at once, so that they share commits.
+async fn pay_bundles<P: Payer>(
+    payer: &P,
+    fence: &Fence,
+    rows: &mut [&mut PayoutRow],
+) -> Result<(), P::Error> {
+    let bundles = Vec::from_iter(rows.iter().filter_map(|row| row.bundle(Some(fence))));
+    let calls = Vec::from_iter(bundles.iter().map(|bundle| payer.claim_bundle(bundle)));
+    let (replies, mut result) = (join_all(calls).await, Ok(()));
+    for (row, reply) in rows.iter_mut().zip(replies) {
+        match reply {
+            Ok(outcomes) => row.outcomes = outcomes,
+            Err(error) => result = Err(error),
+        }
+    }
+    result
 }
 
 /// A rejection concerns one wallet. Any other refusal casts doubt on the file or the lease.

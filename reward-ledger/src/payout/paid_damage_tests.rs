@@ -1,31 +1,11 @@
 //! Damaged rows that are compared with what the ledger has already paid.
 
-use lease_core::{FenceToken, LeaseName};
+use std::sync::atomic::Ordering;
 
-use super::damage_tests::{HEADER, options, read};
+use super::fixtures::{HEADER, Observed, options, pay, pay_with, read, results, stated};
 use super::*;
-use crate::store::MemoryStore;
+use crate::event_id::RewardEventId;
 use crate::types::Reason;
-
-async fn pay_with(ledger: &Ledger, file: &[u8], options: &PayoutOptions) -> Payout {
-    let fence = Fence::new(LeaseName::new("lock").unwrap(), FenceToken::new(1).unwrap());
-    let mut payout = Payout::read(file, options).unwrap();
-    payout.pay(ledger, &fence, |_| {}).await.unwrap();
-    payout
-}
-
-async fn pay(ledger: &Ledger, rows: &str) -> Payout {
-    pay_with(
-        ledger,
-        format!("{HEADER}\n{rows}\n").as_bytes(),
-        &PayoutOptions::default(),
-    )
-    .await
-}
-
-fn results(payout: &Payout) -> Vec<&'static str> {
-    payout.rows.iter().map(PayoutRow::result).collect()
-}
 
 #[tokio::test]
 async fn a_row_that_was_paid_before_its_ids_were_damaged_is_refused() {
@@ -59,21 +39,14 @@ async fn a_row_that_was_paid_before_its_ids_were_damaged_is_refused() {
         ("1,1.10", "1,1-Oct"),
         ("1,1.10", "1,01.Okt"),
         ("1,2026-12-25T10:00:00", "1,2026-12-25T10:00"),
-        ("76561198000000001,e", "76561198000000000,e"),
-        ("76561198000000071,e", "76561198000000100,e"),
-        ("76561198000000001,0042", "76561198000000000,42"),
     ] {
-        let ledger = Ledger::open(MemoryStore::new());
+        let ledger = Ledger::in_memory();
         assert_eq!(results(&pay(&ledger, &format!("{paid},a,5")).await), ["applied"]);
         let rows = format!("7,new,a,5\n{damaged},a,6");
         let again = pay(&ledger, &rows).await;
         assert_eq!(results(&again), ["unpaid", "conflict"], "{damaged}");
         assert!(again.rows[1].detail().contains("resembles claim 1"));
-        let (file, lenient) = (
-            format!("{HEADER}\n{rows}"),
-            options(|it| it.allow_suspect_cells = true),
-        );
-        let allowed = pay_with(&ledger, file.as_bytes(), &lenient).await;
+        let allowed = pay_with(&ledger, &rows, &options(|it| it.allow_suspect_cells = true)).await;
         assert_eq!(results(&allowed), ["applied", "applied"]);
         assert!(allowed.warnings.last().unwrap().contains("resembles claim 1"));
     }
@@ -81,12 +54,12 @@ async fn a_row_that_was_paid_before_its_ids_were_damaged_is_refused() {
 
 #[tokio::test]
 async fn an_allowed_row_with_lost_characters_is_compared_with_the_ledger() {
-    let ledger = Ledger::open(MemoryStore::new());
+    let ledger = Ledger::in_memory();
     assert_eq!(results(&pay(&ledger, "1,łódź-1,a,5").await), ["applied"]);
-    let file = format!("{HEADER}\n1,?ód?-1,a,6");
-    assert!(read(&file).contains("has lost characters"));
+    let row = "1,?ód?-1,a,6";
+    assert!(read(format!("{HEADER}\n{row}")).contains("has lost characters"));
     let lenient = options(|it| it.allow_suspect_cells = true);
-    let allowed = pay_with(&ledger, file.as_bytes(), &lenient).await;
+    let allowed = pay_with(&ledger, row, &lenient).await;
     assert!(allowed.warnings.last().unwrap().contains("resembles claim 1"));
 }
 
@@ -107,14 +80,8 @@ async fn different_ids_that_are_close_are_paid() {
         ("1,2026-12-25T10:11:00", "1,2026-12-25T11:10:00"),
         ("1,추석-2026", "1,설날-2026"),
         ("1,0042", "1,0042,a,5\n1,42"),
-        ("76561198000000001,e", "76561198000000000,f"),
-        ("76561198000000000,42", "76561198000000001,42"),
-        (
-            "76561198000000099,e",
-            "76561198000000100,e,a,5\n76561198000000101,e,a,5\n76561198000000102,e",
-        ),
     ] {
-        let ledger = Ledger::open(MemoryStore::new());
+        let ledger = Ledger::in_memory();
         pay(&ledger, &format!("{paid},a,5")).await;
         let payout = pay(&ledger, &format!("{next},a,5")).await;
         assert_eq!(results(&payout).last(), Some(&"applied"), "{next}");
@@ -123,7 +90,7 @@ async fn different_ids_that_are_close_are_paid() {
 
 #[tokio::test]
 async fn a_damaged_id_that_was_reversed_does_not_block_the_correct_one() {
-    let ledger = Ledger::open(MemoryStore::new());
+    let ledger = Ledger::in_memory();
     pay(&ledger, "1,42,a,5\n2,e,a,5").await;
     let (event, reason) = (
         RewardEventId::parse("42").unwrap(),
@@ -139,7 +106,7 @@ async fn a_damaged_id_that_was_reversed_does_not_block_the_correct_one() {
 
 #[tokio::test]
 async fn a_reversed_row_is_not_paid_again_under_a_rounded_id() {
-    let ledger = Ledger::open(MemoryStore::new());
+    let ledger = Ledger::in_memory();
     pay(&ledger, "1,2000000812345671,a,5").await;
     let (event, reason) = (
         RewardEventId::parse("2000000812345671").unwrap(),
@@ -154,7 +121,7 @@ async fn a_reversed_row_is_not_paid_again_under_a_rounded_id() {
 
 #[tokio::test]
 async fn every_damaged_row_of_a_large_file_is_found() {
-    let ledger = Ledger::open(MemoryStore::new());
+    let ledger = Ledger::in_memory();
     pay(&ledger, "1001,0042,a,5\n1002,0042,a,5\n4999,0042,a,5").await;
     let rows = String::from_iter((2..5_000).map(|player| format!("{player},42,a,5\n")));
     let payout = pay(&ledger, &rows).await;
@@ -166,17 +133,38 @@ async fn every_damaged_row_of_a_large_file_is_found() {
 async fn a_row_that_was_paid_with_its_marks_is_never_paid_again() {
     let lenient = options(|it| it.allow_suspect_cells = true);
     for id in ["0042", "s34", "2026.10", "2000000812345671"] {
-        let ledger = Ledger::open(MemoryStore::new());
+        let ledger = Ledger::in_memory();
         // The claim of a similar id must not hide the one with the marks.
         for paid in ["42".to_owned(), format!(r#"="=""{id}""""#)] {
-            let first = pay_with(&ledger, format!("{HEADER}\n1,{paid},a,5").as_bytes(), &lenient).await;
+            let first = pay_with(&ledger, &format!("1,{paid},a,5"), &lenient).await;
             assert_eq!(results(&first), ["applied"]);
         }
-        let file = format!("{HEADER}\n1,=\"{id}\",a,5");
+        let row = format!("1,=\"{id}\",a,5");
         for options in [&PayoutOptions::default(), &lenient] {
-            let again = pay_with(&ledger, file.as_bytes(), options).await;
+            let again = pay_with(&ledger, &row, options).await;
             assert_eq!(results(&again), ["conflict"], "{id}");
             assert!(again.rows[0].detail().ends_with("so remove the row"));
         }
+    }
+}
+
+#[tokio::test]
+async fn only_a_fragile_event_id_reads_a_whole_history() {
+    let ledger = Ledger::in_memory();
+    pay(&ledger, "1,0042,a,5\n2,0042,a,5").await;
+    let quests = |player, count| String::from_iter((0..count).map(|n| format!("{player},quest-{n},a,5\n")));
+    pay(&ledger, &(quests(1, 40) + &quests(2, 600))).await;
+    for (row, entries, result) in [
+        ("1,season-34,a,5", 40, "unpaid"),
+        ("2,season-34,a,5", 40, "unpaid"),
+        ("2,Quest-599,a,5", 40, "conflict"),
+        ("2,42,a,5", 601, "conflict"),
+        ("2,2026-12-25,a,5", 601, "unpaid"),
+        ("2,fête,a,5", 601, "unpaid"),
+    ] {
+        let (mut payout, observed) = (stated(row, &PayoutOptions::default()), Observed::new(&ledger));
+        payout.check_with(&observed, None, |_| {}).await.unwrap();
+        assert_eq!(observed.entries.load(Ordering::Relaxed), entries, "{row}");
+        assert_eq!(results(&payout), [result], "{row}");
     }
 }

@@ -7,7 +7,7 @@ use csv::WriterBuilder;
 use super::Payout;
 
 impl Payout {
-    /// Writes one line for each row, with the file's delimiter, as UTF-8 with a byte-order mark. Text that a spreadsheet
+    /// Writes one line for each item of each row, with the file's delimiter, as UTF-8 with a byte-order mark. Text that a spreadsheet
     /// would evaluate gets a leading apostrophe.
     ///
     /// # Errors
@@ -26,17 +26,19 @@ impl Payout {
             "detail",
         ])?;
         for row in &self.rows {
-            let cells = [
-                row.number.to_string(),
-                row.player.to_string(),
-                row.event.to_string(),
-                row.item.to_string(),
-                row.amount.to_string(),
-                row.result().to_owned(),
-                row.claim_id().map(|id| id.to_string()).unwrap_or_default(),
-                row.detail(),
-            ];
-            writer.write_record(cells.map(inert))?;
+            for line in row.lines() {
+                let cells = [
+                    row.number.to_string(),
+                    row.player.to_string(),
+                    row.event.to_string(),
+                    line.item.to_string(),
+                    line.amount.to_string(),
+                    line.result.to_owned(),
+                    line.claim_id.map(|id| id.to_string()).unwrap_or_default(),
+                    row.detail(),
+                ];
+                writer.write_record(cells.map(inert))?;
+            }
         }
         writer.flush()
     }

@@ -43,13 +43,13 @@ impl Payout {
         payer: &P,
         mut progress: impl FnMut(u64),
     ) -> Result<(), P::Error> {
-        let total = self.rows.len();
+        let (total, rows_max) = (self.rows.len(), self.batch_rows());
         let mut unpaid = Vec::from_iter(self.rows.iter_mut().filter(|row| row.is_unpaid()));
         unpaid.sort_by_key(|row| row.player.key());
         let mut rest = unpaid.as_mut_slice();
         while !rest.is_empty() {
-            let (rows, later) = rest.split_at_mut(trial_size(rest));
-            let claims = Vec::from_iter(rows.iter().map(|row| row.claim(None)));
+            let (rows, later) = rest.split_at_mut(trial_size(rest).min(rows_max));
+            let claims = Vec::from_iter(rows.iter().flat_map(|row| row.claims(None)));
             let rejections = match payer.check_wallet(claims).await? {
                 WalletCheck::Asked(rejections) => rejections,
                 WalletCheck::NotAsked(reason) => {
@@ -57,9 +57,9 @@ impl Payout {
                     break;
                 }
             };
-            for (row, rejection) in rows.iter_mut().zip(rejections) {
-                row.outcome = rejection.map(|reason| ClaimOutcome::Rejected { reason });
-            }
+            let rejected = |reason: Option<String>| reason.map(|reason| ClaimOutcome::Rejected { reason });
+            let mut outcomes = rejections.into_iter().map(rejected);
+            rows.iter_mut().for_each(|row| row.take_outcomes(&mut outcomes));
             rest = later;
             progress((total - rest.len()) as u64);
         }
@@ -68,7 +68,7 @@ impl Payout {
 
     /// Respells UUIDs, so that no row opens a second wallet in a text column.
     pub(super) async fn use_wallet_spellings<P: Payer>(&mut self, payer: &P) -> Result<(), P::Error> {
-        if self.id_type != PlayerIdType::Uuid {
+        if self.options.player_id_type != PlayerIdType::Uuid {
             return Ok(());
         }
         for rows in self.rows.chunks_mut(BATCH_CLAIMS_MAX) {
@@ -91,5 +91,5 @@ fn trial_size(rows: &[&mut PayoutRow]) -> usize {
         }
         size += of_player.len();
     }
-    size.min(BATCH_CLAIMS_MAX)
+    size
 }

@@ -113,19 +113,6 @@ impl Reads for Ledger {
     }
 
     fn history(&self, player: PlayerId, before: Option<ClaimId>, limit: usize) -> Call<'_, HistoryPage> {
-        Box::pin(async move {
-            let (player, before) = (
-                self.resolve(player).await?,
-                before.unwrap_or(ClaimId::new(u64::MAX)),
-            );
-            // One more entry shows whether there is a next page.
-            let mut found = self.store().history(player, before, limit + 1).await?;
-            let has_more = found.len() > limit;
-            found.truncate(limit);
-            let next = found.last().filter(|_| has_more).map(|(_, entry)| entry.id);
-            let own = found.into_iter().filter(|(owner, _)| owner.is(player));
-            let entries = own.map(|(_, entry)| entry).collect();
-            Ok(HistoryPage { entries, next })
-        })
+        Box::pin(async move { Ok(self.history_page(player, before, limit).await?) })
     }
 }

@@ -14,6 +14,7 @@ mod hook;
 mod inspection;
 #[cfg(any(feature = "postgres", feature = "sqlx"))]
 pub(crate) mod installer;
+mod item_page;
 mod keys;
 pub(crate) mod outbox_records;
 pub(crate) mod payment_records;
@@ -48,6 +49,7 @@ pub(crate) use self::inspection::{
     ClaimEntry, Entry, Inspection, LedgerEntry, OutboxEntry, PaymentEntry, TablePages,
 };
 use self::inspection::{ReversalEntry, Table, WalletDifferences};
+pub(crate) use self::item_page::ItemPage;
 #[cfg(all(feature = "postgres", any(test, feature = "test-util")))]
 pub use self::postgres::PostgresStage;
 #[cfg(all(feature = "postgres", feature = "server"))]
@@ -125,6 +127,14 @@ pub trait Store: Sealed + fmt::Debug + Send + Sync + 'static {
     fn wallet_players(&self, players: Vec<PlayerId>) -> StoreFuture<'_, Vec<PlayerId>> {
         Box::pin(async { Ok(players) })
     }
+
+    /// Returns, for each player, whether there is an entry under its key.
+    #[doc(hidden)]
+    fn knows_players(&self, players: Vec<PlayerId>) -> StoreFuture<'_, Vec<bool>>;
+
+    /// Returns the items of the newest claims before an id. The store chooses how many claims it reads.
+    #[doc(hidden)]
+    fn items(&self, before: ClaimId) -> StoreFuture<'_, ItemPage>;
 
     /// Reverses grants in one transaction.
     #[doc(hidden)]

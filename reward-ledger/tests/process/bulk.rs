@@ -8,7 +8,7 @@ use crate::done;
 use crate::program::{Serving, read_answer, run};
 use crate::sheets::{pay, with_file};
 
-const PAYOUTS: &str = "/v1/payouts?resource=lock&fence_token=1";
+const PAYOUTS: &str = "/v1/payouts?resource=lock&fence_token=1&new_item=g&max_new_players=3";
 const HEADER: &str = "player_id,reward_event_id,item,amount";
 
 fn sheet(rows: usize) -> String {
@@ -40,12 +40,19 @@ fn the_row_limit_is_an_option_and_does_not_apply_to_batched_commands() {
     let url = format!("http://{}", service.address);
     answers(service.post(PAYOUTS, &sheet(4)), 413, "limit of 3 rows");
     answers(
-        service.post(PAYOUTS, &format!("Title\n{},,,\n", sheet(3))),
+        service.post(
+            &format!("{PAYOUTS}&expect_total=3"),
+            &format!("Title\n{},,,\n", sheet(3)),
+        ),
         200,
         "applied",
     );
     done(
-        &with_file(&url, "payout --resource lock --fence-token 1", &sheet(4)),
+        &with_file(
+            &url,
+            "payout --resource lock --fence-token 1 --expect-total 4 --max-new-players 1",
+            &sheet(4),
+        ),
         "applied: 1 g",
     );
 
@@ -80,7 +87,11 @@ fn wait_for_continue(socket: &mut TcpStream) {
 #[test]
 fn a_large_upload_waits_for_the_one_before_it() {
     let service = Serving::start("memory:");
-    for (path, body) in [(PAYOUTS, sheet(1)), ("/v1/audit", r#"{"books": []}"#.to_owned())] {
+    let payouts = format!("{PAYOUTS}&expect_total=1");
+    for (path, body) in [
+        (&*payouts, sheet(1)),
+        ("/v1/audit", r#"{"books": []}"#.to_owned()),
+    ] {
         let body = body + &" ".repeat(500_000);
         let mut first = announce(&service, path, body.len());
         wait_for_continue(&mut first);

@@ -126,7 +126,10 @@ async fn no_command_pays_an_id_with_a_missing_value() {
             gold("42", "purchase:undefined"),
             gold("42", "quest-"),
             gold("42", "pack") + " --also undefined=5",
-            format!("payout {} --resource lock --fence-token 7", sheet.display()),
+            format!(
+                "payout {} --resource lock --fence-token 7 --expect-total 1000",
+                sheet.display()
+            ),
         ] {
             let exit = run(&words);
             assert!(

@@ -28,6 +28,7 @@ mod outage;
 mod outside;
 mod own_network;
 mod payout;
+mod payout_rules;
 mod postgres;
 mod program;
 mod proxies;

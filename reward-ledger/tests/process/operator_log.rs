@@ -2,7 +2,8 @@
 
 use std::fs;
 
-use crate::archive::{fails, sled};
+use crate::archive::sled;
+use crate::done;
 use crate::frameworks::Logged;
 use crate::program::program;
 use crate::sheets::pay;
@@ -10,7 +11,8 @@ use crate::sheets::pay;
 /// Each command, and a part of the service's log entry for it.
 const COMMANDS: [(&str, &str); 9] = [
     (
-        "payout payout.csv --resource lock --fence-token 1",
+        "payout payout.csv --resource lock --fence-token 1 --expect-total 13540 --new-item gold --new-item gems \
+         --max-new-players 4",
         "applied=4 amount=13540 first=",
     ),
     (
@@ -91,6 +93,6 @@ fn a_payout_with_the_applications_token_is_paid_and_logged() {
     );
     let url = format!("http://{}", service.serving.address);
     let exit = pay(&url, &format!("--store-token-file {application}"), "1,s34,gold,5");
-    fails(&exit, 0, "warning: event ids were not compared");
+    done(&exit, "applied: 5 gold");
     assert!(service.logged("applied=1 amount=5").contains("role=Application"));
 }

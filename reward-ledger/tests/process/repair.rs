@@ -104,6 +104,9 @@ fn a_stopped_export_removes_its_copy_although_nobody_reads_its_output() {
         payout.to_str().unwrap(),
         "--resource=lock",
         "--fence-token=1",
+        "--expect-total=500",
+        "--new-item=gold",
+        "--max-new-players=500",
     ];
     run(&store, &words).expect_clean();
     change_modes("a=rX", dir.path());

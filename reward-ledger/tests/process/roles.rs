@@ -72,6 +72,8 @@ async fn an_application_may_use_only_its_own_routes() {
                 "POST /v1/claims/player_id/reward_event_id/void",
                 "GET /v1/fences/resource",
                 "POST /v1/grants",
+                "GET /v1/known/items",
+                "POST /v1/known/players",
                 "POST /v1/partial-refunds",
                 "POST /v1/payments",
                 "GET /v1/payments/order_id",

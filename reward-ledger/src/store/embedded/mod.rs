@@ -3,6 +3,7 @@
 mod balance_audit;
 #[cfg(feature = "sled")]
 mod creation;
+mod known;
 pub(super) mod memory;
 mod open_payments;
 mod pages;

@@ -14,7 +14,7 @@ use super::rows::Rows as _;
 use super::transaction::{
     Transaction, find_receipt, join_record, read_fence_state, read_payments, read_receipt,
 };
-use super::{pages, queries};
+use super::{known, pages, queries};
 use crate::core::{
     BatchOutcome, ClaimOutcome, PaymentOutcome, PaymentReport, ReportOutcome, ReversalOutcome,
     SourceVoidOutcome, VoidOutcome,
@@ -24,10 +24,10 @@ use crate::event_id::RewardEventId;
 use crate::store::totals::Totals;
 use crate::store::{
     AmendRequest, Amended, Archived, Backlog, BatchRequest, ClaimRecord, ClaimRequest, Cursor, Decided,
-    Deliveries, Entry, Health, ImportStart, ImportState, Inspection, ItemTotal, LeaseRequest, LeasedRows,
-    OutboxQuery, PartialRefundRequest, PaymentQuery, Payments, PruneRequest, Pruned, Query, Records,
-    ResetRequest, Restored, ReversalRequest, Sealed, SettleRequest, Snapshot, Standing, Store, StoreFuture,
-    Table, TablePages, split_failure,
+    Deliveries, Entry, Health, ImportStart, ImportState, Inspection, ItemPage, ItemTotal, LeaseRequest,
+    LeasedRows, OutboxQuery, PartialRefundRequest, PaymentQuery, Payments, PruneRequest, Pruned, Query,
+    Records, ResetRequest, Restored, ReversalRequest, Sealed, SettleRequest, Snapshot, Standing, Store,
+    StoreFuture, Table, TablePages, split_failure,
 };
 use crate::types::{
     Amounts, AttemptId, Claim, ClaimId, FenceState, HistoryEntry, Item, OrderId, PartialRefundResult,
@@ -150,6 +150,14 @@ impl<S: RowStore> Store for S {
                 .map(|receipt| transaction.rest_of_bundle(receipt))
                 .collect()
         })
+    }
+
+    fn knows_players(&self, players: Vec<PlayerId>) -> StoreFuture<'_, Vec<bool>> {
+        self.query(move |it| known::players(it.rows(), &players))
+    }
+
+    fn items(&self, before: ClaimId) -> StoreFuture<'_, ItemPage> {
+        self.query(move |it| known::items(it.rows(), before.min(it.last_number().next())))
     }
 
     fn first_grant(&self, source_key: String) -> StoreFuture<'_, Option<Receipt>> {

@@ -32,6 +32,7 @@ mod grants;
 mod health;
 mod import;
 mod isolation;
+mod known;
 mod link;
 mod lookup;
 #[cfg(feature = "server")]

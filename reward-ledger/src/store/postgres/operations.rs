@@ -58,6 +58,8 @@ impl Store for PostgresStore {
         void_source(void: SourceVoid) -> SourceVoidOutcome = Exclusive, reversals::void_source;
         rest_of_bundles(receipts: Vec<Receipt>) -> Vec<Vec<Receipt>> = Read, reversals::rest_of_bundles;
         wallet_players(players: Vec<PlayerId>) -> Vec<PlayerId> = Read, super::wallet_players::of_payout;
+        knows_players(players: Vec<PlayerId>) -> Vec<bool> = Read, super::known::players;
+        items(before: ClaimId) -> crate::store::ItemPage = Read, super::known::items;
         first_grant(source_key: String) -> Option<Receipt> = Read, reversals::first_grant;
         record(player: PlayerId, event: RewardEventId) -> Option<ClaimRecord> = Read, lookup::record;
         find(query: Query, after: Option<Cursor>, rows_max: usize) -> Records = Read, lookup::find;

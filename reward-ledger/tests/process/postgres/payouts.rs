@@ -2,6 +2,7 @@
 
 use super::{Service, run, sql};
 use crate::program::Exit;
+use crate::sheets::{pay, pay_as_given, stated, with_file};
 use crate::{done, refused};
 
 const WALLET: &str = "CREATE TABLE wallet (player text COLLATE \"C\" PRIMARY KEY, balance bigint CHECK (balance < 1000)); \
@@ -25,7 +26,10 @@ pub(super) fn payout(store: &str, rows: &str, options: &str) -> Exit {
     let scratch = tempfile::tempdir().unwrap();
     let file = scratch.path().join("payout.csv");
     std::fs::write(&file, format!("{HEADER}{rows}")).unwrap();
-    run(store, &format!("payout {} {options}", file.display()))
+    run(
+        store,
+        &format!("payout {} {} {options}", file.display(), stated(rows)),
+    )
 }
 
 fn hundred_rows() -> String {
@@ -52,7 +56,8 @@ async fn a_dry_run_finds_what_the_wallet_rejects_and_stores_nothing() {
         );
     }
     let upload = |options: &str| {
-        let path = format!("/v1/payouts?resource=season&fence_token=1&{options}");
+        let path =
+            format!("/v1/payouts?resource=season&fence_token=1&new_item=gold&max_new_players=100&{options}");
         service.http.post(&path, &format!("{HEADER}{rows}")).0
     };
     assert_eq!(
@@ -166,4 +171,55 @@ async fn another_spelling_of_a_uuid_opens_no_second_wallet() {
         expected.map(|(player, balance)| format!("{player} {balance}"))
     );
     done(&run(&store, "audit"), "no violation");
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_bundle_is_paid_whole_or_not_at_all() {
+    let store = ledger_with("").await;
+    let service = Service::start(&store, "");
+    // Only the second item of player 2 exceeds the wallet's limit.
+    let ranking = "player_id,gold,gems\n1,500,20\n2,990,20\n3,5,0\n";
+    let words = format!(
+        "payout {PAY} --event s34 --bundle-column gold --bundle-column gems --expect-total gold=1495 --expect-total gems=40 \
+         --new-item gold --new-item gems --max-new-players 3"
+    );
+    let stores = [format!("http://{}", service.http.address), store.clone()];
+    for options in ["--dry-run", ""] {
+        for store in &stores {
+            let exit = with_file(store, &format!("{words} {options}"), ranking);
+            refused(&exit, "rejected: 20 gems in 1 rows\nrejected: 990 gold in 1 rows");
+        }
+    }
+    assert_eq!(sql(&store, BALANCES).await, ["1 520", "3 5"]);
+    done(&run(&store, "audit"), "no violation");
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn an_item_is_known_however_old_its_last_claim_is() {
+    let store = crate::postgres_ledger().await;
+    done(&pay(&store, "", "1,first,relic,1"), "applied");
+    sql(&store, "SELECT setval('reward_claim_number', 1000000000000)").await;
+    done(&pay(&store, "", "1,second,gold,1"), "applied");
+    let scratch = tempfile::tempdir().unwrap();
+    let (dir, copy) = (
+        scratch.path().display(),
+        format!("sled:{}/copy", scratch.path().display()),
+    );
+    done(&run(&store, &format!("export --to {dir}/export")), "");
+    done(&run(&copy, &format!("import --from {dir}/export")), "imported");
+    let page = String::from_iter((0..10_000).map(|player| format!("{player},third,gold,1\n")));
+    done(&pay(&store, "", &page), "applied: 10000");
+
+    for store in [&store, &copy] {
+        refused(
+            &pay_as_given(store, "--expect-total 5", "1,e,Relic,5"),
+            "new-item: 5 Relic",
+        );
+        done(
+            &pay_as_given(store, "--expect-total 5", "1,e,relic,5"),
+            "applied: 5 relic",
+        );
+    }
 }

@@ -78,7 +78,11 @@ async fn a_payout_rerun_waits_for_the_standby() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("payout.csv");
     std::fs::write(&file, "player_id,reward_event_id,item,amount\n1,rank,gold,500\n").unwrap();
-    let payout = format!("payout {} --resource lock --fence-token 7", file.display());
+    let stated = crate::sheets::stated("1,rank,gold,500");
+    let payout = format!(
+        "payout {} --resource lock --fence-token 7 {stated}",
+        file.display()
+    );
     // Leaves a commit that only the primary has, as an interrupted run does.
     let local = format!("{admin}?options=-c%20synchronous_commit%3Dlocal");
     done(&run(&local, &payout), "applied: 500");

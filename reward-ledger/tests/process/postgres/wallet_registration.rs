@@ -36,12 +36,13 @@ async fn each_schemas_ledger_uses_its_own_wallet() {
     sql(&store, &format!("SET search_path = world2; {WALLET}")).await;
     let scratch = tempfile::tempdir().unwrap();
     let sheet = scratch.path().join("payout.csv");
-    std::fs::write(
-        &sheet,
-        "player_id,reward_event_id,item,amount\n1,spring,gold,70\n2,spring,gold,30\n",
-    )
-    .unwrap();
-    let payout = format!("payout {} --resource season --fence-token 1", sheet.display());
+    let rows = "1,spring,gold,70\n2,spring,gold,30\n";
+    std::fs::write(&sheet, format!("player_id,reward_event_id,item,amount\n{rows}")).unwrap();
+    let stated = crate::sheets::stated(rows);
+    let payout = format!(
+        "payout {} --resource season --fence-token 1 {stated}",
+        sheet.display()
+    );
     for (line, gold) in [
         (payout.as_str(), "100"),
         ("void 2 spring --reason mistake", "70"),
