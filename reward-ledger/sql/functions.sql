@@ -2880,24 +2880,41 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION reward_wallet_refusals(wallet text, entries ledger_entry[], kinds text[], owners integer[], path text,
-    deferred text, OUT refusals reward_grant_result[])
+CREATE OR REPLACE FUNCTION reward_wallet_trial(wallet text, entries ledger_entry[], kinds text[], owners integer[], places integer[],
+    path text, deferred text, OUT refusals reward_grant_result[])
 LANGUAGE plpgsql AS $$
 DECLARE
     request pg_catalog.record;
     result  pg_catalog.record;
-    changed pg_catalog.text[] := '{}';
 BEGIN
     FOR request IN
-        SELECT owners[n] AS place, array_agg(entries[n] ORDER BY n) AS entries, array_agg(kinds[n]) AS kinds,
-            min(reward_balance_player((entries[n]).player_id)) AS player
-        FROM generate_subscripts(owners, 1) n GROUP BY 1 ORDER BY 1
+        SELECT owners[n] AS place, array_agg(entries[n] ORDER BY n) AS entries, array_agg(kinds[n]) AS kinds
+        FROM generate_subscripts(owners, 1) n WHERE owners[n] = ANY (places) GROUP BY 1 ORDER BY 1
     LOOP
         result := reward_wallet_apply(wallet, request.entries, request.kinds, path, deferred);
-        IF result.error_code IS NULL THEN
-            changed := changed || request.player;
-        ELSIF request.player <> ALL (changed) THEN
+        IF result.error_code IS NOT NULL THEN
             refusals[request.place] := reward_grant_refusal(result.error_code, result.error_message, result.error_constraint);
+        END IF;
+    END LOOP;
+    RAISE SQLSTATE 'FN0OK';
+EXCEPTION WHEN SQLSTATE 'FN0OK' THEN
+    NULL;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_wallet_refusals(wallet text, entries ledger_entry[], kinds text[], owners integer[], path text,
+    deferred text, OUT refusals reward_grant_result[])
+LANGUAGE plpgsql AS $$
+DECLARE
+    in_turn refusals%TYPE := reward_wallet_trial(wallet, entries, kinds, owners, owners, path, deferred);
+    alone   refusals%TYPE;
+BEGIN
+    FOR place IN 1 .. coalesce(array_upper(in_turn, 1), 0) LOOP
+        CONTINUE WHEN (in_turn[place]).outcome IS NULL;
+        alone := reward_wallet_trial(wallet, entries, kinds, owners, ARRAY[place], path, deferred);
+        IF (alone[place]).error_code = (in_turn[place]).error_code
+            AND (alone[place]).error_constraint IS NOT DISTINCT FROM (in_turn[place]).error_constraint THEN
+            refusals[place] := alone[place];
         END IF;
     END LOOP;
 END

@@ -1,25 +1,45 @@
 -- Independent grants and spends that share a statement. Each fails only by itself.
 
--- Passes each request's entries to the wallet in turn, and returns the refusals at the positions of their requests. It leaves out
--- those that follow an accepted request of the same player, which is rolled back, and may be refused when it is tried again.
-CREATE OR REPLACE FUNCTION reward_wallet_refusals(wallet text, entries ledger_entry[], kinds text[], owners integer[], path text,
-    deferred text, OUT refusals reward_grant_result[])
+-- Passes the entries of the requests at `places` to the wallet in turn, and rolls them back. Returns the refusals at those places.
+CREATE OR REPLACE FUNCTION reward_wallet_trial(wallet text, entries ledger_entry[], kinds text[], owners integer[], places integer[],
+    path text, deferred text, OUT refusals reward_grant_result[])
 LANGUAGE plpgsql AS $$
 DECLARE
     request pg_catalog.record;
     result  pg_catalog.record;
-    changed pg_catalog.text[] := '{}';
 BEGIN
     FOR request IN
-        SELECT owners[n] AS place, array_agg(entries[n] ORDER BY n) AS entries, array_agg(kinds[n]) AS kinds,
-            min(reward_balance_player((entries[n]).player_id)) AS player
-        FROM generate_subscripts(owners, 1) n GROUP BY 1 ORDER BY 1
+        SELECT owners[n] AS place, array_agg(entries[n] ORDER BY n) AS entries, array_agg(kinds[n]) AS kinds
+        FROM generate_subscripts(owners, 1) n WHERE owners[n] = ANY (places) GROUP BY 1 ORDER BY 1
     LOOP
         result := reward_wallet_apply(wallet, request.entries, request.kinds, path, deferred);
-        IF result.error_code IS NULL THEN
-            changed := changed || request.player;
-        ELSIF request.player <> ALL (changed) THEN
+        IF result.error_code IS NOT NULL THEN
             refusals[request.place] := reward_grant_refusal(result.error_code, result.error_message, result.error_constraint);
+        END IF;
+    END LOOP;
+    RAISE SQLSTATE 'FN0OK';
+EXCEPTION WHEN SQLSTATE 'FN0OK' THEN
+    NULL;
+END
+$$;
+
+-- The refusals of a group that the wallet has rejected, at the positions of their requests.
+--
+-- A wallet may share anything between its players, such as a stock, and the requests that it accepts here are not stored yet.
+-- So a request is refused only if the wallet does so both in its turn and alone. The others are tried again.
+CREATE OR REPLACE FUNCTION reward_wallet_refusals(wallet text, entries ledger_entry[], kinds text[], owners integer[], path text,
+    deferred text, OUT refusals reward_grant_result[])
+LANGUAGE plpgsql AS $$
+DECLARE
+    in_turn refusals%TYPE := reward_wallet_trial(wallet, entries, kinds, owners, owners, path, deferred);
+    alone   refusals%TYPE;
+BEGIN
+    FOR place IN 1 .. coalesce(array_upper(in_turn, 1), 0) LOOP
+        CONTINUE WHEN (in_turn[place]).outcome IS NULL;
+        alone := reward_wallet_trial(wallet, entries, kinds, owners, ARRAY[place], path, deferred);
+        IF (alone[place]).error_code = (in_turn[place]).error_code
+            AND (alone[place]).error_constraint IS NOT DISTINCT FROM (in_turn[place]).error_constraint THEN
+            refusals[place] := alone[place];
         END IF;
     END LOOP;
 END

@@ -5,6 +5,7 @@ use tokio_postgres::types::Type;
 use tokio_postgres::{Client, SimpleQueryMessage};
 
 use super::hazard::until_somebody_waits;
+use super::worker::{self, as_worker};
 use super::{database, gold, installed, is_sound, ledger};
 use crate::core::{ClaimOutcome, VoidOutcome};
 use crate::event_id::RewardEventId;
@@ -17,12 +18,18 @@ const UUID: &str = "5f0c4a7e-8a44-4c0e-9a53-0d8f5c9b2a11";
 pub(super) async fn opened() -> (String, Ledger, Client) {
     let url = database().await;
     let (ledger, session) = (ledger(&url).await, connect(&url).await.unwrap());
+    worker::create(&session).await;
     (url, ledger, session)
 }
 
-/// Runs statements. Returns the rows of the last one as text, or the SQLSTATE with the constraint, if any.
+/// Runs statements, and a worker's call as the workers' role. Returns the rows of the last one as text, or the SQLSTATE with
+/// the constraint, if any.
 pub(super) async fn run(session: &Client, statements: &str) -> String {
-    let messages = match session.simple_query(statements).await {
+    let result = match worker::is_call(statements) {
+        true => as_worker(session, session.simple_query(statements)).await,
+        false => session.simple_query(statements).await,
+    };
+    let messages = match result {
         Ok(messages) => messages,
         Err(error) => return refusal(&error),
     };
@@ -52,7 +59,7 @@ fn call(token: u64, player: i64, event: &str) -> String {
 
 /// The outcome, or the SQLSTATE with the constraint, if any.
 async fn outcome(session: &Client, call: &str) -> String {
-    match session.query_one(&format!("SELECT * FROM {call}"), &[]).await {
+    match as_worker(session, session.query_one(&format!("SELECT * FROM {call}"), &[])).await {
         Ok(row) => row
             .try_get(0)
             .unwrap_or_else(|_| row.get::<_, i64>(0).to_string()),

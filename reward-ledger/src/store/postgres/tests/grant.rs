@@ -3,6 +3,7 @@
 use super::application::{event, opened, run};
 use super::job::expect;
 use super::wallet::{TOTAL, with_wallet};
+use super::worker::AS_SUPERUSER;
 use super::{gold, is_sound};
 use crate::testing::server::connect;
 
@@ -60,6 +61,7 @@ async fn a_blocked_request_takes_over_after_half_a_second() {
     let (url, _ledger, session) = with_wallet().await;
     let paused = connect(&url).await.unwrap();
     run(&paused, "BEGIN; SELECT ledger_take_over('lock:reward:1', 5)").await;
+    run(&session, AS_SUPERUSER).await;
     for (token, blocked_ms, expected) in [
         (6, 499, "blocked"),
         (5, 500, "blocked"),

@@ -36,6 +36,7 @@ mod takeover;
 mod tls;
 mod wait;
 mod wallet;
+mod worker;
 
 use std::io;
 use std::sync::Arc;

@@ -133,6 +133,52 @@ async fn a_spend_is_not_refused_because_of_one_that_is_not_stored() {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
+async fn a_group_refuses_only_one_request_with_every_kind_of_player_id() {
+    let (_, ledger, session) = shop().await;
+    for player in ["8", "-8", "auth0|Ab1", "5F0C4A7E8A444C0E9A530D8F5C9B2A11"] {
+        let group = format!(
+            r#"SELECT coalesce(error_code, outcome) FROM ledger_grant_many('[
+            {{"player": "{player}", "event": "a", "cost": {{"gold": 1}}, "unfenced": true}},
+            {{"player": "{player}", "event": "b", "items": {{"gold": 5}}, "unfenced": true}}]')"#
+        );
+        assert_eq!(run(&session, &group).await, "FN010, applied", "{player}");
+    }
+    expect(
+        &session,
+        &[("SELECT sum(balance) FROM wallet", "520"), (AUDIT, "")],
+    )
+    .await;
+    is_sound(&ledger).await;
+}
+
+/// Player 7 is the first to ask for the last axe. Before that request is stored, the shop closes for that player.
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_shared_stock_is_not_used_up_by_a_request_that_is_not_stored() {
+    let (_, _ledger, session) = shop().await;
+    let stock = "CREATE SEQUENCE tries; CREATE TABLE stock (axes integer CHECK (axes >= 0)); INSERT INTO stock VALUES (1); \
+         CREATE FUNCTION sell() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN \
+           IF NEW.player = '7' AND nextval('tries') > 2 THEN RAISE 'closed'; END IF; \
+           UPDATE stock SET axes = axes - 1; RETURN NEW; END $$; \
+         CREATE TRIGGER sell BEFORE UPDATE ON wallet FOR EACH ROW WHEN (NEW.item = 'axe') EXECUTE FUNCTION sell()";
+    let group = r#"SELECT coalesce(error_code, outcome) FROM ledger_grant_many('[
+        {"player": 7, "event": "a", "items": {"axe": 1}, "unfenced": true},
+        {"player": 8, "event": "a", "items": {"axe": 1}, "unfenced": true},
+        {"player": 9, "event": "a", "items": {"axe": 1}, "unfenced": true}]')"#;
+    let steps = [
+        (stock, ""),
+        (group, "FN008, applied, FN008"),
+        (
+            "SELECT player, balance, axes FROM wallet, stock WHERE item = 'axe'",
+            "8 1 0",
+        ),
+        (AUDIT, ""),
+    ];
+    expect(&session, &steps).await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_void_of_a_spend_is_whole_or_fails() {
     let (_, ledger, session) = shop().await;
     let steps = [

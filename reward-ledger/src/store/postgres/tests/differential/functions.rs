@@ -5,6 +5,7 @@ use tokio_postgres::Row;
 use super::Pair;
 use crate::clock::Clock as _;
 use crate::store::postgres::link::Params;
+use crate::store::postgres::tests::worker::as_worker;
 
 pub(super) const STALE: &str = "FN001";
 pub(super) const CONFLICT: &str = "FN003";
@@ -25,7 +26,7 @@ impl Pair {
     /// Checks the rows of a query with one text column, or its SQLSTATE.
     pub(super) async fn expect(&self, select: &str, params: Params<'_>, expected: &str) {
         self.set_time().await;
-        let result = self.session.query(select, params).await;
+        let result = as_worker(&self.session, self.session.query(select, params)).await;
         let actual = match &result {
             Ok(rows) => Vec::from_iter(rows.iter().map(|row: &Row| row.get::<_, &str>(0))).join(", "),
             Err(error) => error.code().unwrap().code().to_owned(),

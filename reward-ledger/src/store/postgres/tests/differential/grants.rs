@@ -8,6 +8,7 @@ use crate::clock::Clock as _;
 use crate::core::{BatchOutcome, ClaimOutcome, VoidOutcome};
 use crate::ledger::Ledger;
 use crate::store::postgres::link::Params;
+use crate::store::postgres::tests::worker::as_worker;
 use crate::types::{Amount, AttemptId, Bundle, Claim, Item, Reason};
 
 const GRANT: &str = "SELECT concat_ws(' ', outcome, claim_id) FROM jsonb_to_record($1::text::jsonb) AS r (player text, \
@@ -88,7 +89,7 @@ impl Pair {
         self.set_time().await;
         self.session.batch_execute("BEGIN").await.unwrap();
         let together = (
-            self.texts(GRANT_MANY, &[&group]).await,
+            as_worker(&self.session, self.texts(GRANT_MANY, &[&group])).await,
             self.texts(NEW_CLAIMS, &[]).await,
         );
         self.session.batch_execute("ROLLBACK").await.unwrap();

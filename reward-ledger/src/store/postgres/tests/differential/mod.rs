@@ -22,7 +22,7 @@ use crate::event_id::RewardEventId;
 use crate::ledger::Ledger;
 use crate::store::postgres::PostgresStore;
 use crate::store::postgres::decode::signed;
-use crate::store::postgres::tests::database;
+use crate::store::postgres::tests::{database, worker};
 use crate::store::{
     AmendRequest, Amendment, ArchiveTable, LeaseRequest, OutboxQuery, PaymentQuery, PruneRequest, Query,
     SettleRequest, Share, SledStore,
@@ -404,6 +404,7 @@ async fn sled_and_postgres_give_the_same_outcomes_and_receipt_bytes() {
             earlier: Vec::new(),
             outcomes,
         };
+        worker::create(&pair.session).await;
         pair.share_clock().await;
         for step in 0..steps(592) {
             pair.era = u64::from(step / 37);

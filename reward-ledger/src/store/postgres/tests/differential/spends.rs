@@ -12,8 +12,9 @@ use crate::core::spend::{self, Balances, Debt, Refusal};
 use crate::core::spend_tests::Shop;
 use crate::event_id::RewardEventId;
 use crate::ledger::Ledger;
+use crate::store::postgres::tests::worker::{self, as_worker};
 use crate::testing::server::connect;
-use crate::types::{Amount, Bundle, Claim, Item, Reason, Receipt};
+use crate::types::{Amount, Bundle, Claim, Item, PlayerId, Reason, Receipt};
 
 /// Their byte order differs from the order of jsonb keys and from most collations.
 const ITEMS: [&str; 4] = ["gold", "xp", "Tickets", "금화"];
@@ -25,11 +26,13 @@ const WALLET: &str = "CREATE TABLE wallet (item text PRIMARY KEY, balance bigint
 /// Each call returns its outcome, its balances, and the SQLSTATE and constraint of an error.
 const SPEND: &str = "SELECT outcome, balances::text, NULL, NULL FROM jsonb_to_record($1::text::jsonb) \
        AS r (event text, cost jsonb, items jsonb, resource text, token bigint, metadata jsonb), \
-     ledger_spend('7', event, cost, items, resource, token, metadata => metadata)";
+     ledger_spend('PLAYER', event, cost, items, resource, token, metadata => metadata)";
 const SPEND_MANY: &str =
     "SELECT outcome, balances::text, error_code, error_constraint FROM ledger_grant_many($1::text::jsonb)";
-const VOID: &str = "SELECT outcome, balances::text, NULL, NULL FROM ledger_void_event('7', $1, 'refund')";
-const GRANT: &str = "SELECT FROM ledger_grant('7', $1, jsonb_build_object($2::text, 20), unfenced => true)";
+const VOID: &str =
+    "SELECT outcome, balances::text, NULL, NULL FROM ledger_void_event('PLAYER', $1, 'refund')";
+const GRANT: &str =
+    "SELECT FROM ledger_grant('PLAYER', $1, jsonb_build_object($2::text, 20), unfenced => true)";
 
 /// The outcome or SQLSTATE, and the balances or the constraint.
 type Reply = (String, String);
@@ -57,6 +60,7 @@ struct Run {
     shop: Shop,
     ledger: Ledger,
     session: Client,
+    player: PlayerId,
     debt: Debt,
     seed: u64,
     dice: Dice,
@@ -69,9 +73,12 @@ impl Run {
     fn order(&mut self) -> Bundle {
         let number = self.step / 3 + self.dice.below(5);
         let token = FenceToken::new(1 + self.step / 20 + self.dice.below(12).min(1)).unwrap();
-        let fence = Fence::new(LeaseName::new("lock:player-7").unwrap(), token);
+        let fence = Fence::new(
+            LeaseName::new(format!("lock:player-{}", self.player)).unwrap(),
+            token,
+        );
         let event = RewardEventId::parse(format!("shop-{number}")).unwrap();
-        let claim = Claim::builder(fence, 7, event, 1).metadata("step", self.step.to_string());
+        let claim = Claim::builder(fence, self.player, event, 1).metadata("step", self.step.to_string());
 
         let mut usual = Dice(self.seed.rotate_left(32) ^ number);
         let mut parts = [Vec::new(), Vec::new(), Vec::new()];
@@ -101,7 +108,8 @@ impl Run {
                 (row.get(0), balances.to_string())
             }
         };
-        let result = self.session.query(select, &[&argument]).await;
+        let select = select.replace("PLAYER", &self.player.to_string());
+        let result = as_worker(&self.session, self.session.query(&select, &[&argument])).await;
         let actual = match result.as_ref().map_err(|error| error.as_db_error().unwrap()) {
             Ok(rows) => rows.iter().map(reply).collect(),
             Err(error) => vec![failure(error.code().code(), error.constraint())],
@@ -135,7 +143,12 @@ impl Run {
         let is_applied = expected.0 == "applied";
         self.expect(SPEND, &request(order.claims()), vec![expected]).await;
         for entry in order.claims().iter().filter(|_| is_applied) {
-            let stored = self.ledger.get(7, entry.event()).await.unwrap().unwrap();
+            let stored = self
+                .ledger
+                .get(self.player, entry.event())
+                .await
+                .unwrap()
+                .unwrap();
             let entry = Claim {
                 attempt: stored.attempt().clone(),
                 ..entry.clone()
@@ -147,7 +160,7 @@ impl Run {
             if stored.bundle().is_some() {
                 let alone = self
                     .ledger
-                    .reverse(7, stored.event(), Reason::new("refund").unwrap())
+                    .reverse(self.player, stored.event(), Reason::new("refund").unwrap())
                     .await;
                 assert!(
                     alone.is_err_and(|error| !error.is_retryable()),
@@ -191,7 +204,7 @@ impl Run {
         if self.dice.below(3) == 0 {
             let actual = self
                 .ledger
-                .void(7, claim.event(), Reason::new("refund").unwrap())
+                .void(self.player, claim.event(), Reason::new("refund").unwrap())
                 .await;
             assert_eq!(actual.is_ok(), expected.is_ok(), "seed {}: {actual:?}", self.seed);
             return;
@@ -202,7 +215,8 @@ impl Run {
 
     async fn grant(&mut self) {
         let (event, item) = (format!("quest-{}", self.step), self.dice.pick(&ITEMS));
-        self.session.query(GRANT, &[&event, &item]).await.unwrap();
+        let grant = GRANT.replace("PLAYER", &self.player.to_string());
+        self.session.query(&grant, &[&event, &item]).await.unwrap();
         *self.shop.balances.entry(Item::new(item).unwrap()).or_default() += 20;
     }
 
@@ -230,6 +244,8 @@ async fn rust_and_sql_decide_spends_alike() {
             shop: Shop::default(),
             ledger: Ledger::open(PostgresStore::open(&url).await.unwrap()),
             session: connect(&url).await.unwrap(),
+            // SQL has shortcuts for numbers, which a text id does not take.
+            player: PlayerId::parse(if seed == 1 { "7" } else { "auth0|Ab1" }).unwrap(),
             debt: if seed % 2 == 0 {
                 Debt::Allowed
             } else {
@@ -240,6 +256,7 @@ async fn rust_and_sql_decide_spends_alike() {
             step: 0,
             outcomes: BTreeSet::new(),
         };
+        worker::create(&run.session).await;
         run.session.batch_execute(WALLET).await.unwrap();
         if run.debt == Debt::Refused {
             let check = "ALTER TABLE wallet ADD CHECK (balance >= 0)";
