@@ -1021,9 +1021,8 @@ DECLARE
     unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(player_key), 0)).schema || ', pg_temp', true);
     limited boolean := reward_limit_lock_waits();
 BEGIN
-    unused := reward_begin(true);
-    unused := reward_lock_subject(source_key);
     player_key := ledger_lock_player(player);
+    unused := reward_lock_subject(source_key);
     unused := reward_lift_lock_limit(limited);
 END
 $$;
@@ -1034,9 +1033,8 @@ DECLARE
     unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(player_key), 0)).schema || ', pg_temp', true);
     limited boolean := reward_limit_lock_waits();
 BEGIN
-    unused := reward_begin(true);
-    unused := reward_lock_subject(source_key);
     player_key := ledger_lock_player(player);
+    unused := reward_lock_subject(source_key);
     unused := reward_lift_lock_limit(limited);
 END
 $$;
@@ -1047,9 +1045,8 @@ DECLARE
     unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(player_key), 0)).schema || ', pg_temp', true);
     limited boolean := reward_limit_lock_waits();
 BEGIN
-    unused := reward_begin(true);
-    unused := reward_lock_subject(source_key);
     player_key := ledger_lock_player(player);
+    unused := reward_lock_subject(source_key);
     unused := reward_lift_lock_limit(limited);
 END
 $$;
@@ -2083,7 +2080,12 @@ BEGIN
         SELECT ARRAY(SELECT resource FROM inserted) INTO created;
     END IF;
 
-    -- As reward_lock_subject. A replay does not wait for the other claims of its source key or player.
+    -- As reward_lock_subject. A replay does not wait for the other claims of its player or source key. An unfenced one waits for
+    -- its player, because some row lock must make its commit wait for a synchronous standby.
+    INSERT INTO reward_subject_lock
+    SELECT DISTINCT ON (1) reward_subject_hash(player_id::text) FROM unnest(requests) r
+    WHERE resource IS NULL OR (SELECT true FROM reward_claim_exists(r.player_id, r.event)) IS NULL ORDER BY 1
+    ON CONFLICT (hash) DO UPDATE SET hash = 0 WHERE false;
     FOR place IN 1 .. cardinality(requests) LOOP
         CONTINUE WHEN (requests[place]).source_key IS NULL;
         INSERT INTO reward_subject_lock
@@ -2092,11 +2094,6 @@ BEGIN
         ON CONFLICT (hash) DO UPDATE SET hash = 0 WHERE false;
         EXIT;
     END LOOP;
-    -- An unfenced replay does, because some row lock must make its commit wait for a synchronous standby.
-    INSERT INTO reward_subject_lock
-    SELECT DISTINCT ON (1) reward_subject_hash(player_id::text) FROM unnest(requests) r
-    WHERE resource IS NULL OR (SELECT true FROM reward_claim_exists(r.player_id, r.event)) IS NULL ORDER BY 1
-    ON CONFLICT (hash) DO UPDATE SET hash = 0 WHERE false;
 
     -- A known attempt is locked so that it is not forgotten meanwhile.
     IF (requests[1]).attempt IS NOT NULL THEN
@@ -3177,10 +3174,20 @@ $$;
 CREATE OR REPLACE FUNCTION reward_lock_source(source_key text) RETURNS void
 LANGUAGE plpgsql AS $$
 BEGIN
-    -- A transaction that holds the player's fence may need the key next, so a known player is locked first.
     PERFORM reward_lock_subject(player_id::text) FROM reward_claim WHERE redeemed_source = source_key;
-    PERFORM reward_lock_subject(source_key);
-    PERFORM reward_lock_subject(player_id::text) FROM reward_claim WHERE redeemed_source = source_key;
+    IF FOUND THEN
+        PERFORM reward_lock_subject(source_key);
+        RETURN;
+    END IF;
+    BEGIN
+        PERFORM reward_lock_subject(source_key);
+        IF EXISTS (SELECT FROM reward_claim WHERE redeemed_source = source_key) THEN
+            RAISE SQLSTATE 'FN0OK';
+        END IF;
+    EXCEPTION WHEN SQLSTATE 'FN0OK' THEN
+        -- The key was redeemed meanwhile. The rollback has released it, so that its player comes first.
+        PERFORM reward_lock_source(source_key);
+    END;
 END
 $$;
 

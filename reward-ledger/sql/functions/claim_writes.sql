@@ -1,6 +1,6 @@
 -- The one writer of claims, for the service and for applications.
 
--- Locks the fences, source keys, players and attempt ids of claims, each in a fixed order. Returns the new fences.
+-- Locks the fences, players, source keys and attempt ids of claims, each in a fixed order. Returns the new fences.
 --
 -- A new fence gets the token of the first round at once, which saves its update.
 CREATE OR REPLACE FUNCTION reward_claim_lock(requests reward_request[], first_round_end integer, OUT created bytea[])
@@ -22,7 +22,12 @@ BEGIN
         SELECT ARRAY(SELECT resource FROM inserted) INTO created;
     END IF;
 
-    -- As reward_lock_subject. A replay does not wait for the other claims of its source key or player.
+    -- As reward_lock_subject. A replay does not wait for the other claims of its player or source key. An unfenced one waits for
+    -- its player, because some row lock must make its commit wait for a synchronous standby.
+    INSERT INTO reward_subject_lock
+    SELECT DISTINCT ON (1) reward_subject_hash(player_id::text) FROM unnest(requests) r
+    WHERE resource IS NULL OR (SELECT true FROM reward_claim_exists(r.player_id, r.event)) IS NULL ORDER BY 1
+    ON CONFLICT (hash) DO UPDATE SET hash = 0 WHERE false;
     FOR place IN 1 .. cardinality(requests) LOOP
         CONTINUE WHEN (requests[place]).source_key IS NULL;
         INSERT INTO reward_subject_lock
@@ -31,11 +36,6 @@ BEGIN
         ON CONFLICT (hash) DO UPDATE SET hash = 0 WHERE false;
         EXIT;
     END LOOP;
-    -- An unfenced replay does, because some row lock must make its commit wait for a synchronous standby.
-    INSERT INTO reward_subject_lock
-    SELECT DISTINCT ON (1) reward_subject_hash(player_id::text) FROM unnest(requests) r
-    WHERE resource IS NULL OR (SELECT true FROM reward_claim_exists(r.player_id, r.event)) IS NULL ORDER BY 1
-    ON CONFLICT (hash) DO UPDATE SET hash = 0 WHERE false;
 
     -- A known attempt is locked so that it is not forgotten meanwhile.
     IF (requests[1]).attempt IS NOT NULL THEN

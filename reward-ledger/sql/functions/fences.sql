@@ -72,16 +72,15 @@ BEGIN
 END
 $$;
 
--- The same, after the source key if there is one, in the order of a grant.
+-- The same, and then locks the source key if there is one.
 CREATE OR REPLACE FUNCTION ledger_lock_player(player @ANY_OF(text, bigint, uuid)@, source_key text, OUT player_key ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     unused  text := @ENTER_SCHEMA_OF(player_key)@;
     limited boolean := reward_limit_lock_waits();
 BEGIN
-    unused := reward_begin(true);
-    unused := reward_lock_subject(source_key);
     player_key := ledger_lock_player(player);
+    unused := reward_lock_subject(source_key);
     unused := reward_lift_lock_limit(limited);
 END
 $$;

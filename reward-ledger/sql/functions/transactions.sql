@@ -1,7 +1,7 @@
 -- What every write checks and locks.
 --
--- Locks are taken in this order: the ledger, fences, orders, source keys, players, outbox heads. Entering a player's own fence
--- also locks that player.
+-- Locks are taken in this order: the ledger, fences, orders, players, source keys, outbox heads, outbox rows. Entering a
+-- player's own fence also locks that player, which is why a source key comes later.
 
 -- The advisory lock that this ledger's writers share. A migration and the start of an import take it exclusively.
 CREATE OR REPLACE FUNCTION reward_ledger_lock() RETURNS bigint

@@ -139,14 +139,24 @@ BEGIN
 END
 $$;
 
--- Locks a source key, and the player who has redeemed it.
+-- Locks the player who has redeemed a source key, if any, and then the key.
 CREATE OR REPLACE FUNCTION reward_lock_source(source_key text) RETURNS void
 LANGUAGE plpgsql AS $$
 BEGIN
-    -- A transaction that holds the player's fence may need the key next, so a known player is locked first.
     PERFORM reward_lock_subject(player_id::text) FROM reward_claim WHERE redeemed_source = source_key;
-    PERFORM reward_lock_subject(source_key);
-    PERFORM reward_lock_subject(player_id::text) FROM reward_claim WHERE redeemed_source = source_key;
+    IF FOUND THEN
+        PERFORM reward_lock_subject(source_key);
+        RETURN;
+    END IF;
+    BEGIN
+        PERFORM reward_lock_subject(source_key);
+        IF EXISTS (SELECT FROM reward_claim WHERE redeemed_source = source_key) THEN
+            RAISE SQLSTATE 'FN0OK';
+        END IF;
+    EXCEPTION WHEN SQLSTATE 'FN0OK' THEN
+        -- The key was redeemed meanwhile. The rollback has released it, so that its player comes first.
+        PERFORM reward_lock_source(source_key);
+    END;
 END
 $$;
 

@@ -31,6 +31,8 @@ pub(super) const LOCK_HEADS: &str = "SELECT FROM reward_outbox_head \
      ORDER BY player_id FOR UPDATE";
 const CREDIT: &str = "SELECT reward_wallet() IS NOT NULL FROM reward_credit_outbox($1)";
 const HAS_WALLET: &str = "SELECT WHERE reward_wallet() IS NOT NULL";
+const LOCK_PLAYER: &str =
+    "SELECT reward_lock_subject(player_id::text) FROM reward_outbox WHERE claim_id = $1";
 const LOCK_ROW: &str = "SELECT FROM reward_outbox WHERE claim_id = $1 FOR UPDATE";
 const FRONT: &str = "SELECT due_ms FROM reward_outbox_head WHERE player_id = $1";
 const ALL: &str = "(SELECT claim_id FROM reward_claim WHERE claim_id > $1 ORDER BY 1 LIMIT $2) UNION ALL \
@@ -150,6 +152,9 @@ async fn record(link: &Link, request: &SettleRequest) -> Result<Vec<Settled>, Tr
 }
 
 pub(super) async fn amend(link: &Link, request: &AmendRequest) -> Result<Amended, TransactionError> {
+    // The wallet may get the row, which needs its player. That lock comes before the others.
+    link.rows("lock a player", LOCK_PLAYER, &[&id_column(request.id)])
+        .await?;
     // An application may be taking the row.
     link.rows(
         "lock the outbox heads",

@@ -1,4 +1,4 @@
-//! Reversals and voids. They lock their source keys and players, as claims and applications' voids do, and find their claims.
+//! Reversals and voids. They lock their players and source keys, as claims and applications' voids do, and find their claims.
 //! The SQL function `reward_reverse` writes the reversals.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,17 +25,15 @@ const CREDIT: &str = "SELECT FROM reward_credit_closed($1)";
 const WRITTEN: &str = "SELECT claim_id, about, state = 'dead' FROM reward_outbox WHERE claim_id = ANY ($1)";
 const FIRST_GRANT: &str = "SELECT receipt FROM reward_claim WHERE redeemed_source = $1";
 const OF_SOURCE: &str = "SELECT reward_claims_of_source($1)";
-const LOCK_SUBJECTS: &str = "SELECT FROM reward_lock_subjects($1)";
+const LOCK_PLAYERS: &str = "SELECT FROM reward_lock_subjects($1)";
+const LOCK_SOURCE: &str = "SELECT FROM reward_lock_source($1)";
+const LOCK_ACTION: &str = "wait for claims";
 
 pub(super) async fn reverse_each(
     link: &Link,
     requests: &[ReversalRequest],
 ) -> Result<Vec<ReversalOutcome>, TransactionError> {
-    lock(
-        link,
-        requests.iter().map(|it| it.player.key().to_string()).collect(),
-    )
-    .await?;
+    lock_players(link, requests.iter().map(|it| it.player.key()).collect()).await?;
     let events = Vec::from_iter(requests.iter().map(|it| (it.player, it.event.clone())));
     let found = Found::by_event(link, &events).await?.into_iter().zip(requests);
     let wanted = Vec::from_iter(found.map(|(found, it)| {
@@ -139,7 +137,8 @@ async fn reverse_all(
 
 pub(super) async fn void(link: &Link, void: &Void) -> Result<VoidOutcome, TransactionError> {
     let key = void.player.key();
-    let earlier = match lock_void(link, &key.to_string(), key, void.event.canonical()).await? {
+    lock_players(link, vec![key]).await?;
+    let earlier = match stored_void(link, key, void.event.canonical()).await? {
         Some(ArchivedClaim::Voided(earlier)) => Some(earlier),
         Some(_) | None => None,
     };
@@ -168,14 +167,12 @@ pub(super) async fn void_source(
     void: &SourceVoid,
 ) -> Result<SourceVoidOutcome, TransactionError> {
     let key = &void.source_key;
-    let earlier = match lock_void(link, key, SOURCE_VOID_PLAYER, &source_void_key(key)).await? {
+    link.rows(LOCK_ACTION, LOCK_SOURCE, &[key]).await?;
+    let earlier = match stored_void(link, SOURCE_VOID_PLAYER, &source_void_key(key)).await? {
         Some(ArchivedClaim::SourceVoided(earlier)) => Some(earlier),
         Some(_) | None => None,
     };
     put_voids(link, &[VoidRow::keyed_source(void)]).await?;
-    if let Some(first) = first_grant(link, key).await? {
-        lock(link, vec![first.player().key().to_string()]).await?;
-    }
     let grants = Found::all(link, OF_SOURCE, &[key]).await?;
     Ok(SourceVoidOutcome {
         reversals: reverse_all(link, grants, &void.reason, void.recorded_at).await?,
@@ -184,21 +181,13 @@ pub(super) async fn void_source(
     })
 }
 
-/// Waits for the writes in flight for these players or source keys, and holds back new ones.
-async fn lock(link: &Link, subjects: Vec<String>) -> Result<(), TransactionError> {
-    link.rows("wait for claims", LOCK_SUBJECTS, &[&subjects])
-        .await
-        .map(drop)
+/// Waits for the writes in flight for the players with these keys, and holds back new ones.
+async fn lock_players(link: &Link, keys: Vec<i64>) -> Result<(), TransactionError> {
+    let subjects = Vec::from_iter(keys.iter().map(i64::to_string));
+    link.rows(LOCK_ACTION, LOCK_PLAYERS, &[&subjects]).await.map(drop)
 }
 
-/// Locks a player or source key, and reads the void with this key.
-async fn lock_void(
-    link: &Link,
-    subject: &str,
-    player: i64,
-    key: &str,
-) -> Result<Option<ArchivedClaim>, TransactionError> {
-    lock(link, vec![subject.to_owned()]).await?;
+async fn stored_void(link: &Link, player: i64, key: &str) -> Result<Option<ArchivedClaim>, TransactionError> {
     let select = format!("{VOIDS} WHERE player_id = $1 AND event_key = $2");
     Ok(link.select(&select, &[&player, &key], read_void).await?.pop())
 }

@@ -17,6 +17,7 @@ mod guard_key;
 mod hazard;
 mod job;
 mod kept_guard;
+mod lock_order;
 mod migration;
 #[cfg(feature = "server")]
 mod open;

@@ -3,7 +3,6 @@
 use tokio_postgres::Client;
 
 use super::application::{event, opened, refund, run};
-use super::hazard::until_somebody_waits;
 use super::job::{expect, race};
 use super::{SHORT_PATIENCE, applied, gold, is_sound};
 use crate::core::{BatchOutcome, ClaimOutcome};
@@ -290,21 +289,6 @@ async fn an_older_delivery_can_be_voided_but_not_credited_again() {
         (TOTAL, "0"),
     ];
     expect(&session, &steps).await;
-}
-
-#[tokio::test]
-#[ignore = "needs PostgreSQL"]
-async fn a_waiting_refund_does_not_deadlock_with_the_next_grant_of_its_source_key() {
-    let (url, _ledger, worker) = with_wallet().await;
-    let purchase = PURCHASE.replace("unfenced", "source_once => false, unfenced");
-    run(&worker, &purchase).await;
-    run(&worker, "BEGIN; SELECT ledger_take_over('lock:player-7', 1)").await;
-    let webhook = connect(&url).await.unwrap();
-    let (refunded, _) = tokio::join!(run(&webhook, VOID_SOURCE), async {
-        until_somebody_waits(&connect(&url).await.unwrap()).await;
-        run(&worker, &format!("{}; COMMIT", purchase.replace("pack", "bonus"))).await
-    });
-    assert_eq!(refunded, "reversed 4 wallet");
 }
 
 #[tokio::test]
