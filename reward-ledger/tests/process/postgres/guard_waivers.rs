@@ -167,7 +167,7 @@ async fn a_balance_is_deleted_only_on_purpose() {
         INSERT INTO wallet VALUES (2, 'gold', 0)";
     sql(&store, members).await;
     sql(&store, &GRANT.replace("(1,", "(42,")).await;
-    let [erase] = blocks(SPENDING, "Erasing an account");
+    let [_, erase] = blocks(SPENDING, "Erasing an account");
     let erase = erase.replace("ledger.", "");
     for delete in [
         "DELETE FROM wallet WHERE player = 1",

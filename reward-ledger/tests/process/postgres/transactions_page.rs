@@ -102,6 +102,44 @@ async fn the_examples_with_a_wallet_function_apply_once() {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
+async fn an_account_is_erased_again_after_its_player_has_returned() {
+    let [from_kept, from_wallet] = blocks(SPENDING, "Erasing an account");
+    let held = |table: &str| format!("SELECT coalesce(sum(abs(balance)), 0) FROM {table}");
+    let server = own_server().await;
+    let db = set_up(&server).await;
+    let debt = r#"GRANT DELETE ON wallet TO game;
+        SELECT ledger.ledger_grant(42, 'pack', '{"gems": 5}', unfenced => true);
+        SELECT ledger.ledger_spend(42, 'shop', '{"gems": 5}', unfenced => true);
+        SELECT ledger.ledger_void_event(42, 'pack', 'refund')"#;
+    sql(&db.owner, debt).await;
+    let kept = crate::ledger_in_own_schema().await;
+    sql(&kept, "SELECT ledger.ledger_keep_balances()").await;
+
+    for (uri, erase, held) in [
+        (&db.game, from_wallet, held("wallet")),
+        (&kept, from_kept, held("ledger.ledger_kept_balances(42)")),
+    ] {
+        let play = |visit: u32| {
+            format!(
+                "SELECT ledger.ledger_grant(42, 'visit-{visit}:' || n, jsonb_build_object('iron sword ' || n, 2), unfenced => true)
+                FROM generate_series(1, 40) n"
+            )
+        };
+        for (statements, expected) in [
+            (play(1) + ";" + erase, "0"),
+            (play(2) + ";" + erase, "80"),
+            (erase.replace("request-7", "request-8"), "0"),
+        ] {
+            sql(uri, &statements).await;
+            assert_eq!(sql(uri, &held).await, [expected], "{statements}");
+        }
+    }
+    db.operator("audit --wallet wallet", "no violation");
+    done(&run(&kept, "audit --schema ledger"), "no violation");
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_closed_backlog_is_not_paid_again() {
     let server = own_server().await;
     let db = set_up(&server).await;
