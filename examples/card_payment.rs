@@ -1,4 +1,4 @@
-//! Charges cards with the steps for sled and HTTP, and serves five buyers who lose a request, change their mind or leave.
+//! Charges cards with the steps for sled and HTTP, and serves six buyers who lose a request, change their mind or leave.
 //!
 //! `cargo run -p examples --example card_payment`
 //!
@@ -15,8 +15,9 @@ use std::time::Duration;
 use fence_client::{FenceClient, Lease};
 use lease_store::{LeaseStore, StoreConfig};
 use reward_ledger::{
-    Amount, Clock, Item, Ledger, Note, OrderId, PaymentAttempt, PaymentGateway, PaymentOutcome, PaymentQuery,
-    PaymentReport, PaymentResult, PaymentStart, PaymentStatus, ReportOutcome, Rewards, SledStore, UnixMillis,
+    Amount, Clock, Item, Judgement, Ledger, Note, OrderId, PaymentAttempt, PaymentGateway, PaymentOutcome,
+    PaymentQuery, PaymentReport, PaymentResult, PaymentStart, PaymentStatus, Reason, ReportOutcome, Rewards,
+    SledStore, UnixMillis,
 };
 use tokio::sync::{Mutex, oneshot};
 
@@ -37,13 +38,18 @@ struct Shop {
     clock: ManualClock,
 }
 
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 enum Intent {
     Pay {
         card: &'static str,
     },
     Cancel,
-    /// A webhook, or the sweep.
+    /// A webhook, with the ids that the ledger and the gateway have for its charge.
+    Notify {
+        attempt: String,
+        reference: String,
+    },
+    /// The sweep.
     Finish,
 }
 
@@ -56,7 +62,7 @@ enum Reply {
 }
 
 impl Shop {
-    /// Returns the state of the order's latest attempt.
+    /// Returns the state of the order's latest attempt, unless an attempt is contradicted.
     #[expect(
         clippy::disallowed_methods,
         reason = "a buyer who hangs up must not stop the charge"
@@ -69,33 +75,60 @@ impl Shop {
         let lease = self.client.lease(format!("lock:order-{}", order.canonical()));
         let lease = Box::pin(lease.wait(Duration::from_secs(30)).acquire()).await?;
 
+        if let Intent::Notify { attempt, reference } = &intent {
+            self.report_charge(&lease, &order, attempt, reference).await?;
+        }
         let attempts = self.rewards.ledger().payments(&order).await?;
+        let is_contradicted = attempts.iter().any(PaymentAttempt::is_contradicted);
         let mut latest = attempts.into_iter().find(PaymentAttempt::is_active);
         if let Some(attempt) = latest.take_if(|attempt| is_unresolved(attempt)) {
-            latest = Some(self.look_up(&lease, attempt, intent).await?);
+            latest = Some(self.look_up(&lease, attempt, &intent).await?);
         }
-        if let Intent::Pay { card } = intent {
+        if let (Intent::Pay { card }, false) = (intent, is_contradicted) {
             latest = Some(self.charge(&lease, order, card).await?);
         }
-        let Some(mut attempt) = latest else {
-            return Ok("skipped");
-        };
-        if attempt.state(self.clock.now()) == "unrecorded" {
-            attempt = self.fulfil(&lease, &attempt).await?;
+        if let Some(attempt) = latest.take_if(|attempt| attempt.state(self.clock.now()) == "unrecorded") {
+            latest = Some(self.fulfil(&lease, &attempt).await?);
         }
-        Ok(attempt.state(self.clock.now()))
+        Ok(match latest {
+            _ if is_contradicted => "contradicted",
+            Some(attempt) => attempt.state(self.clock.now()),
+            None => "skipped",
+        })
+    }
+
+    /// Reports a webhook's charge, even if its attempt has failed. Otherwise nothing would reveal a second charge.
+    async fn report_charge(&self, lease: &Lease, order: &OrderId, id: &str, reference: &str) -> Result<()> {
+        let attempts = self.rewards.ledger().payments(order).await?;
+        let attempt = attempts.iter().find(|attempt| attempt.attempt.as_str() == id);
+        let attempt = attempt.ok_or("the order has no such attempt")?;
+        // A repeated webhook must not reopen what an operator has settled.
+        if attempt.contradiction.is_some() && attempt.details.reference.as_deref() == Some(reference) {
+            return Ok(());
+        }
+        match self.gateway.retrieve(reference).await {
+            Reply::Unknown => Err("the gateway did not reply, so it must resend the webhook".into()),
+            approval @ Reply::Approved { .. } => {
+                let report = report_of(lease, attempt, approval)?;
+                match self.rewards.ledger().report_payment(report).await? {
+                    ReportOutcome::Recorded(_) | ReportOutcome::Final(_) => Ok(()),
+                    outcome => Err(format!("the ledger refused the report: {outcome:?}").into()),
+                }
+            }
+            Reply::Pending { .. } | Reply::Failed | Reply::Refused => Ok(()),
+        }
     }
 
     async fn look_up(
         &self,
         lease: &Lease,
         attempt: PaymentAttempt,
-        intent: Intent,
+        intent: &Intent,
     ) -> Result<PaymentAttempt> {
         let is_abandoned = match intent {
-            Intent::Pay { card } => attempt.details.data.as_deref() != Some(card),
+            Intent::Pay { card } => attempt.details.data.as_deref() != Some(*card),
             Intent::Cancel => true,
-            Intent::Finish => false,
+            Intent::Notify { .. } | Intent::Finish => false,
         };
         let last_sent = attempt
             .status
@@ -225,7 +258,7 @@ impl Clock for ManualClock {
     }
 }
 
-/// A mock whose look-up lags. The card `challenge` stays pending.
+/// A mock whose look-up lags. The card `challenge` stays pending, and its search misses the card `unlisted`.
 #[derive(Clone, Default)]
 struct Gateway {
     charges: Arc<Mutex<Vec<Charge>>>,
@@ -252,8 +285,12 @@ impl Charge {
         self.attempt.details.data.as_deref().unwrap_or_default()
     }
 
+    fn reference(&self) -> String {
+        format!("ch_{}", self.attempt.attempt)
+    }
+
     fn reply(&self) -> Reply {
-        let (reference, amount) = (format!("ch_{}", self.attempt.attempt), self.attempt.amount.get());
+        let (reference, amount) = (self.reference(), self.attempt.amount.get());
         match self.card() {
             "challenge" => Reply::Pending { reference },
             _ => Reply::Approved { reference, amount },
@@ -297,9 +334,14 @@ impl Gateway {
         let charge = charges
             .iter()
             .find(|known| known.attempt.attempt == attempt.attempt)?;
-        let is_visible =
-            attempt.details.reference.is_some() || self.clock.now() >= charge.at.after(LOOKUP_LAG);
-        is_visible.then(|| charge.reply())
+        let is_listed = charge.card() != "unlisted" && self.clock.now() >= charge.at.after(LOOKUP_LAG);
+        (attempt.details.reference.is_some() || is_listed).then(|| charge.reply())
+    }
+
+    async fn retrieve(&self, reference: &str) -> Reply {
+        let charges = self.charges.lock().await;
+        let charge = charges.iter().find(|known| known.reference() == reference);
+        charge.map_or(Reply::Failed, Charge::reply)
     }
 
     async fn cancel(&self, attempt: &PaymentAttempt) -> Reply {
@@ -383,7 +425,34 @@ async fn main() -> Result<()> {
     );
     assert_eq!(shop.handle("5/1", AMEX).await?, "approved");
     check(&shop, 5, &["amex"]).await?;
+    pay_twice(&shop).await?;
     Ok(shop.rewards.ledger().close().await?)
+}
+
+async fn pay_twice(shop: &Shop) -> Result<()> {
+    println!(
+        "Player 6 pays again, because the gateway's search misses the first charge. Its webhook arrives late."
+    );
+    shop.gateway.faults.lock().await.push_back(Fault::LostReply);
+    assert_eq!(
+        shop.handle("6/1", Intent::Pay { card: "unlisted" }).await?,
+        "unknown"
+    );
+    let attempts = shop.rewards.ledger().payments(&OrderId::new("6/1")?).await?;
+    let first = attempts.first().ok_or("no attempt was started")?.attempt.clone();
+    let (attempt, reference) = (first.to_string(), format!("ch_{first}"));
+    let webhook = Intent::Notify { attempt, reference };
+    shop.clock.advance(PAUSE_MAX + LOOKUP_LAG);
+    assert_eq!(shop.handle("6/1", AMEX).await?, "approved");
+    for intent in [webhook.clone(), VISA] {
+        assert_eq!(shop.handle("6/1", intent).await?, "contradicted");
+    }
+
+    println!("  An operator settles it, and the webhook arrives again.");
+    let judgement = PaymentReport::of_person(first, Judgement::Failed, Reason::new("to be refunded")?);
+    shop.report(judgement).await?;
+    assert_eq!(shop.handle("6/1", webhook).await?, "approved");
+    check(shop, 6, &["unlisted", "amex"]).await
 }
 
 /// Compares the player's charges and gold with these cards.
