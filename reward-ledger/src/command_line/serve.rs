@@ -75,7 +75,7 @@ pub(super) struct ServeArgs {
         requires = "tls_cert"
     )]
     tls_key: Option<PathBuf>,
-    /// Allow a non-loopback address without TLS; if no tokens are set, accept every client
+    /// Allow a non-loopback address without TLS; if no tokens are set, accept every client except web pages
     #[arg(long, env = "REWARD_LEDGER_INSECURE", value_parser = BoolishValueParser::new())]
     insecure: bool,
     /// Refuse memory:, the only store on which the service starts with a new ledger
@@ -120,11 +120,11 @@ pub(super) async fn serve(args: ServeArgs, common: &Common) -> Result<Ended, Fai
     // First the signals, so that none is missed from the ready line on.
     let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
     let ledger = open_ledger(&args, common).await?;
-    let mut service = Service::bind(ledger.clone(), args.listen, access).await?;
-    service = service.max_bulk_rows(args.max_bulk_rows);
-    if let Some(tls) = tls {
-        service = service.encrypted_by(tls);
-    }
+    let service = match tls {
+        Some(tls) => Service::bind_tls(ledger.clone(), args.listen, access, tls).await?,
+        None => Service::bind_plain_text(ledger.clone(), args.listen, access).await?,
+    };
+    let service = service.max_bulk_rows(args.max_bulk_rows);
     let (publishing, mut target) = args.publish.start(&ledger)?.unzip();
     spawn(keep_reloading(hangup, move || {
         for (tokens, file) in &mut token_files {

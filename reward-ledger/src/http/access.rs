@@ -19,14 +19,14 @@ use super::{Reply, State};
 pub enum Access {
     /// Every user and program of this host, as an operator, but not web pages. The service listens only on a loopback address.
     LoopbackOnly,
-    /// All clients, without authentication.
+    /// All clients, without authentication, except for requests with an `Origin` header, which web pages send.
     Everybody,
     /// Clients that send a token as `Authorization: Bearer TOKEN`. A token that is in both sets is an application's.
     #[debug("Roles {{ .. }}")]
     Roles {
         /// These may use every route.
         operator: BearerTokens,
-        /// These may claim, void, start and report payments, and read single records.
+        /// These may claim, void, start, report and sweep payments, and read single records.
         application: BearerTokens,
     },
 }
@@ -105,6 +105,11 @@ pub(super) async fn check(state: State, mut request: Request, next: Next) -> Rep
     if *state.access == Access::LoopbackOnly && may_be_of_a_page(request.headers()) {
         return Err(Problem::unauthorized(
             "requests from web pages or for a host name other than localhost need authentication; start the service with --token-file and --app-token-file",
+        ));
+    }
+    if *state.access == Access::Everybody && request.headers().contains_key(ORIGIN) {
+        return Err(Problem::unauthorized(
+            "requests from web pages need authentication; start the service with --token-file and --app-token-file",
         ));
     }
     let shown = request.headers().get(AUTHORIZATION);

@@ -104,6 +104,15 @@ pub enum ServiceError {
         /// The address.
         address: SocketAddr,
     },
+    /// The address is not loopback, so [`Service::bind`] would receive tokens over a network in plain text.
+    #[error(
+        "{address} can be reached from other machines, which would send their tokens in plain text; use \
+         Service::bind_tls, or Service::bind_plain_text on a trusted network"
+    )]
+    PlainText {
+        /// The address.
+        address: SocketAddr,
+    },
 }
 
 /// A listening service.
@@ -137,14 +146,58 @@ impl FromRequestParts<Self> for State {
 type Reply = Result<axum::response::Response, problem::Problem>;
 
 impl Service {
-    /// Binds the address. Requests are not served until [`Service::run`].
+    /// Binds the address for HTTP. Requests are not served until [`Service::run`].
     ///
     /// # Errors
-    /// [`ServiceError`]. Nothing was applied.
+    /// [`ServiceError`]. With [`Access::Roles`], an address that is not loopback needs [`Service::bind_tls`] or
+    /// [`Service::bind_plain_text`].
     ///
     /// # Cancel safety
     /// Safe.
     pub async fn bind(ledger: Ledger, address: SocketAddr, access: Access) -> Result<Self, ServiceError> {
+        if !address.ip().is_loopback() && matches!(access, Access::Roles { .. }) {
+            return Err(ServiceError::PlainText { address });
+        }
+        Self::bind_plain_text(ledger, address, access).await
+    }
+
+    /// Like [`Service::bind`], for HTTPS only.
+    ///
+    /// # Errors
+    /// [`ServiceError`].
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn bind_tls(
+        ledger: Ledger,
+        address: SocketAddr,
+        access: Access,
+        tls: lease_tls::Server,
+    ) -> Result<Self, ServiceError> {
+        Self::listen(ledger, address, access, Some(tls))
+    }
+
+    /// Like [`Service::bind`], but accepts tokens in plain text on any address. Use it only on a network that you trust.
+    ///
+    /// # Errors
+    /// [`ServiceError`].
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn bind_plain_text(
+        ledger: Ledger,
+        address: SocketAddr,
+        access: Access,
+    ) -> Result<Self, ServiceError> {
+        Self::listen(ledger, address, access, None)
+    }
+
+    fn listen(
+        ledger: Ledger,
+        address: SocketAddr,
+        access: Access,
+        tls: Option<lease_tls::Server>,
+    ) -> Result<Self, ServiceError> {
         if !address.ip().is_loopback() && access == Access::LoopbackOnly {
             return Err(ServiceError::Open { address });
         }
@@ -154,7 +207,7 @@ impl Service {
             address: socket.local_addr().map_err(listen)?,
             socket,
             state: State {
-                tls: None,
+                tls,
                 bulk: Bulk::default(),
                 ledger,
                 access: Arc::new(access),
@@ -162,13 +215,6 @@ impl Service {
             },
             patience: Patience::USUAL,
         })
-    }
-
-    /// Serves HTTPS only.
-    #[must_use]
-    pub fn encrypted_by(mut self, tls: lease_tls::Server) -> Self {
-        self.state.tls = Some(tls);
-        self
     }
 
     /// Sets the row limit of a payout or a counted reversal, in place of 100,000.
@@ -238,6 +284,7 @@ static API: LazyLock<Api> = LazyLock::new(|| {
         .routes(routes!(claims::claim))
         .routes(routes!(claims::bundle))
         .routes(routes!(claims::batch))
+        .routes(routes!(payments::find))
         .layer(from_fn(roles::log_if_named))
         .merge(voids)
         .routes(routes!(rewards::get))
@@ -265,7 +312,6 @@ static API: LazyLock<Api> = LazyLock::new(|| {
         .routes(routes!(outbox::retry))
         .routes(routes!(outbox::discard))
         .routes(routes!(outbox::prune))
-        .routes(routes!(payments::find))
         .routes(routes!(payments::judge))
         .routes(routes!(payments::close))
         .layer(from_fn(request::in_time))

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use axum::Extension;
 use axum::http::StatusCode;
 use lease_core::Fence;
 use serde::{Deserialize, Serialize};
@@ -10,6 +11,7 @@ use utoipa::{IntoParams, ToSchema};
 
 use super::problem::Problem;
 use super::request::{Json, Params, Path, answer, ok};
+use super::roles::Role;
 use super::{Reply, State};
 use crate::core::{Judgement, PaymentField, PaymentOutcome, PaymentReport, ReportOutcome};
 use crate::json;
@@ -174,8 +176,9 @@ struct PaymentParams {
 /// The status unresolved selects both ready and unknown attempts, and unrecorded those that are charged but not recorded.
 #[utoipa::path(get, path = "/v1/payments", operation_id = "findPayments", params(PaymentParams), responses(
     (status = 200, description = "A page of attempts, possibly empty; pass next as after until it is null", body = json::PaymentPage),
+    (status = 403, description = "The application's token allows only the statuses unresolved and unrecorded"),
 ))]
-pub(super) async fn find(state: State, Params(params): Params) -> Reply {
+pub(super) async fn find(state: State, Extension(role): Extension<Role>, Params(params): Params) -> Reply {
     let params: PaymentParams = params.read()?;
     let query = PaymentQuery::named(params.status.as_deref());
     if query.status() != params.status.as_deref() {
@@ -184,6 +187,10 @@ pub(super) async fn find(state: State, Params(params): Params) -> Reply {
             "must be ready, unknown, approved, failed, unresolved or unrecorded",
         )
         .into());
+    }
+    if role == Role::Application && !matches!(query, PaymentQuery::Unresolved | PaymentQuery::Unrecorded) {
+        let detail = "the application's token can list only the statuses unresolved and unrecorded";
+        return Err(Problem::new(StatusCode::FORBIDDEN, "forbidden", detail));
     }
     let (after, rows_max) = (params.after.map(|id| id.0), params.limit.unwrap_or_default().0);
     let mut found = state.ledger.find_payments(query, after, rows_max).await?;

@@ -331,9 +331,8 @@ async fn the_token_is_required_and_a_service_without_one_listens_only_on_loopbac
     assert_eq!(with(token).send().await.unwrap().status(), 200);
     assert_eq!(service.send(Method::GET, "/healthz", None).await.status(), 200);
     let anywhere = SocketAddr::from(([0, 0, 0, 0], 0));
-    let refused = Service::bind(ledger.clone(), anywhere, Access::LoopbackOnly).await;
+    let refused = Service::bind(ledger, anywhere, Access::LoopbackOnly).await;
     assert!(matches!(refused, Err(ServiceError::Open { .. })));
-    assert!(Service::bind(ledger, anywhere, Access::Everybody).await.is_ok());
 }
 
 #[tokio::test]

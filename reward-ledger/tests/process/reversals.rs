@@ -33,7 +33,7 @@ pub(crate) async fn on_each_backend(test: impl Fn(&dyn Fn(&str) -> Exit)) {
     }
 }
 
-fn command(store: &str, words: &str) -> Exit {
+pub(crate) fn command(store: &str, words: &str) -> Exit {
     run(store, &Vec::from_iter(words.split(' ')))
 }
 

@@ -1,13 +1,18 @@
 //! The application's token does less than the operator's, and the operator's actions are logged.
 
 use std::fs;
+use std::io::{BufRead as _, BufReader, Write as _};
 
-use serde_json::Value;
+use reward_ledger::{Access, BearerTokens, Ledger, MemoryStore, Service, ServiceError};
+use serde_json::{Value, json};
 
+use crate::contradictions::is_conflict;
 use crate::frameworks::{Logged, eventually};
-use crate::program::{program, run};
+use crate::own_network::{self, REMOTE};
+use crate::program::{Serving, program, run};
+use crate::reversals::command;
 use crate::stores::on_each_store;
-use crate::{EVENT, body};
+use crate::{EVENT, body, done};
 
 const OPERATOR: &str = "the-token-of-the-operator";
 const APPLICATION: &str = "the-token-of-the-game-servers";
@@ -52,7 +57,8 @@ async fn an_application_may_use_only_its_own_routes() {
                     !matches!(status(&service, OPERATOR, &route, ""), 401 | 403),
                     "{route}"
                 );
-                let is_allowed = status(&service, APPLICATION, &route, "") != 403;
+                let is_allowed =
+                    status(&service, APPLICATION, &format!("{route}?status=unresolved"), "") != 403;
                 let described = &operation["responses"]["403"]["description"];
                 assert_eq!(
                     described != "Requires the operator's token",
@@ -75,6 +81,7 @@ async fn an_application_may_use_only_its_own_routes() {
                 "GET /v1/known/items",
                 "POST /v1/known/players",
                 "POST /v1/partial-refunds",
+                "GET /v1/payments",
                 "POST /v1/payments",
                 "GET /v1/payments/order_id",
                 "POST /v1/payments/order_id/attempt_id/report",
@@ -94,6 +101,73 @@ async fn an_application_may_use_only_its_own_routes() {
         );
         assert_eq!(status(&service, APPLICATION, "HEAD /v1/claims", ""), 403);
         assert_eq!(status(&service, APPLICATION, "POST /v1/claims", &body(7)), 201);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn the_applications_token_sweeps_payments_and_voids_a_purchase() {
+    on_each_store(|store| {
+        let dir = tempfile::tempdir().unwrap();
+        let [operator, application] = token_files(&dir);
+        let service = Logged::start(store, &[&operator, &application]);
+        let start = r#"{"order_id": "order-1", "resource": "a", "fence_token": "7", "amount": "499",
+            "gateway": {"name": "a", "key_lifetime_ms": "86400000"}}"#;
+        assert_eq!(status(&service, APPLICATION, "POST /v1/payments", start), 201);
+        for (query, expected) in [
+            ("?status=unresolved", 200),
+            ("?status=unrecorded", 200),
+            ("?status=approved", 403),
+            ("", 403),
+        ] {
+            let route = format!("GET /v1/payments{query}");
+            assert_eq!(status(&service, APPLICATION, &route, ""), expected, "{route}");
+        }
+
+        let url = format!("http://{}", service.serving.address);
+        let token = application.replacen("--app-", "--store-", 1);
+        let run = |words: &str| command(&url, &format!("{words} {token}"));
+        done(&run("payments --status unresolved"), "order-1");
+    })
+    .await;
+}
+
+/// The requests of "Charging an order", for a buyer who pays again after the gateway's search has missed a charge.
+#[tokio::test]
+async fn the_applications_token_reports_a_late_webhook() {
+    on_each_store(|store| {
+        let dir = tempfile::tempdir().unwrap();
+        let [operator, application] = token_files(&dir);
+        let service = Logged::start(store, &[&operator, &application]);
+        let post = |path: &str, body: Value| {
+            let header = format!("Bearer {APPLICATION}");
+            let (status, reply) = service.serving.ask("POST", path, Some(&header), &body.to_string()).unwrap();
+            (status, reply.parse::<Value>().unwrap())
+        };
+        let start = |attempt: &str| {
+            let body = json!({
+                "order_id": "1", "attempt_id": attempt, "resource": "a", "fence_token": "7", "amount": "499",
+                "gateway": { "name": "a", "key_lifetime_ms": "86400000" },
+            });
+            post("/v1/payments", body)
+        };
+        let approve = |attempt: &str, recorded: bool| {
+            let body = json!({
+                "result": "approved", "fence_token": "7", "amount": "499", "reference": format!("ch_{attempt}"),
+                "recorded": recorded,
+            });
+            post(&format!("/v1/payments/1/{attempt}/report"), body)
+        };
+        assert_eq!(start("a").0, 201);
+        let missed = json!({ "result": "failed", "fence_token": "7" });
+        assert_eq!(post("/v1/payments/1/a/report", missed).0, 200);
+        assert_eq!((start("b").0, approve("b", true).0), (201, 200));
+
+        assert_eq!(approve("b", false).1["details"]["recording"], "done");
+        let late = is_conflict(approve("a", false), "payment-is-final");
+        assert_eq!(late["contradiction"]["result"], "approved");
+        assert_eq!(late["details"]["reference"], "ch_a");
+        is_conflict(start("c"), "payment-contradicted");
     })
     .await;
 }
@@ -187,4 +261,47 @@ fn the_applications_token_is_reloaded_and_never_equals_the_operators() {
             "{exit:?}"
         );
     }
+}
+
+#[test]
+fn an_insecure_service_without_tokens_refuses_web_pages() {
+    let words = ["serve", "--listen", "127.0.0.1:0", "--insecure"];
+    let service = Serving::spawn(crate::program::exact_program("memory:", &words));
+    for (header, status) in [("", " 200 "), ("origin: http://localhost:3000\r\n", " 401 ")] {
+        let mut connection = service.connect();
+        write!(
+            connection,
+            "GET /v1/export HTTP/1.1\r\nhost: ledger\r\n{header}\r\n"
+        )
+        .unwrap();
+        let reply = BufReader::new(connection).lines().next().unwrap().unwrap();
+        assert!(reply.contains(status), "{reply}");
+    }
+}
+
+#[tokio::test]
+async fn tokens_cross_a_network_in_plain_text_only_by_choice() {
+    if !own_network::is_inside("tokens_cross_a_network_in_plain_text_only_by_choice") {
+        return;
+    }
+    let (ledger, address) = (
+        Ledger::open(MemoryStore::new()),
+        format!("{REMOTE}:0").parse().unwrap(),
+    );
+    let access = Access::Roles {
+        operator: BearerTokens::new(vec![OPERATOR.to_owned()]),
+        application: BearerTokens::new(vec![APPLICATION.to_owned()]),
+    };
+    let refusal = Service::bind(ledger.clone(), address, access.clone())
+        .await
+        .unwrap_err();
+    assert!(refusal.to_string().contains("Service::bind_tls"), "{refusal}");
+    let service = Service::bind_plain_text(ledger.clone(), address, access)
+        .await
+        .unwrap();
+    assert_eq!(service.address().ip(), address.ip());
+
+    let refusal = Service::bind_plain_text(ledger.clone(), address, Access::LoopbackOnly).await;
+    assert!(matches!(refusal, Err(ServiceError::Open { .. })));
+    assert!(Service::bind(ledger, address, Access::Everybody).await.is_ok());
 }

@@ -288,10 +288,9 @@ async fn it_needs_the_token_and_checks_the_certificate() {
         operator: tokens("the operator's"),
         application: tokens("secret"),
     };
-    let service = bind(&open(), access).await;
-    let address = service
-        .encrypted_by(lease_tls::Server::open(&identity.unwrap()).unwrap())
-        .spawn();
+    let tls = lease_tls::Server::open(&identity.unwrap()).unwrap();
+    let service = Service::bind_tls(open(), ([127, 0, 0, 1], 0).into(), access, tls);
+    let address = service.await.unwrap().spawn();
 
     let builder = || RemoteLedger::builder(format!("https://{address}")).bearer_token("secret\r\n");
     let trusting = || builder().ca_pem(issuer.certificate());
