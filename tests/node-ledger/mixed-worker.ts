@@ -100,7 +100,8 @@ function voidWithoutClient({ job: { via, player, event, sourceKey }, serviceUrl 
     if (via === "sql") return sql("ledger_void_event($1, $2, $3)", player, event, reason);
     const path = sourceKey ? "voids" : `claims/${player}/${event}/void`;
     if (via === "http") return post(`${serviceUrl}/v1/${path}`, { source_key: sourceKey, reason });
-    return command("void", `--reason=${reason}`, ...(sourceKey ? ["--source-key", sourceKey] : [player, event]));
+    const subject = sourceKey ? ["--source-key", sourceKey] : [player, event];
+    return command("void", "--before-grant", `--reason=${reason}`, ...subject);
 }
 
 function call(on: Pick<Ledger, "grant" | "spend" | "voidEvent" | "voidSource">, job: Job): Promise<Reply> {

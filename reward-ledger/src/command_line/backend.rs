@@ -10,7 +10,7 @@ use crate::core::ClaimOutcome;
 use crate::error::StoreError;
 use crate::event_id::RewardEventId;
 use crate::json::{self, Fields, Response, merged};
-use crate::ledger::{ClaimFilter, CountedReversals, Ledger, Reversals};
+use crate::ledger::{ClaimFilter, CountedReversals, Ledger, Reversals, VoidSubject};
 use crate::limits::QUERY_ROWS_MAX;
 use crate::rewards::{Problem, RemoteLedger, RewardBackend, Rewards};
 use crate::store::{
@@ -55,6 +55,14 @@ pub(super) async fn get(remote: &RemoteLedger, route: &str, query: &Value) -> Re
 
 pub(super) async fn post(remote: &RemoteLedger, route: &str, body: &Value) -> Reply {
     request(remote, route, &Value::Null, Some(body)).await
+}
+
+async fn claim_page(remote: &RemoteLedger, route: &str, query: &Value) -> Result<Records, Failure> {
+    let mut page = get(remote, route, query).await??;
+    Ok(Records {
+        records: page.objects("claims")?,
+        next: page.get::<Option<json::Cursor>>("next")?.map(|it| it.0),
+    })
 }
 
 fn claim_ids(player: PlayerId, event: &RewardEventId) -> Value {
@@ -121,11 +129,7 @@ impl Backend {
         let remote = remote!(self, ledger => ledger.search(filter, after, QUERY_ROWS_MAX).await?);
         let paging = json!({ "after": after.map(json::Cursor), "limit": json::Limit(QUERY_ROWS_MAX) });
         let query = merged(json!(json::ClaimFilter::of(filter.clone())?), paging);
-        let mut page = get(remote, "claims", &query).await??;
-        Ok(Records {
-            records: page.objects("claims")?,
-            next: page.get::<Option<json::Cursor>>("next")?.map(|it| it.0),
-        })
+        claim_page(remote, "claims", &query).await
     }
 
     pub(super) async fn record(
@@ -175,6 +179,20 @@ impl Backend {
             }
             page => CountedReversals::Done(page?.objects("claims")?),
         })
+    }
+
+    pub(super) async fn covered_by(
+        &self,
+        subject: &VoidSubject,
+        after: Option<Cursor>,
+    ) -> Result<Records, Failure> {
+        let remote = remote!(self, ledger => ledger.covered_by(subject, after).await?);
+        let ids = match subject {
+            VoidSubject::Event(player, event) => claim_ids(*player, event),
+            VoidSubject::SourceKey(key) => json!({ "source_key": key }),
+        };
+        let query = merged(ids, json!({ "after": after.map(json::Cursor) }));
+        claim_page(remote, "voids/claims", &query).await
     }
 
     /// A [`json::VoidResult`], or why the void was refused.

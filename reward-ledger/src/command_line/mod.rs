@@ -35,6 +35,7 @@ mod spend;
 mod support;
 #[cfg(feature = "sled")]
 mod unwritable;
+mod void;
 mod watched;
 
 use std::cell::OnceCell;
@@ -151,8 +152,8 @@ enum Command {
     Totals(Invocation<support::TotalsArgs>),
     /// Reverse one claim, or all that match the filters
     Reverse(Invocation<reversals::ReverseArgs>),
-    /// Cancel an event or a source key: reverse it if it was granted, and otherwise refuse its claim in future
-    Void(Invocation<reversals::VoidArgs>),
+    /// Take back what an event or a source key has paid, and refuse its claims in future
+    Void(Invocation<void::VoidArgs>),
     /// Take an amount from a player's balance at most once
     Spend(Invocation<spend::SpendArgs>),
     /// Pay the rows of a CSV file or an .xlsx workbook, each at most once
@@ -265,7 +266,7 @@ async fn carry_out(command: Command) -> Result<Ended, Failure> {
         Command::Find(it) => it.run(support::find).await,
         Command::Totals(it) => it.run(support::totals).await,
         Command::Reverse(it) => it.run(reversals::reverse).await,
-        Command::Void(it) => it.run(reversals::void).await,
+        Command::Void(it) => it.run(void::void).await,
         Command::Spend(it) => it.run(spend::spend).await,
         Command::Payout(it) => it.run(payout::payout).await,
         Command::Payments(it) => it.run(support::payments).await,

@@ -292,6 +292,7 @@ static API: LazyLock<Api> = LazyLock::new(|| {
         .routes(routes!(rewards::balances))
         .routes(routes!(rewards::history))
         .routes(routes!(claims::record))
+        .routes(routes!(reversals::covered))
         .routes(routes!(wallet::check))
         .routes(routes!(wallet::players))
         .routes(routes!(known::players))

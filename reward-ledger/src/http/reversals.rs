@@ -3,7 +3,7 @@
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use utoipa::ToSchema;
+use utoipa::{IntoParams, ToSchema};
 
 use super::claims::{ClaimPath, ReasonRequest};
 use super::problem::Problem;
@@ -11,7 +11,7 @@ use super::request::{Json, Params, Path, answer, ok};
 use super::{Reply, State};
 use crate::core::VoidRefusal;
 use crate::json::{self, BadField, Fields, Raw};
-use crate::ledger::{ClaimFilter, CountedReversals, Reversals};
+use crate::ledger::{ClaimFilter, CountedReversals, Reversals, VoidSubject};
 use crate::types::{ClaimField, Reason};
 
 #[derive(Serialize, ToSchema)]
@@ -213,4 +213,37 @@ pub(super) async fn void_source(state: State, Params(params): Params, Json(body)
     );
     let outcome = state.ledger.void_source(&source_key.0, reason.0).await?;
     ok(json::SourceVoidResult::from(outcome))
+}
+
+#[derive(Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+struct CoveredParams {
+    /// Source key, instead of a player and an event
+    source_key: Option<json::SourceKey>,
+    /// Player id
+    player_id: Option<json::Player>,
+    /// Event id, in any spelling
+    reward_event_id: Option<json::Event>,
+    /// The next value of the previous page
+    #[param(inline)]
+    after: Option<json::Cursor>,
+}
+
+/// List the claims that a void of a source key or an event covers, with their partial refunds
+#[utoipa::path(get, path = "/v1/voids/claims", operation_id = "listClaimsOfVoid", params(CoveredParams), responses(
+    (status = 200, description = "A page of claims, possibly empty; pass next as after until it is null", body = json::ClaimPage),
+))]
+pub(super) async fn covered(state: State, Params(params): Params) -> Reply {
+    let params: CoveredParams = params.read()?;
+    let subject = match (params.source_key, params.player_id, params.reward_event_id) {
+        (Some(key), None, None) => VoidSubject::SourceKey(key.0),
+        (None, Some(player), Some(event)) => VoidSubject::Event(player.0, event.0),
+        _ => {
+            let problem = "must be given alone, or be replaced by player_id and reward_event_id";
+            return Err(BadField::new("source_key", problem).into());
+        }
+    };
+    let page = state.ledger.covered_by(&subject, params.after.map(|it| it.0));
+    ok(json::ClaimPage::from(page.await?))
 }

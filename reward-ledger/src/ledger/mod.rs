@@ -20,6 +20,8 @@ pub use self::config::LedgerBuilder;
 use self::config::LedgerConfig;
 pub(crate) use self::reversals::{CountedReversals, Reversals, Selected};
 pub use self::search::ClaimFilter;
+#[cfg(feature = "service")]
+pub(crate) use self::search::VoidSubject;
 use self::settings::{all_typed, typed};
 use crate::audit::{Against, AuditReport, Expectations, OutsideRecords, Violation, audit};
 use crate::core::{BatchOutcome, ClaimOutcome, ReversalOutcome, SourceVoidOutcome, VoidOutcome};

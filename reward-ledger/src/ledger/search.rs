@@ -45,6 +45,14 @@ pub struct ClaimFilter {
     pub to: Option<UnixMillis>,
 }
 
+/// What a void cancels.
+#[cfg(feature = "service")]
+#[derive(Debug, Clone)]
+pub(crate) enum VoidSubject {
+    Event(PlayerId, RewardEventId),
+    SourceKey(String),
+}
+
 impl ClaimFilter {
     /// The index that probably has the fewest claims to examine.
     fn index(&self, player: Option<PlayerId>) -> Query {
@@ -128,6 +136,32 @@ impl Ledger {
         Ok(page)
     }
 
+    /// A page of the claims that a void covers, with their partial refunds, whether or not they are reversed.
+    #[cfg(feature = "service")]
+    pub(crate) async fn covered_by(
+        &self,
+        subject: &VoidSubject,
+        after: Option<Cursor>,
+    ) -> Result<Records, StoreError> {
+        match subject {
+            VoidSubject::Event(player, event) => {
+                let records = match self.record(*player, event).await? {
+                    Some(first) => self.purchase(&first.receipt).await?,
+                    None => Vec::new(),
+                };
+                Ok(page_of(records, after.as_ref(), QUERY_ROWS_MAX))
+            }
+            VoidSubject::SourceKey(key) => {
+                check_source_key(key)?;
+                let filter = ClaimFilter {
+                    source_key: Some(key.clone()),
+                    ..ClaimFilter::default()
+                };
+                self.search(&filter, after, QUERY_ROWS_MAX).await
+            }
+        }
+    }
+
     /// The grant that redeemed a source key, unless it is of another player than the given one.
     async fn first_grant(&self, key: &str, player: Option<PlayerId>) -> Result<Option<Receipt>, StoreError> {
         let player = match player {
@@ -141,7 +175,7 @@ impl Ledger {
         Ok(first.filter(|first| player.is_none_or(|player| first.player().is(player))))
     }
 
-    /// All claims that can have a source key that pays once: the items of its first grant's bundle, and their parts.
+    /// The items of a claim's bundle, and their parts. No other claim can have a source key that pays once.
     async fn purchase(&self, first: &Receipt) -> Result<Vec<ClaimRecord>, StoreError> {
         let mut records = Vec::new();
         for (event, _) in bundle_events(first)? {

@@ -133,7 +133,10 @@ async fn a_ledger_that_moved_from_sled_to_postgresql_answers_as_before() {
     done(&claim(&sled, 7, "kept", "k1"), "applied");
     done(&claim(&sled, 7, "refunded", "k2"), "applied");
     for void in ["ann refunded", "ann early", "--source-key k3"] {
-        done(&run(&sled, &format!("void {void} --reason refund")), "");
+        done(
+            &run(&sled, &format!("void {void} --before-grant --reason refund")),
+            "",
+        );
     }
     done(&import(&postgres, run(&sled, "export").stdout), "rows imported");
 

@@ -147,7 +147,10 @@ async fn the_receipt_of_a_voided_event_pays_under_no_other() {
     on_each_service(|service, run| {
         for (player, route) in (1..).zip(ROUTES) {
             let receipt = json!({ "source_key": route, "source_once": true });
-            done(&run(&format!("void {player} pack --reason refund")), "voided");
+            done(
+                &run(&format!("void {player} pack --before-grant --reason refund")),
+                "voided",
+            );
             for event in ["pack", "other"] {
                 says(&send(service, route, player, event, &receipt), "voided");
             }

@@ -51,6 +51,7 @@ mod sql_files;
 mod stores;
 mod targets;
 mod upgrade;
+mod voids;
 
 use std::io::{Read as _, Write as _};
 use std::path::Path;

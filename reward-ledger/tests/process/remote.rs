@@ -24,7 +24,10 @@ fn support_commands_do_their_work(store: &str) {
         &run(&format!("get {PLAYER} pack-1#2")),
         "source key GPA.pack-1; sku=starter",
     );
-    done(&run(&format!("void {PLAYER} pack-2 --reason refund")), "voided: ");
+    done(
+        &run(&format!("void {PLAYER} pack-2 --before-grant --reason refund")),
+        "voided: ",
+    );
     let voided = "voided: the event or its source key was voided: refund";
     refused(&buy(PLAYER, "pack-2"), voided);
     done(

@@ -107,7 +107,7 @@ async fn a_void_of_a_derived_id_leaves_the_bundle_untouched() {
         );
         done(&run("totals 42"), "500 gold (500 granted, 0 reversed)");
 
-        done(&run("void 43 starter#2 --reason refund"), "voided");
+        done(&run("void 43 starter#2 --before-grant --reason refund"), "voided");
         refused(&run(&gold("43", "starter#2")), "voided");
         done(
             &run(&(gold("43", "starter") + " --also gems=5").replace("43/", "other/")),
@@ -214,7 +214,7 @@ async fn a_reversal_names_what_it_leaves_of_a_bundle() {
 async fn a_void_of_another_players_event_is_refused() {
     on_each_service(|_, run| {
         refused(
-            &run("void 42 s34:player-43:pack --reason refund"),
+            &run("void 42 s34:player-43:pack --before-grant --reason refund"),
             "names player 43",
         );
     })
@@ -396,7 +396,7 @@ async fn an_export_keeps_source_once_and_voided_source_keys() {
         &format!("--source-key {longest}"),
     ] {
         done(
-            &command(&from, &format!("void {target} --reason refund")),
+            &command(&from, &format!("void {target} --before-grant --reason refund")),
             "voided",
         );
     }

@@ -10,7 +10,7 @@ use crate::contradictions::is_conflict;
 use crate::frameworks::{Logged, eventually};
 use crate::own_network::{self, REMOTE};
 use crate::program::{Serving, program, run};
-use crate::reversals::command;
+use crate::reversals::{command, gold};
 use crate::stores::on_each_store;
 use crate::{EVENT, body, done};
 
@@ -95,6 +95,7 @@ async fn an_application_may_use_only_its_own_routes() {
                 "GET /v1/settings",
                 "POST /v1/spends",
                 "POST /v1/voids",
+                "GET /v1/voids/claims",
                 "POST /v1/wallet/check",
                 "POST /v1/wallet/players",
             ]
@@ -128,6 +129,11 @@ async fn the_applications_token_sweeps_payments_and_voids_a_purchase() {
         let token = application.replacen("--app-", "--store-", 1);
         let run = |words: &str| command(&url, &format!("{words} {token}"));
         done(&run("payments --status unresolved"), "order-1");
+        done(&run(&(gold("42", "pack") + " --source-key pi_0")), "applied");
+        done(
+            &run("void --source-key pi_0 --reason refund"),
+            "took back: 500 gold",
+        );
     })
     .await;
 }

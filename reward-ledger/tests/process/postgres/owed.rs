@@ -150,27 +150,32 @@ async fn a_broken_wallet_fails_a_refund_until_it_is_repaired() {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
-async fn a_repeated_refund_differs_from_a_mistyped_key() {
+async fn a_void_does_not_count_what_is_owed_as_taken_back() {
     let store = shop(2).await;
+    sql(&store, "UPDATE wallet SET balance = 100").await;
     let service = Service::start(&store, "");
     let url = format!("http://{}", service.http.address);
-    for store in [&store, &url, &store] {
-        for (subject, was_granted) in [
-            ("--source-key pi_1", true),
-            ("--source-key pj_1", false),
-            ("2 pack", true),
-            ("2 pakc", false),
-        ] {
-            let exit = run(store, &format!("void {subject} --reason refund"));
-            done(&exit, if was_granted { "reversed: " } else { "voided: " });
-            assert_eq!(
-                exit.stderr.contains("nothing had been granted"),
-                !was_granted,
-                "{exit:#?}"
-            );
-        }
+    for (store, key) in [(&store, "pi_1"), (&url, "pi_2")] {
+        let exit = run(store, &format!("void --source-key {key} --reason refund"));
+        refused(&exit, "still owed: 500 gold");
+        refused(&exit, "this call took back nothing");
     }
-    assert_eq!(sql(&store, GOLD).await, ["0"]);
+    assert_eq!(sql(&store, GOLD).await, ["200"]);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_void_says_that_a_wallet_which_stops_at_zero_may_take_less() {
+    let store = shop(2).await;
+    done(
+        &run(&store, "void 1 pack --reason refund"),
+        "took back: 500 gold from player 1\n",
+    );
+    sql(&store, "SELECT ledger_set_stops_at_zero(true)").await;
+    done(
+        &run(&store, "void 2 pack --reason refund"),
+        "500 gold from player 2, or less",
+    );
 }
 
 #[tokio::test]

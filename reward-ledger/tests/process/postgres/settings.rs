@@ -124,7 +124,7 @@ async fn exact_ids_are_paid_once_and_move_between_stores() {
         done(
             &run(
                 &url,
-                &format!("void {player} s:player-{player}:b --reason refund"),
+                &format!("void {player} s:player-{player}:b --before-grant --reason refund"),
             ),
             "voided",
         );
@@ -171,7 +171,10 @@ async fn an_import_keeps_ids_from_before_the_type_and_never_reinterprets_them() 
         dir.path().join("export"),
     );
     done(&claim(&store, UPPER, "a"), "applied");
-    done(&run(&store, "void dragon77 a --reason refund"), "voided");
+    done(
+        &run(&store, "void dragon77 a --before-grant --reason refund"),
+        "voided",
+    );
     fs::write(&file, run(&store, "export").stdout).unwrap();
     let import = format!("import --from {}", file.display());
     done(&run(&copy, "settings --player-id-type text"), "text");
