@@ -8,7 +8,7 @@ pub(crate) mod loss;
 use std::time::Duration;
 
 use lease_core::wire::{ErrorReply, LossReason as EndReason};
-use lease_core::{FenceToken, InvalidValue, OwnerId};
+use lease_core::{FenceToken, InvalidValue, LeaseName, OwnerId};
 use thiserror::Error;
 
 use crate::error::loss::Lost;
@@ -113,6 +113,14 @@ pub enum AcquireError {
         /// The holder.
         holder: Holder,
     },
+    /// The caller is the work of [`Lease::run`](crate::Lease::run) on this name, so its exclusive wait could never succeed.
+    #[error(
+        "this call would wait for the lease {name}, under which it runs; pass that lease down, or use Lease::reenter"
+    )]
+    WaitsForItself {
+        /// The lease's name.
+        name: LeaseName,
+    },
     /// The lease ended before the reply arrived, or the request was cancelled.
     #[error("the lease for this request has already ended ({reason}); acquire again with a new request id")]
     Ended {
@@ -190,6 +198,7 @@ impl AcquireError {
             Self::Refused { reply } => reply.is_retryable(),
             Self::TtlTooShort { .. }
             | Self::MinimumHoldTooLong { .. }
+            | Self::WaitsForItself { .. }
             | Self::Invalid { .. }
             | Self::NoRandomness => false,
         }

@@ -5,6 +5,7 @@ pub(crate) mod multi;
 mod queue;
 pub(crate) mod release;
 pub(crate) mod request;
+mod running;
 mod traffic;
 mod wait_limit;
 
@@ -127,7 +128,7 @@ impl Lease {
     }
 
     /// Runs `work` while the lease is held. The lease is checked before every poll, and `work` is dropped when the
-    /// lease is lost.
+    /// lease is lost. A wait for the same name inside `work` is [refused](crate::AcquireError::WaitsForItself).
     ///
     /// # Errors
     /// [`Lost`] if the lease was lost first. The work may be partially complete.
@@ -136,6 +137,12 @@ impl Lease {
     /// Dropping the future drops the work and keeps the lease.
     pub async fn run<F: IntoFuture>(&self, work: F) -> Result<F::Output, Lost> {
         multi::run_under(std::slice::from_ref(self), work.into_future()).await
+    }
+
+    /// Like [`Lease::run`], but continues after a loss. For the ledger's transactions, whose commit decides.
+    #[doc(hidden)]
+    pub fn scope<F: Future>(&self, work: F) -> impl Future<Output = F::Output> + use<F> {
+        running::scope(std::slice::from_ref(self), work)
     }
 
     /// Makes further renewals conditional on [`Lease::feed`] being called at least this often. Automatic renewal alone

@@ -10,7 +10,7 @@ use lease_core::Fence;
 
 use crate::error::ReleaseError;
 use crate::error::loss::Lost;
-use crate::lease::Lease;
+use crate::lease::{Lease, running};
 
 /// A handle to leases that were acquired together. It counts as lost as soon as one of them is.
 ///
@@ -106,7 +106,7 @@ async fn lost(lease: &Lease) -> Lost {
 
 /// Polls `work` only while all leases are held.
 pub(super) async fn run_under<F: Future>(leases: &[Lease], work: F) -> Result<F::Output, Lost> {
-    let mut work = pin!(work);
+    let mut work = pin!(running::scope(leases, work));
     let mut lost = pin!(first_lost(leases));
     std::future::poll_fn(|context| {
         leases.iter().try_for_each(Lease::check)?;

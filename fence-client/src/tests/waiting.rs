@@ -151,6 +151,30 @@ async fn work_keeps_its_lease_after_the_client_is_settled_and_dropped() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn work_cannot_wait_for_the_lease_that_it_runs_under() {
+    let (store, other_store) = (MachineStore::start(), MachineStore::start());
+    let (client, other) = (Side::new(&store).client, Side::new(&other_store).client);
+    let lease = client.lease("l").acquire().await.unwrap();
+    let work = async {
+        let inner = client.lease("inner").wait(LONG).acquire().await.unwrap();
+        let refused = inner.run(client.lease("l").wait(LONG).acquire()).await;
+        let refused = refused.unwrap().unwrap_err();
+        assert!(matches!(refused, AcquireError::WaitsForItself { .. }) && !refused.is_retryable());
+        let held = client.lease("l").try_acquire().await;
+        assert!(matches!(held, Err(AcquireError::Held { .. })));
+        take_turn(other.lease("l")).await;
+        sleep(ms(1_000)).await;
+    };
+    // A call beside the work only waits for its turn.
+    let work_and_release = async {
+        lease.run(Box::pin(work)).await.unwrap();
+        lease.release().await.unwrap();
+    };
+    let ((), next) = tokio::join!(work_and_release, take_turn(client.lease("l")));
+    assert!(next > lease.token());
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_late_poll_does_not_end_a_wait_with_the_callers_request_id() {
     let store = MachineStore::start();
     let a = Side::new(&store);

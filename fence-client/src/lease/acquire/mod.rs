@@ -91,6 +91,11 @@ impl Acquiring {
             let minimum = asked.minimum_hold;
             return Err(AcquireError::MinimumHoldTooLong { minimum, maximum });
         }
+        // A co-holder can join the caller's lease, and a repeated request id returns it.
+        let waits_for_holders = !asked.wait.is_zero() && sharing.is_none() && asked.request.is_none();
+        if waits_for_holders && let Some(name) = super::running::find(&asked.core, &names) {
+            return Err(AcquireError::WaitsForItself { name });
+        }
         let (request, id_source) = match asked.request {
             Some(request) => (request, IdSource::Caller),
             None => (random_request()?, IdSource::Client),
