@@ -119,8 +119,7 @@ fn invalid(error: InvalidClaim) -> BadField {
     (status = 403), (status = 409), (status = 422),
 ))]
 pub(super) async fn claim(state: State, Json(body): Json) -> Reply {
-    let outcome = state.metrics.timed(state.ledger.claim(read_claim(body)?)).await?;
-    state.metrics.note(&outcome);
+    let outcome = state.ledger.claim(read_claim(body)?).await?;
     roles::record_grants([&outcome]);
     let mut receipt = json::Receipt::from(outcome.receipt().ok_or_else(|| refusal(&outcome))?);
     receipt.reversal = outcome.reversal().map(Into::into);
@@ -177,12 +176,11 @@ struct BundleReceipts {
 ))]
 pub(super) async fn bundle(state: State, Json(body): Json) -> Reply {
     let bundle = read_bundle(body)?;
-    let outcome = state.metrics.timed(state.ledger.claim_bundle(&bundle)).await?;
+    let outcome = state.ledger.claim_bundle(&bundle).await?;
     let outcomes = outcome.into_bundle_outcomes();
     roles::record_grants(&outcomes);
     let (mut code, mut receipts) = (StatusCode::OK, Vec::new());
     for outcome in &outcomes {
-        state.metrics.note(outcome);
         receipts.push(outcome.receipt().ok_or_else(|| refusal(outcome))?.into());
         code = code.max(status(outcome));
     }
@@ -258,22 +256,16 @@ pub(super) async fn batch(state: State, Json(body): Json) -> Reply {
         return ok(BatchResults { results });
     }
     let outcome = match mode {
-        Mode::Each => state
-            .metrics
-            .timed(state.ledger.claim_each(claims))
-            .await
-            .map(BatchOutcome::Accepted),
-        Mode::All => state.metrics.timed(state.ledger.claim_all(claims)).await,
+        Mode::Each => state.ledger.claim_each(claims).await.map(BatchOutcome::Accepted),
+        Mode::All => state.ledger.claim_all(claims).await,
     };
     match outcome.map_err(failed)? {
         BatchOutcome::Accepted(outcomes) => {
             roles::record_grants(&outcomes);
-            outcomes.iter().for_each(|outcome| state.metrics.note(outcome));
             let results = outcomes.iter().map(result).collect();
             ok(BatchResults { results })
         }
         BatchOutcome::Refused(refused) => {
-            refused.iter().for_each(|it| state.metrics.note(&it.outcome));
             let refused: Vec<_> = refused
                 .iter()
                 .map(|it| json::merged(result(&it.outcome), json!({ "index": it.index })))

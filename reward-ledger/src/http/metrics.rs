@@ -7,24 +7,14 @@ use axum::extract::Request;
 use axum::http::{StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
-use lease_process::metrics::{CONTENT_TYPE, Durations, Exposition, Kind};
+use lease_process::metrics::{CONTENT_TYPE, Exposition, Kind};
 use tokio::sync::Semaphore;
 
 use super::State;
-use crate::clock::monotonic_now;
-use crate::core::ClaimOutcome;
-use crate::reward_error::RewardError;
 use crate::store::Health;
-use crate::types::{RewardOutcome, RewardResult};
 
 /// How long the store is asked how far it has come: scrapers wait some seconds.
 const STANDING_WITHIN: Duration = Duration::from_secs(1);
-
-const OUTCOMES: [&str; 5] = ["applied", "replayed", "stale", "conflict", "rejected"];
-/// The upper bounds of the latency buckets, in seconds.
-const BOUNDS: [f64; 13] = [
-    0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0,
-];
 
 #[derive(Debug)]
 pub(super) struct Metrics {
@@ -36,9 +26,6 @@ pub(super) struct Metrics {
     pub(super) connections_max: AtomicUsize,
     /// Connections that were closed unanswered.
     pub(super) connections_refused: AtomicU64,
-    /// By the position in [`OUTCOMES`].
-    claims: [AtomicU64; OUTCOMES.len()],
-    latencies: Durations,
     /// By the first digit of the status.
     responses: [AtomicU64; 6],
 }
@@ -50,62 +37,12 @@ impl Metrics {
             connections: AtomicUsize::new(0),
             connections_max: AtomicUsize::new(0),
             connections_refused: AtomicU64::new(0),
-            claims: Default::default(),
-            latencies: Durations::new(&BOUNDS),
             responses: Default::default(),
         }
     }
 
-    pub(super) fn note(&self, outcome: &ClaimOutcome) {
-        let [applied, replayed, stale, conflict, rejected] = &self.claims;
-        let counter = match outcome {
-            ClaimOutcome::Applied(_) => applied,
-            ClaimOutcome::Replayed(_) => replayed,
-            ClaimOutcome::Stale { .. } => stale,
-            ClaimOutcome::Conflict { .. }
-            | ClaimOutcome::SpellingConflict { .. }
-            | ClaimOutcome::Voided(_) => conflict,
-            ClaimOutcome::Rejected { .. } => rejected,
-        };
-        counter.fetch_add(1, Ordering::Relaxed);
-    }
-
-    /// Counts a grant or a spend as one claim.
-    pub(super) fn note_reward(&self, result: &Result<RewardResult, RewardError>) {
-        let [applied, replayed, stale, conflict, rejected] = &self.claims;
-        let counter = match result.as_ref().map(|result| result.outcome) {
-            Ok(RewardOutcome::Applied) => applied,
-            Ok(RewardOutcome::Replayed) => replayed,
-            Err(RewardError::StaleToken { .. }) => stale,
-            Ok(RewardOutcome::Voided) | Err(RewardError::Conflict { .. } | RewardError::Voided { .. }) => {
-                conflict
-            }
-            Err(RewardError::Rejected { .. }) => rejected,
-            Err(_) => return,
-        };
-        counter.fetch_add(1, Ordering::Relaxed);
-    }
-
-    /// Awaits a claim, bundle or batch, and records its latency even if it fails.
-    pub(super) async fn timed<T>(&self, request: impl Future<Output = T>) -> T {
-        let start = monotonic_now();
-        let result = request.await;
-        self.latencies.observe(monotonic_now().duration_since(start));
-        result
-    }
-
     fn expose(&self, out: &mut Exposition) {
-        let help = "Time that the store took for a claim, bundle or batch.";
-        out.durations("reward_ledger_claim_seconds", help, &self.latencies);
         let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        let claims = OUTCOMES.into_iter().zip(&self.claims);
-        let claims = claims.map(|(outcome, count)| ([("outcome", outcome.to_owned())], read(count)));
-        out.labeled(
-            Kind::Counter,
-            "reward_ledger_claims_total",
-            "Claims answered.",
-            claims,
-        );
         let classes = self.responses.iter().enumerate().skip(2);
         let classes = classes.map(|(class, count)| ([("class", format!("{class}xx"))], read(count)));
         let help = "Responses by status class.";
@@ -175,6 +112,7 @@ pub(super) async fn metrics(state: State) -> Response {
     let standing = tokio::time::timeout(STANDING_WITHIN, state.ledger.standing()).await;
     let standing = standing.ok().and_then(Result::ok);
     let mut out = Exposition::default();
+    state.ledger.metrics.expose(&mut out);
     state.metrics.expose(&mut out);
     let is_serving = matches!(state.ledger.health(), Health::Serving) && standing.is_some();
     let help = "1 if the store can be read and written.";

@@ -193,9 +193,7 @@ pub(super) async fn pay(state: State, uri: Uri, body: Body) -> Reply {
         }
         Some(Flag::False) | None => {
             payout.pay(&state.ledger, &fence, |_| {}).await?;
-            let outcomes = || payout.rows().iter().flat_map(PayoutRow::outcomes);
-            roles::record_grants(outcomes());
-            outcomes().for_each(|outcome| state.metrics.note(outcome));
+            roles::record_grants(payout.rows().iter().flat_map(PayoutRow::outcomes));
         }
     }
     let report = json::PayoutReport::from(&payout);

@@ -14,7 +14,6 @@ use super::request::{Json, Params, Path, answer, ok};
 use super::reversals::SourceVoidRequest;
 use super::{Reply, State, roles};
 use crate::json::{self, BadField, Fields, Raw};
-use crate::reward_error::RewardError;
 use crate::rewards::Rewards;
 use crate::types::{Authority, RewardOutcome, RewardResult};
 
@@ -131,7 +130,7 @@ pub(super) async fn grant(state: State, Json(mut body): Json) -> Reply {
     if let Some(fence) = read_fence(&state, body)? {
         call = call.fence(fence);
     }
-    reply(&state, state.metrics.timed(call.into_future()).await)
+    reply(call.await?)
 }
 
 /// Take a cost from a player's balances and give items, once for an event
@@ -157,7 +156,7 @@ pub(super) async fn spend(state: State, Json(mut body): Json) -> Reply {
     if let Some(fence) = read_fence(&state, body)? {
         call = call.fence(fence);
     }
-    reply(&state, state.metrics.timed(call.into_future()).await)
+    reply(call.await?)
 }
 
 /// Refund a purchase: reverse every grant with a source key, and prevent later ones
@@ -282,9 +281,7 @@ fn read_fence(state: &State, mut fields: Fields) -> Result<Option<Fence>, Proble
     Ok(fence)
 }
 
-fn reply(state: &State, result: Result<RewardResult, RewardError>) -> Reply {
-    state.metrics.note_reward(&result);
-    let result = result?;
+fn reply(result: RewardResult) -> Reply {
     let status = match result.outcome {
         RewardOutcome::Applied => StatusCode::CREATED,
         RewardOutcome::Replayed | RewardOutcome::Voided => StatusCode::OK,

@@ -1,4 +1,4 @@
-//! Runs `tests/data/reward-cases.json` over HTTP.
+//! Grants over HTTP: the cases of `tests/data/reward-cases.json`, and their metrics.
 
 use serde_json::{Value, json};
 use test_servers::sweep::sample;
@@ -6,10 +6,10 @@ use test_servers::sweep::sample;
 use super::Access;
 use super::tests::{Running, serve};
 use crate::json::{merged, without_nulls};
-use crate::rewards::tests::{Case, Cost, Step};
+use crate::rewards::tests::{Case, Cost, Step, fence};
 use crate::rewards::wallet_tests::{check_and_clear, register_wallet};
 use crate::testing::server::{PostgresServer, execute};
-use crate::{Amounts, Ledger, MemoryStore, SledStore};
+use crate::{Amounts, Ledger, MemoryStore, Rewards, SledStore};
 
 fn as_text(amounts: &Amounts) -> Value {
     amounts
@@ -185,4 +185,30 @@ async fn a_grant_or_spend_needs_a_current_token_unless_the_service_allows_none()
         service.post("/v1/grants", &unfenced).await.1["delivery"],
         "outbox"
     );
+}
+
+#[tokio::test]
+async fn the_metrics_count_the_calls_of_the_services_own_process_and_each_request_once() {
+    let ledger = Ledger::in_memory();
+    let service = serve(ledger.clone(), Access::LoopbackOnly).await;
+    let rewards = Rewards::unfenced(ledger);
+    let grant = |event| rewards.grant(42, event, [("gold", 500)]);
+    grant("first").fence(fence(2)).await.unwrap();
+    grant("late").fence(fence(1)).await.unwrap_err();
+    let request = json!({
+        "player_id": "42", "reward_event_id": "first", "items": {"gold": "500"},
+        "resource": "lock:player-42", "fence_token": "2",
+    });
+    assert_eq!(service.post("/v1/grants", &request).await.0, 200);
+
+    let metrics = service.send(reqwest::Method::GET, "/metrics", None).await;
+    let metrics = metrics.text().await.unwrap();
+    for outcome in ["applied", "stale", "replayed"] {
+        assert!(
+            metrics.contains(&format!("claims_total{{outcome=\"{outcome}\"}} 1\n")),
+            "{metrics}"
+        );
+    }
+    assert!(metrics.contains("claim_seconds_count 3\n"), "{metrics}");
+    assert_eq!(rewards.balance(42, "gold").await.unwrap(), 500);
 }

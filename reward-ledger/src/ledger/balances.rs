@@ -95,6 +95,8 @@ impl Ledger {
                 forget_before,
             }))
         });
+        #[cfg(feature = "service")]
+        let written = self.metrics.measure(written);
         written.await?
     }
 }

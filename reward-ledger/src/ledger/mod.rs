@@ -2,6 +2,8 @@
 
 mod balances;
 mod config;
+#[cfg(feature = "service")]
+mod metrics;
 mod outbox;
 mod payments;
 #[cfg(feature = "service")]
@@ -44,6 +46,8 @@ pub struct Ledger {
     store: Arc<dyn Store>,
     config: Arc<LedgerConfig>,
     assumed_id_type: Arc<Mutex<PlayerIdType>>,
+    #[cfg(feature = "service")]
+    pub(crate) metrics: Arc<metrics::ClaimMetrics>,
 }
 
 impl Ledger {
@@ -63,6 +67,8 @@ impl Ledger {
             store,
             config: Arc::new(config),
             assumed_id_type: Arc::default(),
+            #[cfg(feature = "service")]
+            metrics: Arc::new(metrics::ClaimMetrics::new()),
         }
     }
 
@@ -94,6 +100,8 @@ impl Ledger {
                 forget_before: at.before(self.config.refusals_kept),
             }))
         });
+        #[cfg(feature = "service")]
+        let written = self.metrics.measure(written);
         Ok(written.await?)
     }
 
@@ -106,8 +114,10 @@ impl Ledger {
     /// # Cancel safety
     /// As [`Ledger::claim`].
     pub async fn claim_each(&self, claims: Vec<Claim>) -> Result<Vec<ClaimOutcome>, ClaimError> {
-        self.batch(&claims, |request| self.store.claim_each(request))
-            .await
+        let written = self.batch(&claims, |request| self.store.claim_each(request));
+        #[cfg(feature = "service")]
+        let written = self.metrics.measure(written);
+        written.await
     }
 
     /// Grants all of the claims or none. A claim whose event is voided still voids its source key.
@@ -118,13 +128,15 @@ impl Ledger {
     /// # Cancel safety
     /// As [`Ledger::claim`].
     pub(crate) async fn claim_all(&self, claims: Vec<Claim>) -> Result<BatchOutcome, ClaimError> {
-        let outcome = self
-            .batch(&claims, |request| self.store.claim_all(request))
-            .await?;
+        let written = self.batch(&claims, |request| self.store.claim_all(request));
+        #[cfg(feature = "service")]
+        let written = self.metrics.measure(written);
+        let outcome = written.await?;
         // The refusal has rolled back the voids of source keys, which these claims write when they are sent alone.
         let voided = outcome.first_voided_of_each_key(&claims);
         if !voided.is_empty() {
-            self.claim_each(voided).await?;
+            self.batch(&voided, |request| self.store.claim_each(request))
+                .await?;
         }
         Ok(outcome)
     }
