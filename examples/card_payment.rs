@@ -182,7 +182,7 @@ impl Shop {
             .ok_or("the charge has no reference")?;
         let grant = self
             .rewards
-            .grant(player, format!("order:{}", attempt.order), [("gold", 200)]);
+            .grant(player, format!("order:{}", attempt.attempt), [("gold", 200)]);
         grant.source_key(&reference).await?;
         let amount = attempt.amount.get();
         let approval = report_of(lease, attempt, Reply::Approved { reference, amount })?;

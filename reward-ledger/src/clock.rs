@@ -34,7 +34,7 @@ pub(crate) fn monotonic_now() -> Instant {
 }
 
 /// The time of Tokio's timers, which a test can pause.
-#[cfg(feature = "leases")]
+#[cfg(any(feature = "leases", feature = "sqlx"))]
 #[expect(clippy::disallowed_methods, reason = "this is the crate's clock")]
 pub(crate) fn timer_now() -> tokio::time::Instant {
     tokio::time::Instant::now()

@@ -8,7 +8,7 @@ use crate::types::InvalidField;
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum RewardError {
-    /// An argument is invalid.
+    /// An argument is invalid, or the call was made inside a transaction or a lease that rules it out.
     #[error("{problem}")]
     Invalid {
         /// The argument and the rule that it breaks.
@@ -134,6 +134,36 @@ impl RewardError {
             #[cfg(feature = "leases")]
             Self::Lease(_) => 503,
         }
+    }
+
+    /// The variant's name, for counting.
+    pub(crate) const fn kind(&self) -> &'static str {
+        match self {
+            Self::Invalid { .. } => "Invalid",
+            Self::InsufficientBalance { .. } => "InsufficientBalance",
+            Self::Conflict { .. } => "Conflict",
+            Self::Voided { .. } => "Voided",
+            Self::Rejected { .. } => "Rejected",
+            Self::NoBalances { .. } => "NoBalances",
+            Self::NotGranted { .. } => "NotGranted",
+            Self::StaleToken { .. } => "StaleToken",
+            Self::Blocked { .. } => "Blocked",
+            #[cfg(feature = "leases")]
+            Self::Lease(_) => "Lease",
+            Self::LeaseStoreUnavailable => "LeaseStoreUnavailable",
+            Self::PaymentUnfinished(_) => "PaymentUnfinished",
+            Self::Store(_) => "Store",
+        }
+    }
+
+    /// `remedy` is for a caller that runs under the lease which the call needs.
+    #[cfg(feature = "leases")]
+    pub(crate) fn not_acquired(error: fence_client::AcquireError, remedy: &str) -> Self {
+        let fence_client::AcquireError::WaitsForItself { name } = error else {
+            return Self::Lease(Box::new(error));
+        };
+        let problem = format!("this call would wait for the lease {name}, under which it runs; {remedy}");
+        Self::Invalid { problem }
     }
 
     pub(crate) fn invalid(cause: impl std::error::Error) -> Self {

@@ -253,6 +253,20 @@ pub enum StorageFailure {
         /// The server's or driver's error.
         source: Cause,
     },
+    /// A `player_transaction` has reached its time limit, and its connection was closed.
+    #[error("the transaction took longer than {limit:?}; SqlxLedger::transaction_timeout sets this limit")]
+    TransactionTimedOut {
+        /// The limit.
+        limit: std::time::Duration,
+    },
+    /// The server has ended a transaction whose worker had paused.
+    #[error(
+        "the transaction was idle for too long; the limit is the role's idle_in_transaction_session_timeout, or else 30 s"
+    )]
+    TransactionIdle {
+        /// The server's error.
+        source: Cause,
+    },
     /// A database setting allows acknowledged commits to be lost in a crash.
     #[error("the database runs with {setting} off, so acknowledged claims could be lost; turn it on")]
     UnsafeSetting {
@@ -367,6 +381,8 @@ impl StorageFailure {
                 | Self::RuntimeEnded
                 | Self::ServiceRefused { .. }
                 | Self::ServiceMismatch { .. }
+                | Self::TransactionTimedOut { .. }
+                | Self::TransactionIdle { .. }
         ) {
             true => self.to_string(),
             false => "the ledger's database could not complete the request".to_owned(),
@@ -387,6 +403,8 @@ impl StorageFailure {
             | Self::SpendNotVoided { .. } => true,
             Self::Files { .. }
             | Self::Database { .. }
+            | Self::TransactionIdle { .. }
+            | Self::TransactionTimedOut { .. }
             | Self::UnsafeSetting { .. }
             | Self::WriterDied
             | Self::RuntimeEnded

@@ -53,6 +53,11 @@ pub trait Backend: Debug + Send + Sync {
 
     fn reward(&self, player: PlayerId, event: RewardEventId) -> Call<'_, Option<RewardRecord>>;
 
+    /// Refuses a write that would commit beside the caller's transaction. It precedes the wait for a lease.
+    fn admit_write(&self) -> Result<(), RewardError> {
+        Ok(())
+    }
+
     /// The ledger, if this process has opened it.
     fn opened(&self) -> Option<&Ledger> {
         None

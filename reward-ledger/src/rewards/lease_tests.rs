@@ -168,6 +168,22 @@ async fn a_stale_fence_of_the_caller_succeeds_only_under_a_new_lease() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_grant_that_would_wait_for_the_lease_that_it_runs_under_is_refused_at_once() {
+    let (rewards, _store) = Rewards::for_test().await;
+    let lease = rewards.client().unwrap().lease("lock:player-42").acquire();
+    let (lease, clock) = (lease.await.unwrap(), ManualClock::new());
+    let refused = lease
+        .run(rewards.grant(42, "pack", GOLD))
+        .await
+        .unwrap()
+        .unwrap_err();
+    assert!(clock.elapsed().is_zero() && !refused.is_retryable());
+    assert!(refused.to_string().contains(".fence(lease.fence())"), "{refused}");
+    lease.run(rewards.grant(43, "pack", GOLD)).await.unwrap().unwrap();
+    assert_eq!(rewards.balance(42, "gold").await.unwrap(), 0);
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_ledger_takes_any_duration() {
     use crate::outbox::MemoryTarget;
     use crate::{MemoryStore, PublishPolicy, Publisher, Territory};

@@ -4,10 +4,8 @@ use std::future::poll_fn;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use fence_client::{AcquireError, ErrorWord, FenceClient, Lease, LeaseRequest, OwnerId};
+use fence_client::{AcquireError, ErrorWord, FenceClient, Lease, LeaseRequest};
 use tokio::sync::watch;
-#[cfg(feature = "sqlx")]
-use tokio::task::futures::TaskLocalFuture;
 use tokio::task::{JoinSet, yield_now};
 use tokio::time::{Instant, timeout};
 
@@ -26,11 +24,8 @@ const PROBE_WAIT_EVERY: Duration = Duration::from_secs(5);
 const PROBE_WAIT: Duration = Duration::from_secs(1);
 /// A process that was paused past its lease takes a new one. The bound ends a call whose TTL is always too short.
 const LEASES_PER_CALL_MAX: u32 = 3;
-
-tokio::task_local! {
-    /// The client and the player of each transaction whose work is being polled.
-    static SCOPES: Vec<(OwnerId, PlayerId)>;
-}
+const PASS_THE_FENCE: &str = "add .fence(lease.fence()) to a grant or spend, pass that fence to Rewards::fence, \
+     or make the call after the lease or the transaction has ended";
 
 #[derive(Debug, Clone)]
 pub(super) struct PlayerLeases {
@@ -67,12 +62,6 @@ impl PlayerLeases {
         self.client.settle(SETTLE_MAX).await;
     }
 
-    /// Whether the caller is the work of a `player_transaction`.
-    #[cfg(feature = "sqlx")]
-    pub(super) fn is_in_transaction() -> bool {
-        SCOPES.try_with(|_| ()).is_ok()
-    }
-
     /// Runs `write` under the player's lease. Dropping a lease releases it in the background.
     pub(super) async fn run<'a, T>(
         &self,
@@ -88,13 +77,6 @@ impl PlayerLeases {
         player: PlayerId,
         write: impl Fn(Authority) -> Call<'a, T>,
     ) -> Result<(T, Option<Lease>), RewardError> {
-        let is_held = |(owner, held): &(OwnerId, PlayerId)| *held == player && owner == self.client.owner();
-        if SCOPES.try_with(|scopes| scopes.iter().any(is_held)) == Ok(true) {
-            let problem = format!(
-                "this call would wait for the player_transaction of player {player} that it is in; call it on tx.rewards()"
-            );
-            return Err(RewardError::Invalid { problem });
-        }
         let mut leases = 0;
         loop {
             leases += 1;
@@ -106,25 +88,13 @@ impl PlayerLeases {
                 Err(AcquireError::Ended { .. } | AcquireError::AnsweredTooLate { .. }) if may_retry => {
                     continue;
                 }
-                Err(error) => return Err(RewardError::Lease(Box::new(error))),
+                Err(error) => return Err(RewardError::not_acquired(error, PASS_THE_FENCE)),
             };
             match write(Authority::Fenced(lease.fence())).await {
                 Err(RewardError::StaleToken { .. }) if may_retry && !lease.is_valid() => {}
                 result => return Ok((result?, Some(lease))),
             }
         }
-    }
-
-    /// Runs `work` for a caller that holds the player's lease. A call inside it that needs the same lease is refused.
-    #[cfg(feature = "sqlx")]
-    pub(super) fn scope<F: Future>(
-        &self,
-        player: PlayerId,
-        work: F,
-    ) -> TaskLocalFuture<Vec<(OwnerId, PlayerId)>, F> {
-        let mut scopes = SCOPES.try_with(Vec::clone).unwrap_or_default();
-        scopes.push((self.client.owner().clone(), player));
-        SCOPES.scope(scopes, work)
     }
 
     /// Returns `None` during an outage.

@@ -24,6 +24,10 @@ mod remote;
 mod requests;
 #[cfg(test)]
 pub(crate) mod tests;
+mod trace;
+#[cfg(test)]
+#[cfg(all(feature = "server", feature = "test-store"))]
+mod trace_tests;
 #[cfg(test)]
 #[cfg(feature = "postgres")]
 pub(crate) mod wallet_tests;
@@ -44,6 +48,7 @@ pub(crate) use self::remote::Problem;
 pub use self::remote::{RemoteLedger, RemoteLedgerBuilder};
 use self::requests::Request;
 pub use self::requests::{Grant, Spend};
+use self::trace::{Subject, Trace};
 use crate::event_id::RewardEventId;
 use crate::ledger::Ledger;
 use crate::reward_error::RewardError;
@@ -239,10 +244,17 @@ impl<L: RewardBackend> Rewards<L> {
         source_key: impl AsRef<str>,
         reason: impl AsRef<str>,
     ) -> Result<VoidResult, RewardError> {
-        check_source_key(source_key.as_ref())?;
+        let trace = Trace::start("VoidSource", Subject::SourceKey(source_key.as_ref()));
+        let void = self.refund_source(source_key.as_ref(), reason.as_ref());
+        trace.run(void).await
+    }
+
+    async fn refund_source(&self, source_key: &str, reason: &str) -> Result<VoidResult, RewardError> {
+        self.ledger.admit_write()?;
+        check_source_key(source_key)?;
         let void = self
             .ledger
-            .refund_source(source_key.as_ref().to_owned(), Reason::new(reason)?);
+            .refund_source(source_key.to_owned(), Reason::new(reason)?);
         void.await
             .inspect(|it| warn_if_owed(it.delivery, &it.owed, it.problem.as_deref()))
     }
@@ -276,13 +288,19 @@ impl<L: RewardBackend> Rewards<L> {
         price: i64,
         reason: impl AsRef<str>,
     ) -> Result<PartialRefundResult, RewardError> {
-        let refund = PartialRefund::new(source_key.as_ref(), refunded, price, Reason::new(reason)?)?;
-        if !refund.is_whole() {
+        let (source_key, reason) = (source_key.as_ref(), reason.as_ref());
+        let trace = Trace::start("RefundPart", Subject::SourceKey(source_key));
+        let refund = async {
+            self.ledger.admit_write()?;
+            let refund = PartialRefund::new(source_key, refunded, price, Reason::new(reason)?)?;
+            if refund.is_whole() {
+                let void = self.refund_source(source_key, reason);
+                return void.await.map(PartialRefundResult::of_void);
+            }
             let part = self.ledger.refund_part(refund).await;
-            return part.inspect(|it| warn_if_owed(it.delivery, &it.owed, it.problem.as_deref()));
-        }
-        let void = self.void_source(refund.source_key, refund.reason.as_str());
-        void.await.map(PartialRefundResult::of_void)
+            part.inspect(|it| warn_if_owed(it.delivery, &it.owed, it.problem.as_deref()))
+        };
+        trace.run_with(refund, |result| result.outcome).await
     }
 
     /// Cancels a grant or a spend, before or after it happens. It takes no lease.
@@ -307,10 +325,16 @@ impl<L: RewardBackend> Rewards<L> {
         event: impl AsRef<str>,
         reason: impl AsRef<str>,
     ) -> Result<VoidResult, RewardError> {
-        let (player, event) = parse_ids(&player.to_string(), event.as_ref())?;
-        let void = self.ledger.refund_event(player, event, Reason::new(reason)?);
-        void.await
-            .inspect(|it| warn_if_owed(it.delivery, &it.owed, it.problem.as_deref()))
+        let (player, event, reason) = (player.to_string(), event.as_ref(), reason.as_ref());
+        let trace = Trace::start("VoidEvent", Subject::Event(&player, event));
+        let void = async {
+            self.ledger.admit_write()?;
+            let (player, event) = parse_ids(&player, event)?;
+            let void = self.ledger.refund_event(player, event, Reason::new(reason)?);
+            void.await
+                .inspect(|it| warn_if_owed(it.delivery, &it.owed, it.problem.as_deref()))
+        };
+        trace.run(void).await
     }
 
     /// Returns an event that was granted, spent or voided.
@@ -334,8 +358,13 @@ impl<L: RewardBackend> Rewards<L> {
         player: impl Display,
         event: impl AsRef<str>,
     ) -> Result<Option<RewardRecord>, RewardError> {
-        let (player, event) = parse_ids(&player.to_string(), event.as_ref())?;
-        self.ledger.reward(player, event).await
+        let (player, event) = (player.to_string(), event.as_ref());
+        let trace = Trace::start("Get", Subject::Event(&player, event));
+        let read = async {
+            let (player, event) = parse_ids(&player, event)?;
+            self.ledger.reward(player, event).await
+        };
+        trace.run(read).await
     }
 
     /// Waits until a [`Ledger`] is closed, or stopped by a storage error. The process should then exit. On an sqlx pool or

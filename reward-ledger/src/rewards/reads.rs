@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::Rewards;
 use super::backend::{Call, Reads, RewardReader};
+use super::trace::{Subject, Trace};
 use crate::limits::QUERY_ROWS_MAX;
 use crate::reward_error::RewardError;
 use crate::types::{Amounts, ClaimId, HistoryPage, Item, PlayerId};
@@ -30,8 +31,12 @@ impl<L: RewardReader> Rewards<L> {
     /// [`RewardError::NoBalances`] unless the ledger [keeps balances](crate::Ledger::keep_balances).
     /// With a wallet function, read its table instead.
     pub async fn balance(&self, player: impl Display, item: impl AsRef<str>) -> Result<i64, RewardError> {
-        let player = PlayerId::parse_untyped(&player.to_string())?;
-        self.ledger.balance(player, Item::new(item)?).await
+        let (player, item) = (player.to_string(), item.as_ref());
+        let read = async {
+            let player = PlayerId::parse_untyped(&player)?;
+            self.ledger.balance(player, Item::new(item)?).await
+        };
+        Trace::start("Balance", Subject::Player(&player)).run(read).await
     }
 
     /// Returns the balance of each item that the player has ever had, including those that are now zero.
@@ -39,8 +44,9 @@ impl<L: RewardReader> Rewards<L> {
     /// # Errors
     /// As [`Rewards::balance`].
     pub async fn balances(&self, player: impl Display) -> Result<Amounts, RewardError> {
-        let player = PlayerId::parse_untyped(&player.to_string())?;
-        self.ledger.balances(player).await
+        let player = player.to_string();
+        let read = async { self.ledger.balances(PlayerId::parse_untyped(&player)?).await };
+        Trace::start("Balances", Subject::Player(&player)).run(read).await
     }
 
     /// Returns a page of the player's entries, newest first. Its cost does not depend on how many the player has.
@@ -92,6 +98,15 @@ impl History {
         self.limit = entries;
         self
     }
+
+    async fn read(&self) -> Result<HistoryPage, RewardError> {
+        if !(1..=QUERY_ROWS_MAX).contains(&self.limit) {
+            let problem = format!("the limit must be from 1 to {QUERY_ROWS_MAX}, not {}", self.limit);
+            return Err(RewardError::Invalid { problem });
+        }
+        let player = PlayerId::parse_untyped(&self.player)?;
+        self.ledger.history(player, self.before, self.limit).await
+    }
 }
 
 impl IntoFuture for History {
@@ -100,12 +115,8 @@ impl IntoFuture for History {
 
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(async move {
-            if !(1..=QUERY_ROWS_MAX).contains(&self.limit) {
-                let problem = format!("the limit must be from 1 to {QUERY_ROWS_MAX}, not {}", self.limit);
-                return Err(RewardError::Invalid { problem });
-            }
-            let player = PlayerId::parse_untyped(&self.player)?;
-            self.ledger.history(player, self.before, self.limit).await
+            let trace = Trace::start("History", Subject::Player(&self.player));
+            trace.run(self.read()).await
         })
     }
 }

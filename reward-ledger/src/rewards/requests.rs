@@ -5,6 +5,7 @@ use std::sync::Arc;
 use lease_core::Fence;
 
 use super::backend::Call;
+use super::trace::{Subject, Trace};
 use super::{AnyRewards, parse_ids};
 use crate::core::spend;
 use crate::reward_error::RewardError;
@@ -121,6 +122,13 @@ impl Spend<'_> {
         self.request.extras.metadata.insert(key.into(), value.into());
         self
     }
+
+    fn bundle(&self) -> Result<Bundle, RewardError> {
+        let (claim, cost) = self.request.validate("cost")?;
+        check_spend_event(&self.request.event)?;
+        let items = self.items.as_ref().map_err(InvalidField::clone)?;
+        Ok(spend::entries(&claim, &cost, items)?)
+    }
 }
 
 impl<'a> IntoFuture for Grant<'a> {
@@ -128,7 +136,7 @@ impl<'a> IntoFuture for Grant<'a> {
     type IntoFuture = Call<'a, RewardResult>;
 
     fn into_future(self) -> Self::IntoFuture {
-        Box::pin(async move { self.request.send(&self.bundle()?).await })
+        Box::pin(async move { self.request.run("Grant", self.bundle()).await })
     }
 }
 
@@ -137,12 +145,7 @@ impl<'a> IntoFuture for Spend<'a> {
     type IntoFuture = Call<'a, RewardResult>;
 
     fn into_future(self) -> Self::IntoFuture {
-        Box::pin(async move {
-            let (claim, cost) = self.request.validate("cost")?;
-            check_spend_event(&self.request.event)?;
-            let bundle = spend::entries(&claim, &cost, &self.items?)?;
-            self.request.send(&bundle).await
-        })
+        Box::pin(async move { self.request.run("Spend", self.bundle()).await })
     }
 }
 
@@ -189,8 +192,17 @@ impl<'a> Request<'a> {
         self.into_spend()
     }
 
-    async fn send(&self, bundle: &Bundle) -> Result<RewardResult, RewardError> {
-        let result = self.write(bundle).await;
+    async fn run(
+        &self,
+        call: &'static str,
+        bundle: Result<Bundle, RewardError>,
+    ) -> Result<RewardResult, RewardError> {
+        let trace = Trace::start(call, Subject::Event(&self.player, &self.event));
+        let write = async {
+            self.rewards.ledger.admit_write()?;
+            self.write(&bundle?).await
+        };
+        let result = trace.run_with(write, |result| result.outcome).await;
         if result.as_ref().is_err_and(RewardError::is_retryable) {
             // A closed ledger fails at once, and a caller that retries must not keep its process from stopping.
             tokio::task::yield_now().await;

@@ -12,7 +12,7 @@ use sqlx::{PgConnection, PgPool, Postgres};
 use super::leaks::{self, began_its_transaction, only_leaks};
 use super::replication::Replication;
 use super::schemas::Schemas;
-use super::statements::{Access, Input, Statement, classify, not_applied};
+use super::statements::{Access, Input, Statement, classify, not_applied, text_constant};
 use crate::error::Certainty;
 use crate::reward_error::RewardError;
 use crate::store::sql_calls::{
@@ -51,11 +51,13 @@ pub(super) struct Pooled<'a> {
     schema: Option<Arc<str>>,
 }
 
-struct Held {
-    connection: PoolConnection<Postgres>,
+/// A connection from the pool, which is closed when it is dropped unless it is reusable.
+#[derive(Debug)]
+pub(super) struct Held {
+    pub(super) connection: PoolConnection<Postgres>,
     /// False while a statement is in flight, and after a failure. After a failover, the connection may be silent or
     /// read-only, and the pool would wait for it without a limit.
-    is_reusable: bool,
+    pub(super) is_reusable: bool,
 }
 
 /// A statement that has yet to get its schema.
@@ -94,22 +96,23 @@ impl Connections {
     }
 
     /// Returns a connection on which the ledger can begin a transaction of its own.
-    pub(super) async fn connect_for_transaction(&self) -> Result<PoolConnection<Postgres>, RewardError> {
+    pub(super) async fn connect_for_transaction(&self) -> Result<Held, RewardError> {
         for _ in 0..self.tries() {
-            let mut connection = self.acquire().await?;
-            if !self.is_leaked(&mut connection).await? {
-                return Ok(connection);
+            let mut held = self.hold().await?;
+            held.is_reusable = false;
+            held.is_reusable = !self.is_leaked(&mut held.connection).await?;
+            if held.is_reusable {
+                return Ok(held);
             }
-            connection.close_on_drop();
         }
         Err(only_leaks())
     }
 
     /// Like [`Connections::connect_for_transaction`], but refuses to end a transaction that the pool has begun on purpose.
-    pub(super) async fn connect_outside_transaction(&self) -> Result<PoolConnection<Postgres>, RewardError> {
-        let mut connection = self.connect_for_transaction().await?;
+    pub(super) async fn connect_outside_transaction(&self) -> Result<Held, RewardError> {
+        let mut held = self.connect_for_transaction().await?;
         if self.open_transactions == OpenTransactions::Intended
-            && leaks::is_in_transaction(&mut connection).await?
+            && leaks::is_in_transaction(&mut held.connection).await?
         {
             let problem =
                 "this call would commit the transaction that the pool has begun; use a pool without one";
@@ -117,16 +120,12 @@ impl Connections {
                 problem: problem.to_owned(),
             });
         }
-        Ok(connection)
-    }
-
-    async fn acquire(&self) -> Result<PoolConnection<Postgres>, RewardError> {
-        Box::pin(self.pool.acquire()).await.map_err(not_applied)
+        Ok(held)
     }
 
     async fn hold(&self) -> Result<Held, RewardError> {
         Ok(Held {
-            connection: self.acquire().await?,
+            connection: Box::pin(self.pool.acquire()).await.map_err(not_applied)?,
             is_reusable: true,
         })
     }
@@ -221,7 +220,7 @@ impl GroupWriter for Connections {
             let rows = if size == 1 {
                 pooled.write(GRANT_MANY, &[Some(&argument)]).await
             } else {
-                let text = format!("convert_from(decode('{}', 'hex'), 'UTF8')", hex::encode(argument));
+                let text = text_constant(&argument);
                 let (call, input) = (GRANT_MANY.replace("$1", &text), Input::Constant(slow_after(size)));
                 pooled.run(Access::Write, &call, input).await
             };

@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
+use fence_client::testing::TestStore;
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
 use sqlx::{Connection as _, Executor as _, PgPool};
 use test_servers::clock::eventually;
 use tokio::task::JoinSet;
 
 use super::tests::wait_for_a_row;
+use crate::error::Cause;
 use crate::rewards::wallet_tests::{balance, register_wallet};
 use crate::testing::server::{PostgresPair, execute};
 use crate::{Ledger, PostgresConfig, PostgresStore, RewardError, RewardOutcome, Rewards, SqlxLedger};
@@ -300,4 +302,48 @@ async fn a_commit_is_unknown_if_its_second_wait_for_the_standby_is_cut_off() {
     }
     pair.kill().await.unwrap();
     assert_unknown(grant.await);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_primary_that_freezes_during_the_games_statement_frees_the_player() {
+    let (mut pair, store) = (PostgresPair::start().await.unwrap(), TestStore::start().await);
+    let (pool, unfenced) = shop(&pair, PgPoolOptions::new().max_connections(1)).await;
+    let rewards = Rewards::new(unfenced.ledger().clone(), store.client());
+    let stuck = rewards.player_transaction(42, async |tx| {
+        tx.rewards().grant(42, "stuck", GOLD).await?;
+        pair.freeze().await?;
+        tokio::time::pause();
+        Ok::<_, Cause>(tx.execute("SELECT").await?)
+    });
+    let stuck = tokio::time::timeout(Duration::from_secs(120), Box::pin(stuck)).await;
+    tokio::time::resume();
+    assert!(stuck.unwrap().unwrap_err().to_string().contains("25s"));
+
+    pair.promote().await.unwrap();
+    pool.set_connect_options(primary_options(&pair));
+    rewards.grant(42, "next", GOLD).await.unwrap();
+    assert_eq!(balance(&primary_url(&pair), "gold").await, 1500);
+}
+
+/// It needs TCP. On a Unix socket, the worker's next write fails before it has read the server's last message.
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_paused_transaction_lets_a_refund_pass_and_names_its_limit() {
+    let pair = PostgresPair::start().await.unwrap();
+    let (pool, rewards) = shop(&pair, PgPoolOptions::new()).await;
+    let refunds = Rewards::unfenced(SqlxLedger::new(pool));
+    let paused = rewards.player_transaction(42, async |tx| {
+        tx.rewards().grant(42, "paused", GOLD).await?;
+        tx.execute("SET LOCAL idle_in_transaction_session_timeout = 50")
+            .await?;
+        Ok::<_, Cause>(refunds.void_source("pi_1", "refunded").await?)
+    });
+    let error = *paused.await.unwrap_err().downcast::<RewardError>().unwrap();
+    assert!(error.is_retryable() && !error.may_have_applied(), "{error:?}");
+    assert!(
+        error.to_string().contains("idle_in_transaction_session_timeout"),
+        "{error:?}"
+    );
+    assert_eq!(balance(&primary_url(&pair), "gold").await, 500);
 }

@@ -3,12 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use sqlx::{AssertSqlSafe, Connection as _, Executor as _, PgPool, Postgres};
+use sqlx::{AssertSqlSafe, Connection as _, PgPool};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 
 use super::connections::{Connections, OpenTransactions, Pooled};
-use super::statements::{fetch, not_applied, not_installed, not_kept, send_grant};
+use super::running_work;
+use super::statements::{fetch, not_applied, not_installed, not_kept, send_grant, text_constant};
+use super::time_limits::{BEGIN, DEFAULT_TRANSACTION_TIMEOUT};
 use crate::error::Certainty;
 use crate::event_id::RewardEventId;
 use crate::reward_error::RewardError;
@@ -22,9 +24,6 @@ use crate::types::{
     VoidResult,
 };
 
-pub(super) const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED";
-const SELECT_SCHEMA: &str =
-    "SELECT set_config('reward.schema', $1, true), set_config('reward.default_schema', $2, true)";
 const KEEP_BALANCES: &str = "ledger_keep_balances()";
 const KEEP_AND_CREDIT: &str = "ledger_keep_balances(pending => 'credit')";
 const USE_OUTBOX: &str = "ledger_use_outbox()";
@@ -54,6 +53,7 @@ pub struct SqlxLedger {
     /// `None` if each call has its own statement.
     groups: Option<Arc<Groups>>,
     blocked_turn: Arc<Semaphore>,
+    pub(super) transaction_timeout: Duration,
 }
 
 impl SqlxLedger {
@@ -68,6 +68,7 @@ impl SqlxLedger {
             connections,
             groups: None,
             blocked_turn: Arc::new(Semaphore::new(1)),
+            transaction_timeout: DEFAULT_TRANSACTION_TIMEOUT,
         }
     }
 
@@ -102,6 +103,18 @@ impl SqlxLedger {
         Self { groups: None, ..self }
     }
 
+    /// Sets how long a [`player_transaction`](crate::Rewards::player_transaction) can take once it has its lease, from
+    /// its wait for a connection to its commit. Default: 25 s.
+    ///
+    /// A pause between two statements still ends the transaction after 30 s, unless the database role has a timeout.
+    #[must_use]
+    pub fn transaction_timeout(self, limit: Duration) -> Self {
+        Self {
+            transaction_timeout: limit,
+            ..self
+        }
+    }
+
     /// Lets a call run in the transaction that a connection from the pool is already in, as in a test's pool that begins
     /// one and never commits. **A success then lasts only if that transaction commits.**
     ///
@@ -113,6 +126,7 @@ impl SqlxLedger {
             self.connections.schemas.named.clone(),
         );
         let ledger = Self::on(Connections::new(pool, named, OpenTransactions::Intended));
+        let ledger = ledger.transaction_timeout(self.transaction_timeout);
         match self.groups {
             Some(_) => ledger.with_shared_statements(),
             None => ledger,
@@ -127,17 +141,17 @@ impl SqlxLedger {
     /// # Cancel safety
     /// Safe: migrations run in one transaction.
     pub async fn install_schema(&self) -> Result<(), RewardError> {
-        let mut connection = Box::pin(self.connections.connect_for_transaction()).await?;
-        let mut transaction = connection.begin_with(BEGIN).await.map_err(not_applied)?;
-        let named = self.connections.schemas.named.as_deref().unwrap_or_default();
-        let select = sqlx::query::<Postgres>(SELECT_SCHEMA)
-            .bind(named)
-            .bind(DEFAULT_SCHEMA);
-        transaction.execute(select).await.map_err(not_applied)?;
-        transaction
-            .execute(sqlx::raw_sql(AssertSqlSafe(installer::statement(MIGRATIONS))))
-            .await
-            .map_err(not_installed)?;
+        self.admit_write()?;
+        let named = text_constant(self.connections.schemas.named.as_deref().unwrap_or_default());
+        // sqlx logs the whole text of a slow statement, except for the one that begins a transaction.
+        let statements = format!(
+            "{BEGIN}; SELECT set_config('reward.schema', {named}, true), \
+             set_config('reward.default_schema', '{DEFAULT_SCHEMA}', true);\n{}",
+            installer::statement(MIGRATIONS)
+        );
+        let mut held = Box::pin(self.connections.connect_for_transaction()).await?;
+        let installed = held.connection.begin_with(AssertSqlSafe(statements));
+        let transaction = installed.await.map_err(not_installed)?;
         transaction
             .commit()
             .await
@@ -181,8 +195,9 @@ impl SqlxLedger {
 
     /// Calls a function that chooses where entries go.
     async fn choose(&self, function: &'static str) -> Result<(), RewardError> {
-        let mut connection = Box::pin(self.connections.connect_for_transaction()).await?;
-        let mut transaction = connection.begin_with(BEGIN).await.map_err(not_applied)?;
+        self.admit_write()?;
+        let mut held = Box::pin(self.connections.connect_for_transaction()).await?;
+        let mut transaction = held.connection.begin_with(BEGIN).await.map_err(not_applied)?;
         let schema = self.connections.schemas.find_current(&mut transaction).await?;
         // After an import, keeping balances reads every entry, so this has no time limit.
         let kept = fetch(&mut transaction, &schema, function, &[]).await;
@@ -242,5 +257,9 @@ impl Backend for SqlxLedger {
     fn reward(&self, player: PlayerId, event: RewardEventId) -> Call<'_, Option<RewardRecord>> {
         let player = player.to_string();
         Box::pin(async move { sql_calls::get(&mut self.connect().await?, &player, event.as_str()).await })
+    }
+
+    fn admit_write(&self) -> Result<(), RewardError> {
+        running_work::admit_write(&self.connections)
     }
 }

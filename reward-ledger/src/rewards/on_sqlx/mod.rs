@@ -38,6 +38,7 @@ mod player_transaction;
 mod player_transaction_tests;
 mod reads;
 mod replication;
+mod running_work;
 mod schemas;
 mod statements;
 #[cfg(test)]
@@ -46,6 +47,7 @@ mod tenant_tests;
 #[cfg(test)]
 #[cfg(all(feature = "postgres", feature = "test-store"))]
 mod tests;
+mod time_limits;
 mod transaction;
 
 use std::sync::Arc;

@@ -5,23 +5,30 @@ use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
 use lease_core::Fence;
-use sqlx::{PgConnection, PgTransaction, SqlStr};
+use sqlx::PgConnection;
+use sqlx::postgres::PgTransactionManager;
+use sqlx_core::transaction::TransactionManager as _;
 
-use super::connections::{Connections, bounded};
-use super::ledger::BEGIN;
+use super::connections::{Connections, Held};
 use super::statements::not_applied;
-use super::{SqlxLedger, SqlxTransaction};
+use super::time_limits::{Deadline, begin_within};
+use super::transaction::LastCommit;
+use super::{SqlxLedger, SqlxTransaction, running_work};
+use crate::error::Certainty;
 use crate::reward_error::RewardError;
 use crate::rewards::Rewards;
-use crate::rewards::backend::Call;
+use crate::rewards::backend::{Backend as _, Call};
+use crate::rewards::trace::{Outcome, Subject, Trace};
 use crate::types::{Authority, PlayerId};
 
 /// The transaction of [`Rewards::player_transaction`]. It dereferences to its connection, as sqlx's transactions do.
 #[derive(Debug)]
 pub struct PlayerTransaction {
-    transaction: PgTransaction<'static>,
+    /// Closed unless the transaction is [released](Self::release), which sqlx's own transaction does not allow.
+    held: Held,
     ledger: Arc<Connections>,
     fence: Option<Fence>,
+    deadline: Deadline,
 }
 
 impl Rewards<SqlxLedger> {
@@ -29,7 +36,10 @@ impl Rewards<SqlxLedger> {
     /// lease. If `work` fails, the transaction rolls back. With [`Rewards::unfenced`], it only locks the player.
     ///
     /// The lease's next holder ends the transaction of a paused worker. A commit that succeeds is a success, even if the
-    /// lease was lost meanwhile.
+    /// lease was lost meanwhile. The transaction is [limited to 25 s](SqlxLedger::transaction_timeout).
+    ///
+    /// Inside `work`, write through [`PlayerTransaction::rewards`]. A write on this ledger or one of its clones would commit
+    /// by itself, so it is refused, and the transaction fails.
     ///
     /// ```no_run
     /// # use reward_ledger::{Rewards, SqlxLedger};
@@ -47,21 +57,43 @@ impl Rewards<SqlxLedger> {
     /// with the same ids.
     ///
     /// # Cancel safety
-    /// A dropped call commits everything or nothing, and releases its lease.
+    /// A dropped call commits everything or nothing, releases its lease, and closes its connection.
     pub async fn player_transaction<T, E: From<RewardError>>(
         &self,
         player: impl Display,
         work: impl AsyncFnOnce(&mut PlayerTransaction) -> Result<T, E>,
     ) -> Result<T, E> {
-        let player = PlayerId::parse_untyped(&player.to_string()).map_err(RewardError::from)?;
+        let player = player.to_string();
+        let trace = Trace::start("PlayerTransaction", Subject::Player(&player));
+        let outcome_of = |result: &Result<T, E>| match result {
+            Ok(_) => Outcome::Done,
+            Err(_) => Outcome::Error,
+        };
+        trace.run_with(self.transact(&player, work), outcome_of).await?
+    }
+
+    /// The inner result is that of `work`.
+    async fn transact<T, E: From<RewardError>>(
+        &self,
+        player: &str,
+        work: impl AsyncFnOnce(&mut PlayerTransaction) -> Result<T, E>,
+    ) -> Result<Result<T, E>, RewardError> {
+        self.ledger.admit_write()?;
+        let player = PlayerId::parse_untyped(player)?;
         let begin = |authority| PlayerTransaction::begin(&self.ledger, player, authority);
         #[cfg(feature = "leases")]
-        if let Some(leases) = &self.leases {
-            let (transaction, _lease) = leases.hold(player, begin).await?;
-            return leases.scope(player, transaction.run(work)).await;
-        }
+        let (transaction, lease) = match &self.leases {
+            Some(leases) => leases.hold(player, begin).await?,
+            None => (begin(Authority::Unfenced).await?, None),
+        };
+        #[cfg(not(feature = "leases"))]
         let transaction = begin(Authority::Unfenced).await?;
-        transaction.run(work).await
+        let run = Box::pin(transaction.run(work));
+        #[cfg(feature = "leases")]
+        if let Some(lease) = &lease {
+            return lease.scope(run).await;
+        }
+        run.await
     }
 }
 
@@ -69,41 +101,86 @@ impl PlayerTransaction {
     /// Returns the ledger's calls in this transaction, under its lease.
     #[must_use]
     pub fn rewards(&mut self) -> Rewards<SqlxTransaction<'_>> {
-        let mut joined = SqlxTransaction::new(&mut self.transaction, Arc::clone(&self.ledger));
+        let mut joined = SqlxTransaction::new(&mut self.held.connection, Arc::clone(&self.ledger));
         joined.fence.clone_from(&self.fence);
         Rewards::unfenced(joined)
     }
 
     fn begin(ledger: &SqlxLedger, player: PlayerId, authority: Authority) -> Call<'_, Self> {
-        Box::pin(bounded(async move {
+        let deadline = Deadline::after(ledger.transaction_timeout);
+        let begin = Box::pin(async move {
             // Unlike the pool's `begin`, this never continues a leaked transaction.
-            let connection = ledger.connections.connect_outside_transaction().await?;
-            let transaction = PgTransaction::begin(connection, Some(SqlStr::from_static(BEGIN))).await;
+            let mut held = ledger.connections.connect_outside_transaction().await?;
+            held.is_reusable = false;
+            let statement = Some(begin_within(ledger.transaction_timeout));
+            let begun = PgTransactionManager::begin(&mut held.connection, statement);
+            begun.await.map_err(not_applied)?;
             let mut begun = Self {
-                transaction: transaction.map_err(not_applied)?,
+                held,
                 ledger: Arc::clone(&ledger.connections),
                 fence: None,
+                deadline,
             };
-            if let Authority::Fenced(fence) = authority {
-                begun.rewards().ledger.take_over(&fence).await?;
-                begun.fence = Some(fence);
+            match begun.lock(player, authority).await {
+                Ok(()) => Ok(begun),
+                Err(error) => Err(begun.fail(error)),
             }
-            begun.rewards().ledger.lock_player(player).await?;
-            Ok(begun)
-        }))
+        });
+        Box::pin(async move { deadline.enforce(Certainty::NotApplied, begin).await? })
+    }
+
+    async fn lock(&mut self, player: PlayerId, authority: Authority) -> Result<(), RewardError> {
+        if let Authority::Fenced(fence) = authority {
+            self.rewards().ledger.take_over(&fence).await?;
+            self.fence = Some(fence);
+        }
+        self.rewards().ledger.lock_player(player).await
     }
 
     async fn run<T, E: From<RewardError>>(
         mut self,
         work: impl AsyncFnOnce(&mut Self) -> Result<T, E>,
-    ) -> Result<T, E> {
-        let value = work(&mut self).await?;
-        self.commit().await?;
-        Ok(value)
+    ) -> Result<Result<T, E>, RewardError> {
+        let (deadline, ledger) = (self.deadline, Arc::clone(&self.ledger));
+        let work = running_work::run(ledger, work(&mut self));
+        let value = match deadline.enforce(Certainty::NotApplied, work).await? {
+            Ok(value) => value,
+            Err(error) => {
+                self.release();
+                return Ok(Err(error));
+            }
+        };
+        deadline.enforce(Certainty::Unknown, self.commit()).await??;
+        Ok(Ok(value))
     }
 
-    fn commit(self) -> Call<'static, ()> {
-        Box::pin(async move { bounded(super::transaction::commit(self.transaction, &self.ledger)).await })
+    fn commit(mut self) -> Call<'static, ()> {
+        Box::pin(async move {
+            let connection = &mut *self.held.connection;
+            let committed = match LastCommit::prepare(connection, &self.ledger).await {
+                Ok(last) => last.send(PgTransactionManager::commit(connection)).await,
+                Err(error) => Err(error),
+            };
+            if let Err(error) = committed {
+                return Err(self.fail(error));
+            }
+            self.release();
+            Ok(())
+        })
+    }
+
+    /// Keeps the connection after a refusal, but not after a failure of the database.
+    fn fail(self, error: RewardError) -> RewardError {
+        if !matches!(error, RewardError::Store(_)) {
+            self.release();
+        }
+        error
+    }
+
+    /// Returns the connection to the pool, which rolls back what is not committed.
+    fn release(mut self) {
+        PgTransactionManager::start_rollback(&mut self.held.connection);
+        self.held.is_reusable = true;
     }
 }
 
@@ -111,12 +188,12 @@ impl Deref for PlayerTransaction {
     type Target = PgConnection;
 
     fn deref(&self) -> &PgConnection {
-        &self.transaction
+        &self.held.connection
     }
 }
 
 impl DerefMut for PlayerTransaction {
     fn deref_mut(&mut self) -> &mut PgConnection {
-        &mut self.transaction
+        &mut self.held.connection
     }
 }

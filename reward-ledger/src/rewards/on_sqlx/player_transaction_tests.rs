@@ -1,13 +1,17 @@
 //! Transactions that the ledger begins and commits.
 
+use std::collections::BTreeSet;
 use std::error::Error;
+use std::time::Duration;
 
 use fence_client::testing::TestStore;
 use sqlx::PgPool;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
-use super::tests::database;
+use super::tests::{database, wait_for_a_row};
+use crate::clock::timer_now;
+use crate::rewards::tests::fence;
 use crate::testing::server::execute;
 use crate::{PlayerTransaction, RewardError, Rewards, SqlxLedger};
 
@@ -80,21 +84,126 @@ async fn the_work_commits_or_rolls_back_whole_under_the_players_lease() {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
-async fn a_call_that_would_wait_for_its_own_transaction_is_refused_at_once() {
+async fn the_work_cannot_write_through_any_clone_of_its_ledger() {
     let (url, _, _, rewards) = game(3).await;
-    let outer = rewards.player_transaction(42, async |tx| {
-        let inner = rewards.player_transaction(43, async |_| rewards.grant(42, "nested", GOLD).await);
-        for refused in [inner.await, rewards.grant(42, "own", GOLD).await] {
+    let ledger = rewards.ledger().clone().with_shared_statements();
+    let unfenced = Rewards::unfenced(ledger.clone());
+    let failed = unfenced.player_transaction(42, async |tx| {
+        for refused in [
+            rewards.grant(42, "own", GOLD).await.map(drop),
+            rewards.grant(43, "fenced", GOLD).fence(fence(1)).await.map(drop),
+            unfenced.grant(43, "unfenced", GOLD).await.map(drop),
+            ledger.install_schema().await,
+            ledger.keep_balances().await,
+        ] {
             let refused = refused.unwrap_err();
             assert!(!refused.is_retryable() && refused.to_string().contains("tx.rewards()"));
         }
-        rewards.grant(44, "other", GOLD).await?;
         finish(tx, "first").await
     });
-    // A call beside the work only waits for its turn.
+    Box::pin(failed).await.unwrap_err();
+    assert_stored(&url, &rewards, &[], 0).await;
+    assert_eq!(rewards.balance(43, "gold").await.unwrap(), 0);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn reads_other_ledgers_and_calls_beside_the_work_are_not_refused() {
+    let (url, pool, _, rewards) = game(3).await;
+    let other = Rewards::new(SqlxLedger::new(pool), rewards.client().unwrap().clone());
+    let outer = rewards.player_transaction(42, async |tx| {
+        other.grant(43, "other", GOLD).await?;
+        assert_eq!(rewards.balance(43, "gold").await?, 500);
+        let own_lease = other.grant(42, "other", GOLD).await.unwrap_err();
+        assert!(own_lease.to_string().contains("would wait"), "{own_lease}");
+        finish(tx, "first").await
+    });
     let (outer, beside) = tokio::join!(outer, rewards.grant(42, "beside", GOLD).into_future());
     assert!(outer.unwrap() && beside.unwrap().fenced);
     assert_stored(&url, &rewards, &["first"], 1_000).await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_statement_that_hangs_frees_the_player_and_the_connection_at_the_limit() {
+    for (changed, seconds) in [(None, 25), (Some(Duration::from_secs(40)), 40)] {
+        let (url, _, store, rewards) = game(1).await;
+        let ledger = rewards.ledger().clone();
+        let ledger = changed.into_iter().fold(ledger, SqlxLedger::transaction_timeout);
+        let (limited, started) = (Rewards::new(ledger, store.client()), timer_now());
+        let stuck = limited.player_transaction(42, async |tx| {
+            finish(tx, "stuck").await?;
+            let limit = sqlx::query_scalar::<_, String>("SHOW statement_timeout");
+            assert_eq!(limit.fetch_one(&mut **tx).await?, format!("{seconds}s"));
+            tokio::time::pause();
+            sqlx::raw_sql("SELECT pg_sleep(600)").execute(&mut **tx).await?;
+            Ok::<(), Failure>(())
+        });
+        let error = *stuck.await.unwrap_err().downcast::<RewardError>().unwrap();
+        tokio::time::resume();
+        assert!((seconds..seconds + 5).contains(&started.elapsed().as_secs()));
+        assert!(error.is_retryable() && !error.may_have_applied(), "{error:?}");
+        assert!(error.to_string().contains("transaction_timeout"), "{error}");
+        // This needs the player's lease, and the pool's only connection.
+        let next = rewards.player_transaction(42, async |tx| finish(tx, "next").await);
+        next.await.unwrap();
+        assert_stored(&url, &rewards, &["next"], 500).await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_commit_that_hangs_has_an_unknown_outcome_at_the_limit() {
+    let (url, _, _, rewards) = game(1).await;
+    let slow_commit =
+        "CREATE FUNCTION hang() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(600); END';
+        CREATE CONSTRAINT TRIGGER hang AFTER INSERT ON quest INITIALLY DEFERRED FOR EACH ROW
+            WHEN (NEW.name = 'stuck') EXECUTE FUNCTION hang()";
+    execute(&url, slow_commit).await.unwrap();
+    let stuck = rewards.player_transaction(42, async |tx| finish(tx, "stuck").await);
+    let (stuck, ()) = tokio::join!(stuck, async {
+        let sleeping =
+            "SELECT 1 FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'PgSleep'";
+        wait_for_a_row(&url, sleeping).await;
+        tokio::time::pause();
+    });
+    tokio::time::resume();
+    let error = *stuck.unwrap_err().downcast::<RewardError>().unwrap();
+    assert!(
+        error.may_have_applied() && error.to_string().contains("25s"),
+        "{error:?}"
+    );
+    rewards.grant(42, "next", GOLD).await.unwrap();
+    assert_stored(&url, &rewards, &[], 500).await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_transaction_timeout_of_postgres_17_replaces_the_idle_limit() {
+    let (_, pool, _, rewards) = game(1).await;
+    let set = "SELECT set_config(name, '80s', false) FROM pg_settings WHERE name = 'transaction_timeout'";
+    let has_timeout = sqlx::query(set).fetch_optional(&pool).await.unwrap().is_some();
+    let limit = rewards.player_transaction(42, async |tx| {
+        let show = sqlx::query_scalar::<_, String>("SHOW idle_in_transaction_session_timeout");
+        Ok::<_, Failure>(show.fetch_one(&mut **tx).await?)
+    });
+    assert_eq!(limit.await.unwrap(), if has_timeout { "0" } else { "30s" });
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn the_connection_is_kept_after_a_commit_and_after_the_works_error() {
+    let (_, _, _, rewards) = game(1).await;
+    let mut sessions = BTreeSet::new();
+    for result in [Ok(()), Err("no"), Ok(())] {
+        let ended = rewards.player_transaction(42, async |tx| {
+            let session = sqlx::query_scalar::<_, i32>("SELECT pg_backend_pid()");
+            sessions.insert(session.fetch_one(&mut **tx).await?);
+            result.map_err(Failure::from)
+        });
+        assert_eq!(ended.await.is_ok(), result.is_ok());
+    }
+    assert_eq!(sessions.len(), 1);
 }
 
 #[tokio::test]

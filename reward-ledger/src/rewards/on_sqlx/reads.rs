@@ -8,6 +8,7 @@ use super::{SqlxLedger, SqlxTransaction};
 use crate::reward_error::RewardError;
 use crate::rewards::Rewards;
 use crate::rewards::backend::{Call, Reads};
+use crate::rewards::trace::{Subject, Trace};
 use crate::store::sql_calls::{Driver, decode};
 use crate::types::{Amounts, ClaimId, HistoryEntry, HistoryPage, Item, PlayerId};
 
@@ -55,8 +56,12 @@ impl Rewards<SqlxTransaction<'_>> {
     /// # Errors
     /// [`RewardError::NoBalances`] unless the ledger [keeps balances](SqlxLedger::keep_balances).
     pub async fn balance(&self, player: impl Display, item: impl AsRef<str>) -> Result<i64, RewardError> {
-        let player = PlayerId::parse_untyped(&player.to_string())?;
-        balance(&mut self.ledger.clone(), player, &Item::new(item)?).await
+        let (player, item) = (player.to_string(), item.as_ref());
+        let read = async {
+            let player = PlayerId::parse_untyped(&player)?;
+            balance(&mut self.ledger.clone(), player, &Item::new(item)?).await
+        };
+        Trace::start("Balance", Subject::Player(&player)).run(read).await
     }
 
     /// Returns the balance of each item that the player has ever had, including the changes of this transaction.
@@ -64,8 +69,12 @@ impl Rewards<SqlxTransaction<'_>> {
     /// # Errors
     /// [`RewardError::NoBalances`] unless the ledger [keeps balances](SqlxLedger::keep_balances).
     pub async fn balances(&self, player: impl Display) -> Result<Amounts, RewardError> {
-        let player = PlayerId::parse_untyped(&player.to_string())?;
-        balances(&mut self.ledger.clone(), player, None).await
+        let player = player.to_string();
+        let read = async {
+            let player = PlayerId::parse_untyped(&player)?;
+            balances(&mut self.ledger.clone(), player, None).await
+        };
+        Trace::start("Balances", Subject::Player(&player)).run(read).await
     }
 }
 

@@ -17,6 +17,8 @@ const SCHEMA_STATES: [&str; 3] = ["3F000", "42501", "42883"];
 const SERVER_CLASSES: [&str; 7] = ["25", "40", "53", "55", "57", "58", "XX"];
 /// The SQLSTATE with which the installer refuses a database that needs an operator.
 const INSTALLER_STATE: &str = "55000";
+/// The SQLSTATE with which the server ends, and rolls back, an idle transaction.
+const IDLE_STATE: &str = "25P03";
 /// The problem of a call that the server chose as the victim of a deadlock.
 pub(super) const DEADLOCK: &str =
     "a deadlock (SQLSTATE 40P01) ended the call; nothing was stored, so roll back and repeat the transaction";
@@ -83,6 +85,11 @@ impl Statement<'_> {
     }
 }
 
+/// An SQL expression for this text, which does not depend on the session's rules for quoting.
+pub(super) fn text_constant(text: &str) -> String {
+    format!("convert_from(decode('{}', 'hex'), 'UTF8')", hex::encode(text))
+}
+
 /// Calls a function in a transaction.
 pub(super) async fn fetch(
     connection: &mut PgConnection,
@@ -132,6 +139,9 @@ pub(super) fn not_kept(error: sqlx::Error) -> RewardError {
 fn failed(certainty: Certainty, error: sqlx::Error) -> RewardError {
     if has_state(&error, &SCHEMA_STATES) {
         schema_unusable(certainty, error)
+    } else if has_state(&error, &[IDLE_STATE]) {
+        let failure = Arc::new(StorageFailure::TransactionIdle { source: error.into() });
+        RewardError::Store(StoreError::Unavailable { certainty, failure })
     } else {
         failure(certainty, error)
     }
@@ -170,6 +180,9 @@ pub(super) fn not_committed(error: sqlx::Error) -> RewardError {
 
 /// `earlier` says whether the call's earlier statements may have committed.
 pub(super) fn classify(error: sqlx::Error, earlier: Certainty) -> RewardError {
+    if has_state(&error, &[IDLE_STATE]) {
+        return failed(earlier, error);
+    }
     let Some(raised) = raised(&error) else {
         return failure(Certainty::Unknown, error);
     };

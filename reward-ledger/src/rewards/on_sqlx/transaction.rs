@@ -95,7 +95,7 @@ impl<'a> SqlxTransaction<'a> {
             Err(_) => "ROLLBACK TO reward_call; RELEASE reward_call",
         };
         let ended = connection.execute(end).await;
-        ended.map_err(|error| failure(Certainty::Unknown, error))?;
+        ended.map_err(unknown)?;
         rows
     }
 
@@ -169,38 +169,66 @@ pub(super) async fn commit(
     mut transaction: PgTransaction<'_>,
     ledger: &Connections,
 ) -> Result<(), RewardError> {
-    check_open(&transaction)?;
-    // This also refuses an aborted transaction, whose commit sqlx would report as a success.
-    let (commit_id, role) = commit_id_and_role(&mut transaction).await.map_err(not_applied)?;
-    let Some(commit_id) = commit_id else {
-        return transaction.commit().await.map_err(not_committed);
-    };
-    let schema = ledger.schemas.find_current(&mut transaction).await?;
-    // sqlx's commit gives up the connection, and the caller may hold the pool's last. So the confirmation runs in a
-    // chained transaction. For a savepoint it fails instead, unless the transaction around it has written nothing.
-    if PgTransactionManager::get_transaction_depth(&transaction) == 1 {
-        transaction
-            .execute("COMMIT AND CHAIN")
-            .await
-            .map_err(not_committed)?;
-    }
-    bounded(async {
-        let unknown = |error| failure(Certainty::Unknown, error);
-        // The commit has undone a SET LOCAL ROLE.
-        if role != "none" {
-            let set_role = sqlx::query("SELECT pg_catalog.set_config('role', $1, true)");
-            set_role
-                .bind(role)
-                .execute(&mut *transaction)
+    let last = LastCommit::prepare(&mut transaction, ledger).await?;
+    last.send(transaction.commit()).await
+}
+
+/// What the `COMMIT` that ends a transaction does.
+#[derive(Clone, Copy)]
+pub(super) enum LastCommit {
+    StoresTheWork,
+    /// The work is committed. For an owner that cannot see the standby, this commit is the confirmation.
+    EndsTheConfirmation,
+}
+
+impl LastCommit {
+    /// Takes every step before it.
+    pub(super) async fn prepare(
+        connection: &mut PgConnection,
+        ledger: &Connections,
+    ) -> Result<Self, RewardError> {
+        check_open(connection)?;
+        // This also refuses an aborted transaction, whose commit sqlx would report as a success.
+        let (commit_id, role) = commit_id_and_role(connection).await.map_err(not_applied)?;
+        let Some(commit_id) = commit_id else {
+            return Ok(Self::StoresTheWork);
+        };
+        let schema = ledger.schemas.find_current(connection).await?;
+        // sqlx's commit gives up the connection, and the caller may hold the pool's last. So the confirmation runs in a
+        // chained transaction. For a savepoint it fails instead, unless the transaction around it has written nothing.
+        if PgTransactionManager::get_transaction_depth(connection) == 1 {
+            connection
+                .execute("COMMIT AND CHAIN")
                 .await
-                .map_err(unknown)?;
+                .map_err(not_committed)?;
         }
-        ledger
-            .replication
-            .confirm(&mut transaction, &schema, &commit_id)
-            .await?;
-        // For an owner that cannot see the standby, this commit is the confirmation.
-        transaction.commit().await.map_err(unknown)
-    })
-    .await
+        bounded(async {
+            // The commit has undone a SET LOCAL ROLE.
+            if role != "none" {
+                let set_role = sqlx::query("SELECT pg_catalog.set_config('role', $1, true)");
+                set_role
+                    .bind(role)
+                    .execute(&mut *connection)
+                    .await
+                    .map_err(unknown)?;
+            }
+            ledger.replication.confirm(connection, &schema, &commit_id).await
+        })
+        .await?;
+        Ok(Self::EndsTheConfirmation)
+    }
+
+    pub(super) async fn send(
+        self,
+        commit: impl Future<Output = sqlx::Result<()>>,
+    ) -> Result<(), RewardError> {
+        match self {
+            Self::StoresTheWork => commit.await.map_err(not_committed),
+            Self::EndsTheConfirmation => bounded(async { commit.await.map_err(unknown) }).await,
+        }
+    }
+}
+
+fn unknown(error: sqlx::Error) -> RewardError {
+    failure(Certainty::Unknown, error)
 }

@@ -8,9 +8,9 @@ use sqlx::PgTransaction;
 use super::results::CheckoutAttempt;
 use crate::error::Cause;
 
-/// Your calls to a payment gateway. They run outside any transaction, and each needs a timeout.
+/// Your calls to a payment gateway. They run outside any transaction.
 ///
-/// An error is logged, and counts as [`GatewayReply::Unknown`].
+/// An error, such as your own timeout, is logged and counts as [`GatewayReply::Unknown`].
 pub trait Gateway: Send + Sync + 'static {
     /// A short lower-case name. It is stored with each attempt, so it must not change.
     fn name(&self) -> &str;
@@ -33,6 +33,12 @@ pub trait Gateway: Send + Sync + 'static {
     /// The age from which [`finish_abandoned`](super::Checkout::finish_abandoned) cancels a pending attempt.
     fn pending_lifetime(&self) -> Option<Duration> {
         None
+    }
+
+    /// How long a call can take, 90 s by default. The checkout then releases the order's lease, and fails with
+    /// [`PaymentUnfinished`](crate::RewardError::PaymentUnfinished). It still stores a reply within the next 15 minutes.
+    fn reply_timeout(&self) -> Duration {
+        Duration::from_secs(90)
     }
 
     /// Charges, with the attempt's id as the idempotency key. It can be called more than once for an attempt.
@@ -88,7 +94,8 @@ pub enum GatewayReply {
     },
 }
 
-/// Your orders. The methods with a transaction run under the order's lease, and the transaction is fenced.
+/// Your orders. The methods with a transaction run under the order's lease, and the transaction is fenced. Inside them, a
+/// write on the checkout's ledger that does not [join](crate::Rewards::join) it is refused, and fails the transaction.
 pub trait Orders: Send + Sync + 'static {
     /// Returns the order's currency, and its price in the smallest unit. Returns `None` unless the order awaits payment.
     fn price(
@@ -98,7 +105,7 @@ pub trait Orders: Send + Sync + 'static {
     ) -> impl Future<Output = Result<Option<(String, i64)>, Cause>> + Send;
 
     /// Fulfils the order. Its writes commit once for each approved attempt. Grant with
-    /// [`Rewards::join`](crate::Rewards::join), and with the attempt's reference as the source key.
+    /// [`Rewards::join`](crate::Rewards::join), with the attempt's id in the event id, and with its reference as the source key.
     fn record(
         &self,
         tx: &mut PgTransaction<'_>,

@@ -7,6 +7,7 @@ use std::task::{Context, Poll};
 
 use tokio::runtime::Handle;
 use tokio::sync::watch;
+use tracing::{Instrument as _, Span};
 
 use crate::reward_error::RewardError;
 use crate::rewards::backend::Call;
@@ -14,7 +15,9 @@ use crate::rewards::backend::Call;
 /// Runs in its caller's task, so that the pool's hooks see that task. If it is dropped early, it moves to a new task.
 pub(super) struct Detaching<T: Send + 'static> {
     work: Option<Call<'static, T>>,
+    order: String,
     runtime: Handle,
+    caller: Span,
     is_detached: Arc<AtomicBool>,
     /// Has a receiver while the new task runs.
     tasks: watch::Sender<()>,
@@ -23,12 +26,15 @@ pub(super) struct Detaching<T: Send + 'static> {
 impl<T: Send + 'static> Detaching<T> {
     pub(super) fn new(
         work: Call<'static, T>,
+        order: String,
         is_detached: Arc<AtomicBool>,
         tasks: watch::Sender<()>,
     ) -> Self {
         Self {
             work: Some(work),
+            order,
             runtime: Handle::current(),
+            caller: Span::current(),
             is_detached,
             tasks,
         }
@@ -57,13 +63,14 @@ impl<T: Send + 'static> Drop for Detaching<T> {
             return;
         };
         self.is_detached.store(true, Ordering::Relaxed);
-        let running = self.tasks.subscribe();
-        self.runtime.spawn(async move {
+        let (running, order) = (self.tasks.subscribe(), std::mem::take(&mut self.order));
+        let task = async move {
             let _running = running;
             if let Err(error) = work.await {
                 let cause = lease_core::error_chain(&error);
-                tracing::warn!(cause, "a payment failed after its caller had left");
+                tracing::warn!(order, cause, "a payment failed after its caller had left");
             }
-        });
+        };
+        self.runtime.spawn(task.instrument(self.caller.clone()));
     }
 }

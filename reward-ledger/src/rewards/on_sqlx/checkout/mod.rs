@@ -17,6 +17,8 @@ use std::time::Duration;
 
 use fence_client::AcquireError;
 use serde::Deserialize;
+use tokio::sync::oneshot;
+use tracing::Instrument as _;
 
 use self::callbacks::Callbacks;
 pub use self::callbacks::{Gateway, GatewayReply, Orders};
@@ -29,7 +31,9 @@ use super::SqlxLedger;
 use super::connections::bounded;
 use crate::reward_error::RewardError;
 use crate::rewards::Rewards;
+use crate::rewards::backend::Backend as _;
 use crate::rewards::leases::PlayerLeases;
+use crate::rewards::trace::{Subject, Trace};
 use crate::store::sql_calls::{Arguments, DEFAULT_SCHEMA, Driver as _, decode};
 use crate::types::OrderId;
 use crate::types::missing_value::check_complete;
@@ -38,6 +42,8 @@ use crate::types::payment_details::check_name;
 const DUE_PAYMENTS: &str = "ledger_due_payments($1::interval)";
 const ORDER_PAYMENTS: &str = "ledger_order_payments($1, $2)";
 const CLOSE: &str = "ledger_payment_close($1::text, $2)";
+const LEAVE_THE_LEASE: &str =
+    "a checkout takes the order's lease itself, so call it before you acquire that lease";
 
 /// Charges each order once, and fulfils it once. See [`Rewards::checkout`]. Clones are cheap.
 ///
@@ -65,12 +71,17 @@ impl Rewards<SqlxLedger> {
     /// Creates a checkout, which charges your orders through a gateway.
     ///
     /// # Errors
-    /// [`RewardError::Invalid`] if these rewards take no leases, or if the gateway's name or the kind of order is invalid.
+    /// [`RewardError::Invalid`] if these rewards take no leases, or if the gateway's name, its timeout or the kind of order is
+    /// invalid.
     pub fn checkout(&self, gateway: impl Gateway, orders: impl Orders) -> Result<Checkout, RewardError> {
         let terms = Terms::of(&gateway, &orders);
         check_name("gateway", &terms.gateway)?;
         if let Some(kind) = &terms.kind {
             check_name("kind", kind)?;
+        }
+        if terms.reply_timeout.is_zero() {
+            let problem = "the gateway's reply_timeout must not be zero".to_owned();
+            return Err(RewardError::Invalid { problem });
         }
         self.ledger.connections.order_types.add(&terms, orders.type_id());
         let checkout = Checkout {
@@ -132,6 +143,7 @@ impl Checkout {
     /// Continues the due attempts of at least this age, and starts none. Call it every few minutes. An attempt that it
     /// cannot finish has the outcome `Held`, `Foreign` or `Error`, and does not stop the others.
     pub async fn finish_abandoned(&self, older_than: Duration) -> Result<Vec<CheckoutResult>, RewardError> {
+        self.rewards.ledger.admit_write()?;
         let age = format!(
             "{} seconds",
             Duration::from_millis(millis(older_than)).as_secs_f64()
@@ -163,12 +175,14 @@ impl Checkout {
 
     /// Gives up recording a charge, as after its refund. Returns `false` unless the attempt was unrecorded.
     pub async fn close_unrecorded(&self, attempt_id: &str, reason: &str) -> Result<bool, RewardError> {
+        self.rewards.ledger.admit_write()?;
         let mut pooled = self.rewards.ledger.connect().await?;
         let rows = pooled.write(CLOSE, &[Some(attempt_id), Some(reason)]).await?;
         Ok(decode::<u64>(rows.first())? == 1)
     }
 
-    /// Returns the name of the lease that the calls take. Hold it while you cancel the order or change its price.
+    /// Returns the name of the lease that the calls take. Hold it while you close the order or change its price, but not
+    /// during a call of this checkout.
     pub async fn order_lease(&self, order: impl Display) -> Result<String, RewardError> {
         let order = OrderId::new(order.to_string())?;
         check_complete("order id", order.as_str())?;
@@ -184,8 +198,8 @@ impl Checkout {
             if let Some(schema) = connections.schemas.known() {
                 return Ok(schema);
             }
-            let mut connection = connections.connect_for_transaction().await?;
-            connections.schemas.find(&mut connection).await
+            let mut held = connections.connect_for_transaction().await?;
+            connections.schemas.find(&mut held.connection).await
         }));
         Ok(match &*schema.await? {
             DEFAULT_SCHEMA => format!("lock:order-{key}"),
@@ -200,12 +214,7 @@ impl Checkout {
     }
 
     async fn run(&self, request: Request) -> Result<CheckoutResult, RewardError> {
-        if PlayerLeases::is_in_transaction() {
-            let problem = "a checkout commits by itself, and could not record its charge; call it outside player_transaction";
-            return Err(RewardError::Invalid {
-                problem: problem.to_owned(),
-            });
-        }
+        self.rewards.ledger.admit_write()?;
         let name = self.order_lease(&request.order_id).await?;
         self.run_under(name, self.leases()?.wait, request).await
     }
@@ -226,12 +235,22 @@ impl Checkout {
         wait: Duration,
         request: Request,
     ) -> Result<CheckoutResult, RewardError> {
-        let lease = self.leases()?.client.lease(name).wait(wait).until_outage();
-        let lease = Box::pin(lease.acquire()).await;
-        let lease = lease.map_err(|error| RewardError::Lease(Box::new(error)))?;
-        let run = Run::new(self.clone(), lease);
-        let (is_detached, tasks) = (Arc::clone(&run.is_detached), self.leases()?.detached.clone());
-        Detaching::new(Box::pin(run.finish(request)), is_detached, tasks).await
+        let (leases, order) = (self.leases()?, request.order_id.clone());
+        let trace = Trace::start(request.intent.name(), Subject::Order(&order));
+        let acquire = Box::pin(leases.client.lease(name).wait(wait).until_outage().acquire());
+        let lease = acquire.instrument(trace.span.clone()).await;
+        let lease = lease.map_err(|error| RewardError::not_acquired(error, LEAVE_THE_LEASE));
+        let lease = lease.inspect_err(|error| trace.fail(error))?;
+
+        let (on_timeout, timed_out) = oneshot::channel();
+        let run = Run::new(self.clone(), lease, on_timeout);
+        let is_detached = Arc::clone(&run.is_detached);
+        let work = Box::pin(trace.run_with(run.finish(request), |result| result.outcome));
+        tokio::select! {
+            biased;
+            result = Detaching::new(work, order, is_detached, leases.detached.clone()) => result,
+            Ok(cause) = timed_out => Err(RewardError::PaymentUnfinished(cause)),
+        }
     }
 
     async fn list(

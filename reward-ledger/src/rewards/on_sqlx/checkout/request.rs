@@ -17,6 +17,8 @@ pub(super) struct Terms {
     lookup_lag_ms: Option<u64>,
     resend_window_ms: Option<u64>,
     pending_lifetime_ms: Option<u64>,
+    #[serde(skip)]
+    pub(super) reply_timeout: Duration,
 }
 
 impl Terms {
@@ -28,6 +30,7 @@ impl Terms {
             lookup_lag_ms: gateway.lookup_lag().map(millis),
             resend_window_ms: gateway.resend_window().map(millis),
             pending_lifetime_ms: gateway.pending_lifetime().map(millis),
+            reply_timeout: gateway.reply_timeout(),
         }
     }
 }
@@ -45,6 +48,17 @@ pub(super) enum Intent {
     Notify,
     Cancel,
     Finish,
+}
+
+impl Intent {
+    pub(super) const fn name(self) -> &'static str {
+        match self {
+            Self::Pay => "Pay",
+            Self::Notify => "Notify",
+            Self::Cancel => "Cancel",
+            Self::Finish => "Finish",
+        }
+    }
 }
 
 #[derive(Debug, Clone, Serialize)]

@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use serde::de::Error as _;
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::ser::SerializeStruct as _;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::error::Cause;
 
 /// A payment attempt, as the ledger stores it.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(derive_more::Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct CheckoutAttempt {
     /// The idempotency key of the charge.
@@ -22,9 +23,12 @@ pub struct CheckoutAttempt {
     /// The currency.
     pub currency: String,
     /// The price, in the currency's smallest unit.
-    #[serde(deserialize_with = "decimal")]
+    #[serde(deserialize_with = "number_or_text")]
     pub amount: i64,
-    /// What [`pay`](super::Checkout::pay) was given when it started this attempt.
+    /// What [`pay`](super::Checkout::pay) was given when it started this attempt. It can hold a card's token, so
+    /// `Debug` and `Serialize` leave it out.
+    #[debug(skip)]
+    #[serde(skip_serializing)]
     pub data: Option<String>,
     /// The gateway's name.
     pub gateway: Option<String>,
@@ -35,25 +39,69 @@ pub struct CheckoutAttempt {
     /// The reason of a failed attempt.
     pub note: String,
     /// The time since the attempt's start, by the database's clock.
-    #[serde(rename = "age_ms", deserialize_with = "millis")]
+    #[serde(
+        rename = "age_ms",
+        deserialize_with = "from_millis",
+        serialize_with = "to_millis"
+    )]
     pub age: Duration,
-    #[serde(rename = "resource")]
+    #[serde(rename = "resource", skip_serializing)]
     pub(super) lease_name: Option<String>,
-    #[serde(default, rename = "blocked")]
+    #[serde(default, rename = "blocked", skip_serializing)]
     pub(super) is_blocking: bool,
 }
 
-fn decimal<'de, D: Deserializer<'de>>(deserializer: D) -> Result<i64, D::Error> {
-    String::deserialize(deserializer)?
-        .parse()
-        .map_err(D::Error::custom)
+impl CheckoutAttempt {
+    /// Creates an attempt as a first [`charge`](super::Gateway::charge) gets it, for the tests of a gateway. Set its other
+    /// fields afterwards.
+    ///
+    /// ```
+    /// let mut attempt = reward_ledger::CheckoutAttempt::new("attempt-1", "order-7", "usd", 499);
+    /// attempt.data = Some("tok_visa".to_owned());
+    /// ```
+    #[must_use]
+    pub fn new(
+        id: impl Into<String>,
+        order: impl Into<String>,
+        currency: impl Into<String>,
+        amount: i64,
+    ) -> Self {
+        Self {
+            id: id.into(),
+            order: order.into(),
+            kind: None,
+            currency: currency.into(),
+            amount,
+            data: None,
+            gateway: None,
+            reference: None,
+            state: CheckoutOutcome::Unknown,
+            note: String::new(),
+            age: Duration::ZERO,
+            lease_name: None,
+            is_blocking: false,
+        }
+    }
 }
 
-fn millis<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Error> {
+/// The database sends the amount as text, and `Serialize` writes a number.
+fn number_or_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<i64, D::Error> {
+    let value = serde_json::Value::deserialize(deserializer)?;
+    let amount = value.as_i64().or_else(|| value.as_str()?.parse().ok());
+    amount.ok_or_else(|| D::Error::custom("the amount must be an integer"))
+}
+
+fn from_millis<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Error> {
     u64::deserialize(deserializer).map(Duration::from_millis)
 }
 
+fn to_millis<S: Serializer>(age: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_u64(super::request::millis(*age))
+}
+
 /// The result of a checkout's call. Start with its [group](CheckoutResult::group).
+///
+/// It serializes with its `group`, `reason` and `blocked`, and without its `cause` and the attempt's `data`.
 #[derive(Debug)]
 #[must_use = "the order may not be paid"]
 #[non_exhaustive]
@@ -99,6 +147,20 @@ impl CheckoutResult {
     #[must_use]
     pub fn blocked(&self) -> bool {
         self.attempt.as_ref().is_some_and(|attempt| attempt.is_blocking)
+    }
+}
+
+impl Serialize for CheckoutResult {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut fields = serializer.serialize_struct("CheckoutResult", 7)?;
+        fields.serialize_field("group", &self.group())?;
+        fields.serialize_field("outcome", &self.outcome)?;
+        fields.serialize_field("attempt", &self.attempt)?;
+        fields.serialize_field("reason", &self.reason())?;
+        fields.serialize_field("action", &self.action)?;
+        fields.serialize_field("blocked", &self.blocked())?;
+        fields.serialize_field("recorded", &self.recorded)?;
+        fields.end()
     }
 }
 

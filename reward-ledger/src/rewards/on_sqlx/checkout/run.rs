@@ -1,12 +1,16 @@
 //! One call under an order's lease. `ledger_payment_step` decides each step, and this performs it.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use fence_client::Lease;
+use lease_core::Fence;
 use sqlx::{Connection as _, PgConnection, PgTransaction};
+use tokio::sync::oneshot;
 use tokio::task;
+use tokio::time::timeout;
 
 use super::Checkout;
 use super::callbacks::GatewayReply;
@@ -15,8 +19,9 @@ use super::results::{CheckoutAttempt, CheckoutOutcome, CheckoutResult};
 use crate::error::{Cause, Certainty};
 use crate::reward_error::RewardError;
 use crate::rewards::on_sqlx::connections::bounded;
-use crate::rewards::on_sqlx::ledger::BEGIN;
+use crate::rewards::on_sqlx::running_work;
 use crate::rewards::on_sqlx::statements::{classify, fetch, not_applied, raised};
+use crate::rewards::on_sqlx::time_limits::begin_within;
 use crate::store::sql_calls::{decode, failure, resource_text};
 
 /// A stale token gives null, which is not a row.
@@ -25,10 +30,16 @@ const TAKE_OVER: &str =
 const STEP: &str = "ledger_payment_step($1, $2::bigint, $3::jsonb)";
 /// Covers the application's statements, so that a frozen server cannot keep the order's lease.
 const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a gateway call continues after its timeout. This is the shortest grace period.
+const LATE_REPLY_MAX: Duration = Duration::from_mins(15);
 
 pub(super) struct Run {
     checkout: Checkout,
-    lease: Lease,
+    /// `None` once it is released.
+    lease: Option<Lease>,
+    fence: Fence,
+    /// Makes the caller drop the call.
+    on_timeout: Option<oneshot::Sender<Cause>>,
     /// Whether the caller has dropped the call.
     pub(super) is_detached: Arc<AtomicBool>,
     price: Option<(String, i64)>,
@@ -42,10 +53,12 @@ pub(super) struct Run {
 }
 
 impl Run {
-    pub(super) fn new(checkout: Checkout, lease: Lease) -> Self {
+    pub(super) fn new(checkout: Checkout, lease: Lease, on_timeout: oneshot::Sender<Cause>) -> Self {
         Self {
             checkout,
-            lease,
+            fence: lease.fence(),
+            lease: Some(lease),
+            on_timeout: Some(on_timeout),
             is_detached: Arc::default(),
             price: None,
             priced_by: None,
@@ -57,18 +70,20 @@ impl Run {
 
     pub(super) async fn finish(mut self, first: Request) -> Result<CheckoutResult, RewardError> {
         let result = Box::pin(self.perform_steps(&first)).await;
-        let outcome = result
-            .as_ref()
-            .map_or(CheckoutOutcome::Error, |result| result.outcome);
-        tracing::debug!(call = ?first.intent, ?outcome, "a payment call has ended");
-        // The database has decided, and a lease that is not released expires.
-        let _unreleased = Box::pin(self.lease.release()).await;
+        self.release().await;
         result.map_err(|error| match self.performed {
             Some(_) => RewardError::PaymentUnfinished(error),
             None => error
                 .downcast::<RewardError>()
                 .map_or_else(RewardError::PaymentUnfinished, |error| *error),
         })
+    }
+
+    async fn release(&mut self) {
+        if let Some(lease) = self.lease.take() {
+            // The database decides, and a lease that is not released expires.
+            let _unreleased = Box::pin(lease.release()).await;
+        }
     }
 
     async fn perform_steps(&mut self, first: &Request) -> Result<CheckoutResult, Cause> {
@@ -131,20 +146,26 @@ impl Run {
     }
 
     async fn ask(&mut self, step: Step, attempt: &CheckoutAttempt) -> Result<Finding, Cause> {
+        let lease = self
+            .lease
+            .as_ref()
+            .ok_or("the gateway's late reply did not finish the payment")?;
         if step != Step::LookUp {
             // A worker can still pause after this check. Its late charge then has the same key as its successor's.
-            self.lease.check()?;
+            lease.check()?;
         }
         (self.performed, self.action, self.gateway_error) = (Some(step), None, None);
-        let (callbacks, order) = (&self.checkout.callbacks, attempt.order.as_str());
-        let reply = match step {
-            Step::Charge => callbacks.charge(attempt).await.map(Some),
-            Step::Cancel => callbacks.cancel(attempt).await.map(Some),
-            Step::LookUp | Step::Record | Step::Decline | Step::Replace | Step::Done => {
-                callbacks.status(attempt).await
+        let (callbacks, order) = (Arc::clone(&self.checkout.callbacks), attempt.order.as_str());
+        let call = async {
+            match step {
+                Step::Charge => callbacks.charge(attempt).await.map(Some),
+                Step::Cancel => callbacks.cancel(attempt).await.map(Some),
+                Step::LookUp | Step::Record | Step::Decline | Step::Replace | Step::Done => {
+                    callbacks.status(attempt).await
+                }
             }
         };
-        let error = match reply {
+        let error = match self.await_reply(order, call).await? {
             Ok(None) => return Ok(Finding::new(Some("absent"), None, None)),
             Ok(Some(GatewayReply::Refused { .. })) if step != Step::Charge => {
                 "only a charge can be refused".into()
@@ -167,6 +188,24 @@ impl Run {
         Ok(Finding::new(Some("unknown"), None, None))
     }
 
+    /// At the timeout, this becomes a paused worker: it gives up the lease and reports nothing. Reporting `unknown` would
+    /// tell the ledger that the call has ended, and skip the grace period in which it may still charge.
+    async fn await_reply<F: Future>(&mut self, order: &str, call: F) -> Result<F::Output, Cause> {
+        let (mut call, limit) = (pin!(call), self.checkout.terms.reply_timeout);
+        if let Ok(reply) = timeout(limit, &mut call).await {
+            return Ok(reply);
+        }
+        let problem =
+            format!("the gateway has not replied within {limit:?}; Gateway::reply_timeout sets this limit");
+        tracing::warn!(order, "{problem}");
+        self.release().await;
+        if let Some(caller) = self.on_timeout.take() {
+            let _has_left = caller.send(problem.into());
+        }
+        let reply = timeout(LATE_REPLY_MAX, call).await;
+        reply.map_err(|_| "the gateway never replied".into())
+    }
+
     /// An approval is evidence of a charge, so it is stored even if the application cannot record it.
     async fn commit(&mut self, request: &Request) -> Result<Decision, Cause> {
         let mut result = self.transact(request).await;
@@ -187,7 +226,7 @@ impl Run {
 
     async fn transact(&mut self, request: &Request) -> Result<Decision, Cause> {
         let connections = &self.checkout.rewards.ledger.connections;
-        let mut connection = bounded(Box::pin(connections.connect_outside_transaction())).await?;
+        let mut held = bounded(Box::pin(connections.connect_outside_transaction())).await?;
         // The pool's hooks may have selected another tenant, whose order of the same id must not be charged.
         if self.is_detached.load(Ordering::Relaxed)
             && request.finding.result.is_none()
@@ -195,12 +234,10 @@ impl Run {
         {
             return Err("nothing was started, because the call was dropped".into());
         }
-        let transaction = Box::pin(self.transact_on(&mut connection, request));
-        let result = tokio::time::timeout(TRANSACTION_TIMEOUT, transaction).await;
+        let transaction = Box::pin(self.transact_on(&mut held.connection, request));
+        let result = timeout(TRANSACTION_TIMEOUT, transaction).await;
         let result = result.unwrap_or_else(|elapsed| Err(failure(Certainty::Unknown, elapsed).into()));
-        if result.as_ref().is_err_and(is_interruption) {
-            connection.close_on_drop();
-        }
+        held.is_reusable = !result.as_ref().is_err_and(is_interruption);
         result
     }
 
@@ -214,17 +251,18 @@ impl Run {
             callbacks,
             terms,
         } = self.checkout.clone();
-        let (fence, connections) = (self.lease.fence(), &rewards.ledger.connections);
+        let (fence, connections) = (self.fence.clone(), &rewards.ledger.connections);
         let (name, token) = (resource_text(&fence.resource)?, fence.token.get().to_string());
-        let mut tx = connection.begin_with(BEGIN).await.map_err(not_applied)?;
+        let begin = connection.begin_with(begin_within(TRANSACTION_TIMEOUT));
+        let mut tx = begin.await.map_err(not_applied)?;
         let schema = bounded(connections.schemas.find_current(&mut tx)).await?;
         // A reply is stored under a stale token too.
         let allow_stale = request.finding.result.is_some().to_string();
         call(&mut tx, &schema, TAKE_OVER, [name, &token, &allow_stale]).await?;
 
-        // In the task that continues a dropped call, the pool's hooks may select another tenant.
-        if !request.record_failed && (request.after.is_none() || self.priced_by != task::try_id()) {
-            self.price = callbacks.price(&mut tx, &request.order_id).await?;
+        if !request.record_failed && (request.after.is_none() || !self.is_price_current()) {
+            let price = callbacks.price(&mut tx, &request.order_id);
+            self.price = running_work::run(Arc::clone(connections), price).await?;
             self.priced_by = task::try_id();
         }
         let json = request.json(&terms, self.price.as_ref())?;
@@ -233,15 +271,22 @@ impl Run {
         match (decision.step, &decision.payment) {
             (Step::Record, Some(attempt)) => {
                 self.performed = Some(Step::Record);
-                callbacks.record(&mut tx, attempt).await?;
+                running_work::run(Arc::clone(connections), callbacks.record(&mut tx, attempt)).await?;
             }
             (Step::Decline | Step::Replace, Some(attempt)) => {
-                callbacks.record_decline(&mut tx, attempt).await?;
+                let record = callbacks.record_decline(&mut tx, attempt);
+                running_work::run(Arc::clone(connections), record).await?;
             }
             _ => {}
         }
         bounded(rewards.commit(tx)).await?;
         Ok(decision)
+    }
+
+    /// Without the lease, the order can have changed. In the task that continues a dropped call, the pool's hooks may
+    /// select another tenant.
+    fn is_price_current(&self) -> bool {
+        self.lease.as_ref().is_some_and(Lease::is_valid) && self.priced_by == task::try_id()
     }
 }
 

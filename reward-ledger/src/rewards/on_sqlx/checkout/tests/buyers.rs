@@ -102,7 +102,7 @@ async fn nothing_is_charged_inside_a_player_transaction_or_at_a_price_of_zero() 
             .await
             .unwrap_err()
             .to_string()
-            .contains("outside player_transaction")
+            .contains("after the transaction")
     );
     sale.sql("UPDATE orders SET amount = 0").await;
     assert!(sale.checkout.pay(ORDER, "visa").await.is_err());

@@ -21,7 +21,7 @@ impl Orders for Packs {
         let buyer = sqlx::query_scalar("SELECT player FROM pack WHERE id = $1");
         let player: i64 = buyer.bind(&attempt.order).fetch_one(&mut **tx).await?;
         let charge = attempt.reference.as_ref().ok_or("no reference")?;
-        let event = format!("pack:{}", attempt.order);
+        let event = format!("pack:{}", attempt.id);
         let grant = self.0.join(tx).grant(player, event, [("gold", 200)]);
         grant.source_key(charge).await?;
         let pay = sqlx::query("UPDATE pack SET paid = true WHERE id = $1");
@@ -73,10 +73,15 @@ async fn the_guides_shop_sells_a_pack_once() -> Fallible<()> {
     let sale = Sale::open().await;
     sale.sql("CREATE TABLE pack (id text, player bigint, cents bigint, paid boolean)")
         .await;
-    sale.sql("INSERT INTO pack VALUES ('7', 42, 499, false)").await;
+    sale.sql("INSERT INTO pack VALUES ('ORD 1001', 42, 499, false)")
+        .await;
     let rewards = &sale.shop.rewards;
     let checkout = rewards.checkout(Demo, Packs(rewards.clone()))?;
-    for (order, page) in [("7", "Thank you"), ("7", "Thank you"), ("8", "Not for sale")] {
+    for (order, page) in [
+        ("ORD 1001", "Thank you"),
+        ("ORD 1001", "Thank you"),
+        ("8", "Not for sale"),
+    ] {
         assert_eq!(sendable(buy(&checkout, order, "visa")).await?, page);
     }
     assert!(

@@ -8,7 +8,9 @@ mod guide;
 mod logs;
 mod orders;
 mod recovery;
+mod results;
 mod seeded;
+mod stories;
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard};

@@ -95,3 +95,32 @@ async fn a_named_schema_has_its_own_leases() {
     assert!(named.pay(7, "visa").await.unwrap().recorded);
     assert_eq!(named.order_lease(7).await.unwrap(), "lock:north:order-7");
 }
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_cancel_under_the_orders_lease_is_refused_at_once() {
+    let sale = Sale::open().await;
+    sale.pay("challenge").await;
+    let name = sale.checkout.order_lease(ORDER).await.unwrap();
+    let lease = sale
+        .shop
+        .rewards
+        .client()
+        .unwrap()
+        .lease(name)
+        .acquire()
+        .await
+        .unwrap();
+    let refused = lease
+        .run(Box::pin(sale.checkout.cancel(ORDER)))
+        .await
+        .unwrap()
+        .unwrap_err();
+    assert!(
+        !refused.is_retryable() && refused.to_string().contains("before you acquire"),
+        "{refused}"
+    );
+    drop(lease);
+    assert_eq!(sale.checkout.cancel(ORDER).await.unwrap().outcome, Failed);
+    sale.expect(&[], 0).await;
+}
