@@ -18,16 +18,19 @@ import { PaymentRun } from "./run.js";
 import type { Attempt, CheckoutCalls, CheckoutGateway, CheckoutReport, CheckoutSettings, Notice } from "./types.js";
 
 const duration = range(0, Number.MAX_SAFE_INTEGER);
+/** The range of a timer. */
+const timeout = range(1, 2 ** 31 - 1);
 
 const gateway: Rule = (value, what) => {
     type("object")(value, what);
     const members = value as Record<keyof CheckoutGateway, unknown>;
-    const { name, keyLifetimeMs, pendingLifetimeMs, charge, status, cancel } = members;
+    const { name, keyLifetimeMs, pendingLifetimeMs, replyTimeoutMs, charge, status, cancel } = members;
     anyText(name, `${what}.name`);
     duration(keyLifetimeMs, `${what}.keyLifetimeMs`);
     for (const term of ["resendWindowMs", "lookupLagMs", "pendingLifetimeMs"] as const) {
         if (members[term] !== undefined) duration(members[term], `${what}.${term}`);
     }
+    if (replyTimeoutMs !== undefined) timeout(replyTimeoutMs, `${what}.replyTimeoutMs`);
     callback(charge, `${what}.charge`);
     callback(status, `${what}.status`);
     if (cancel !== undefined || pendingLifetimeMs !== undefined) callback(cancel, `${what}.cancel`);

@@ -2,6 +2,7 @@
 
 import { describe, OutcomeUnknownError } from "../../errors.js";
 import type { Lease } from "../../leases/lease.js";
+import { startTimeout } from "../../runtime/clock.js";
 import { checkPayment } from "../arguments.js";
 import { LedgerError, StaleTokenError } from "../errors.js";
 import { isSessionEnd } from "../failures.js";
@@ -21,6 +22,7 @@ interface Step extends Pick<RunResult, "attempt" | "recorded" | "blocked"> {
 }
 
 const METHODS: Partial<Record<string, Method>> = { charge: "charge", look_up: "status", cancel: "cancel" };
+const DEFAULT_REPLY_TIMEOUT_MS = 90_000;
 
 export class PaymentRun<Db> {
     #cause: unknown;
@@ -42,15 +44,11 @@ export class PaymentRun<Db> {
                 const name = describe([this.lease.name]);
                 throw new StaleTokenError(`${name} has had a newer holder; repeat the call to learn the result`);
             }
-            if (outcome === "missing") {
-                const named = `payment attempt ${String(request.attempt_id)} of order ${first.order_id}`;
-                this.telemetry.warn(new LedgerError(`a webhook or reply names ${named}, which this ledger does not have`));
-            }
             const method = METHODS[step];
             if (attempt && method && this.hooks.gateway[method]) {
                 const { intent, order_id, data } = first;
-                const finding = await this.#ask(method, attempt);
-                request = { intent, order_id, data, attempt_id: attempt.attemptId, after: step, ...finding };
+                const asked = { intent, order_id, data, attempt_id: attempt.attemptId, after: step };
+                request = await this.#awaitReply(asked, this.#ask(method, attempt));
             } else if (step === "replace") {
                 request = first;
             } else if (first.intent === "notify" && this.#cause !== undefined) {
@@ -60,6 +58,29 @@ export class PaymentRun<Db> {
                 return { outcome, attempt, recorded, blocked, action: this.#action, cause: this.#cause };
             }
         }
+    }
+
+    /**
+     * At the timeout, this becomes a paused worker: it gives up the lease and reports nothing. Reporting `unknown` would
+     * tell the ledger that the call has ended, and skip the grace period in which it may still charge.
+     */
+    async #awaitReply(asked: Request, reply: Promise<Finding>): Promise<Request> {
+        const { replyTimeoutMs = DEFAULT_REPLY_TIMEOUT_MS } = this.hooks.gateway;
+        const finding = await new Promise<Finding | undefined>((resolve, reject) => {
+            const stopTimeout = startTimeout(replyTimeoutMs, () => resolve(undefined));
+            reply.finally(stopTimeout).then(resolve, reject);
+        });
+        if (finding) return { ...asked, ...finding };
+
+        const order = `order ${asked.order_id}`;
+        const storeLate = reply.then((late) => this.#commit({ ...asked, ...late }));
+        storeLate.catch((cause: unknown) => {
+            this.telemetry.warn(new LedgerError(`cannot store a late reply for ${order}: ${String(cause)}`, { cause }));
+        });
+        throw new OutcomeUnknownError(
+            `the gateway has not replied for ${order} within ${replyTimeoutMs} ms, and the buyer may have been charged; ` +
+                "gateway.replyTimeoutMs sets this limit",
+        );
     }
 
     /** A stale reply is committed too, and an interrupted one is repeated: an approval is evidence of the charge. */
@@ -76,15 +97,25 @@ export class PaymentRun<Db> {
             });
         } catch (error) {
             // If this fails too, the attempt stays listed as unresolved.
-            if (this.#hasCalledRecord) await transact({ ...request, record_failed: true }).catch(() => undefined);
+            const isApproved = this.#hasCalledRecord || (this.#isPriceOutdated(request) && request.result === "approved");
+            if (isApproved) await transact({ ...request, record_failed: true }).catch(() => undefined);
             throw error;
         }
     }
 
+    /** Without the lease, the order can have changed during the gateway's call. */
+    #isPriceOutdated(request: Request): boolean {
+        return request.after !== undefined && !request.record_failed && !this.lease.isValid;
+    }
+
     async #step(tx: Transaction<Db>, request: Request): Promise<Step> {
-        if (!request.after) this.#price = await this.hooks.price(tx, request.order_id);
+        if (!request.after || this.#isPriceOutdated(request)) this.#price = await this.hooks.price(tx, request.order_id);
         const decided = await this.#decide(tx, request);
-        const { step, attempt } = decided;
+        const { step, outcome, attempt } = decided;
+        if (outcome === "missing") {
+            const named = `payment attempt ${String(request.attempt_id)} of order ${request.order_id}`;
+            this.telemetry.warn(new LedgerError(`a webhook or reply names ${named}, which this ledger does not have`));
+        }
         if (!attempt) return decided;
 
         const withWholeNote = serializable({ ...attempt, note: request.note ?? attempt.note });

@@ -51,7 +51,7 @@ export interface Refusal {
     readonly note?: string | undefined;
 }
 
-/** Your calls to a gateway. They run outside any transaction, and need a timeout. */
+/** Your calls to a gateway. They run outside any transaction. */
 export interface CheckoutGateway {
     /** It is stored with each attempt, so it must not change. */
     readonly name: string;
@@ -63,6 +63,11 @@ export interface CheckoutGateway {
     readonly lookupLagMs?: number | undefined;
     /** The age from which `finishAbandoned` cancels a pending attempt. It requires `cancel`. */
     readonly pendingLifetimeMs?: number | undefined;
+    /**
+     * How long a call can take, 90 s by default. The checkout then releases the order's lease, and rejects with an
+     * `OutcomeUnknownError`. It still stores a late reply.
+     */
+    readonly replyTimeoutMs?: number | undefined;
     /** Charges with `attemptId` as the idempotency key. It can be called more than once for an attempt. */
     charge(attempt: Attempt): Awaitable<Reply | Refusal>;
     /** Looks an attempt up. Returns `null` if it cannot be found. */

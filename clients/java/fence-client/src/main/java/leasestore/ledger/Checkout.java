@@ -12,6 +12,7 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.UnaryOperator;
 import leasestore.client.LeaseHeldException;
 import leasestore.client.LeaseLostException;
+import leasestore.client.UnknownOutcomeException;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -89,6 +90,7 @@ public final class Checkout {
      * @throws ConflictException if the order's active attempt has another price or lease name
      * @throws LeaseLostException if the lease was lost before the charge
      * @throws StaleTokenException if a later holder has taken over
+     * @throws UnknownOutcomeException if the gateway replied after its {@linkplain Gateway#replyTimeout timeout}, and that did not end the payment
      */
     public CheckoutResult pay(String order, String data) {
         return run(ledger, new PaymentRun.Request("pay", order, data, null, null, null));
@@ -144,7 +146,7 @@ public final class Checkout {
         return ledger.metrics().measure("payment." + request.intent(), CheckoutResult::outcome, () -> {
             String own = orderLease(OrderIds.complete(request.order()));
             try (ThreadLeases.Use use = leasing.take(List.of(own))) {
-                return ledger.database().transactions.runCheckout(() -> new PaymentRun(leasing, use.lease(), callbacks, kind).run(request));
+                return ledger.database().transactions.runCheckout(() -> new PaymentRun(leasing, use, callbacks, kind).run(request));
             }
         });
     }

@@ -19,6 +19,10 @@ import org.slf4j.LoggerFactory;
 final class Database {
     private static final Logger LOG = LoggerFactory.getLogger(Database.class);
     private static final Pattern SUPPORTED = Pattern.compile("postgres|enterprisedb", Pattern.CASE_INSENSITIVE);
+    private static final String READ_COMMITTED = "SHOW transaction_isolation; SET TRANSACTION ISOLATION LEVEL READ COMMITTED";
+    /** The setting is local, because the pool is the application's. The session's own timeout wins. */
+    private static final String LIMIT_IDLE_TIME = "SELECT set_config('idle_in_transaction_session_timeout', '30s', true)"
+        + " WHERE current_setting('idle_in_transaction_session_timeout') = '0' AND coalesce(current_setting('transaction_timeout', true), '0') = '0'";
 
     final Transactions transactions;
     /** Null unless the user named the schema. */
@@ -178,9 +182,17 @@ final class Database {
 
     /** Must come first in a transaction. */
     void useReadCommitted(Connection connection) throws SQLException {
+        prepare(connection, READ_COMMITTED);
+    }
+
+    /** Like {@link #useReadCommitted}, for a transaction that the ledger has begun. The server ends it if its worker pauses. */
+    void prepareOwn(Connection connection) throws SQLException {
+        prepare(connection, READ_COMMITTED + "; " + LIMIT_IDLE_TIME);
+    }
+
+    private void prepare(Connection connection, String statements) throws SQLException {
         checkProduct(connection);
-        String level = Jdbc.withTimeout(connection, callTimeout,
-            () -> Jdbc.text(connection, "SHOW transaction_isolation; SET TRANSACTION ISOLATION LEVEL READ COMMITTED"));
+        String level = Jdbc.withTimeout(connection, callTimeout, () -> Jdbc.text(connection, statements));
         if (!level.equals("read committed")) {
             overrideIsolation();
         }

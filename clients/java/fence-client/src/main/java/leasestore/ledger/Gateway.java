@@ -3,7 +3,7 @@ package leasestore.ledger;
 import java.time.Duration;
 import java.util.Optional;
 
-/** The application's calls to a gateway. They run outside any transaction, and need a timeout. An exception is logged, and means unknown. */
+/** The application's calls to a gateway. They run outside any transaction. An exception, such as a timeout, is logged, and means unknown. */
 public interface Gateway {
     /** Returns a short lower-case name. It is stored with each attempt, so it must not change. */
     String name();
@@ -27,6 +27,14 @@ public interface Gateway {
     /** Returns the age from which {@link Checkout#finishAbandoned} cancels a pending attempt. By default, it never does. */
     default Optional<Duration> pendingLifetime() {
         return Optional.empty();
+    }
+
+    /**
+     * Returns how long a call can keep the order's lease, 90 s by default. The lease is then released, so that another thread can finish the
+     * payment. Only {@link #status} is interrupted. A late reply is stored.
+     */
+    default Duration replyTimeout() {
+        return Duration.ofSeconds(90);
     }
 
     /** Charges with {@link PaymentAttempt#attemptId()} as the idempotency key. It can be called more than once for an attempt. */

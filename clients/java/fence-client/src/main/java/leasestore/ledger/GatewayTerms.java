@@ -13,6 +13,9 @@ final class GatewayTerms {
         gateway.resendWindow().ifPresent(time -> Arguments.notNegative("the gateway's resend window", time));
         gateway.lookupLag().ifPresent(time -> Arguments.notNegative("the gateway's look-up lag", time));
         gateway.pendingLifetime().ifPresent(time -> Arguments.notNegative("the gateway's pending lifetime", time));
+        if (Arguments.notNegative("the gateway's reply timeout", gateway.replyTimeout()).isZero()) {
+            throw new IllegalArgumentException("the gateway's reply timeout must not be zero");
+        }
         if (gateway.pendingLifetime().isPresent() && !canCancel(gateway)) {
             throw new IllegalArgumentException("a gateway with a pending lifetime must implement cancel");
         }

@@ -27,16 +27,20 @@ final class PaymentRun {
     private record Step(String name, String outcome, PaymentAttempt attempt, boolean blocked) {}
 
     private final Ledger ledger;
+    private final ThreadLeases.Use use;
     private final Lease lease;
     private final Checkout.Callbacks callbacks;
     private final String kind;
     private Price price;
     private boolean hasCalledRecord;
     private Exception gatewayError;
+    /** That of the last gateway call, if there was one. */
+    private ReplyTimeout timeout;
 
-    PaymentRun(Ledger ledger, Lease lease, Checkout.Callbacks callbacks, String kind) {
+    PaymentRun(Ledger ledger, ThreadLeases.Use use, Checkout.Callbacks callbacks, String kind) {
         this.ledger = ledger;
-        this.lease = lease;
+        this.use = use;
+        lease = use.lease();
         this.callbacks = callbacks;
         this.kind = kind;
     }
@@ -45,6 +49,10 @@ final class PaymentRun {
         Request request = first;
         while (true) {
             Step step = commit(request);
+            boolean continues = GATEWAY_METHODS.containsKey(step.name) || step.name.equals("replace");
+            if (timeout != null && timeout.hasPassed() && !lease.isValid() && (continues || step.outcome.equals("stale"))) {
+                throw timeout.error(gatewayError);
+            }
             if (step.outcome.equals("stale")) {
                 throw new StaleTokenException(lease + " is stale; repeat the call to learn its result", null);
             }
@@ -76,7 +84,7 @@ final class PaymentRun {
         try {
             return transactOrRepeat(request);
         } catch (RuntimeException error) {
-            if (hasCalledRecord) {
+            if (hasCalledRecord || isPriceOutdated(request) && request.reply.amount != null) {
                 keepApproval(request, error);
             }
             throw error;
@@ -124,12 +132,17 @@ final class PaymentRun {
     }
 
     private Step decide(LedgerTransaction tx, Request request, boolean recordFailed) throws SQLException {
-        if (request.after == null) {
+        if (request.after == null || isPriceOutdated(request) && !recordFailed) {
             price = callbacks.pricer().price(tx, request.order).orElse(null);
         }
         return tx.call("ledger_payment_step(?, ?, ?::jsonb)" + PaymentAttempt.COLUMNS,
             row -> new Step(row.getString("step"), row.getString("outcome"), PaymentAttempt.read(row), row.getBoolean("blocked")),
             lease.name(), lease.token(), json(request, recordFailed).toString()).get(0);
+    }
+
+    /** Without the lease, the order can have changed during the gateway's call. */
+    private boolean isPriceOutdated(Request request) {
+        return request.after != null && !lease.isValid();
     }
 
     private Checkout.Recorder recorderOf(Step step) {
@@ -159,13 +172,19 @@ final class PaymentRun {
             lease.check();
         }
         gatewayError = null;
+        timeout = new ReplyTimeout(callbacks.gateway().replyTimeout(), method, attempt.order(), use::close);
         try {
             return ledger.metrics().measure("gateway." + method, reply -> reply.result,
                 () -> ledger.database().transactions.callGateway(() -> call(method, attempt)));
         } catch (Exception error) {
+            if (timeout.hasInterrupted()) {
+                throw timeout.error(error);
+            }
             LOG.warn("the gateway gave no result for order {}", attempt.order(), error);
             gatewayError = error;
             return GatewayReply.unknown(null);
+        } finally {
+            timeout.stop();
         }
     }
 

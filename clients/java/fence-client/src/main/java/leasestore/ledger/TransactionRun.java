@@ -111,7 +111,7 @@ final class TransactionRun {
             transaction = database.leaks.begin(isSingleCall);
             Connection connection = transaction.connection();
             ServerPreparation.disableUnlessDirect(transaction, connection);
-            database.useReadCommitted(connection);
+            database.prepareOwn(connection);
             isReady = true;
             return transaction;
         } catch (SQLException error) {
