@@ -20,6 +20,9 @@ final class CommitCheck implements BeanPostProcessor, SmartInitializingSingleton
         @Override
         public void beforeBegin(TransactionExecution transaction) {
             MethodLease.all().forEach(held -> held.transactionBegan(transaction));
+            if (Libraries.JPA && Libraries.HIBERNATE && MethodLease.all().findAny().isPresent()) {
+                PersistenceContexts.dropClosedConnections();
+            }
         }
 
         @Override

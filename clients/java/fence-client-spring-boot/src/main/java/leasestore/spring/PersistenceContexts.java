@@ -1,6 +1,7 @@
 package leasestore.spring;
 
 import jakarta.persistence.EntityManager;
+import java.sql.SQLException;
 import java.util.List;
 import org.hibernate.FlushMode;
 import org.hibernate.Session;
@@ -44,6 +45,15 @@ final class PersistenceContexts {
         holders().forEach(holder -> connectionOf(holder).manualDisconnect());
     }
 
+    /** Open-in-view keeps its connection after a takeover has closed it, so a retry could not begin. Requires Hibernate. */
+    static void dropClosedConnections() {
+        for (EntityManagerHolder holder : holders()) {
+            if (!holder.isSynchronizedWithTransaction() && holder.getEntityManager() instanceof Session && isClosed(connectionOf(holder))) {
+                connectionOf(holder).manualDisconnect();
+            }
+        }
+    }
+
     static boolean mayHaveEntities() {
         return holders().stream().anyMatch(PersistenceContexts::mayHaveEntities);
     }
@@ -58,6 +68,14 @@ final class PersistenceContexts {
     /** Requires Hibernate. */
     private static LogicalConnectionImplementor connectionOf(EntityManagerHolder holder) {
         return ((SessionImplementor) holder.getEntityManager().getDelegate()).getJdbcCoordinator().getLogicalConnection();
+    }
+
+    private static boolean isClosed(LogicalConnectionImplementor connection) {
+        try {
+            return connection.isPhysicallyConnected() && connection.getPhysicalConnection().isClosed();
+        } catch (SQLException unusable) {
+            return true;
+        }
     }
 
     private static boolean mayHaveEntities(EntityManagerHolder holder) {

@@ -43,15 +43,19 @@ class DefaultFenceTest extends ShopFixture {
     @ParameterizedTest
     @EnumSource(names = {"ANNOTATION", "TRANSACTIONAL_ANNOTATION"})
     void aPauseInTheCommitLosesNoUpdate(Form form) {
-        assertThrows(LeaseLostException.class, () -> leased(form, () -> {
-            Lease lease = Leases.current();
-            stock().remaining -= 10;
-            stock().beforeUpdate = () -> {
-                lease.close();
-                rivalSells();
-            };
-        }));
+        assertThrows(LeaseLostException.class, () -> leased(form, this::sellAndPause));
         assertEquals(99, remaining());
+    }
+
+    /** The takeover has closed the connection that open-in-view keeps. */
+    @ParameterizedTest
+    @EnumSource(names = {"ANNOTATION", "TRANSACTIONAL_ANNOTATION"})
+    void aRequestCanRetryAfterATakeover(Form form) {
+        inView(() -> {
+            assertThrows(LeaseLostException.class, () -> leased(form, this::sellAndPause));
+            leased(form, this::sell);
+        });
+        assertEquals(98, remaining());
     }
 
     @ParameterizedTest
@@ -133,6 +137,16 @@ class DefaultFenceTest extends ShopFixture {
             other.getBean(Service.class).transactional(id, () -> {});
             assertTrue(isFenced(id));
         }
+    }
+
+    /** A successor sells one while this thread is in its commit. */
+    private void sellAndPause() {
+        Lease lease = Leases.current();
+        stock().remaining -= 10;
+        stock().beforeUpdate = () -> {
+            lease.close();
+            rivalSells();
+        };
     }
 
     private void inNewTransaction(Runnable work) {
