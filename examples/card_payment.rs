@@ -110,9 +110,10 @@ impl Shop {
             Reply::Unknown => Err("the gateway did not reply, so it must resend the webhook".into()),
             approval @ Reply::Approved { .. } => {
                 let report = report_of(lease, attempt, approval)?;
-                match self.rewards.ledger().report_payment(report).await? {
-                    ReportOutcome::Recorded(_) | ReportOutcome::Final(_) => Ok(()),
-                    outcome => Err(format!("the ledger refused the report: {outcome:?}").into()),
+                let outcome = self.rewards.ledger().report_payment(report).await?;
+                match matches!(outcome, ReportOutcome::Recorded(_) | ReportOutcome::Final(_)) {
+                    true => Ok(()),
+                    false => Err(format!("the ledger refused the report: {outcome:?}").into()),
                 }
             }
             Reply::Pending { .. } | Reply::Failed | Reply::Refused => Ok(()),

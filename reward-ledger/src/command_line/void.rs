@@ -73,7 +73,7 @@ pub(super) async fn void(args: VoidArgs, common: &Common) -> Result<Ended, Failu
 
     let ledger = common.open(Intent::Write).await?;
     let settings = ledger.settings().await?;
-    let before = claims_of(&ledger, &subject).await?;
+    let before = claims_of(ledger, &subject).await?;
     // The ledger itself refuses a share of a purchase that it does not have.
     let is_whole = refund
         .as_ref()
@@ -81,11 +81,11 @@ pub(super) async fn void(args: VoidArgs, common: &Common) -> Result<Ended, Failu
     if before.is_empty() && is_whole && !args.before_grant {
         return refuse(common, NOT_GRANTED);
     }
-    let result = match send(&ledger, &subject, refund.as_ref(), reason.clone()).await? {
+    let result = match send(ledger, &subject, refund.as_ref(), reason.clone()).await? {
         Ok(result) => result,
         Err(detail) => return refuse(common, &detail),
     };
-    let after = claims_of(&ledger, &subject).await.map_err(|error| {
+    let after = claims_of(ledger, &subject).await.map_err(|error| {
         format!(
             "the void is stored, but its effect could not be read: {}",
             error_chain(&*error)

@@ -24,16 +24,12 @@ fn support_commands_do_their_work(store: &str) {
         &run(&format!("get {PLAYER} pack-1#2")),
         "source key GPA.pack-1; sku=starter",
     );
-    done(
-        &run(&format!("void {PLAYER} pack-2 --before-grant --reason refund")),
-        "voided: ",
-    );
+    let void = format!("void {PLAYER} pack-2 --before-grant --reason refund");
+    done(&run(&void), "voided: ");
     let voided = "voided: the event or its source key was voided: refund";
     refused(&buy(PLAYER, "pack-2"), voided);
-    done(
-        &run("find --source-key GPA.pack-1 --item gems"),
-        "claim 1: 5 gems",
-    );
+    let found = run("find --source-key GPA.pack-1 --item gems");
+    done(&found, "claim 1: 5 gems");
     done(
         &run("reverse --event-prefix pack- --item gold --dry-run"),
         "would-reverse: claim 2",
