@@ -166,21 +166,6 @@ async fn the_library_reports_the_missing_choice() {
     }
 }
 
-#[cfg(feature = "sqlx")]
-#[tokio::test]
-#[ignore = "needs PostgreSQL"]
-async fn sqlx_reports_the_missing_choice() {
-    let pool = sqlx::PgPool::connect(&new_postgres_ledger().await).await.unwrap();
-    let ledger = reward_ledger::SqlxLedger::new(pool).with_shared_statements();
-    let rewards = Rewards::unfenced(ledger.clone());
-    let error = rewards.grant(7, "gift", [("gold", 5)]).await.unwrap_err();
-    assert!(matches!(error, RewardError::NoBalances { .. }), "{error:?}");
-    ledger.use_outbox().await.unwrap();
-    rewards.grant(7, "gift", [("gold", 5)]).await.unwrap();
-    ledger.keep_balances_and_credit_pending().await.unwrap();
-    assert_eq!(rewards.balance(7, "gold").await.unwrap(), 5);
-}
-
 #[tokio::test]
 async fn an_export_carries_the_choice_or_its_absence() {
     let (_dir, sources) = new_ledgers().await;

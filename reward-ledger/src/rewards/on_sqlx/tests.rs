@@ -218,6 +218,7 @@ async fn a_missing_outdated_or_forbidden_schema_is_not_retryable() {
     tx.rollback().await.unwrap();
 
     // The installer refuses a ledger that has claims but no record of its migrations.
+    named.ledger().keep_balances().await.unwrap();
     named.grant(42, "pack", GOLD).await.unwrap();
     execute(&url, "DELETE FROM game.reward_migration").await.unwrap();
     errors.push(named.ledger().install_schema().await.unwrap_err());
@@ -226,6 +227,21 @@ async fn a_missing_outdated_or_forbidden_schema_is_not_retryable() {
         .iter()
         .map(|error| (error.is_retryable(), error.may_have_applied()));
     assert_eq!(Vec::from_iter(advice), [(false, false); 5], "{errors:#?}");
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_new_ledger_refuses_grants_until_it_has_a_destination() {
+    let (_, pool) = empty_database(2).await;
+    let ledger = SqlxLedger::new(pool).with_shared_statements();
+    ledger.install_schema().await.unwrap();
+    let rewards = Rewards::unfenced(ledger.clone());
+    let error = rewards.grant(42, "pack", GOLD).await.unwrap_err();
+    assert!(matches!(error, RewardError::NoBalances { .. }), "{error:?}");
+    ledger.use_outbox().await.unwrap();
+    rewards.grant(42, "pack", GOLD).await.unwrap();
+    ledger.keep_balances_and_credit_pending().await.unwrap();
+    assert_eq!(rewards.balance(42, "gold").await.unwrap(), 500);
 }
 
 #[tokio::test]
