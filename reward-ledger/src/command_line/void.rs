@@ -19,7 +19,7 @@ use crate::store::ClaimRecord;
 use crate::types::{ClaimId, PartialRefund, PlayerId, Reason, Settings};
 
 const NOT_GRANTED: &str = "this id has paid nothing, so nothing was changed; check its spelling, or pass --before-grant \
-     to cancel a grant that has yet to arrive";
+     to cancel a grant that has yet to arrive, which prints already-voided if that was done before";
 
 #[derive(Args)]
 pub(super) struct VoidArgs {
