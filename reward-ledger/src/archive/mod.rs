@@ -20,7 +20,7 @@ pub(crate) use export::Exporter;
 #[cfg(test)]
 pub(crate) use import::import;
 pub(crate) use import::{ImportError, import_from};
-pub(crate) use moving::move_ledger;
+pub(crate) use moving::{check_move_target, move_ledger};
 pub(crate) use reader::Reader;
 pub(crate) use verify::verify;
 

@@ -48,6 +48,15 @@ struct Summary {
     sum: u32,
 }
 
+/// The checks of [`move_ledger`] that need no source. Only the source's seal tells whether a target's import is this move's.
+pub(crate) async fn check_move_target(target: &Ledger) -> Result<(), MoveError> {
+    let state = target.store().import_state().await?;
+    match state.is_empty || state.import.is_some() {
+        true => Ok(()),
+        false => Err(MoveError::TargetInUse),
+    }
+}
+
 /// Moves `source`, which nothing else may be using, or resumes its move. Calls `progress` with the number of rows copied.
 ///
 /// Returns the number of rows, or 0 if the move had already finished.

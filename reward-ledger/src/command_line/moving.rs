@@ -42,7 +42,7 @@ pub(super) async fn move_to_postgres(args: MoveArgs, common: &Common) -> Result<
 
 fn describe(rows: u64) -> String {
     match rows {
-        0 => "the source is sealed, and was empty or had already moved".to_owned(),
+        0 => "the source is sealed, and no rows were left to move".to_owned(),
         rows => format!("the source is sealed, and {rows} rows were moved and verified"),
     }
 }

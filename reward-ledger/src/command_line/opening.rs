@@ -196,11 +196,12 @@ impl StoreArgs {
 
 /// Opens the source and the target of a move.
 ///
-/// A mistyped source must not install a ledger in the target, and a mistyped target must not raise the source's format.
+/// A mistyped source must not install a ledger in the target, and a refused target must not raise the source's format.
 #[cfg(feature = "sled")]
 pub(super) async fn open_for_move(dir: PathBuf, target: &StoreArgs) -> Result<(Ledger, Ledger), Failure> {
     SledStore::require_files(&dir)?;
     let target = target.open(Intent::Import).await?.open();
+    crate::archive::check_move_target(&target).await?;
     let source = tokio::task::spawn_blocking(move || SledStore::open_existing(dir));
     Ok((Ledger::open(source.await??), target))
 }

@@ -179,8 +179,15 @@ async fn open_ledger(args: &ServeArgs, common: &Common) -> Result<Ledger, Failur
         (true, false) => ledger.keep_balances().await?,
         (false, _) => ledger.store().check_wallet_guard().await?,
     }
+    let settings = ledger.settings().await?;
     if args.publish.has_target() {
-        check_outbox(&ledger.settings().await?)?;
+        check_outbox(&settings)?;
+    } else if settings.seal().is_some() {
+        tracing::warn!("the ledger was sealed by a move to PostgreSQL, so this service only reads");
+    } else if !settings.has_destination() {
+        tracing::warn!(
+            "the ledger refuses entries until it has kept balances, a wallet function or the outbox"
+        );
     }
     Ok(ledger)
 }

@@ -97,9 +97,14 @@ impl Settings {
         self.set(Self::OUTBOX, Self::ON);
     }
 
+    /// Whether the settings name kept balances, a wallet function or the outbox.
+    pub(crate) fn has_destination(&self) -> bool {
+        self.keeps_balances() || self.uses_outbox() || self.others.contains_key(Self::WALLET)
+    }
+
     /// For the settings of 0.9.0 and earlier, where a ledger without balances or a wallet function used the outbox.
     pub(crate) fn default_to_outbox(&mut self) {
-        if !self.keeps_balances() && !self.others.contains_key(Self::WALLET) {
+        if !self.has_destination() {
             self.use_outbox();
         }
     }

@@ -87,6 +87,7 @@ async fn a_moved_ledger_only_reads() {
     ] {
         fails(run(&source, line), &[SEALED, "reward-ledger move"]);
     }
+    Service::start(&source, "").wait_for_log(SEALED).await;
     done(&run(&source, "audit"), "no violation");
     assert_eq!(rows(&run(&source, "export").stdout), before);
 
@@ -104,7 +105,7 @@ async fn a_moved_ledger_only_reads() {
         ledger.close().await.unwrap();
     }
 
-    done(&move_to(&target, &source), "had already moved");
+    done(&move_to(&target, &source), "no rows were left");
     fails(
         move_to(&database().await, &source),
         &["already moved to another target"],
@@ -144,7 +145,9 @@ async fn every_releases_ledger_moves_whole() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn a_refused_target_leaves_the_source_in_use() {
-    let (_dir, source) = source();
+    let (dir, source) = source();
+    let database_file = || std::fs::read(dir.path().join("sled/db")).unwrap();
+    let as_released = database_file();
     let (used, typed, foreign) = tokio::join!(
         ledger_in_own_schema(),
         ledger_in_own_schema(),
@@ -152,8 +155,6 @@ async fn a_refused_target_leaves_the_source_in_use() {
     );
     done(&run(&used, &claim(2)), "applied");
     fails(move_to(&used, &source), &["not empty"]);
-    done(&run(&typed, "settings --player-id-type text"), "text");
-    fails(move_to(&typed, &source), &["another type of player id"]);
 
     let role = database_name(&foreign);
     let grants = format!(
@@ -170,7 +171,11 @@ async fn a_refused_target_leaves_the_source_in_use() {
         move_to(&foreign, &format!("{source}/missing")),
         &["there is no ledger"],
     );
+    assert!(database_file() == as_released, "the source was upgraded");
 
+    // This check needs the source's settings.
+    done(&run(&typed, "settings --player-id-type text"), "text");
+    fails(move_to(&typed, &source), &["another type of player id"]);
     let game = Service::start(&source, "--keep-balances");
     fails(move_to(&foreign, &source), &["stop the other process"]);
     assert_eq!(game.claim(1).0, 201);
