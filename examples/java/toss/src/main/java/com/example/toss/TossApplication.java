@@ -21,7 +21,7 @@ public class TossApplication {
             jdbc.sql("SELECT currency, amount FROM orders WHERE id = ? AND NOT paid").param(order).query(Price.class).optional();
         return ledger.checkout(toss, price, (tx, attempt) -> {
             long player = jdbc.sql("UPDATE orders SET paid = true WHERE id = ? RETURNING player").param(attempt.order()).query(Long.class).single();
-            tx.grant(Grant.of(player, "purchase:" + attempt.order()).item("gold", 500).sourceKey(attempt.reference()));
+            tx.grant(Grant.of(player, "purchase:" + attempt.attemptId()).item("gold", 500).sourceKey(attempt.reference()));
         });
     }
 }

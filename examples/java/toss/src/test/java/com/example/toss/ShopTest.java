@@ -50,7 +50,7 @@ class ShopTest {
     private static long players;
 
     private final long player = ++players;
-    private final String order = "order-" + player;
+    private final String order = "ORD " + player;
     private final List<String> windows = new ArrayList<>();
     private final JdbcClient jdbc = shop.getBean(JdbcClient.class);
     private final Checkout checkout = shop.getBean(Checkout.class);
