@@ -212,35 +212,25 @@ async fn a_workbook_is_uploaded_and_audited() {
 
 #[tokio::test]
 async fn an_audit_through_a_service_takes_more_rows_than_fit_in_one_request() {
-    // These rows take more than 16 MiB as JSON.
-    const ROWS: usize = 36_000;
-    let (event, item) = ("x".repeat(256), "i".repeat(128));
-    let row = |player: usize, amount: usize| format!("{player:p>64},{event},{item},{amount}\n");
-    let rows = |players: std::ops::Range<usize>| String::from_iter(players.map(|player| row(player, 5)));
+    // The audit ignores spaces after an amount. With them, few lines exceed 16 MiB.
+    let amount = format!("5{}", " ".repeat(30_000));
+    let line = |player| format!(r#"{{"player_id":"p{player}","reward_event_id":"s34","amount":"{amount}"}}"#);
+    let expected = Vec::from_iter((1..=601).map(line)).join("\n");
+    // The claims fill two pages. Player 0 is not listed, 600 gets too much, and 601 gets nothing.
+    let rows =
+        String::from_iter((0..600).map(|player| format!("p{player},s34,gold,5\n"))) + "p600,s34,gold,6";
     on_sampled_stores(|store| {
-        // The claims fill two pages. Player 0 is not listed, and player 600 gets too much.
-        done(&pay(store, "", &(rows(0..600) + &row(600, 6))), "applied");
+        done(&pay(store, "", &rows), "applied");
+        let audit = |store: &str| {
+            let exit = with_file(store, "audit --json --expected", &expected);
+            assert_eq!(exit.code, Some(4), "{}", exit.stderr);
+            serde_json::from_str::<Value>(&exit.stdout).unwrap()
+        };
+        let direct = audit(store);
+        assert_eq!(direct["violations_found"], "2");
+        assert!(direct["warnings"].to_string().contains("not listed for it: 1 ("));
         let service = Serving::start(store);
-        let file = format!("player_id,reward_event_id,item,amount\n{}", rows(1..ROWS + 1));
-        let exit = with_file(
-            &format!("http://{}", service.address),
-            "audit --json --expected",
-            &file,
-        );
-        assert_eq!(exit.code, Some(4), "{:.500}", exit.stderr);
-        let report: Value = serde_json::from_str(&exit.stdout).unwrap();
-        assert_eq!(report["violations_found"], (ROWS - 599).to_string());
-        assert_eq!(
-            (&report["claims"], &report["clean"]),
-            (&"601".into(), &false.into())
-        );
-        assert!(
-            report["violations"][0]["detail"]
-                .as_str()
-                .unwrap()
-                .contains("601")
-        );
-        assert!(report["warnings"].to_string().contains("not listed for it: 1 ("));
+        assert_eq!(audit(&format!("http://{}", service.address)), direct);
     })
     .await;
 }
