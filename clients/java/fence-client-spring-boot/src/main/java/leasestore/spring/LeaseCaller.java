@@ -28,13 +28,14 @@ public final class LeaseCaller implements Caller {
     private final OpenTransaction transaction = OpenTransaction.current();
     private final boolean callsLedger;
     private final boolean isExempt;
-    private final Check unflushedChanges;
+    /** Null if the work cannot leave a change to its caller. */
+    private final UnflushedChanges unflushedChanges;
 
-    /** Must precede the callee's own transaction. The arguments are those of a method, or null for a call of the ledger. */
-    public LeaseCaller(boolean allowsEarlierReads, Object[] arguments) {
-        callsLedger = arguments == null;
+    /** Must precede the callee's own transaction. The callee is a ledger transaction, or else a method. */
+    public LeaseCaller(boolean allowsEarlierReads, boolean callsLedger) {
+        this.callsLedger = callsLedger;
         isExempt = allowsEarlierReads || isTest();
-        unflushedChanges = HAS_ENTITIES && !callsLedger && !isExempt ? new UnflushedChanges(arguments) : NONE;
+        unflushedChanges = HAS_ENTITIES && !callsLedger && !isExempt ? new UnflushedChanges() : null;
     }
 
     /** Runs a checkout's call, whose callbacks may take leases in its transactions. */
@@ -56,13 +57,14 @@ public final class LeaseCaller implements Caller {
             own.beganAt = System.nanoTime();
             own.onEnd(watch::close);
         }
+        Check changes = watch == NONE || unflushedChanges == null ? NONE : unflushedChanges.watch();
         RUNNING.get().push(new Work(lease, callsLedger));
         return () -> {
             RUNNING.get().pop();
             Check untilReturn = own == null ? watch : NONE;
             try (untilReturn) {
                 if (watch != NONE) {
-                    unflushedChanges.close();
+                    changes.close();
                     flush();
                 }
             }

@@ -85,7 +85,7 @@ final class LeaseInterceptor implements MethodInterceptor, SmartInitializingSing
 
     /** Runs the inner advice and the method. Until the method begins, {@link TransactionalCall} can replace its lease. */
     Object proceed(MethodInvocation call, LeaseMethod method, Supplier<HeldLease> held) throws Throwable {
-        LeaseCaller caller = Libraries.TRANSACTIONS ? new LeaseCaller(method.allowsEarlierReads, call.getArguments()) : null;
+        LeaseCaller caller = Libraries.TRANSACTIONS ? new LeaseCaller(method.allowsEarlierReads, false) : null;
         ((ProxyMethodInvocation) call).setUserAttribute(Running.class.getName(), new Running(method, held, caller, fences.get()));
         Lease outerLease = Leases.CURRENT.get();
         Leases.CURRENT.set(held.get().lease());

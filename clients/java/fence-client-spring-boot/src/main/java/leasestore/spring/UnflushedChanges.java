@@ -1,73 +1,109 @@
 package leasestore.spring;
 
 import java.util.ArrayList;
-import java.util.Arrays;
-import java.util.Collection;
 import java.util.List;
-import java.util.Map;
-import java.util.stream.Stream;
+import java.util.function.BooleanSupplier;
+import java.util.stream.IntStream;
 import leasestore.ledger.Transactions.Check;
-import org.hibernate.Hibernate;
+import org.hibernate.collection.spi.PersistentCollection;
 import org.hibernate.engine.spi.EntityEntry;
 import org.hibernate.engine.spi.SessionImplementor;
+import org.hibernate.persister.collection.CollectionPersister;
 import org.hibernate.persister.entity.EntityPersister;
+import org.hibernate.type.CollectionType;
+import org.hibernate.type.ComponentType;
+import org.hibernate.type.Type;
 
 /**
- * Refuses a method's changes to its caller's entities, which the caller would save after the method. It checks all entities of
- * open-in-view. Of a transaction's, it checks only the method's arguments, so that a job's calls do not get slower as it reads rows.
+ * Refuses a method's changes to its caller's entities, which the caller would save after the method. Hibernate reports no change before a
+ * flush, and a suspended transaction cannot flush, so this compares each cached entity before and after the method.
  */
-final class UnflushedChanges implements Check {
-    private record Cached(SessionImplementor session, Object entity) {
+final class UnflushedChanges {
+    private record Watched(SessionImplementor session, Object entity, BooleanSupplier hasChanged) {
         /** Null once the session has dropped the entity. */
         EntityEntry entry() {
             return session.getPersistenceContextInternal().getEntry(entity);
         }
 
-        boolean isDirty() {
+        boolean wouldOverwrite() {
+            return canOverwrite(entry()) && hasChanged.getAsBoolean() && EntityReads.missedLease(entity).isPresent();
+        }
+
+        /** A collection that the entity no longer refers to would stay in the session, and be deleted. */
+        void discard() {
             EntityEntry entry = entry();
-            if (entry == null || entry.getLoadedState() == null || !EntityCheck.canOverwrite(entry)) {
-                return false;
+            if (entry != null) {
+                entry.getPersister().setValues(entity, entry.getLoadedState());
+                session.evict(entity);
             }
-            EntityPersister type = entry.getPersister();
-            return type.findDirty(type.getValues(entity), entry.getLoadedState(), entity, session) != null;
         }
     }
 
     private final Thread thread = Thread.currentThread();
-    private final List<Cached> unchanged = new ArrayList<>();
+    /** The caller's, which the method's own transaction can suspend. */
+    private final List<SessionImplementor> sessions = PersistenceContexts.sessions();
+    private final List<Watched> watched = new ArrayList<>();
 
-    UnflushedChanges(Object[] arguments) {
-        for (SessionImplementor session : PersistenceContexts.sessions()) {
-            Stream<Object> entities = session.isTransactionInProgress()
-                ? Arrays.stream(arguments).flatMap(UnflushedChanges::entitiesIn)
-                : Arrays.stream(session.getPersistenceContextInternal().reentrantSafeEntityEntries()).map(Map.Entry::getKey);
-            entities.map(entity -> new Cached(session, entity)).filter(cached -> cached.entry() != null && !cached.isDirty()).forEach(unchanged::add);
+    /** Notes the state of the entities. The result compares it when it is closed. */
+    Check watch() {
+        // Advice can move the method to another thread, which must not use these sessions.
+        if (thread == Thread.currentThread()) {
+            for (SessionImplementor session : sessions) {
+                watchColumns(session);
+                watchCollections(session);
+            }
+        }
+        return this::refuseChanges;
+    }
+
+    private void watchColumns(SessionImplementor session) {
+        for (var cached : session.getPersistenceContextInternal().reentrantSafeEntityEntries()) {
+            Object entity = cached.getKey();
+            EntityEntry entry = cached.getValue();
+            if (canOverwrite(entry)) {
+                EntityPersister type = entry.getPersister();
+                Object[] values = type.getValues(entity);
+                // The loaded state is a deep copy, so it also shows a change inside a value.
+                Object[] before = type.findDirty(values, entry.getLoadedState(), entity, session) == null ? entry.getLoadedState() : values;
+                watched.add(new Watched(session, entity, () -> {
+                    Object[] after = type.getValues(entity);
+                    return type.findDirty(after, before, entity, session) != null || replacesCollection(session, type.getPropertyTypes(), before, after);
+                }));
+            }
         }
     }
 
+    /** Hibernate does not count that as a change of the owner. */
+    private static boolean replacesCollection(SessionImplementor session, Type[] types, Object[] before, Object[] after) {
+        return IntStream.range(0, types.length).filter(i -> before[i] != after[i]).anyMatch(i -> {
+            if (types[i] instanceof ComponentType embedded && embedded.getReturnedClass().isInstance(before[i])) {
+                return replacesCollection(session, embedded.getSubtypes(), embedded.getPropertyValues(before[i]), embedded.getPropertyValues(after[i]));
+            }
+            return types[i] instanceof CollectionType collection && before[i] instanceof PersistentCollection && !collection.isInverse(session.getFactory());
+        });
+    }
+
+    /** The inverse side of an association writes nothing. */
+    private void watchCollections(SessionImplementor session) {
+        session.getPersistenceContextInternal().forEachCollectionEntry((collection, entry) -> {
+            CollectionPersister type = entry.getLoadedPersister();
+            if (type != null && !type.isInverse() && collection.wasInitialized() && entry.getSnapshot() != null && collection.equalsSnapshot(type)) {
+                watched.add(new Watched(session, collection.getOwner(), () -> !collection.equalsSnapshot(type)));
+            }
+        }, false);
+    }
+
     /** The entities are detached, because the caller can catch the exception and commit. */
-    @Override
-    public void close() {
-        // Advice can move the method to another thread, which must not use these sessions.
-        if (thread != Thread.currentThread()) {
-            return;
-        }
-        List<Cached> changed = unchanged.stream().filter(cached -> EntityReads.missedLease(cached.entity).isPresent() && cached.isDirty()).toList();
+    private void refuseChanges() {
+        List<Watched> changed = watched.stream().filter(Watched::wouldOverwrite).toList();
         if (!changed.isEmpty()) {
             IllegalStateException refusal = EntityCheck.refusal(changed.get(0).entry(), EntityReads.missedLease(changed.get(0).entity).orElseThrow());
-            changed.forEach(cached -> cached.session.evict(cached.entity));
+            changed.forEach(Watched::discard);
             throw refusal;
         }
     }
 
-    /** It loads nothing. */
-    private static Stream<Object> entitiesIn(Object argument) {
-        if (!Hibernate.isInitialized(argument)) {
-            return Stream.empty();
-        }
-        if (argument instanceof Collection<?> elements) {
-            return elements.stream().flatMap(UnflushedChanges::entitiesIn);
-        }
-        return Stream.ofNullable(Hibernate.unproxy(argument));
+    private static boolean canOverwrite(EntityEntry entry) {
+        return entry != null && entry.getLoadedState() != null && EntityCheck.canOverwrite(entry);
     }
 }

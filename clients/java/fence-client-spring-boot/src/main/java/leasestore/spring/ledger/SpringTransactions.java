@@ -177,7 +177,7 @@ public final class SpringTransactions implements Transactions {
 
     @Override
     public Caller caller(boolean allowsEarlierReads) {
-        return new LeaseCaller(allowsEarlierReads, null);
+        return new LeaseCaller(allowsEarlierReads, true);
     }
 
     @Override

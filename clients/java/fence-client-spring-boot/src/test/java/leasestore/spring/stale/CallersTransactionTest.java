@@ -246,7 +246,7 @@ class CallersTransactionTest extends ShopFixture {
 
     @ParameterizedTest
     @ValueSource(booleans = {false, true})
-    void aCallDoesNotInspectTheCallersEntities(boolean isApart) {
+    void aWaivedCallDoesNotInspectTheCallersEntities(boolean isApart) {
         JdbcTemplate joined = context.getBean(JdbcTemplate.class);
         inTransaction(() -> {
             List<Task> tasks = readTasks(50);
@@ -254,7 +254,7 @@ class CallersTransactionTest extends ShopFixture {
             for (Task task : tasks) {
                 Runnable mark = () -> joined.update("UPDATE task SET done = true WHERE id = ?", task.id);
                 if (isApart) {
-                    service.apart(task.id, mark);
+                    service.apartWaived(task.id, mark);
                 } else {
                     service.transactionalWaived(task.id, mark);
                 }

@@ -5,7 +5,6 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import jakarta.persistence.LockModeType;
 import java.lang.ref.WeakReference;
-import java.util.List;
 import java.util.concurrent.atomic.AtomicReference;
 import leasestore.client.Lease;
 import leasestore.ledger.Ledger;
@@ -122,14 +121,38 @@ class EarlierEntitiesTest extends ShopFixture {
     }
 
     @ParameterizedTest
-    @ValueSource(booleans = {false, true})
-    void aNewTransactionCannotChangeTheCallersEntity(boolean merges) {
+    @ValueSource(strings = {"merge", "column", "second change", "element", "collection"})
+    void aNewTransactionCannotChangeTheCallersEntity(String change) {
         inTransaction(() -> {
             Stock callers = stock();
+            assertEquals(1, callers.sizes.size());
+            if (change.equals("second change")) {
+                callers.remaining--;
+            }
             rivalSells();
-            assertRefused(REASON, merges ? () -> service.apart(id, () -> entities.merge(callers)) : () -> service.sellTenApart(id, List.of(callers)));
+            assertRefused(REASON, () -> service.apart(id, () -> {
+                switch (change) {
+                    case "merge" -> entities.merge(callers);
+                    case "element" -> callers.sizes.merge("small", 1, Integer::sum);
+                    case "collection" -> callers.sizes = null;
+                    default -> callers.remaining -= 10;
+                }
+            }));
         });
         assertEquals(99, remaining());
+        inTransaction(() -> assertEquals(1, stock().sizes.get("small")));
+    }
+
+    @Test
+    void aNewTransactionLeavesTheCallersOwnChangesAlone() {
+        inTransaction(() -> {
+            Stock callers = stock();
+            callers.remaining--;
+            callers.sizes.put("large", 1);
+            service.apart(id + 1, () -> {});
+        });
+        assertEquals(99, remaining());
+        inTransaction(() -> assertEquals(2, stock().sizes.size()));
     }
 
     /** The caller's session stays bound. */

@@ -7,7 +7,6 @@ import com.zaxxer.hikari.HikariDataSource;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
 import java.time.Duration;
-import java.util.List;
 import java.util.Optional;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
@@ -88,10 +87,10 @@ abstract class ShopFixture {
             work.run();
         }
 
-        @WithLease(name = NAME, waitUpTo = "1m")
+        @WithLease(name = NAME, waitUpTo = "1m", allowEarlierReads = true)
         @Transactional(propagation = Propagation.REQUIRES_NEW)
-        public void sellTenApart(long player, List<Stock> stocks) {
-            stocks.forEach(stock -> stock.remaining -= 10);
+        public void apartWaived(long player, Runnable work) {
+            work.run();
         }
 
         @WithLease(name = NAME, waitUpTo = "1m")
