@@ -140,7 +140,10 @@ test("a transaction limits its statements and its pauses, unless the role has it
 
 test("the role's transaction_timeout replaces the limit of pauses", async (t) => {
     const { rowCount } = await game.pool.query("SELECT FROM pg_settings WHERE name = 'transaction_timeout'");
-    if (rowCount === 0) return t.skip("needs PostgreSQL 17");
+    if (rowCount === 0) {
+        t.skip("needs PostgreSQL 17");
+        return;
+    }
     const url = await createRole(game);
     await game.pool.query(`ALTER USER "${new URL(url).username}" SET transaction_timeout = '5min'`);
     assert.deepEqual(await limitsOf(open(t, url)), { statement: "10s", idle: "0" });
