@@ -6,7 +6,7 @@ use super::Violation;
 use super::examples::Examples;
 use crate::event_id::RewardEventId;
 use crate::limits::EXPECTATIONS_MAX;
-use crate::types::{Amount, InvalidField, Item, PlayerId, Receipt, Reversal, check_length};
+use crate::types::{Amount, Bundle, InvalidField, Item, PlayerId, Receipt, Reversal, check_length};
 
 /// A player id of this length is not part of an event id by chance.
 const OWN_ID_BYTES_MIN: usize = 5;
@@ -22,6 +22,8 @@ pub struct Expectations {
     events: BTreeMap<RewardEventId, Amount>,
     /// By canonical player and event.
     grants: BTreeMap<(PlayerId, RewardEventId), (Option<Item>, Amount)>,
+    /// All items of an event, by canonical player and event. They are compared by name, and there may be none.
+    bundles: BTreeMap<(PlayerId, RewardEventId), BTreeMap<Item, Amount>>,
     /// Descriptions of the declarations that replaced a different amount.
     conflicts: Vec<String>,
 }
@@ -73,6 +75,24 @@ impl Expectations {
         self.checked(("event", event.as_str()), before, amount)
     }
 
+    /// Expects this event to have granted this player exactly these items.
+    #[cfg(feature = "service")]
+    pub(crate) fn bundle(
+        mut self,
+        player: PlayerId,
+        event: &RewardEventId,
+        items: BTreeMap<Item, Amount>,
+    ) -> Result<Self, InvalidField> {
+        let key = (player.canonical(), event.of(player).to_canonical());
+        if self.bundles.get(&key).is_some_and(|other| *other != items) {
+            self.conflicts.push(format!(
+                "event {event} of player {player} is expected with two sets of items; keep one"
+            ));
+        }
+        self.bundles.insert(key, items);
+        self.within_limit()
+    }
+
     fn checked(
         mut self,
         (what, name): (&str, &str),
@@ -84,7 +104,12 @@ impl Expectations {
                 format!("{what} {name:?} is expected with both {before} and {amount}; keep one amount");
             self.conflicts.push(conflict);
         }
-        let len = self.kinds.len() + self.events.len() + self.grants.len() + self.conflicts.len();
+        self.within_limit()
+    }
+
+    fn within_limit(self) -> Result<Self, InvalidField> {
+        let by_player = self.grants.len() + self.bundles.len();
+        let len = self.kinds.len() + self.events.len() + by_player + self.conflicts.len();
         check_length("expectations", 0, EXPECTATIONS_MAX, len)?;
         Ok(self)
     }
@@ -103,6 +128,7 @@ pub(crate) struct Matching<'a> {
     kinds: BTreeSet<&'a str>,
     events: BTreeSet<&'a RewardEventId>,
     grants: BTreeSet<&'a (PlayerId, RewardEventId)>,
+    items: BTreeSet<(&'a (PlayerId, RewardEventId), &'a Item)>,
     /// The [shared form](shared) of each event that is expected by player.
     listed: BTreeSet<String>,
     unlisted: Examples,
@@ -126,12 +152,13 @@ fn shared(player: PlayerId, event: &RewardEventId) -> String {
 
 impl<'a> Matching<'a> {
     pub(crate) fn with(expectations: &'a Expectations) -> Self {
-        let grants = expectations.grants.keys();
+        let grants = expectations.grants.keys().chain(expectations.bundles.keys());
         Self {
             expectations,
             kinds: BTreeSet::new(),
             events: BTreeSet::new(),
             grants: BTreeSet::new(),
+            items: BTreeSet::new(),
             listed: grants.map(|(player, event)| shared(*player, event)).collect(),
             unlisted: Examples::default(),
             reversed: Examples::default(),
@@ -140,6 +167,9 @@ impl<'a> Matching<'a> {
 
     /// Compares a grant with what is expected of it.
     pub(crate) fn compare(&mut self, receipt: &Receipt, reversal: Option<&Reversal>) -> Vec<Violation> {
+        if let Some(violations) = self.compare_with_bundle(receipt, reversal) {
+            return violations;
+        }
         let Some((item, expected)) = self.expected_of(receipt, reversal) else {
             return Vec::new();
         };
@@ -160,6 +190,43 @@ impl<'a> Matching<'a> {
             });
         }
         violations
+    }
+
+    /// `None` unless all items of the grant's event are expected.
+    fn compare_with_bundle(
+        &mut self,
+        receipt: &Receipt,
+        reversal: Option<&Reversal>,
+    ) -> Option<Vec<Violation>> {
+        let bundles = &self.expectations.bundles;
+        if bundles.is_empty() {
+            return None;
+        }
+        let (claim_id, player, granted) = (receipt.claim_id(), receipt.player(), receipt.amount());
+        let event = RewardEventId::stored(Bundle::event_of(receipt.event(), receipt.extras())).ok()?;
+        let (key, items) = bundles.get_key_value(&(player.canonical(), event.of(player).to_canonical()))?;
+        let Some((item, &expected)) = items.get_key_value(receipt.item()) else {
+            let item = receipt.item().clone();
+            let extra = Violation::UnexpectedGrant {
+                claim_id,
+                player,
+                item,
+                granted,
+            };
+            return Some(Vec::from_iter(reversal.is_none().then_some(extra)));
+        };
+        self.items.insert((key, item));
+        if reversal.is_some() {
+            self.reversed
+                .note(format_args!("{item} in {event} of player {player}"));
+        }
+        let wrong = Violation::UnexpectedAmount {
+            claim_id,
+            event,
+            granted,
+            expected,
+        };
+        Some(Vec::from_iter((granted != expected).then_some(wrong)))
     }
 
     /// The item and amount that this grant should have, if anything is said of it.
@@ -205,7 +272,7 @@ impl<'a> Matching<'a> {
 
     /// `undelivered` is the number of dead or discarded outbox rows.
     pub(crate) fn warnings(&self, undelivered: u64) -> impl Iterator<Item = String> {
-        let has_matched = !self.kinds.is_empty() || !self.events.is_empty() || !self.grants.is_empty();
+        let has_matched = self.kinds.len() + self.events.len() + self.grants.len() + self.items.len() > 0;
         let undelivered = (undelivered > 0 && has_matched).then(|| {
             format!(
                 "expected amounts were compared with claims, but dead or discarded outbox rows exist: {undelivered}; \
@@ -231,8 +298,19 @@ impl<'a> Matching<'a> {
         let events = events.filter(|(event, _)| !self.events.contains(event));
         let grants = self.expectations.grants.iter();
         let grants = grants.filter(|(key, _)| !self.grants.contains(key));
+        let items = self.expectations.bundles.iter().flat_map(move |(key, items)| {
+            let missing = items
+                .iter()
+                .filter(move |(item, _)| !self.items.contains(&(key, *item)));
+            missing.map(move |(_, expected)| Violation::GrantUnmatched {
+                player: key.0,
+                event: key.1.clone(),
+                expected: *expected,
+            })
+        });
         conflicts
             .map(|problem| Violation::UnusableInput { problem })
+            .chain(items)
             .chain(
                 grants.map(|((player, event), (_, expected))| Violation::GrantUnmatched {
                     player: *player,

@@ -382,6 +382,18 @@ pub enum Violation {
         /// The expected item.
         expected: Item,
     },
+    /// A claim has an item of which its player and event should have none.
+    #[error("claim {claim_id} granted {granted} of \"{item}\" to player {player}, but none was expected")]
+    UnexpectedGrant {
+        /// The claim id.
+        claim_id: ClaimId,
+        /// The player.
+        player: PlayerId,
+        /// The granted item.
+        item: Item,
+        /// The granted amount.
+        granted: Amount,
+    },
     /// The gateway charged a payment attempt that is neither approved nor failed.
     #[error(
         "payment attempt {attempt} of order {order} is {status}, but the gateway charged it; report or judge it as \
@@ -457,6 +469,7 @@ impl Violation {
             | Self::EventUnmatched { .. }
             | Self::KindUnmatched { .. }
             | Self::GrantUnmatched { .. }
+            | Self::UnexpectedGrant { .. }
             | Self::UnexpectedItem { .. } => "amount",
             Self::ImportUnfinished => "import",
             Self::UnusableSequence { .. } => "sequence",

@@ -1,5 +1,6 @@
 //! The files that `audit` compares the ledger with.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::path::Path;
@@ -10,9 +11,8 @@ use serde_json::{Value, json};
 use super::output::{printable, say_warning};
 use super::{BadArguments, Failure, of_file};
 use crate::json::{self, BookKind, Books, Fields};
-use crate::payout::{InvalidPayout, Payout, PayoutOptions};
+use crate::payout::{InvalidPayout, Payout, PayoutOptions, PayoutRow};
 use crate::table::is_workbook;
-use crate::types::Claim;
 
 /// An input file, read line by line.
 pub(super) struct Input<'a> {
@@ -24,8 +24,7 @@ pub(super) struct Input<'a> {
 
 enum Source {
     JsonLines(Lines<BufReader<File>>),
-    /// A line for each claim, with the number of its row.
-    Payout(Box<dyn Iterator<Item = (u64, Value)>>),
+    Payout(std::vec::IntoIter<PayoutRow>),
 }
 
 impl<'a> Input<'a> {
@@ -58,7 +57,7 @@ impl<'a> Input<'a> {
                 let line = lines.next().transpose().map_err(unreadable(self.file))?;
                 line.map(|(number, text)| (number, json::read_line(&text).map(Fields::into_value)))
             }
-            Source::Payout(lines) => lines.next().map(|(number, line)| (number, Ok(line))),
+            Source::Payout(rows) => rows.next().map(|row| (row.number, Ok(expectation(&row)))),
         };
         let Some((number, line)) = next else {
             let (option, lines) = match self.awaited {
@@ -98,20 +97,20 @@ fn read_payout(file: &[u8], options: &PayoutOptions) -> Result<Source, InvalidPa
     }
     let payout = Payout::read(file, &options)?;
     payout.warnings().iter().for_each(|warning| say_warning(warning));
-    let lines = payout.into_rows().into_iter().flat_map(|row| {
-        let claims = row.claims(None).into_iter();
-        claims.map(move |claim| (row.number, expectation(&claim)))
-    });
-    Ok(Source::Payout(Box::new(lines)))
+    Ok(Source::Payout(payout.into_rows().into_iter()))
 }
 
-fn expectation(claim: &Claim) -> Value {
-    json!({
-        "player_id": claim.player().to_string(),
-        "reward_event_id": claim.event().as_str(),
-        "item": claim.item().as_str(),
-        "amount": claim.amount().to_string(),
-    })
+fn expectation(row: &PayoutRow) -> Value {
+    let reward = match row.items() {
+        [(item, amount @ 1..)] => json!({ "item": item.as_str(), "amount": amount.to_string() }),
+        items => {
+            let granted = items.iter().filter(|(_, amount)| *amount > 0);
+            let granted = granted.map(|(item, amount)| (item.as_str(), amount.to_string()));
+            json!({ "items": BTreeMap::from_iter(granted) })
+        }
+    };
+    let ids = json!({ "player_id": row.player.to_string(), "reward_event_id": row.event.as_str() });
+    json::merged(ids, reward)
 }
 
 fn unreadable(file: &Path) -> impl Fn(TextError) -> Failure {

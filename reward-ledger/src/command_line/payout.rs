@@ -79,6 +79,7 @@ pub(super) async fn payout(args: PayoutArgs, common: &Common) -> Result<Ended, F
     payout
         .check_with(backend, fence.as_ref(), progress("checking", &payout))
         .await?;
+    payout.check_destination(&backend.settings().await?)?;
     payout
         .warnings()
         .iter()
@@ -121,8 +122,8 @@ async fn read(args: &PayoutArgs, common: &Common, intent: Intent) -> Result<Payo
     })?;
     if !args.dry_run && !options.has_totals() {
         return Err(BadArguments(
-            "nothing was paid, because --expect-total is missing; give the sum that the file's author states, as N or as \
-             ITEM=N for each item. --bundle-column needs the latter",
+            "nothing was paid, because an expected total is missing; give the sum that the file's author states as \
+             --expect-total N, or as --expect-total ITEM=N for each item. --bundle-column requires the latter",
         )
         .into());
     }

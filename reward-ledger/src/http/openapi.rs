@@ -243,11 +243,22 @@ fn book() -> Value {
     event["properties"]["player_id"] = optional("PlayerId");
     event["properties"]["item"] = optional("Item");
     event["dependentRequired"] = json!({ "item": ["player_id"] });
+    let bundle = json!({
+        "type": "object",
+        "required": ["player_id", "reward_event_id", "items"],
+        "additionalProperties": false,
+        "properties": {
+            "player_id": schema("PlayerId"),
+            "reward_event_id": schema("EventId"),
+            "items": { "type": "object", "additionalProperties": amount },
+        },
+    });
     json!({ "anyOf": [
         external("idempotency_key"),
         external("payment_attempt_id"),
         schema("Receipt"),
         expected("kind", &string),
         event,
+        bundle,
     ] })
 }

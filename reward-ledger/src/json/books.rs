@@ -1,6 +1,6 @@
 //! The input of an audit: one JSON object for each expectation, effect, charge or receipt.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
 use serde_json::Value;
@@ -123,6 +123,7 @@ impl Books {
             fields.get::<Option<String>>("reward_event_id")?,
         );
         let amount = integer(&mut fields, "amount")?;
+        let has_items = amount.is_none() && fields.has("items");
         let amount = || {
             let amount = amount.ok_or_else(|| BadField::new("amount", "this field is missing"))?;
             Amount::new(amount).map_err(|error| BadField::new("amount", error.to_string()))
@@ -140,6 +141,7 @@ impl Books {
                 let event = RewardEventId::parse_untyped(&event)
                     .map_err(|error| BadField::new("reward_event_id", error.to_string()))?;
                 match player {
+                    Some(player) if has_items => expectations.bundle(player, &event, items(&mut fields)?),
                     Some(player) => expectations.grant(
                         player,
                         &event,
@@ -212,6 +214,16 @@ impl Books {
             report.warnings.push(warning);
         }
     }
+}
+
+fn items(fields: &mut Fields) -> Result<BTreeMap<crate::types::Item, Amount>, BadField> {
+    let items: BTreeMap<String, super::Amount> = fields.get("items")?;
+    let checked = items.into_iter().map(|(item, amount)| {
+        let item =
+            crate::types::Item::new(item).map_err(|error| BadField::new("items", error.to_string()))?;
+        Ok((item, amount.0))
+    });
+    checked.collect()
 }
 
 /// A string or a number, as text: other systems write ids as either.

@@ -103,7 +103,7 @@ fn correct_rows_that_resemble_damage_are_read() {
             "1 e a 1234567890123450",
         ),
         (
-            "player_id,reward_event_id,amount,item\n1,e,5,100\n2,e,5,a".to_owned(),
+            "player_id,reward_event_id,amount,item\n1,e,5,100\n2,e,5,a\n".to_owned(),
             "1 e 100 5 / 2 e a 5",
         ),
         (

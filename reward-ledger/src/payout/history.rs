@@ -6,25 +6,16 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use futures_util::future::try_join_all;
 
 use super::cells::{AS_TEXT, problem, unmarked};
+use super::grants::{Depth, Grant, grants};
 use super::likeness::{self, Reading};
 use super::respellings::loose;
 use super::{CALLS_MAX, InvalidPayout, Payer, Payout, PayoutRow};
 use crate::core::{ClaimOutcome, ConflictSubject};
 use crate::event_id::RewardEventId;
-use crate::limits::QUERY_ROWS_MAX;
-use crate::types::{ClaimField, ClaimId, EntryKind, PlayerId};
+use crate::types::{ClaimField, ClaimId, PlayerId};
 
 /// Rows with a plain event id that are compared. Each takes a call, and a single match stops the payout.
 const SAMPLE_ROWS_MAX: usize = 256;
-/// The entries that such a row is compared with. A changed id comes from a recent run.
-const NEWEST_ENTRIES: usize = 40;
-
-/// How much of a player's history is read.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Depth {
-    Newest,
-    All,
-}
 
 /// An earlier grant that a row may repeat.
 #[derive(Clone)]
@@ -142,32 +133,11 @@ impl Payout {
         depth: Depth,
     ) -> Result<BTreeMap<usize, Twin>, P::Error> {
         let rows = self.rows_at(places);
-        let (mut twins, mut reversed, mut before) = (BTreeMap::<usize, Twin>::new(), HashSet::new(), None);
-        let size = match depth {
-            Depth::Newest => NEWEST_ENTRIES,
-            Depth::All => QUERY_ROWS_MAX,
-        };
-        loop {
-            let page = payer.history(player, before, size).await?;
-            for entry in page.entries {
-                // A reversal is newer than its grant, so it comes first.
-                reversed.extend(entry.reverses);
-                let event = RewardEventId::stored(&entry.event).ok();
-                let Some(event) = event.filter(|_| entry.kind == EntryKind::Grant) else {
-                    continue;
-                };
-                let grant = Grant {
-                    id: entry.id,
-                    event: event.of(player),
-                    is_reversed: reversed.remove(&entry.id),
-                };
-                self.compare(&rows, &grant, &mut twins);
-            }
-            before = page.next;
-            if before.is_none() || depth == Depth::Newest {
-                return Ok(twins);
-            }
+        let mut twins = BTreeMap::new();
+        for grant in grants(payer, player, depth).await? {
+            self.compare(&rows, &grant, &mut twins);
         }
+        Ok(twins)
     }
 
     fn rows_at(&self, places: &[usize]) -> Rows<'_> {
@@ -258,13 +228,6 @@ impl Payout {
         }
         self.warnings.extend(accepted.lines());
     }
-}
-
-/// A grant in a player's history.
-struct Grant {
-    id: ClaimId,
-    event: RewardEventId,
-    is_reversed: bool,
 }
 
 impl Grant {

@@ -9,6 +9,7 @@ mod cells;
 mod damage_tests;
 #[cfg(test)]
 mod fixtures;
+mod grants;
 mod history;
 #[cfg(test)]
 mod id_type_tests;
@@ -32,6 +33,7 @@ mod tests;
 mod wallet;
 #[cfg(test)]
 mod workbook_tests;
+mod zeros;
 
 use futures_util::future::join_all;
 use lease_core::Fence;
@@ -42,10 +44,10 @@ pub use read::InvalidPayout;
 pub use row::PayoutRow;
 
 use crate::core::ClaimOutcome;
-use crate::error::{ClaimError, StoreError};
+use crate::error::{ClaimError, StorageFailure, StoreError};
 use crate::ledger::Ledger;
 use crate::limits::BATCH_CLAIMS_MAX;
-use crate::types::{InvalidField, PlayerId};
+use crate::types::{InvalidField, PlayerId, Settings};
 
 /// Calls that run at once, where each row or player needs its own.
 const CALLS_MAX: usize = 32;
@@ -119,7 +121,8 @@ impl Payout {
         fence: Option<&Fence>,
         progress: impl FnMut(u64),
     ) -> Result<(), ClaimError> {
-        let id_type = ledger.player_id_type().await?;
+        let settings = ledger.settings().await?;
+        let id_type = settings.player_id_type();
         // Repeated rows were found by comparing ids.
         if id_type.widened() != self.options.player_id_type.widened() {
             let (what, problem) = (
@@ -129,7 +132,19 @@ impl Payout {
             return Err(StoreError::Field(InvalidField::Format { what, problem }).into());
         }
         self.options.player_id_type = id_type;
-        self.check_with(ledger, fence, progress).await
+        self.check_with(ledger, fence, progress).await?;
+        Ok(self.check_destination(&settings)?)
+    }
+
+    /// Fails if the ledger would refuse the unpaid rows because it credits nobody. A preview does not show that.
+    pub(crate) fn check_destination(&self, settings: &Settings) -> Result<(), StoreError> {
+        if settings.has_destination() || !self.rows.iter().any(PayoutRow::is_unpaid) {
+            return Ok(());
+        }
+        let problem = Settings::NO_DESTINATION.to_owned();
+        Err(StoreError::of_one_request(StorageFailure::NoDestination {
+            problem,
+        }))
     }
 
     /// Runs [`Payout::check`] and, unless a row is [refused](Payout::refused), pays the unpaid rows. It stops after a
@@ -181,6 +196,7 @@ impl Payout {
             progress(done);
         }
         self.note_reversed();
+        self.refuse_paid_zeros(payer).await?;
         self.find_new_players(payer).await?;
         self.find_changed_events(payer).await?;
         self.refuse_new_items(payer).await?;

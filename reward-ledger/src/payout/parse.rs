@@ -34,6 +34,7 @@ impl<'a> Parser<'a> {
             let why = "is outside the header's columns; name the column, or quote a value that contains the delimiter";
             return Err(self.refuse(field("the cell", Some(width - 1)), why));
         }
+        self.check_end()?;
         let player = self.player()?;
         let (event, has_marked_event) = self.event(player)?;
         let items = match &self.layout.amounts {
@@ -72,6 +73,21 @@ impl<'a> Parser<'a> {
         }
     }
 
+    /// The totals show that an amount was cut off, but what remains of an id or an item can be another valid one.
+    fn check_end(&self) -> Result<(), String> {
+        let item = match self.layout.amounts {
+            Amounts::Single { item, .. } => item,
+            Amounts::Bundle(_) => None,
+        };
+        let open = self.row.open_cell;
+        if open.is_some() && [self.layout.player, self.layout.event, item].contains(&open) {
+            let why =
+                "ends the file without a line break, so it may be cut off; check the last line, and add one";
+            return Err(self.refuse(field("the cell", open), why));
+        }
+        Ok(())
+    }
+
     fn player(&self) -> Result<PlayerId, String> {
         let (field, id_type) = (
             field("player_id", self.layout.player),
@@ -80,8 +96,10 @@ impl<'a> Parser<'a> {
         let text = match self.number(field) {
             // Any other type of id can have had leading zeros or an exponent.
             Some(_) if id_type != PlayerIdType::Integer => {
-                let why =
-                    format!("is a number, but the ledger's type of player id is not integer; {AS_TEXT}");
+                let why = format!(
+                    "is a number, but the ledger's type of player id is not integer; {AS_TEXT}, or run \
+                     `settings --player-id-type integer` if all ids are integers"
+                );
                 return Err(self.refuse(field, why));
             }
             Some(number) => {
@@ -143,7 +161,7 @@ impl<'a> Parser<'a> {
                 .ok_or_else(|| "must be 0 or a positive whole number of at most 15 digits".to_owned()),
             (None, Some(Cell::Other(kind))) => Err(format!("is {kind}; write a whole number")),
             (None, _) if self.written(field.at).is_empty() => {
-                Err("is empty; write the amount, or 0".to_owned())
+                Err("is empty, or a formula without a saved result; write the amount, or 0".to_owned())
             }
             (None, _) => {
                 let text = cells::unmarked(self.written(field.at));

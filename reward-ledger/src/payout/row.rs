@@ -92,7 +92,7 @@ impl PayoutRow {
         let mut receipts = self.outcomes.iter().filter_map(ClaimOutcome::receipt);
         self.items.iter().map(move |(item, amount)| {
             let (result, claim_id) = match amount {
-                0 => (ZERO, None),
+                0 if !self.is_zero() => (ZERO, None),
                 _ => (self.result(), receipts.next().map(Receipt::claim_id)),
             };
             Line {
@@ -139,7 +139,7 @@ impl PayoutRow {
         self.try_bundle(fence).expect("the bundle is valid")
     }
 
-    pub(crate) fn claims(&self, fence: Option<&Fence>) -> Vec<Claim> {
+    pub(super) fn claims(&self, fence: Option<&Fence>) -> Vec<Claim> {
         self.bundle(fence)
             .map(|bundle| bundle.claims().to_vec())
             .unwrap_or_default()

@@ -159,3 +159,18 @@ async fn only_an_absent_or_long_unused_item_is_searched_for() {
         assert_eq!(results(&payout), [result], "{item}");
     }
 }
+
+#[test]
+fn a_file_that_ends_inside_an_id_or_an_item_is_refused() {
+    for file in [
+        "reward_event_id,item,amount,player_id\ne,gold,5,12",
+        "player_id,item,amount,reward_event_id,note\n1,gold,5,season-34-r",
+        "player_id,reward_event_id,amount,item\n1,e,5,\"gold",
+    ] {
+        assert!(read(file).contains("may be cut off"), "{}", read(file));
+    }
+    for end in ["\n", "\r", ","] {
+        let file = format!("reward_event_id,item,amount,player_id,note\ne,gold,5,12{end}");
+        assert_eq!(read(file), "12 e gold 5");
+    }
+}

@@ -19,7 +19,7 @@ fn files_as_spreadsheets_save_them_give_the_clean_result() {
         CLEAN.replace(HEADER, " Player ID,rewardEventId,ITEM,Amount ").into(),
         CLEAN.replace(',', " , ").replace("gems", "\"gems\"").replace("1500", "1\u{a0}500").into(),
         CLEAN.replace("76561198000000001", "=\"76561198000000001\"").replace("\nD5", &format!("\n{HEADER}\n'D5")).into(),
-        "note,amount,item,reward_event_id,player_id\n\"a\nb\",1500,금화,s34-rank,76561198000000001\n,20,gems,s34-rank,D5A3F0C19B7E2468".into(),
+        "note,amount,item,reward_event_id,player_id\n\"a\nb\",1500,금화,s34-rank,76561198000000001\n,20,gems,s34-rank,D5A3F0C19B7E2468\n".into(),
     ];
     for file in files {
         assert_eq!(read(&file), expected, "{}", file.escape_ascii());

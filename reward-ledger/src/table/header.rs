@@ -76,7 +76,7 @@ impl<'a> Search<'a> {
         rows: impl Iterator<Item = Result<Row<'b>, String>>,
     ) -> Result<Option<Header>, String> {
         for row in rows.take(TITLE_ROWS_MAX + 1) {
-            let Row { number, cells } = row?;
+            let Row { number, cells, .. } = row?;
             let names = Vec::from_iter(cells.iter().map(|cell| cell.name().into_owned()));
             let (mut places, mut lacking, mut twice) = (Vec::new(), Vec::new(), None);
             for column in self.columns {

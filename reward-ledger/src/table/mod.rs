@@ -32,6 +32,8 @@ pub(crate) struct Row<'a> {
     /// As a spreadsheet counts: an empty line is a row, and a line break inside quotes starts none.
     pub(crate) number: u64,
     cells: Vec<Cell<'a>>,
+    /// The position of the cell in which a CSV file ends, if no line break follows it. It may have been cut off.
+    pub(crate) open_cell: Option<usize>,
 }
 
 /// The value of a cell. A CSV file has only text.

@@ -82,7 +82,13 @@ pub(super) fn rows(text: &str, delimiter: u8) -> impl Iterator<Item = Result<Row
             )));
         }
         let cells = record.iter().map(cell).collect();
-        Some(Ok(Row { number, cells }))
+        let is_open = end == text.len() && !text.ends_with('\n');
+        let open_cell = record.len().checked_sub(1).filter(|_| is_open);
+        Some(Ok(Row {
+            number,
+            cells,
+            open_cell,
+        }))
     })
 }
 

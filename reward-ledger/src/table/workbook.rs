@@ -110,7 +110,11 @@ fn row<'a>(number: u64, found: impl Iterator<Item = calamine::Cell<DataRef<'a>>>
         cells.resize_with(at, || Cell::Text(Cow::Borrowed("")));
         cells.push(cell(found.get_value()));
     }
-    Ok(Row { number, cells })
+    Ok(Row {
+        number,
+        cells,
+        open_cell: None,
+    })
 }
 
 /// A formula has the result that was saved with it.

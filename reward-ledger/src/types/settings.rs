@@ -39,6 +39,9 @@ impl Settings {
     const MOVED: &str = "moved";
     const ON: &str = "on";
     const OFF: &str = "off";
+    /// Why a ledger refuses entries unless it [has a destination](Self::has_destination).
+    pub(crate) const NO_DESTINATION: &str = "this ledger would credit nobody; choose kept balances (Ledger::keep_balances or serve \
+         --keep-balances), the outbox (Ledger::use_outbox or reward-ledger settings --outbox) or, on PostgreSQL, a wallet function";
 
     /// What an embedded store writes into a new ledger. Its older ledgers have no such setting, and use the outbox.
     pub(crate) fn of_new_ledger() -> Self {

@@ -112,7 +112,9 @@ async fn a_new_ledger_stores_no_entry_until_the_outbox_is_chosen() {
 async fn a_refused_payout_is_paid_by_its_rerun() {
     let (_dir, stores) = new_ledgers().await;
     for store in &stores {
-        fails(&pay(store, "", "1,s34,gold,5"), 1, NOBODY);
+        for options in ["--dry-run", ""] {
+            fails(&pay(store, options, "1,s34,gold,5"), 1, NOBODY);
+        }
         let service = Serving::start_with(store, &["--keep-balances"]);
         done(
             &pay(&format!("http://{}", service.address), "", "1,s34,gold,5"),

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::archive::fails;
 use crate::program::{Exit, Serving, app_token, read_answer, run};
-use crate::sheets::{pay, pay_as_given, with_file};
+use crate::sheets::{on_stores_and_service, pay, pay_as_given, with_file};
 use crate::stores::{on_each_store, on_sampled_stores};
 use crate::{done, refused};
 
@@ -56,7 +56,11 @@ async fn on_each_target(test: impl Fn(&Target<'_>)) {
 async fn a_file_that_is_cut_off_or_repeats_a_row_pays_nothing() {
     on_each_target(|target| {
         target.seed("1,welcome,gold,1\n2,welcome,gold,1");
-        fails(&target.pay("", "1,s34,gold,15"), 2, "--expect-total is missing");
+        fails(
+            &target.pay("", "1,s34,gold,15"),
+            2,
+            "an expected total is missing",
+        );
         fails(
             &target.pay("--expect-total 1500", "1,s34,gold,15"),
             1,
@@ -231,6 +235,55 @@ async fn an_audit_through_a_service_takes_more_rows_than_fit_in_one_request() {
         assert!(direct["warnings"].to_string().contains("not listed for it: 1 ("));
         let service = Serving::start(store);
         assert_eq!(audit(&format!("http://{}", service.address)), direct);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_paid_row_that_is_corrected_to_zero_is_a_conflict_until_it_is_voided() {
+    on_each_target(|target| {
+        target.seed("1,welcome,gold,1\n2,s34,gold,200");
+        let corrected = || target.pay("--expect-total 200", "1,s34,gold,200\n2,s34,gold,0");
+        refused(&corrected(), "conflict: 0 gold in 1 rows\nunpaid: 200 gold");
+        done(&target.run("totals 1"), "1 gold (1 granted");
+        done(&target.run("void 2 s34 --reason mistake"), "reversed");
+        done(&corrected(), "applied: 200 gold in 1 rows\nzero: 0 gold");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn an_audit_compares_a_row_with_all_items_of_its_event() {
+    on_stores_and_service(|store| {
+        let columns = "--event s34 --bundle-column gold --bundle-column gems";
+        let sheet = |amounts: &str| format!("player_id,gold,gems\n1,{amounts}\n2,0,0\n");
+        let totals = "--expect-total gold=100 --expect-total gems=5";
+        let words = format!("payout --resource lock --fence-token 1 {columns} {totals} {NEW}");
+        done(&with_file(store, &words, &sheet("100,5")), "applied: 100 gold");
+        let audit = |amounts| with_file(store, &format!("audit {columns} --expected"), &sheet(amounts));
+        done(&audit("100,5"), "no violation");
+        for (amounts, count, violation) in [
+            (
+                "0,5",
+                "1 violation",
+                "granted 100 of \"gold\" to player 1, but none",
+            ),
+            (
+                "100,0",
+                "1 violation",
+                "granted 5 of \"gems\" to player 1, but none",
+            ),
+            ("0,0", "2 violations", "but none was expected"),
+            (
+                "101,5",
+                "1 violation",
+                "granted 100 for s34, but 101 was expected",
+            ),
+        ] {
+            let exit = audit(amounts);
+            fails(&exit, 4, violation);
+            assert!(exit.stdout.contains(count), "{exit:#?}");
+        }
     })
     .await;
 }

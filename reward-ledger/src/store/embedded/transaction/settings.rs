@@ -9,9 +9,6 @@ use crate::store::schema::{Range, Row, Tables as _};
 use crate::store::{ArchivedClaim, Cursor, Query};
 use crate::types::{PlayerId, PlayerIdType, Settings};
 
-const NO_DESTINATION: &str = "this ledger would credit nobody; choose kept balances (Ledger::keep_balances or serve \
-     --keep-balances), the outbox (Ledger::use_outbox or reward-ledger settings --outbox) or, on PostgreSQL, a wallet function";
-
 /// Which writes the settings allow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Lifecycle {
@@ -88,7 +85,7 @@ impl Transaction<'_> {
     /// Fails if a new entry would credit nobody.
     pub(super) fn check_destination(&self) -> Result<(), StorageFailure> {
         if self.lifecycle == Lifecycle::New {
-            let problem = NO_DESTINATION.to_owned();
+            let problem = Settings::NO_DESTINATION.to_owned();
             return Err(StorageFailure::NoDestination { problem });
         }
         Ok(())
