@@ -3,7 +3,6 @@ package leasestore.ledger;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
-import static org.junit.jupiter.api.Assumptions.assumeTrue;
 
 import java.nio.file.Path;
 import java.time.Duration;
@@ -139,10 +138,11 @@ class StoriesTest extends LedgerFixture {
 
     @Test
     void aTransactionTimeoutAlsoReplacesTheIdleLimit() {
-        assumeTrue(value("SELECT current_setting('transaction_timeout', true)") != null, "needs PostgreSQL 17");
+        // A server before PostgreSQL 17 lacks the setting, and keeps the idle limit.
+        String expected = value("SELECT current_setting('transaction_timeout', true)") == null ? "30s" : "0";
         try (var single = newPool(1)) {
-            single.setConnectionInitSql("SET transaction_timeout = '80s'");
-            assertEquals(List.of("0"), Ledger.withoutStore(single).withoutLease(tx -> tx.query(IDLE_LIMIT, row -> row.getString(1))));
+            single.setConnectionInitSql("SELECT set_config(name, '80s', false) FROM pg_settings WHERE name = 'transaction_timeout'");
+            assertEquals(List.of(expected), Ledger.withoutStore(single).withoutLease(tx -> tx.query(IDLE_LIMIT, row -> row.getString(1))));
         }
     }
 
