@@ -207,7 +207,6 @@ pub(super) async fn open_for_move(dir: PathBuf, target: &StoreArgs) -> Result<(L
 }
 
 #[cfg(not(feature = "sled"))]
-#[expect(clippy::unused_async, reason = "it has the signature of the build with sled")]
 pub(super) async fn open_for_move(_: PathBuf, _: &StoreArgs) -> Result<(Ledger, Ledger), Failure> {
     Err("this build has no sled store".into())
 }
