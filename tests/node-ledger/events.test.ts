@@ -54,10 +54,8 @@ for (const [name, openLedger] of Object.entries(LEDGERS)) {
             const unlock = await holdLock(t, game, "SELECT pg_advisory_xact_lock(1)");
             const { emit, outcome } = listen(async () => {
                 await until(async () => (await sessionsOf(game, "wait_event = 'advisory'")) > 0);
-                const grant = ledger.grant(quest(player));
-                const closing = ledger.close();
-                await unlock();
-                return Promise.all([grant, closing]).then(([result]) => result);
+                const [result] = await Promise.all([ledger.grant(quest(player)), ledger.close(), unlock()]);
+                return result;
             });
             const transaction = ledger.withoutLease(async (tx) => {
                 await tx.query("INSERT INTO gate VALUES ($1)", [fails]);
