@@ -3,16 +3,11 @@ package leasestore.spring;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.function.BooleanSupplier;
-import java.util.stream.IntStream;
 import leasestore.ledger.Transactions.Check;
-import org.hibernate.collection.spi.PersistentCollection;
 import org.hibernate.engine.spi.EntityEntry;
 import org.hibernate.engine.spi.SessionImplementor;
 import org.hibernate.persister.collection.CollectionPersister;
 import org.hibernate.persister.entity.EntityPersister;
-import org.hibernate.type.CollectionType;
-import org.hibernate.type.ComponentType;
-import org.hibernate.type.Type;
 
 /**
  * Refuses a method's changes to its caller's entities, which the caller would save after the method. Hibernate reports no change before a
@@ -65,22 +60,9 @@ final class UnflushedChanges {
                 Object[] values = type.getValues(entity);
                 // The loaded state is a deep copy, so it also shows a change inside a value.
                 Object[] before = type.findDirty(values, entry.getLoadedState(), entity, session) == null ? entry.getLoadedState() : values;
-                watched.add(new Watched(session, entity, () -> {
-                    Object[] after = type.getValues(entity);
-                    return type.findDirty(after, before, entity, session) != null || replacesCollection(session, type.getPropertyTypes(), before, after);
-                }));
+                watched.add(new Watched(session, entity, () -> type.findDirty(type.getValues(entity), before, entity, session) != null));
             }
         }
-    }
-
-    /** Hibernate does not count that as a change of the owner. */
-    private static boolean replacesCollection(SessionImplementor session, Type[] types, Object[] before, Object[] after) {
-        return IntStream.range(0, types.length).filter(i -> before[i] != after[i]).anyMatch(i -> {
-            if (types[i] instanceof ComponentType embedded && embedded.getReturnedClass().isInstance(before[i])) {
-                return replacesCollection(session, embedded.getSubtypes(), embedded.getPropertyValues(before[i]), embedded.getPropertyValues(after[i]));
-            }
-            return types[i] instanceof CollectionType collection && before[i] instanceof PersistentCollection && !collection.isInverse(session.getFactory());
-        });
     }
 
     /** The inverse side of an association writes nothing. */

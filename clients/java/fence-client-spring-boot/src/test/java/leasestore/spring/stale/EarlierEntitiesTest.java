@@ -5,6 +5,8 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import jakarta.persistence.LockModeType;
 import java.lang.ref.WeakReference;
+import java.util.HashMap;
+import java.util.Map;
 import java.util.concurrent.atomic.AtomicReference;
 import leasestore.client.Lease;
 import leasestore.ledger.Ledger;
@@ -153,6 +155,15 @@ class EarlierEntitiesTest extends ShopFixture {
         });
         assertEquals(99, remaining());
         inTransaction(() -> assertEquals(2, stock().sizes.size()));
+    }
+
+    @Test
+    void theCallerCanReplaceACollectionBeforeANewTransaction() {
+        inTransaction(() -> {
+            stock().sizes = new HashMap<>(Map.of("large", 7));
+            service.apart(id + 1, () -> {});
+        });
+        inTransaction(() -> assertEquals(Map.of("large", 7), Map.copyOf(stock().sizes)));
     }
 
     /** The caller's session stays bound. */
