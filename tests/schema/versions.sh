@@ -9,7 +9,7 @@ edit_a_function() {
     tar --create reward-ledger/{sql,migrations,src/store/installer.rs} scripts/ledger-{sql,schema,functions.awk} |
         tar --extract --directory "$tree"
     (cd "$tree/reward-ledger" && sha256sum migrations/*.sql >sql/frozen.sha256)
-    sed -i 's/registered := num_nonnulls(reward_wallet());/registered := 7;/' "$tree/reward-ledger/sql/functions/wallet_registration.sql"
+    sed -i 's/registered := num_nonnulls(reward_wallet());/registered := 7;/' "$tree/reward-ledger/sql/functions/wallet/wallet_registration.sql"
     expect "now list migrations/" "$tree/scripts/ledger-sql"
     (cd "$tree/reward-ledger" && sha256sum --check --quiet sql/frozen.sha256)
     "$tree/scripts/ledger-schema" >"$work/edited.sql"

@@ -1,4 +1,9 @@
--- The ledger's functions.
+-- The ledger's functions. A file's name is unique, so comments omit its folder.
+--
+--   rules/    decides and stores claims, spends, refunds and payments, as the Rust code does for the embedded stores
+--   calls/    takes a caller's arguments, and returns results and refusals
+--   wallet/   applies entries to a wallet function, to kept balances or to the outbox, and guards the balances
+--   locks/    takes locks, and waits for locks and for standbys
 --
 -- The ledger_* functions are the public interface. They need a grant, because they run with their owner's privileges or call
 -- one that does. Only the ledger calls the ledger_internal_* functions.

@@ -1,6 +1,6 @@
 //! Character rules for comparing identifiers as a person reads them.
 //!
-//! Stored keys are built with these rules, so a change requires a migration. `sql/functions/unicode.sql` has the same tables.
+//! Stored keys are built with these rules, so a change requires a migration. `sql/functions/rules/unicode.sql` has the same tables.
 
 use unicode_normalization::UnicodeNormalization as _;
 

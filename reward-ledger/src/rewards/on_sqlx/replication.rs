@@ -12,7 +12,7 @@ use crate::error::Certainty;
 use crate::reward_error::RewardError;
 use crate::store::sql_calls::{failure, quoted};
 
-const FUNCTIONS: &str = include_str!("../../../sql/functions/replication.sql");
+const FUNCTIONS: &str = include_str!("../../../sql/functions/locks/replication.sql");
 /// Has the body of `ledger_commit_id`, which is that file's first function. A commit then needs no search for its schema,
 /// unless it waits for a standby.
 static COMMIT_ID_AND_ROLE: LazyLock<String> = LazyLock::new(|| {

@@ -1,4 +1,4 @@
-//! The balances of a ledger that keeps them. `sql/functions/kept_balances.sql` has the rules.
+//! The balances of a ledger that keeps them. `sql/functions/wallet/kept_balances.sql` has the rules.
 
 use std::sync::Arc;
 use std::time::Duration;

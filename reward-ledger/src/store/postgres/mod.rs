@@ -15,7 +15,7 @@
 //! | The voids and reversals of `Ledger` | `reversals.rs`, with the checks of [`crate::core`]. The SQL function `reward_reverse` writes every reversal |
 //! | Leasing, settling and resolving outbox rows; fence resets | Rust, with the rules that the embedded stores use |
 //!
-//! A write that Rust decides first takes the same locks as the functions. `sql/functions/transactions.sql` gives their
+//! A write that Rust decides first takes the same locks as the functions. `sql/functions/locks/transactions.sql` gives their
 //! order.
 
 mod audit;

@@ -1,4 +1,4 @@
-//! The stored settings. `sql/functions/settings.sql` has the rules for changing them.
+//! The stored settings. `sql/functions/calls/settings.sql` has the rules for changing them.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ const MIGRATION: i32 = 10;
 /// The migration that introduces the setting `outbox`.
 const OUTBOX_MIGRATION: i32 = 24;
 const ACTION: &str = "change a setting";
-/// `key_origin` describes this database, so it must not move with an export. See `sql/functions/dumps.sql`.
+/// `key_origin` describes this database, so it must not move with an export. See `sql/functions/calls/dumps.sql`.
 const SELECT: &str = "SELECT name, value FROM reward_setting WHERE name <> 'key_origin'";
 const SET_NAME: &str = "SELECT FROM ledger_set_name($1)";
 const SET_TYPE: &str = "SELECT FROM ledger_set_player_id_type($1)";
