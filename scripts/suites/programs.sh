@@ -74,22 +74,22 @@ need_mysql() {
 
 with_mysql() { PATH=$mysql_path$PATH "$@"; }
 
-# An old PgBouncer is tested as well as a current one, which scripts/pgbouncer may have to build.
+# An old PgBouncer is tested as well as a current one, which scripts/suites/pgbouncer may have to build.
 need_pgbouncer() {
     [[ ${LEASE_TEST_INSTALL:-} != no ]] || return 0
     local why="the ledger is tested behind PgBouncer" package
     there_or_installed pgbouncer "$why" test -x /usr/sbin/pgbouncer || true
-    scripts/pgbouncer 2>/dev/null && return
+    scripts/suites/pgbouncer 2>/dev/null && return
     for package in make pkg-config dpkg-dev libevent-dev libssl-dev; do
         there_or_installed "$package" "$why" dpkg -s "$package" || true
     done
     [[ $(id -u) != 0 ]] || apt-get update -qq || true
-    scripts/pgbouncer || skip "a current PgBouncer" "$why"
+    scripts/suites/pgbouncer || skip "a current PgBouncer" "$why"
 }
 
 need_targets() {
     [[ ${LEASE_TEST_INSTALL:-} != no ]] || return 0
     if need_python "the publisher is tested against Flask" && need_node "it is also tested against Express"; then
-        scripts/targets "$@"
+        scripts/suites/targets "$@"
     fi
 }

@@ -15,7 +15,7 @@ run_lint() {
 # The suite clients lints the clients themselves, and their tests.
 run_tools() {
     need_targets lint
-    scripts/clients --lint
+    scripts/suites/clients --lint
     need_node "it runs ESLint" && need_python "it runs mypy" || return 0
     benches/whole-job/build --lint
     tests/clients/lint
@@ -51,7 +51,7 @@ run_doctests() {
 
 # The part of the suite clients that the default run includes.
 main_job() {
-    scripts/fence-clients --only main node java
+    scripts/suites/fence-clients --only main node java
     with_packed_client tests/node-ledger/launch --main
 }
 
@@ -65,14 +65,14 @@ run_clients() {
 }
 
 java_beside_node() {
-    start_job java scripts/fence-clients --only library java
-    scripts/fence-clients --only library node
+    start_job java scripts/suites/fence-clients --only library java
+    scripts/suites/fence-clients --only library node
     with_packed_client tests/node-ledger/launch --pg
     finish_job java
 }
 
 run_drivers() {
-    scripts/fence-clients --only tests node java
+    scripts/suites/fence-clients --only tests node java
     with_packed_client tests/node-ledger/launch
     with_packed_client examples/workers/run
 }
@@ -86,11 +86,11 @@ with_packed_client() {
 }
 
 run_scenarios() {
-    scripts/fence-clients --only scenarios
+    scripts/suites/fence-clients --only scenarios
 }
 
 run_ledger() {
-    scripts/ledger
+    scripts/suites/ledger
 }
 
 run_postgres-18() {
@@ -104,7 +104,7 @@ run_mysql() {
 }
 
 run_libraries() {
-    scripts/clients
+    scripts/suites/clients
     if need_java "the migration example needs it"; then
         clients/java/test --from-redis
     fi
@@ -167,7 +167,7 @@ run_takeovers() {
     local why="the takeover tests need it"
     need setpriv util-linux "$why" && need_node "$why" && need_postgres "$why" || return 0
     need_pgbouncer
-    if ! scripts/pgbouncer; then
+    if ! scripts/suites/pgbouncer; then
         skip "the takeover tests" "they need a current PgBouncer"
         return
     fi

@@ -1,4 +1,4 @@
-"""Installs, lints and tests the clients of the languages given as arguments. scripts/clients calls it."""
+"""Installs, lints and tests the clients of the languages given as arguments. scripts/suites/clients calls it."""
 
 import os
 import re
@@ -95,7 +95,7 @@ def prepare_go():
 
 
 def lint_python_and_node():
-    tools = Path(call(ROOT / "scripts/targets").splitlines()[-1])
+    tools = Path(call(ROOT / "scripts/suites/targets").splitlines()[-1])
     call(tools / "python/bin/ruff", "check", "--no-cache", ".")
     call(tools / "python/bin/ruff", "format", "--no-cache", "--check", ".")
     eslint = ["env", f"NODE_PATH={tools}/node/node_modules", tools / "node/node_modules/.bin/eslint"]

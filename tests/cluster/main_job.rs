@@ -32,7 +32,7 @@ done
 "$FENCE" release "$lease" "$token" >/dev/null || printf lost
 "#;
 
-/// The Python that has Flask, which `scripts/targets` installs.
+/// The Python that has Flask, which `scripts/suites/targets` installs.
 fn python() -> Option<PathBuf> {
     let cache = env::var_os("XDG_CACHE_HOME").filter(|dir| !dir.is_empty());
     let cache = cache
@@ -41,7 +41,7 @@ fn python() -> Option<PathBuf> {
     let python = cache.map(|cache| cache.join("lease-store/targets/python/bin/python"));
     let python = python.filter(|python| python.exists());
     if python.is_none() || Command::new("curl").arg("--version").output().is_err() {
-        skip("Flask or curl is missing; run scripts/targets and install curl");
+        skip("Flask or curl is missing; run scripts/suites/targets and install curl");
         return None;
     }
     python

@@ -56,7 +56,7 @@
   </dependencies>
 
   <profiles>
-    <!-- Collects the class path of ScenarioDriver, for scripts/fence-clients. -->
+    <!-- Collects the class path of ScenarioDriver, for scripts/suites/fence-clients. -->
     <profile>
       <id>scenarios</id>
       <build>

@@ -27,7 +27,7 @@ pub(crate) struct Items {
 }
 
 impl Items {
-    /// Starts one with these options. If `scripts/targets` has not installed the framework, says so and returns `None`.
+    /// Starts one with these options. If `scripts/suites/targets` has not installed the framework, says so and returns `None`.
     pub(crate) fn start(framework: Framework, options: &[&str]) -> Option<Self> {
         let cache = env::var_os("XDG_CACHE_HOME")
             .filter(|cache| !cache.is_empty())
@@ -46,7 +46,7 @@ impl Items {
             .join("../tests/clients/targets")
             .join(source);
         if !cache.join(installed).exists() || !source.exists() {
-            let missing = format!("{framework:?} is not installed; run scripts/targets");
+            let missing = format!("{framework:?} is not installed; run scripts/suites/targets");
             // Unlike `eprintln!`, this is not captured by the test harness.
             let _gone = writeln!(std::io::stderr(), "!!! SKIPPED: {missing}");
             return None;

@@ -10,7 +10,7 @@ use super::{PostgresServer, USER, skip, socket_uri, user_of, wait_until_it_answe
 
 /// The first version that tracks prepared statements.
 const CURRENT: (u32, u32) = (1, 21);
-const MISSING: &str = "PgBouncer is missing or too old; run scripts/pgbouncer";
+const MISSING: &str = "PgBouncer is missing or too old; run scripts/suites/pgbouncer";
 /// Runs the program until standard input closes, then removes its directory.
 const SUPERVISOR: &str =
     "dir=$1; shift; \"$@\" >\"$dir/log\" 2>&1 & read -r _; kill -KILL $!; wait; rm -rf \"$dir\"";
@@ -24,7 +24,7 @@ pub struct PgBouncer {
 }
 
 impl PgBouncer {
-    /// Starts PgBouncer 1.21 or later, which `scripts/pgbouncer` provides. If there is none, prints a message and returns
+    /// Starts PgBouncer 1.21 or later, which `scripts/suites/pgbouncer` provides. If there is none, prints a message and returns
     /// `None`.
     ///
     /// # Panics

@@ -55,7 +55,7 @@ struct Options {
 enum PoolerVersion {
     /// The oldest one installed, without support for prepared statements
     Oldest,
-    /// 1.21 or later, which scripts/pgbouncer provides
+    /// 1.21 or later, which scripts/suites/pgbouncer provides
     Current,
 }
 
