@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use super::link::{BEGIN_READING, Link};
 use super::transaction_error::{TransactionError, describe, failed};
-use super::{Access, OpenPostgresError, PostgresConfig, grants, sequence};
+use super::{Access, OpenPostgresError, PostgresConfig, privileges, sequence};
 use crate::clock::monotonic_now;
 use crate::mutex::lock;
 use crate::store::Health;
@@ -98,7 +98,7 @@ async fn probe(open: Option<Link>, config: &PostgresConfig, schema: &str) -> Res
     let suitable = tokio::time::timeout(PROBE_TIMEOUT, link.connection.check_role()).await;
     suitable.map_err(|_| TransactionError::timed_out(action))??;
     link.begin(BEGIN_READING).await?;
-    grants::check(&link, config, schema).await?;
+    privileges::check(&link, config, schema).await?;
     if config.access() == Access::ReadWrite {
         let row = link.last_row(action, SETTINGS).await?;
         let [fsync, synchronous_commit, standbys] = [0, 1, 2].map(|at| row.get(at).unwrap_or_default());

@@ -5,7 +5,7 @@ use super::link::{BEGIN_READING, Link};
 use super::migrations::{self, MIGRATIONS, Migration};
 use super::objects::{self, RELATIONS};
 use super::transaction_error::TransactionError;
-use super::{OpenPostgresError, PostgresConfig, PostgresStore, grants, origin, schema};
+use super::{OpenPostgresError, PostgresConfig, PostgresStore, origin, privileges, schema};
 use crate::error::{Cause, InvalidConfig};
 use crate::store::installer::{FUNCTIONS, LEDGER_OBJECTS};
 
@@ -116,7 +116,7 @@ async fn privilege_defects(link: &Link, schema: &str) -> Result<Vec<String>, Tra
             row.get::<String>()
         })
         .await?;
-    defects.extend(grants::exposure(link, schema).await?);
+    defects.extend(privileges::exposure(link, schema).await?);
     Ok(defects)
 }
 
@@ -127,7 +127,7 @@ async fn inspect(mut config: PostgresConfig, report: &mut SchemaReport) -> Resul
     let schema = ledgers.require()?;
     warnings.extend(ledgers.warning);
     problems.extend(privilege_defects(&link, &schema).await?);
-    grants::check(&link, &config, &schema).await?;
+    privileges::check(&link, &config, &schema).await?;
     schema::select(&mut link, &mut config, &schema).await?;
     link.roll_back().await?;
 

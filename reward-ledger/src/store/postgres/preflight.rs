@@ -2,7 +2,7 @@
 
 use super::link::{BEGIN_READING, Link};
 use super::migrations::{MIGRATIONS, OLDEST_READABLE};
-use super::{Access, OpenPostgresError, PostgresConfig, grants, migrations, schema};
+use super::{Access, OpenPostgresError, PostgresConfig, migrations, privileges, schema};
 
 const SETTINGS: &str = "SELECT current_setting('fsync'), current_setting('synchronous_commit'), current_setting('server_encoding')";
 const REPLICATION_WARNINGS: &str = "SELECT ledger_replication_warnings()";
@@ -33,10 +33,10 @@ pub(super) async fn run(
     check_settings(link, config, &ledgers).await?;
     if let Some(schema) = &ledgers.selected {
         // Refusing to start would not protect the ledger, and revoking could cut off a running application.
-        if let Some(exposure) = grants::exposure(link, schema).await? {
+        if let Some(exposure) = privileges::exposure(link, schema).await? {
             tracing::warn!("{exposure}");
         }
-        grants::check(link, config, schema).await?;
+        privileges::check(link, config, schema).await?;
     }
     link.roll_back().await?;
 
@@ -65,7 +65,7 @@ pub(super) async fn run(
 
 async fn check_ledger(link: &Link, config: &PostgresConfig, schema: &str) -> Result<(), OpenPostgresError> {
     link.begin(BEGIN_READING).await?;
-    grants::check(link, config, schema).await?;
+    privileges::check(link, config, schema).await?;
     if config.access() == Access::ReadWrite {
         super::sequence::check(link).await?;
         if let Some(warning) = super::origin::detection_warning(link).await? {
