@@ -20,6 +20,9 @@ pub mod replacement;
 pub mod signals;
 pub mod text;
 
+/// The CSS that the store's dashboard and the ledger's console share.
+pub const PAGE_STYLE: &str = include_str!("page.css");
+
 /// Sets the process up as a server: starts the log writer, makes panics fatal and raises the open file limit.
 ///
 /// This changes process-wide state, so only a binary should call it.

@@ -33,7 +33,7 @@ pub(super) async fn page() -> Response {
     );
     let page = PAGE
         .replace("{nonce}", &nonce)
-        .replace("{style}", STYLE)
+        .replace("{style}", &[lease_process::PAGE_STYLE, STYLE].concat())
         .replace("{script}", SCRIPT);
     let headers = [
         (header::CONTENT_TYPE, "text/html; charset=utf-8".to_owned()),
