@@ -114,7 +114,7 @@ pub(super) fn spent_and_owed(sums: &Value) -> String {
 pub(super) struct PaymentsArgs {
     /// Only attempts with this status; unresolved lists the ready and unknown ones, oldest first, and unrecorded
     /// those that are charged but not recorded
-    #[arg(long, value_parser = ["ready", "unknown", "approved", "failed", "unresolved", "unrecorded"])]
+    #[arg(long, value_parser = ["ready", "unknown", "approved", "failed", "unresolved", "unrecorded", "contradicted"])]
     status: Option<String>,
     /// Only attempts that were started at least this long ago, such as 15m
     #[arg(long, value_name = "AGE", value_parser = humantime::parse_duration)]

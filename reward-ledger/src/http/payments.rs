@@ -184,7 +184,7 @@ pub(super) async fn find(state: State, Extension(role): Extension<Role>, Params(
     if query.status() != params.status.as_deref() {
         return Err(json::BadField::new(
             "status",
-            "must be ready, unknown, approved, failed, unresolved or unrecorded",
+            "must be ready, unknown, approved, failed, unresolved, unrecorded or contradicted",
         )
         .into());
     }

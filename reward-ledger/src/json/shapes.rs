@@ -335,6 +335,7 @@ pub(crate) fn payment_filters() -> ObjectBuilder {
         "failed",
         "unresolved",
         "unrecorded",
+        "contradicted",
     ])
 }
 

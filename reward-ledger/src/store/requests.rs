@@ -270,6 +270,8 @@ pub enum PaymentQuery {
     Unresolved,
     /// Charged but not recorded.
     Unrecorded,
+    /// With a contradiction that is not settled.
+    Contradicted,
 }
 
 impl PaymentQuery {
@@ -283,6 +285,7 @@ impl PaymentQuery {
             Self::Failed => Some("failed"),
             Self::Unresolved => Some("unresolved"),
             Self::Unrecorded => Some("unrecorded"),
+            Self::Contradicted => Some("contradicted"),
         }
     }
 
@@ -296,6 +299,7 @@ impl PaymentQuery {
             Self::Failed,
             Self::Unresolved,
             Self::Unrecorded,
+            Self::Contradicted,
         ]
         .into_iter();
         queries

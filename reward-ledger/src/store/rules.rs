@@ -137,6 +137,7 @@ impl PaymentQuery {
             Self::All => true,
             Self::Unresolved => attempt.is_unresolved(),
             Self::Unrecorded => attempt.is_unrecorded(),
+            Self::Contradicted => attempt.is_contradicted(),
             Self::Ready | Self::Unknown | Self::Approved | Self::Failed => {
                 self.status() == Some(attempt.status.name())
             }

@@ -166,8 +166,10 @@ impl Key {
 
     /// The payment attempt that the key ends with.
     pub(crate) fn payment(&self) -> Result<&AttemptId, StorageFailure> {
-        let (Self::Payment(attempt) | Self::Index(Index::ByOrder(_, attempt) | Index::Unresolved(attempt))) =
-            self
+        let (Self::Payment(attempt)
+        | Self::Index(
+            Index::ByOrder(_, attempt) | Index::Unresolved(attempt) | Index::Contradicted(attempt),
+        )) = self
         else {
             return Err(self.corrupt(MALFORMED));
         };

@@ -105,6 +105,10 @@ pub(crate) fn payments(
         PaymentQuery::Ready | PaymentQuery::Unknown | PaymentQuery::Unresolved | PaymentQuery::Unrecorded => {
             (Range::Unresolved, after.map(Index::Unresolved).map(Key::Index))
         }
+        PaymentQuery::Contradicted => (
+            Range::Contradicted,
+            after.map(Index::Contradicted).map(Key::Index),
+        ),
         PaymentQuery::All | PaymentQuery::Approved | PaymentQuery::Failed => {
             (Range::Payments, after.map(Key::Payment))
         }
@@ -116,7 +120,7 @@ pub(crate) fn payments(
         after = Some(last.key());
         for row in &scanned {
             let attempt = listed_payment(rows, row)?;
-            if matches!(range, Range::Payments)
+            if !matches!(range, Range::Unresolved)
                 || attempt.is_unrecorded() == matches!(query, PaymentQuery::Unrecorded)
             {
                 attempts.push(attempt);

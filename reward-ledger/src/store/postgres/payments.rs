@@ -64,6 +64,7 @@ pub(super) async fn find(
             "status IN ('READY', 'unknown') AND"
         }
         PaymentQuery::Unrecorded => "attempt_id = ANY (ARRAY(TABLE payment_attempt_unrecorded)) AND",
+        PaymentQuery::Contradicted => "contradicted_at_ms IS NOT NULL AND settled_at_ms IS NULL AND",
         PaymentQuery::All | PaymentQuery::Approved | PaymentQuery::Failed => "",
     };
     let rest = format!("{indexed} attempt_id > $1 ORDER BY attempt_id LIMIT $2");

@@ -211,13 +211,15 @@ pub(super) async fn a_counted_reversal_spans_pages(open: LedgerBuilder) {
 }
 
 pub(super) async fn payments_are_listed_by_status(open: LedgerBuilder) {
-    use PaymentResult::{Approved, Unknown};
+    use PaymentResult::{Approved, Failed, Unknown};
     let ledger = open.open();
-    let reports: [(_, &[_]); 4] = [
+    let reports: [(_, &[_]); 6] = [
         ("a", &[Unknown]),
         ("b", &[]),
         ("c", &[Unknown, Approved]),
         ("d", &[Unknown]),
+        ("e", &[Failed, Approved]),
+        ("f", &[Approved, Failed]),
     ];
     for (id, results) in reports {
         let (attempt, fence) = (AttemptId::new(id).unwrap(), Fence::new(resource(id), token(1)));
@@ -235,8 +237,9 @@ pub(super) async fn payments_are_listed_by_status(open: LedgerBuilder) {
     for (query, expected) in [
         (PaymentQuery::Unknown, "ad"),
         (PaymentQuery::Ready, "b"),
-        (PaymentQuery::Approved, "c"),
-        (PaymentQuery::All, "abcd"),
+        (PaymentQuery::Approved, "cf"),
+        (PaymentQuery::Contradicted, "ef"),
+        (PaymentQuery::All, "abcdef"),
     ] {
         let (mut ids, mut after) = (String::new(), None);
         loop {
