@@ -4,7 +4,7 @@
 # Sentinel clients are sent to the host's ports. For clients inside the Compose network, remove LEASE_STORE_ADVERTISE.
 #
 #   nodes        127.0.0.1:7420, :7430 and :7440; dashboards on :7421, :7431 and :7441
-#   ledger       http://127.0.0.1:7450
+#   ledger       http://127.0.0.1:7450, which is also its console
 #   PostgreSQL   postgres://ledger:ledger@127.0.0.1:7432/ledger
 
 # node-1 builds the image, and the other services use it. It is on no registry.

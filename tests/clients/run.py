@@ -99,7 +99,10 @@ def lint_python_and_node():
     call(tools / "python/bin/ruff", "check", "--no-cache", ".")
     call(tools / "python/bin/ruff", "format", "--no-cache", "--check", ".")
     eslint = ["env", f"NODE_PATH={tools}/node/node_modules", tools / "node/node_modules/.bin/eslint"]
-    sources = ["tests/clients/node", "examples/workers", "lease-store/src/server/admin/dashboard/page"]
+    console = "reward-ledger/src/http/console/page"
+    call(tools / "node/node_modules/.bin/tsc", "--project", console, cwd=ROOT)
+    dashboard = "lease-store/src/server/admin/dashboard/page"
+    sources = ["tests/clients/node", "examples/workers", dashboard, console]
     call(*eslint, "--max-warnings=0", "--config", HERE / "node/eslint.config.cjs", *sources, cwd=ROOT)
 
 
@@ -181,7 +184,7 @@ def lints_of(names):
     if "go" in names:
         lints["go"] = partial(go, "vet", "./...")
     if {"python", "node"} <= set(names):
-        lints["ruff and eslint"] = lint_python_and_node
+        lints["ruff, tsc and eslint"] = lint_python_and_node
     return lints
 
 

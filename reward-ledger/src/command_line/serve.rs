@@ -1,7 +1,7 @@
 //! `serve`.
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
@@ -56,6 +56,14 @@ pub(super) struct ServeArgs {
     /// File with the applications' bearer token, which allows claims, voids, payments and reading single records
     #[arg(long, env = "REWARD_LEDGER_APP_TOKEN_FILE", value_name = "FILE")]
     app_token_file: Option<PathBuf>,
+    /// File with the support staff's bearer token, which can use the console and changes nothing
+    #[arg(
+        long,
+        env = "REWARD_LEDGER_SUPPORT_TOKEN_FILE",
+        value_name = "FILE",
+        requires_all = ["token_file", "app_token_file"]
+    )]
+    support_token_file: Option<PathBuf>,
     /// Instead of requiring tokens, let every user and program of this host read and change the ledger; only on loopback
     #[arg(long, env = "REWARD_LEDGER_TRUST_LOCAL_USERS", value_parser = BoolishValueParser::new())]
     trust_local_users: bool,
@@ -103,6 +111,7 @@ pub(super) struct ServeArgs {
 pub(super) async fn serve(args: ServeArgs, common: &Common) -> Result<Ended, Failure> {
     let hangup = signal(SignalKind::hangup())?;
     let (access, mut token_files) = open_access(&args)?;
+    let support = open_support(&args, &mut token_files)?;
     let tls = match args.tls_cert.clone().zip(args.tls_key.clone()) {
         Some((certificate, key)) => Some(lease_tls::Server::open(&Identity { certificate, key })?),
         None => None,
@@ -124,7 +133,10 @@ pub(super) async fn serve(args: ServeArgs, common: &Common) -> Result<Ended, Fai
         Some(tls) => Service::bind_tls(ledger.clone(), args.listen, access, tls).await?,
         None => Service::bind_plain_text(ledger.clone(), args.listen, access).await?,
     };
-    let service = service.max_bulk_rows(args.max_bulk_rows);
+    let mut service = service.max_bulk_rows(args.max_bulk_rows);
+    if let Some(tokens) = support {
+        service = service.support_tokens(tokens)?;
+    }
     let (publishing, mut target) = args.publish.start(&ledger)?.unzip();
     spawn(keep_reloading(hangup, move || {
         for (tokens, file) in &mut token_files {
@@ -219,11 +231,15 @@ fn retention(text: &str) -> Result<Duration, String> {
 /// Tokens that the service accepts, and the file that they are reloaded from.
 type TokenFile = (BearerTokens, Watched<String>);
 
+fn open_token_file(path: Option<&Path>) -> Result<Option<TokenFile>, Failure> {
+    let file = Watched::open(path, watched::token)?;
+    Ok(file.map(|file| (BearerTokens::new(vec![file.value.clone()]), file)))
+}
+
 fn open_access(args: &ServeArgs) -> Result<(Access, Vec<TokenFile>), Failure> {
     let mut files = Vec::new();
     for path in [&args.token_file, &args.app_token_file] {
-        let file = Watched::open(path.as_deref(), watched::token)?;
-        files.extend(file.map(|file| (BearerTokens::new(vec![file.value.clone()]), file)));
+        files.extend(open_token_file(path.as_deref())?);
     }
     let access = match files.as_slice() {
         [] if args.trust_local_users => Access::LoopbackOnly,
@@ -244,6 +260,18 @@ fn open_access(args: &ServeArgs) -> Result<(Access, Vec<TokenFile>), Failure> {
         },
     };
     Ok((access, files))
+}
+
+/// Returns the support token, if there is one, and adds its file to those of the other roles.
+fn open_support(args: &ServeArgs, files: &mut Vec<TokenFile>) -> Result<Option<BearerTokens>, Failure> {
+    let Some((tokens, file)) = open_token_file(args.support_token_file.as_deref())? else {
+        return Ok(None);
+    };
+    if files.iter().any(|(_, other)| other.value == file.value) {
+        return Err(BadArguments("--support-token-file must hold a token that no other role has").into());
+    }
+    files.push((tokens.clone(), file));
+    Ok(Some(tokens))
 }
 
 /// Prunes the outbox now and then regularly, until the runtime ends.

@@ -4,22 +4,24 @@ use std::net::IpAddr;
 use std::sync::{Arc, PoisonError, RwLock};
 
 use axum::extract::Request;
-use axum::http::HeaderMap;
 use axum::http::header::{AUTHORIZATION, HOST, ORIGIN};
 use axum::http::uri::Authority;
+use axum::http::{HeaderMap, HeaderValue, Method};
 use axum::middleware::Next;
+use serde_json::json;
 
 use super::problem::Problem;
-use super::roles::Role;
+use super::roles::{Role, is_for_support};
 use super::{Reply, State};
 
 /// Which clients the HTTP service accepts.
 #[derive(Clone, PartialEq, Eq, derive_more::Debug)]
 #[non_exhaustive]
 pub enum Access {
-    /// Every user and program of this host, as an operator, but not web pages. The service listens only on a loopback address.
+    /// Every user and program of this host, as an operator, but no web page except the console. The service listens
+    /// only on a loopback address.
     LoopbackOnly,
-    /// All clients, without authentication, except for requests with an `Origin` header, which web pages send.
+    /// All clients, without authentication, except for requests with an `Origin` header from a page other than the console.
     Everybody,
     /// Clients that send a token as `Authorization: Bearer TOKEN`. A token that is in both sets is an application's.
     #[debug("Roles {{ .. }}")]
@@ -66,7 +68,8 @@ impl PartialEq for BearerTokens {
 impl Eq for BearerTokens {}
 
 impl Access {
-    fn role(&self, shown: Option<&[u8]>) -> Option<Role> {
+    /// The least role that accepts the `Authorization` header.
+    fn role(&self, support: Option<&BearerTokens>, shown: Option<&[u8]>) -> Option<Role> {
         // The scheme is case-insensitive, and one or more spaces follow it (RFC 9110, section 11).
         let shown = shown.and_then(|shown| shown.split_at_checked("bearer ".len()));
         let shown = shown.filter(|(scheme, _)| scheme.eq_ignore_ascii_case(b"bearer "));
@@ -75,6 +78,9 @@ impl Access {
                 are_equal(shown.trim_ascii_start(), token.as_bytes().trim_ascii_start())
             })
         };
+        if support.is_some_and(|support| support.any(is_shown)) {
+            return Some(Role::Support);
+        }
         let is_operator = match self {
             Self::LoopbackOnly | Self::Everybody => true,
             Self::Roles { application, .. } if application.any(is_shown) => return Some(Role::Application),
@@ -90,30 +96,43 @@ fn are_equal(shown: &[u8], token: &[u8]) -> bool {
     shown.len() == token.len() && pairs.fold(0, |differing, (a, b)| differing | (a ^ b)) == 0
 }
 
-/// Whether a page in a browser may have sent it: one that says where it is from, or one whose own name was made to resolve to
-/// this machine (DNS rebinding).
-fn may_be_of_a_page(headers: &HeaderMap) -> bool {
+/// Whether the host is named so that a page could have made its own name resolve to this machine (DNS rebinding).
+fn names_another_host(headers: &HeaderMap) -> bool {
     let is_local = |named: Authority| {
         let host = named.host().trim_matches(['[', ']']);
         host.eq_ignore_ascii_case("localhost") || host.parse::<IpAddr>().is_ok()
     };
     let host = headers.get(HOST).map(|host| Authority::try_from(host.as_bytes()));
-    headers.contains_key(ORIGIN) || host.is_some_and(|host| !host.is_ok_and(is_local))
+    host.is_some_and(|host| !host.is_ok_and(is_local))
+}
+
+/// Whether a web page other than the console has sent it.
+///
+/// A browser adds `Origin` to every POST, even to the console's, which only reads. Another site cannot send that request,
+/// because its JSON body needs a preflight, which the service never grants.
+fn is_from_another_page(request: &Request) -> bool {
+    request.headers().contains_key(ORIGIN) && !(request.method() == Method::POST && is_for_support(request))
+}
+
+/// The refusal of a request that needs a service with tokens, because of one of its headers.
+fn needs_tokens(header: &str, requests: &str) -> Problem {
+    let detail =
+        format!("{requests} need authentication; start the service with --token-file and --app-token-file");
+    Problem::unauthorized(&detail).with(json!({ "field": header }))
 }
 
 pub(super) async fn check(state: State, mut request: Request, next: Next) -> Reply {
-    if *state.access == Access::LoopbackOnly && may_be_of_a_page(request.headers()) {
-        return Err(Problem::unauthorized(
-            "requests from web pages or for a host name other than localhost need authentication; start the service with --token-file and --app-token-file",
+    if !matches!(*state.access, Access::Roles { .. }) && is_from_another_page(&request) {
+        return Err(needs_tokens("origin", "requests from web pages"));
+    }
+    if *state.access == Access::LoopbackOnly && names_another_host(request.headers()) {
+        return Err(needs_tokens(
+            "host",
+            "requests for a host name other than localhost",
         ));
     }
-    if *state.access == Access::Everybody && request.headers().contains_key(ORIGIN) {
-        return Err(Problem::unauthorized(
-            "requests from web pages need authentication; start the service with --token-file and --app-token-file",
-        ));
-    }
-    let shown = request.headers().get(AUTHORIZATION);
-    if let Some(role) = state.access.role(shown.map(|value| value.as_bytes())) {
+    let shown = request.headers().get(AUTHORIZATION).map(HeaderValue::as_bytes);
+    if let Some(role) = state.access.role(state.support.as_ref(), shown) {
         request.extensions_mut().insert(role);
         Ok(next.run(request).await)
     } else {

@@ -117,6 +117,7 @@ proptest! {
     fn a_fuzzed_body_is_accepted_or_refused_with_a_reason((path, body) in request()) {
         let (status, answer, report) = carry_out(async {
             let state = State {
+                support: None,
 tls: None,
                 bulk: Default::default(),
                 ledger: Ledger::open(MemoryStore::new()),

@@ -16,6 +16,9 @@ mod claims;
 mod connections;
 #[cfg(test)]
 mod connections_tests;
+mod console;
+#[cfg(test)]
+mod console_tests;
 mod fences;
 #[cfg(test)]
 mod golden_tests;
@@ -25,6 +28,7 @@ mod openapi;
 mod outbox;
 #[cfg(test)]
 mod outbox_tests;
+mod payment_states;
 mod payments;
 #[cfg(feature = "server")]
 mod payouts;
@@ -113,6 +117,11 @@ pub enum ServiceError {
         /// The address.
         address: SocketAddr,
     },
+    /// [`Service::support_tokens`] was called on a service that requires no token.
+    #[error(
+        "this service lets every client write, so a support token would restrict nothing; use Access::Roles"
+    )]
+    SupportWithoutRoles,
 }
 
 /// A listening service.
@@ -129,6 +138,7 @@ pub struct Service {
 pub(crate) struct State {
     ledger: Ledger,
     access: Arc<Access>,
+    support: Option<BearerTokens>,
     metrics: Arc<Metrics>,
     bulk: Bulk,
     tls: Option<lease_tls::Server>,
@@ -211,6 +221,7 @@ impl Service {
                 bulk: Bulk::default(),
                 ledger,
                 access: Arc::new(access),
+                support: None,
                 metrics: Arc::new(Metrics::new(REQUESTS_MAX)),
             },
             patience: Patience::USUAL,
@@ -222,6 +233,20 @@ impl Service {
     pub const fn max_bulk_rows(mut self, rows: usize) -> Self {
         self.state.bulk.rows_max = rows;
         self
+    }
+
+    /// Also accepts the tokens of support staff, who can use the console at `/` and change nothing.
+    ///
+    /// A token that also belongs to another role is a support token.
+    ///
+    /// # Errors
+    /// [`ServiceError::SupportWithoutRoles`] unless the service has [`Access::Roles`].
+    pub fn support_tokens(mut self, tokens: BearerTokens) -> Result<Self, ServiceError> {
+        if !matches!(*self.state.access, Access::Roles { .. }) {
+            return Err(ServiceError::SupportWithoutRoles);
+        }
+        self.state.support = Some(tokens);
+        Ok(self)
     }
 
     /// Returns the bound address, including the assigned port.
@@ -313,6 +338,7 @@ static API: LazyLock<Api> = LazyLock::new(|| {
         .routes(routes!(outbox::retry))
         .routes(routes!(outbox::discard))
         .routes(routes!(outbox::prune))
+        .routes(routes!(payment_states::list))
         .routes(routes!(payments::judge))
         .routes(routes!(payments::close))
         .layer(from_fn(request::in_time))
@@ -346,10 +372,12 @@ fn routes(state: State) -> Router {
         .guarded
         .clone()
         .layer(from_fn_with_state(state.clone(), request::admit))
+        .layer(from_fn(roles::confine_support))
         .layer(map_request(connections::protect))
         .layer(from_fn_with_state(state.clone(), access::check));
     API.public
         .clone()
+        .merge(console::routes())
         .merge(guarded)
         .fallback(request::no_such_route)
         .method_not_allowed_fallback(request::no_such_method)

@@ -9,6 +9,8 @@ use axum::response::{IntoResponse, Response};
 use serde_json::{Value, json};
 use utoipa::openapi::OpenApi;
 
+use super::roles::is_support_route;
+
 /// The problem responses, with the descriptions that they get unless a route has its own.
 const PROBLEMS: [(&str, &str); 10] = [
     ("400", "Invalid or repeated field, named in field"),
@@ -52,6 +54,11 @@ pub(super) fn document(guarded: OpenApi, application: &OpenApi, public: &OpenApi
         for (method, operation) in entries(item) {
             if application[path][method].is_null() && !public.paths.paths.contains_key(path) {
                 operation["responses"]["403"] = json!({ "description": "Requires the operator's token" });
+            }
+            if is_support_route(&method.to_uppercase(), path) {
+                let own = operation["description"].as_str().unwrap_or_default();
+                let description = format!("{own}\n\nThe support token can also use this route.");
+                operation["description"] = description.trim_start().into();
             }
             match public.paths.paths.contains_key(path) {
                 true => operation["security"] = json!([]),

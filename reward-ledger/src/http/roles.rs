@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use axum::extract::Request;
+use axum::extract::{MatchedPath, Request};
 use axum::http::StatusCode;
 use axum::middleware::Next;
 use axum::response::Response;
@@ -17,14 +17,49 @@ use crate::types::ClaimId;
 /// The header in which a client names the person that it acts for. It is logged and not verified.
 pub(crate) const OPERATOR_HEADER: &str = "x-operator";
 
+/// The routes of the console, `history`, `report` and `reconcile`. All of them only read.
+const SUPPORT_ROUTES: &[(&str, &str)] = &[
+    ("GET", "/v1/outbox"),
+    ("GET", "/v1/payment-states"),
+    ("GET", "/v1/players/{player_id}/balances"),
+    ("GET", "/v1/players/{player_id}/totals"),
+    ("GET", "/v1/purchases/{source_key}"),
+    ("GET", "/v1/report"),
+    ("GET", "/v1/report/purchases"),
+    ("GET", "/v1/settings"),
+    ("POST", "/v1/statements"),
+];
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Role {
     Operator,
     Application,
+    Support,
 }
 
+/// Whether the support token can use the route with this path template.
+pub(super) fn is_support_route(method: &str, path: &str) -> bool {
+    SUPPORT_ROUTES.contains(&(method, path))
+}
+
+/// Like [`is_support_route`], for the route that a request has matched.
+pub(super) fn is_for_support(request: &Request) -> bool {
+    let path = request.extensions().get::<MatchedPath>();
+    path.is_some_and(|path| is_support_route(request.method().as_str(), path.as_str()))
+}
+
+/// Refuses the support token outside [`SUPPORT_ROUTES`], so a new route is closed to it.
+pub(super) async fn confine_support(request: Request, next: Next) -> Reply {
+    if request.extensions().get() == Some(&Role::Support) && !is_for_support(&request) {
+        let detail = "the support token can only read what the console shows; this route needs another token";
+        return Err(Problem::new(StatusCode::FORBIDDEN, "forbidden", detail));
+    }
+    Ok(next.run(request).await)
+}
+
+/// Refuses the application's token. The support token has already passed [`confine_support`].
 pub(super) async fn require_operator(request: Request, next: Next) -> Reply {
-    if request.extensions().get() != Some(&Role::Operator) {
+    if !matches!(request.extensions().get(), Some(Role::Operator | Role::Support)) {
         let detail = "this route requires the operator's token, and the request has the application's";
         return Err(Problem::new(StatusCode::FORBIDDEN, "forbidden", detail));
     }

@@ -165,6 +165,12 @@ impl PaymentAttempt {
             PaymentStatus::Ready | PaymentStatus::Unknown(_) => "unknown",
         }
     }
+
+    /// Whether its state is in a checkout's group `needs_operator`.
+    #[cfg(feature = "service")]
+    pub(crate) fn needs_operator(&self, now: UnixMillis) -> bool {
+        ["expired", "mismatched", "unrecorded", "contradicted"].contains(&self.state(now))
+    }
 }
 
 impl OrderId {

@@ -1,4 +1,4 @@
-//! The application's token does less than the operator's, and the operator's actions are logged.
+//! The tokens of applications and of support staff do less than the operator's, and the operator's actions are logged.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -16,6 +16,7 @@ use crate::{EVENT, body, done};
 
 const OPERATOR: &str = "the-token-of-the-operator";
 const APPLICATION: &str = "the-token-of-the-game-servers";
+const SUPPORT: &str = "the-token-of-the-support-staff";
 
 /// Writes both token files, and returns the options of `serve` that name them.
 fn token_files(dir: &tempfile::TempDir) -> [String; 2] {
@@ -24,6 +25,13 @@ fn token_files(dir: &tempfile::TempDir) -> [String; 2] {
         fs::write(&path, token).unwrap();
         format!("--{name}-file={}", path.display())
     })
+}
+
+/// Writes the third token's file, and returns the option that names it.
+fn support_file(dir: &tempfile::TempDir, token: &str) -> String {
+    let path = dir.path().join("support-token");
+    fs::write(&path, token).unwrap();
+    format!("--support-token-file={}", path.display())
 }
 
 fn status(service: &Logged, token: &str, route: &str, body: &str) -> u16 {
@@ -104,6 +112,74 @@ async fn an_application_may_use_only_its_own_routes() {
         assert_eq!(status(&service, APPLICATION, "POST /v1/claims", &body(7)), 201);
     })
     .await;
+}
+
+#[test]
+fn support_staff_may_use_only_the_routes_that_they_read() {
+    let dir = tempfile::tempdir().unwrap();
+    let [operator, application] = token_files(&dir);
+    let service = Logged::start(
+        "memory:",
+        &[&operator, &application, &support_file(&dir, SUPPORT)],
+    );
+    let description: Value = serde_json::from_str(&service.serving.get("/openapi.json").1).unwrap();
+    let paths = description["paths"].as_object().unwrap();
+    let mut allowed = Vec::new();
+    for (path, item) in paths.iter().filter(|(path, _)| path.starts_with("/v1/")) {
+        for method in ["get", "post", "put", "patch", "delete"] {
+            let route = format!("{} {}", method.to_uppercase(), path.replace(['{', '}'], ""));
+            let is_allowed = !matches!(status(&service, SUPPORT, &route, ""), 403 | 405);
+            let described = item[method]["description"].as_str().unwrap_or_default();
+            assert_eq!(described.contains("support token"), is_allowed, "{route}");
+            allowed.extend(is_allowed.then_some(route));
+        }
+    }
+    assert_eq!(
+        allowed,
+        [
+            "GET /v1/outbox",
+            "GET /v1/payment-states",
+            "GET /v1/players/player_id/balances",
+            "GET /v1/players/player_id/totals",
+            "GET /v1/purchases/source_key",
+            "GET /v1/report",
+            "GET /v1/report/purchases",
+            "GET /v1/settings",
+            "POST /v1/statements",
+        ]
+    );
+    assert_eq!(status(&service, SUPPORT, "GET /v1/outbox", ""), 200);
+    assert_eq!(status(&service, SUPPORT, "POST /v1/claims", &body(7)), 403);
+    assert_eq!(status(&service, APPLICATION, "POST /v1/claims", &body(7)), 201);
+
+    let url = format!("http://{}", service.serving.address);
+    let token = support_file(&dir, SUPPORT).replacen("--support-", "--store-", 1);
+    done(&command(&url, &format!("history 42 {token}")), EVENT);
+}
+
+#[test]
+fn the_support_token_is_reloaded_and_never_gains_another_role() {
+    let dir = tempfile::tempdir().unwrap();
+    let [operator, application] = token_files(&dir);
+    let service = Logged::start(
+        "memory:",
+        &[&operator, &application, &support_file(&dir, SUPPORT)],
+    );
+    let support = support_file(&dir, OPERATOR);
+    eventually(|| match status(&service, OPERATOR, "GET /v1/audit", "") {
+        403 => Ok(()),
+        other => Err(other.to_string()),
+    });
+    assert_eq!(status(&service, SUPPORT, "GET /v1/outbox", ""), 401);
+    for (options, remedy) in [
+        (&[operator.as_str(), &application][..], "no other role has"),
+        (&["--trust-local-users"], "--app-token-file"),
+        (&["--insecure"], "--app-token-file"),
+    ] {
+        let words = [&["serve", "--listen", "127.0.0.1:0", &support], options].concat();
+        let exit = crate::program::run_to_end(crate::program::exact_program("memory:", &words));
+        crate::archive::fails(&exit, 2, remedy);
+    }
 }
 
 #[tokio::test]

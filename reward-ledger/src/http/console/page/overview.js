@@ -1,0 +1,119 @@
+// The overview: what needs an operator, and each item's daily sums.
+
+import { get } from "./api.js";
+import { barChart } from "./charts.js";
+import { caseCard, deliveryCommands } from "./commands.js";
+import {
+    badge,
+    facts,
+    field,
+    filterForm,
+    itemName,
+    link,
+    make,
+    name,
+    note,
+    number,
+    signed,
+    time,
+} from "./elements.js";
+import { loading, more, section } from "./loading.js";
+import { paymentProblems } from "./payments.js";
+
+/** @import { Child, Column, Delivery, ReportRow, View } from "./types.js" */
+
+const DAY_MS = 24 * 60 * 60 * 1000;
+const DEFAULT_DAYS = 30;
+const PAGE_DEAD_LETTERS = "5";
+
+/** @type {[Column, string][]} */
+const COLUMNS = [
+    ["grants", "Grants"],
+    ["purchases", "Purchases"],
+    ["exchanges", "Bought in spends"],
+    ["spends", "Spends"],
+    ["refunds", "Refunds"],
+    ["reversals", "Reversals"],
+];
+
+/** @type {(unixMs: number) => string} */
+const day = (unixMs) => time(unixMs).slice(0, 10);
+
+/** @type {(item: string, rows: ReportRow[], days: string[]) => Element} */
+const itemCard = (item, rows, days) => {
+    const byDay = new Map(rows.map((row) => [row.day, row]));
+    const steps = days.map((label) => {
+        const row = byDay.get(label);
+        /** @type {[string, bigint][]} */
+        const sums = COLUMNS.map(([column]) => [column, BigInt(row?.[column] ?? 0)]);
+        const parts = sums.filter(([, sum]) => sum !== 0n);
+        return {
+            label,
+            parts,
+            tip: [label, ...parts.map(([column, sum]) => `${column} ${signed(sum)}`)].join(", "),
+        };
+    });
+    const legend = COLUMNS.filter(([column]) => rows.some((row) => row[column] !== "0")).flatMap(
+        ([column, title]) => {
+            const total = rows.reduce((sum, row) => sum + BigInt(row[column]), 0n);
+            return [make("dt", { class: column }, title), make("dd", {}, signed(total))];
+        },
+    );
+    const chart = barChart(`The daily changes of ${item}`, steps);
+    return make("div", {}, make("h3", {}, itemName(item)), chart, make("dl", { class: "legend" }, ...legend));
+};
+
+/** @type {(from: string, to: string) => Promise<Child[]>} */
+const activity = async (from, to) => {
+    const report = await get("report", { from, to, by_day: "true" });
+    if (report.rows.length === 0) return [note("There are no entries in this period.")];
+    /** @type {string[]} */
+    const days = [];
+    for (let at = Date.parse(report.from.slice(0, 10)); at < Date.parse(report.to); at += DAY_MS)
+        days.push(day(at));
+    const byItem = [...Map.groupBy(report.rows, (row) => row.item)].sort(([a], [b]) => a.localeCompare(b));
+    return [make("div", { class: "cards" }, ...byItem.map(([item, rows]) => itemCard(item, rows, days)))];
+};
+
+/** @type {(row: Delivery) => Element} */
+const deadLetterCard = ({ delivery_id, receipt, reversal, owed, delivery }) => {
+    const action = reversal ? "Reversal" : receipt.amount.startsWith("-") ? "Deduction" : "Grant";
+    const amount = number(owed?.[0]?.amount ?? receipt.amount.replace("-", ""));
+    const outcome =
+        delivery.outcome === "unknown" ? badge("may be applied", "waits") : badge("not applied", "bad");
+    const subject = [
+        make("h3", {}, `${action} of ${amount} `, itemName(receipt.item), " ", outcome),
+        facts({
+            Player: link("player", receipt.player_id),
+            Event: name(receipt.reward_event_id),
+            "Source key": receipt.source_key && link("purchase", receipt.source_key),
+            Since: delivery.at_ms && `${time(delivery.at_ms)} UTC`,
+            Cause: name(delivery.note),
+        }),
+    ];
+    return caseCard(subject, deliveryCommands(delivery_id, delivery.outcome));
+};
+
+/** @type {(after?: string) => Promise<Child[]>} */
+const deadLetters = async (after) => {
+    const { deliveries, next } = await get("outbox", { limit: PAGE_DEAD_LETTERS, ...(after && { after }) });
+    if (next !== null) return [...deliveries.map(deadLetterCard), more("Show more", () => deadLetters(next))];
+    return deliveries.length > 0 ? deliveries.map(deadLetterCard) : [note(after ? "No more." : "None.")];
+};
+
+/** @type {(period: URLSearchParams) => View} */
+export const overview = (period) => {
+    const from = period.get("from") ?? day(Date.now() - (DEFAULT_DAYS - 1) * DAY_MS);
+    const to = period.get("to") ?? day(Date.now());
+    const form = filterForm({}, field("From (UTC)", "from", "date", from), field("To", "to", "date", to));
+    const content = [
+        section("Payments that need an operator", loading(paymentProblems)),
+        section("Dead letters", loading(deadLetters)),
+        section(
+            "Items by day",
+            form,
+            loading(() => activity(from, to)),
+        ),
+    ];
+    return { kind: "Overview", content };
+};
