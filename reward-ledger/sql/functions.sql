@@ -2514,6 +2514,9 @@ CREATE OR REPLACE FUNCTION ledger_internal_grant(requests jsonb, OUT size ledger
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     unused       text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(size), 0)).schema || ', pg_temp', true);
+    -- The planner builds and frees these 512 KiB once in a session. glibc then keeps twice as much free memory (M_MMAP_THRESHOLD in
+    -- mallopt(3)). Otherwise it returns a grant's memory to the kernel at each commit, and the next grant faults it in again.
+    ballast      integer := octet_length(repeat(repeat(' ', 1024), 512));
     id_type      text;
     -- The claims to write next, and the positions of their requests.
     round        claims%TYPE;
