@@ -55,6 +55,7 @@ LANGUAGE plpgsql AS $$
 DECLARE
     unused   pg_catalog.text := set_config('reward.writes_balances', 'on', true);
     size     integer := cardinality(entries);
+    entry    pg_catalog.record;
     first    integer := 1;
     last     integer;
     items    pg_catalog.text[];
@@ -62,8 +63,9 @@ DECLARE
 BEGIN
     -- For one entry, starting the statement below would cost more than the write.
     IF size = 1 THEN
+        entry := entries[1];
         INSERT INTO reward_kept_balance AS b (player, item, balance)
-        VALUES (reward_balance_player((entries[1]).player_id), (entries[1]).item, (entries[1]).amount)
+        VALUES (reward_balance_player(entry.player_id), entry.item, entry.amount)
         ON CONFLICT (player, item) DO UPDATE SET balance = b.balance + excluded.balance
         WHERE b.balance::numeric + excluded.balance BETWEEN -9223372036854775808 AND 9223372036854775807
         RETURNING ARRAY[item], ARRAY[balance] INTO items, balances;
