@@ -206,6 +206,7 @@ CREATE TABLE reward_reversal (
     at_ms           bigint NOT NULL,
     reason          text   NOT NULL
 );
+CREATE INDEX reward_reversal_time ON reward_reversal (at_ms, claim_id);
 
 -- Voided source keys, and events that were voided before their grant.
 CREATE TABLE reward_void (

@@ -62,6 +62,8 @@ pub(crate) const BOOKS_BYTES_MAX: usize = 16 * 1024 * 1024;
 pub(crate) const PAYMENT_ATTEMPTS_MAX: usize = 100;
 /// Maximum rows per query page.
 pub(crate) const QUERY_ROWS_MAX: usize = 500;
+/// Maximum days in a report by day.
+pub(crate) const REPORT_DAYS_MAX: usize = 400;
 /// Default row limit of the memory store. A claim uses about ten rows.
 pub(crate) const MEMORY_ROWS_MAX: usize = 20_000_000;
 

@@ -23,8 +23,6 @@ pub use expectations::Expectations;
 #[cfg(feature = "server")]
 pub(crate) use expectations::Matching;
 pub use outside::OutsideRecords;
-#[cfg(feature = "service")]
-pub(crate) use period::Period;
 pub use report::AuditReport;
 pub use violation::Violation;
 

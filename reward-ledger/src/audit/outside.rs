@@ -2,8 +2,8 @@ use std::collections::BTreeMap;
 
 use super::RecordDetails;
 use super::examples::Examples;
-use super::period::{Coverage, Period};
-use crate::types::UnixMillis;
+use super::period::Coverage;
+use crate::types::{Period, UnixMillis};
 
 /// The records of downstream services and payment gateways, for an audit to compare with the ledger. They are kept in
 /// memory.

@@ -13,12 +13,13 @@ use super::remote;
 use super::sheet::SheetArgs;
 use super::support::spent_and_owed;
 use super::{BadArguments, Common, Ended, Failure, Intent};
-use crate::audit::{AuditReport, Matching, Period, Violation};
+use crate::audit::{AuditReport, Matching, Violation};
 use crate::json::{self, BookKind, Books, Fields, merged};
 use crate::ledger::{ClaimFilter, Ledger};
 use crate::limits::BOOKS_BYTES_MAX;
 use crate::payout::PayoutOptions;
 use crate::rewards::{Problem, RemoteLedger};
+use crate::types::Period;
 
 #[derive(Args)]
 pub(super) struct AuditArgs {

@@ -57,7 +57,11 @@ pub(super) async fn post(remote: &RemoteLedger, route: &str, body: &Value) -> Re
     request(remote, route, &Value::Null, Some(body)).await
 }
 
-async fn claim_page(remote: &RemoteLedger, route: &str, query: &Value) -> Result<Records, Failure> {
+pub(super) async fn claim_page(
+    remote: &RemoteLedger,
+    route: &str,
+    query: &Value,
+) -> Result<Records, Failure> {
     let mut page = get(remote, route, query).await??;
     Ok(Records {
         records: page.objects("claims")?,

@@ -24,8 +24,10 @@ mod outbox;
 mod output;
 mod payer;
 mod payout;
+mod period;
 mod publishing;
 mod remote;
+mod report;
 mod reversals;
 mod secrets;
 mod serve;
@@ -150,6 +152,8 @@ enum Command {
     Find(Invocation<support::Filter>),
     /// Show a player's totals by item, net of reversals
     Totals(Invocation<support::TotalsArgs>),
+    /// Sum each item's grants, purchases, spends, refunds and reversals in a period
+    Report(Invocation<report::ReportArgs>),
     /// Reverse one claim, or all that match the filters
     Reverse(Invocation<reversals::ReverseArgs>),
     /// Take back what an event or a source key has paid, and refuse its claims in future
@@ -252,6 +256,7 @@ fn is_about_arguments(error: &Failure) -> bool {
     error.is::<BadArguments>()
         || error.is::<lease_core::InvalidValue>()
         || error.is::<InvalidField>()
+        || error.is::<crate::types::InvalidTime>()
         || error.is::<crate::InvalidClaim>()
         || error.is::<crate::InvalidEventId>()
         || matches!(error.downcast_ref(), Some(crate::ClaimError::MissingValue { .. }))
@@ -265,6 +270,7 @@ async fn carry_out(command: Command) -> Result<Ended, Failure> {
         Command::Get(it) => it.run(claims::get).await,
         Command::Find(it) => it.run(support::find).await,
         Command::Totals(it) => it.run(support::totals).await,
+        Command::Report(it) => it.run(report::report).await,
         Command::Reverse(it) => it.run(reversals::reverse).await,
         Command::Void(it) => it.run(void::void).await,
         Command::Spend(it) => it.run(spend::spend).await,
@@ -352,6 +358,7 @@ mod tests {
                 "reward-ledger get",
                 "reward-ledger find",
                 "reward-ledger totals",
+                "reward-ledger report",
                 "reward-ledger reverse",
                 "reward-ledger void",
                 "reward-ledger spend",

@@ -18,11 +18,11 @@ use super::problem::Problem;
 use super::request::{self, json_text, read_body};
 use super::whole::JSON_LINES;
 use super::{BODY_BYTES_MAX, Reply, State};
-use crate::audit::{Period, Violation};
+use crate::audit::Violation;
 use crate::json::{self, BadField, Books, Fields, Raw};
 use crate::limits::BOOKS_BYTES_MAX;
 use crate::mutex::lock;
-use crate::types::PlayerIdType;
+use crate::types::{Period, PlayerIdType};
 
 /// Rows between two lines of progress: several a second, so that no proxy takes the answer for dead.
 const PROGRESS_ROWS: u64 = 10_000;

@@ -35,6 +35,10 @@ mod payouts;
 mod problem;
 #[cfg(test)]
 mod query_tests;
+mod report;
+#[cfg(test)]
+#[cfg(all(feature = "sled", feature = "postgres"))]
+mod report_tests;
 mod request;
 #[cfg(test)]
 mod request_tests;
@@ -347,6 +351,8 @@ static API: LazyLock<Api> = LazyLock::new(|| {
         .routes(routes!(reversals::reverse))
         .layer(map_request(request::buffered))
         .routes(routes!(audits::audit, audits::audit_against))
+        .routes(routes!(report::report))
+        .routes(routes!(report::purchases))
         .routes(routes!(whole::export));
     #[cfg(feature = "server")]
     let slow = slow.routes(routes!(payouts::pay));

@@ -10,7 +10,7 @@ use utoipa::IntoParams;
 
 use super::bulk::Bulk;
 use super::problem::Problem;
-use super::request::{ok, read_body};
+use super::request::{Flag, ok, read_body};
 use super::{Reply, State, roles};
 use crate::json::{self, BadField, Fields};
 use crate::limits::BOOKS_BYTES_MAX;
@@ -132,13 +132,6 @@ impl PayoutParams {
         }
         Ok(options)
     }
-}
-
-#[derive(Deserialize, PartialEq)]
-#[serde(rename_all = "lowercase")]
-enum Flag {
-    True,
-    False,
 }
 
 fn bad_body(error: impl std::error::Error) -> BadField {

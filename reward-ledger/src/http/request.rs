@@ -128,6 +128,13 @@ impl<S: Send + Sync> axum::extract::FromRequestParts<S> for Params {
     }
 }
 
+#[derive(serde::Deserialize, PartialEq)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Flag {
+    True,
+    False,
+}
+
 /// The parameters in the path, as fields. Clients and proxies rewrite some segments, such as `..`, so a segment `-` stands
 /// for the query parameter of the same name, if there is one. `IS_STRICT` refuses every other query parameter.
 pub(super) struct Path<const IS_STRICT: bool = false>(pub(super) Fields);

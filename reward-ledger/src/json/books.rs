@@ -7,12 +7,12 @@ use serde_json::Value;
 
 use super::fields::{BadField, Fields};
 use super::{Item, Player};
-use crate::audit::{AuditReport, Expectations, OutsideRecords, Period, RecordDetails, Violation};
+use crate::audit::{AuditReport, Expectations, OutsideRecords, RecordDetails, Violation};
 use crate::error::StoreError;
 use crate::event_id::RewardEventId;
 use crate::ledger::Ledger;
 use crate::limits::VIOLATIONS_KEPT_MAX;
-use crate::types::{Amount, PlayerIdType, Receipt};
+use crate::types::{Amount, Period, PlayerIdType, Receipt};
 
 /// Names of ignored fields that a report lists at the most.
 const IGNORED_MAX: usize = 32;

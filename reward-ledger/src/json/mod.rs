@@ -12,6 +12,7 @@ mod line;
 mod objects;
 #[cfg(feature = "server")]
 mod payout;
+mod period_report;
 mod report;
 mod rewards;
 mod scalars;
@@ -29,6 +30,7 @@ pub(crate) use line::read_line;
 pub(crate) use objects::all;
 #[cfg(feature = "server")]
 pub(crate) use payout::{PayoutReport, PayoutSummary};
+pub(crate) use period_report::Report;
 pub(crate) use report::{AuditReport, Violation};
 pub(crate) use rewards::{
     Balance, Balances, HistoryPage, PartialRefundResult, RefundResult, RewardRecord, RewardResult,

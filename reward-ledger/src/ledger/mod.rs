@@ -9,6 +9,8 @@ mod payments;
 #[cfg(feature = "service")]
 mod payouts;
 mod receipts;
+#[cfg(feature = "service")]
+mod report;
 mod reversals;
 mod search;
 mod settings;
@@ -20,6 +22,8 @@ use lease_core::{FenceToken, LeaseName};
 
 pub use self::config::LedgerBuilder;
 use self::config::LedgerConfig;
+#[cfg(feature = "service")]
+pub(crate) use self::report::{Moment, ReportQuery, ReportRow};
 pub(crate) use self::reversals::{CountedReversals, Reversals, Selected};
 pub use self::search::ClaimFilter;
 #[cfg(feature = "service")]
@@ -48,6 +52,8 @@ pub struct Ledger {
     assumed_id_type: Arc<Mutex<PlayerIdType>>,
     #[cfg(feature = "service")]
     pub(crate) metrics: Arc<metrics::ClaimMetrics>,
+    #[cfg(feature = "service")]
+    report_turn: Arc<tokio::sync::Semaphore>,
 }
 
 impl Ledger {
@@ -69,6 +75,8 @@ impl Ledger {
             assumed_id_type: Arc::default(),
             #[cfg(feature = "service")]
             metrics: Arc::new(metrics::ClaimMetrics::new()),
+            #[cfg(feature = "service")]
+            report_turn: Arc::new(tokio::sync::Semaphore::new(1)),
         }
     }
 

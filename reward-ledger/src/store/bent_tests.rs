@@ -114,6 +114,7 @@ fn known_keys() -> Vec<Key> {
         Index::ByEvent(event(), id),
         Index::ByToken(resource, token, id),
         Index::ByTime(at, id),
+        Index::ByReversalTime(at, id),
         Index::ByOrder("o".repeat(254), attempt()),
         Index::ByOrder("o".repeat(255), attempt()),
         Index::Contradicted(attempt()),

@@ -46,6 +46,8 @@ pub(crate) const MIGRATIONS: &[Migration] = &[
     migration!(23, "functions", "0023_functions.sql"),
     migration!(24, "outbox choice", "0024_outbox_choice.sql"),
     migration!(25, "functions", "0025_functions.sql"),
+    migration!(26, "reversal time", "0026_reversal_time.sql"),
+    migration!(27, "functions", "0027_functions.sql"),
 ];
 
 pub(crate) const FUNCTIONS: &str = include_str!("../../sql/functions.sql");

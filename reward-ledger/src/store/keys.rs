@@ -19,6 +19,7 @@
 //! | `e` | claim, by event | event, a zero byte, claim id |
 //! | `t` | claim, by token | length of the resource (2 bytes), resource, token, claim id |
 //! | `w` | claim, by time | time, claim id |
+//! | `z` | claim, by the time of its reversal | time, claim id |
 //! | `p` | payment attempt | attempt id |
 //! | `n` | payment attempt, by order | length of the canonical order id (1 byte), that id, attempt id |
 //! | `x` | payment attempt with an unsettled contradiction | attempt id |
@@ -83,6 +84,7 @@ impl Index {
                 &[&length(name), name.as_bytes(), &token(Some(*shown)), &number(*id)],
             ),
             Self::ByTime(at, id) => join(b'w', &[&time(*at), &number(*id)]),
+            Self::ByReversalTime(at, id) => join(b'z', &[&time(*at), &number(*id)]),
             Self::ByOrder(order, attempt) => join(b'n', &[&counted(order), text(attempt)]),
             Self::Contradicted(attempt) => join(b'x', &[text(attempt)]),
             Self::Unresolved(attempt) => join(b'k', &[text(attempt)]),
@@ -114,7 +116,8 @@ impl Range {
             Self::ByEventPrefix(prefix) => join(b'e', &[prefix.as_bytes()]),
             Self::ByToken(name, None) => join(b't', &[&length(name), name.as_bytes()]),
             Self::ByToken(name, shown) => join(b't', &[&length(name), name.as_bytes(), &token(*shown)]),
-            Self::ByTime => vec![b'w'],
+            Self::ByTime | Self::StoredByTime => vec![b'w'],
+            Self::ByReversalTime => vec![b'z'],
             Self::ByOrder(order) => join(b'n', &[&counted(order)]),
             Self::Contradicted => vec![b'x'],
             Self::Unresolved => vec![b'k'],
@@ -214,6 +217,7 @@ impl<'a> Rest<'a> {
                 Index::ByToken(name, self.token()??, self.id()?)
             }
             b'w' => Index::ByTime(self.time()?, self.id()?),
+            b'z' => Index::ByReversalTime(self.time()?, self.id()?),
             b'n' => Index::ByOrder(self.counted()?.to_owned(), self.attempt(0)?),
             b'x' => Index::Contradicted(self.attempt(0)?),
             b'k' => Index::Unresolved(self.attempt(0)?),

@@ -26,6 +26,7 @@ mod rules;
 pub(crate) mod schema;
 #[cfg(any(feature = "postgres", feature = "sqlx"))]
 pub(crate) mod sql_calls;
+mod sums;
 mod totals;
 mod upgrade;
 
@@ -72,6 +73,7 @@ pub use self::requests::{
 pub(crate) use self::requests::{ArchivePage, Archived, ImportStart, ImportState, Pruned};
 pub(crate) use self::rules::bundle_events;
 use self::schema::{Key, Range, Row};
+pub(crate) use self::sums::{Changes, Sums};
 pub(crate) use self::totals::ItemTotal;
 use crate::core::{
     BatchOutcome, ClaimOutcome, PaymentOutcome, PaymentReport, ReportOutcome, ReversalOutcome,
@@ -165,6 +167,10 @@ pub trait Store: Sealed + fmt::Debug + Send + Sync + 'static {
     /// Returns a player's totals, by item name.
     #[doc(hidden)]
     fn totals(&self, player: PlayerId) -> StoreFuture<'_, Vec<ItemTotal>>;
+
+    /// Adds the entries of a period, as one snapshot has them. Writes do not wait for it.
+    #[doc(hidden)]
+    fn sum(&self, sums: Sums) -> StoreFuture<'_, Sums>;
 
     // The calls of `Rewards`, with the rules of `ledger_grant` and its related SQL functions.
 

@@ -214,6 +214,13 @@ pub enum Query {
     },
     /// Claims whose event id starts with this text, by event id.
     EventPrefix(String),
+    /// Claims that were reversed in a time range, in the order of those times.
+    ReversalTime {
+        /// The first millisecond.
+        from: UnixMillis,
+        /// The last millisecond.
+        to: UnixMillis,
+    },
 }
 
 /// A claim with its delivery and reversal.

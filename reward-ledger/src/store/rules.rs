@@ -157,6 +157,10 @@ impl Query {
             Self::Resource(resource) => (Range::ByToken(resource.clone(), None), None),
             Self::Token(fence) => (Range::ByToken(fence.resource.clone(), Some(fence.token)), None),
             Self::Time { from, .. } => (Range::ByTime, Some(Index::ByTime(*from, ClaimId::new(0)))),
+            Self::ReversalTime { from, .. } => (
+                Range::ByReversalTime,
+                Some(Index::ByReversalTime(*from, ClaimId::new(0))),
+            ),
         };
         let after = after.and_then(|cursor| cursor.key_in(&range));
         (

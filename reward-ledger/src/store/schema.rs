@@ -104,6 +104,8 @@ pub(crate) enum Index {
     Contradicted(AttemptId),
     /// A payment attempt that is ready, unknown or unrecorded.
     Unresolved(AttemptId),
+    /// A claim, by the time of its reversal.
+    ByReversalTime(UnixMillis, ClaimId),
 }
 
 /// Consecutive rows of one table or index.
@@ -132,6 +134,8 @@ pub(crate) enum Range {
     ByEventPrefix(String),
     ByToken(LeaseName, Option<FenceToken>),
     ByTime,
+    StoredByTime,
+    ByReversalTime,
     ByOrder(String),
     Contradicted,
     Unresolved,
@@ -151,12 +155,21 @@ impl Key {
             | Index::Dead(id)
             | Index::ByEvent(_, id)
             | Index::ByToken(.., id)
-            | Index::ByTime(_, id),
+            | Index::ByTime(_, id)
+            | Index::ByReversalTime(_, id),
         )) = self
         else {
             return None;
         };
         Some(*id)
+    }
+
+    /// The time of an entry in an index of claims or reversals by time.
+    pub(crate) const fn time(&self) -> Option<UnixMillis> {
+        let Self::Index(Index::ByTime(at, _) | Index::ByReversalTime(at, _)) = self else {
+            return None;
+        };
+        Some(*at)
     }
 
     /// Like [`Key::last_id`], for a key that must have one.

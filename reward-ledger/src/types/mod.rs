@@ -5,6 +5,7 @@ mod bundle;
 mod claim;
 mod claim_builder;
 mod claim_id;
+mod claim_summary;
 mod delivery;
 mod extras;
 mod fence_state;
@@ -17,6 +18,7 @@ mod partial_refund;
 mod partition;
 mod payment;
 pub(crate) mod payment_details;
+mod period;
 mod player_id;
 mod player_id_type;
 mod receipt;
@@ -32,6 +34,8 @@ mod text;
 mod unix_millis;
 mod void;
 mod wallet_difference;
+#[cfg(feature = "service")]
+mod zone;
 
 pub use amount::Amount;
 pub(crate) use bundle::Bundle;
@@ -39,6 +43,7 @@ pub(crate) use claim::ClaimBody;
 pub use claim::{Authority, Claim, ClaimField};
 pub use claim_builder::ClaimBuilder;
 pub use claim_id::ClaimId;
+pub(crate) use claim_summary::{ClaimKind, ClaimSummary};
 pub(crate) use delivery::Settlement;
 pub use delivery::{Delivery, DeliveryProgress, DeliveryState, Doubt, Settled, Verdict};
 pub(crate) use extras::{Extras, SpendPart, check_source_key};
@@ -53,6 +58,7 @@ pub use payment::{
     Contradiction, Finding, FoundBy, PaymentAttempt, PaymentResult, PaymentStart, PaymentStatus,
 };
 pub use payment_details::{PaymentDetails, PaymentGateway, Recording};
+pub(crate) use period::Period;
 pub use player_id::PlayerId;
 pub(crate) use player_id::is_hex_id;
 pub use player_id_type::PlayerIdType;
@@ -69,3 +75,5 @@ pub use unix_millis::UnixMillis;
 pub use void::{SourceVoid, Void};
 pub(crate) use wallet_difference::Debt;
 pub use wallet_difference::WalletDifference;
+#[cfg(feature = "service")]
+pub(crate) use zone::{Day, InvalidTime, Zone};

@@ -12,7 +12,8 @@ use thiserror::Error;
 
 use super::receipt::Grant;
 use super::{
-    Amount, AttemptId, Authority, Claim, ClaimId, Extras, InvalidField, Item, PlayerId, SpendPart, UnixMillis,
+    Amount, AttemptId, Authority, Claim, ClaimId, ClaimKind, ClaimSummary, Extras, InvalidField, Item,
+    PlayerId, SpendPart, UnixMillis,
 };
 use crate::event_id::RewardEventId;
 use crate::limits::RECORD_BYTES_MAX;
@@ -183,6 +184,39 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Grant, InvalidReceipt> {
             claim,
         }),
         bytes => Err(InvalidReceipt::Trailing { bytes }),
+    }
+}
+
+impl<'a> ClaimSummary<'a> {
+    /// Reads a stored receipt, without validating its fields.
+    pub(crate) fn read(bytes: &'a [u8]) -> Result<Self, InvalidReceipt> {
+        let mut rest = Rest(bytes);
+        let _version_and_claim_id: [u8; 9] = rest.array()?;
+        let recorded_at = UnixMillis::new(u64::from_be_bytes(rest.array()?));
+        let _player: [u8; 8] = rest.array()?;
+        let amount = i64::from_be_bytes(rest.array()?);
+        let _token: [u8; 8] = rest.array()?;
+        let (_resource, _event) = (rest.counted()?, rest.counted()?);
+        let (item, _attempt) = (rest.text("item")?, rest.counted()?);
+        if rest.has_tag(PLAYER) {
+            rest.counted()?;
+        }
+        // No other field can end like that of a spend, because texts have no control characters.
+        let kind = match *rest.0 {
+            [.., SPEND, 0, 1, part] => match spend_part(&[part])? {
+                SpendPart::Cost => ClaimKind::Cost,
+                SpendPart::Item => ClaimKind::Exchange,
+                SpendPart::Refund => ClaimKind::PartialRefund,
+            },
+            [SOURCE_KEY, ..] => ClaimKind::Purchase,
+            _ => ClaimKind::Grant,
+        };
+        Ok(Self {
+            recorded_at,
+            item,
+            amount,
+            kind,
+        })
     }
 }
 

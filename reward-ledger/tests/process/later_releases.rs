@@ -11,6 +11,7 @@ use tempfile::TempDir;
 use test_servers::sweep::sample;
 
 use crate::contradictions::{is_conflict, report};
+use crate::period_report::assert_report_sums;
 use crate::program::{Serving, run};
 use crate::spellings::{claim, is_refused_for, pay, post};
 use crate::stores::import_each;
@@ -39,12 +40,13 @@ fn read(name: &str) -> String {
     std::fs::read_to_string(fixture(name)).unwrap()
 }
 
-/// The first line of an export has its time, so it is not compared.
+/// The first line of an export has its time, so it is not compared. The report must also add up to its rows.
 pub(crate) fn assert_same_export(store: &str, export: &str) {
     assert_eq!(
         Vec::from_iter(run(store, &["export"]).stdout.lines().skip(1)),
         Vec::from_iter(read(export).lines().skip(1))
     );
+    assert_report_sums(store, export);
 }
 
 /// The sorted rows of an export. Deliveries are reduced to their state, because an import marks pending ones as possibly sent.

@@ -29,6 +29,7 @@ mod outside;
 mod own_network;
 mod payout;
 mod payout_rules;
+mod period_report;
 mod postgres;
 mod program;
 mod proxies;

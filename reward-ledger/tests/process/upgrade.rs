@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use crate::contradictions::{is_conflict, report};
 use crate::database;
+use crate::period_report::assert_report_sums;
 use crate::program::{Serving, run};
 use crate::spellings::{claim, is_refused_for, pay};
 use crate::stores::on_each_store;
@@ -53,6 +54,7 @@ fn has_all_of(store: &str, old_export: &str) {
     for (old, new) in old.iter().zip(&new) {
         assert!(includes(new, old), "{old}\n{new}");
     }
+    assert_report_sums(store, &format!("0.1.0/{old_export}"));
 }
 
 /// The audit finds the event that was paid three times and the two active payments, but not the reversed spelling.
@@ -175,6 +177,7 @@ fn sled_ledgers_of_formats_4_and_5_open_whole() {
                 Vec::from_iter(export.lines().skip(1))
             );
             crate::done(&run(&store, &["audit"]), "4 claims of 2 players, 1 reversal");
+            assert_report_sums(&store, &format!("0.1.0/{format}/sled.jsonl"));
         }
         let service = Serving::start(&store);
         is_refused_for(&service, 42, "s34:player-42:rank-1", "s34:player-42:Rank-1");

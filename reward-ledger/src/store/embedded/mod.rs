@@ -9,6 +9,7 @@ mod open_payments;
 mod pages;
 mod queries;
 mod read_ahead;
+mod report;
 mod row_store;
 mod rows;
 #[cfg(feature = "sled")]

@@ -30,7 +30,9 @@ pub(crate) fn find(
     let mut next = Cursor::after(&found, rows_max);
     let mut records = Vec::with_capacity(found.len());
     for row in &found {
-        if matches!((query, row), (Query::Time { to, .. }, Row::Index(Index::ByTime(at, _))) if at > to) {
+        if let Query::Time { to, .. } | Query::ReversalTime { to, .. } = query
+            && row.key().time() > Some(*to)
+        {
             next = None;
             break;
         }

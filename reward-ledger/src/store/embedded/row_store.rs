@@ -10,11 +10,11 @@ use tokio::sync::watch;
 
 use super::balance_audit::BalanceAudit;
 use super::read_ahead::read_ahead;
-use super::rows::Rows as _;
+use super::rows::Rows;
 use super::transaction::{
     Transaction, find_receipt, join_record, read_fence_state, read_payments, read_receipt,
 };
-use super::{known, pages, queries};
+use super::{known, pages, queries, report};
 use crate::core::{
     BatchOutcome, ClaimOutcome, PaymentOutcome, PaymentReport, ReportOutcome, ReversalOutcome,
     SourceVoidOutcome, VoidOutcome,
@@ -27,7 +27,7 @@ use crate::store::{
     Deliveries, Entry, Health, ImportStart, ImportState, Inspection, ItemPage, ItemTotal, LeaseRequest,
     LeasedRows, OutboxQuery, PartialRefundRequest, PaymentQuery, Payments, PruneRequest, Pruned, Query,
     Records, ResetRequest, Restored, ReversalRequest, Sealed, SettleRequest, Snapshot, Standing, Store,
-    StoreFuture, Table, TablePages, split_failure,
+    StoreFuture, Sums, Table, TablePages, split_failure,
 };
 use crate::types::{
     Amounts, AttemptId, Claim, ClaimId, FenceState, HistoryEntry, Item, OrderId, PartialRefundResult,
@@ -74,6 +74,14 @@ pub(crate) trait RowStore: Sealed + fmt::Debug + Send + Sync + 'static {
             transaction.refuse_unfinished_import()?;
             job(transaction)
         })
+    }
+
+    /// As [`RowStore::query`], for a long job. A store that has a writer runs it on a snapshot, so that no write waits.
+    fn long_query<T: Send + 'static>(
+        &self,
+        job: impl FnOnce(&dyn Rows) -> Result<T, StorageFailure> + Send + 'static,
+    ) -> StoreFuture<'_, T> {
+        self.query(|transaction| job(transaction.rows()))
     }
 
     /// The ledger as it is now, to be read at leisure.
@@ -200,6 +208,10 @@ impl<S: RowStore> Store for S {
                 }
             }
         })
+    }
+
+    fn sum(&self, sums: Sums) -> StoreFuture<'_, Sums> {
+        self.long_query(|rows| report::sum(rows, sums))
     }
 
     fn fence(&self, resource: LeaseName) -> StoreFuture<'_, Option<FenceState>> {

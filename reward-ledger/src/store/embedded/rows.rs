@@ -6,7 +6,7 @@ use std::ops::Bound;
 use super::open_payments::PaymentCounts;
 use crate::error::StorageFailure;
 use crate::store::schema::{Index, Key, PlayerKey, Range, Row, Tables};
-use crate::types::{ClaimId, Partition, Receipt};
+use crate::types::{ClaimId, ClaimSummary, Partition, Period, Receipt};
 
 /// A change to one row.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -82,6 +82,15 @@ pub(crate) trait Rows {
     /// The claim with this id, if its claim, ledger and outbox rows are all derived from its receipt.
     fn packed(&self, _id: ClaimId) -> Result<Option<Packed>, StorageFailure> {
         Ok(None)
+    }
+
+    /// Visits the claims of a period that [`Range::StoredByTime`] leaves out.
+    fn visit_packed(
+        &self,
+        _period: Period,
+        _visit: &mut dyn FnMut(ClaimSummary<'_>),
+    ) -> Result<(), StorageFailure> {
+        Ok(())
     }
 }
 
@@ -226,5 +235,13 @@ impl Rows for Overlay<'_> {
 
     fn packed(&self, id: ClaimId) -> Result<Option<Packed>, StorageFailure> {
         self.base.packed(id)
+    }
+
+    fn visit_packed(
+        &self,
+        period: Period,
+        visit: &mut dyn FnMut(ClaimSummary<'_>),
+    ) -> Result<(), StorageFailure> {
+        self.base.visit_packed(period, visit)
     }
 }

@@ -25,6 +25,8 @@ const BY_TOKEN: &str = "SELECT claim_id FROM reward_claim WHERE resource = $3 AN
      AND fence_token <= $5 ORDER BY fence_token, claim_id LIMIT $2";
 const BY_TIME: &str = "SELECT claim_id FROM reward_claim WHERE (recorded_at_ms, claim_id) > ($3, $1) \
      AND recorded_at_ms <= $4 ORDER BY recorded_at_ms, claim_id LIMIT $2";
+const BY_REVERSAL_TIME: &str = "SELECT claim_id FROM reward_reversal WHERE (at_ms, claim_id) > ($3, $1) \
+     AND at_ms <= $4 ORDER BY at_ms, claim_id LIMIT $2";
 const BY_SPELLING: &str = "SELECT coalesce((SELECT claim_id FROM reward_claim_of(player, event)), \
        (SELECT claim_id FROM reward_claim_first(player, canonical))) \
      FROM unnest($1::bigint[], $2::text[], $3::text[]) AS wanted (player, event, canonical) OFFSET 0";
@@ -255,7 +257,7 @@ pub(super) async fn find(
     );
     let (number, text) = match &after {
         Some(Key::Index(Index::ByToken(_, token, _))) => (token_column(*token), None),
-        Some(Key::Index(Index::ByTime(at, _))) => (millis(*at), None),
+        Some(Key::Index(Index::ByTime(at, _) | Index::ByReversalTime(at, _))) => (millis(*at), None),
         Some(Key::Index(Index::ByEvent(event, _))) => (0, Some(event)),
         Some(_) | None => (0, None),
     };
@@ -277,15 +279,18 @@ pub(super) async fn find(
             ],
         ),
         Query::Time { to, .. } => (BY_TIME, &[&id, &limit, &number, &millis(*to)]),
+        Query::ReversalTime { to, .. } => (BY_REVERSAL_TIME, &[&id, &limit, &number, &millis(*to)]),
     };
     let mut found = Found::all(link, ids, params).await?;
     let last = found.last().filter(|_| found.len() == *rows_max);
+    let reversed = last.and_then(|last| last.reversal.as_ref());
+    let reversed = reversed.map(|it| Index::ByReversalTime(it.recorded_at, it.claim_id));
     let next = last.and_then(|last| last.receipt.as_ref()).and_then(|last| {
         let keys = [
             Key::Outbox(last.claim_id()),
             Key::Ledger(last.player().key(), last.claim_id()),
         ];
-        let keys = Index::of_claim(last).map(Key::Index).chain(keys);
+        let keys = Index::of_claim(last).chain(reversed).map(Key::Index).chain(keys);
         keys.map(|key| key.encode())
             .find(|key| key.starts_with(&range.prefix()))
     });

@@ -50,6 +50,7 @@ mod pool;
 mod pooler;
 mod preflight;
 mod privileges;
+mod report;
 mod reversals;
 mod rewards;
 mod scan;

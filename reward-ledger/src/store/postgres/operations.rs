@@ -27,7 +27,7 @@ use crate::store::{
     AmendRequest, Amended, Archived, Backlog, BatchRequest, ClaimRecord, ClaimRequest, Cursor, Decided,
     Deliveries, Health, ImportStart, ImportState, Inspection, LeaseRequest, LeasedRows, OutboxQuery,
     PartialRefundRequest, PaymentQuery, Payments, PruneRequest, Pruned, Query, Records, ResetRequest,
-    Restored, ReversalRequest, Sealed, SettleRequest, Snapshot, Standing, Store, StoreFuture,
+    Restored, ReversalRequest, Sealed, SettleRequest, Snapshot, Standing, Store, StoreFuture, Sums,
     WalletDifferences,
 };
 use crate::types::{
@@ -172,6 +172,15 @@ impl Store for PostgresStore {
 
     fn wallet_differences(&self, balances: String) -> StoreFuture<'_, WalletDifferences> {
         Box::pin(self.spawn(audit::wallet_differences(Arc::clone(&self.reads), balances)))
+    }
+
+    fn sum(&self, sums: Sums) -> StoreFuture<'_, Sums> {
+        Box::pin(async {
+            // Like every read, this fails during an import.
+            self.run(Read, (), |_, ()| Box::pin(async { Ok(()) })).await?;
+            self.spawn(super::report::sum(Arc::clone(&self.reads), sums))
+                .await
+        })
     }
 
     fn snapshot(&self) -> StoreFuture<'_, Box<dyn Snapshot>> {

@@ -219,6 +219,9 @@ fn position(after: Option<&Cursor>) -> u64 {
 }
 
 pub(super) fn logged(error: TransactionError) -> StoreError {
-    tracing::warn!(cause = describe(error.failure()), "an audit or export failed");
+    tracing::warn!(
+        cause = describe(error.failure()),
+        "an audit, export or report failed"
+    );
     StoreError::of_one_request(error.into_failure())
 }

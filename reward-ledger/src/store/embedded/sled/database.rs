@@ -28,7 +28,7 @@ use crate::store::schema::{Key, Tables as _};
 use crate::store::split_failure;
 
 /// The format of the rows: their keys and which there are. Each record has a version of its own besides.
-pub(super) const FORMAT: u32 = 12;
+pub(super) const FORMAT: u32 = 13;
 pub(super) const FORMAT_KEY: &[u8] = b"mformat";
 pub(super) const CHECKPOINT_KEY: &[u8] = b"mcheckpoint";
 /// The size of the values that are written between two barriers.

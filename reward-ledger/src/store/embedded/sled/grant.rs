@@ -9,7 +9,7 @@ use crate::store::outbox_records::OutboxRow;
 use crate::store::records::{AttemptRow, FenceRow, LedgerRow, SourceRow};
 use crate::store::schema::{Index, Key, Row};
 use crate::store::{codec, corrupt};
-use crate::types::{ClaimId, Receipt};
+use crate::types::{ClaimId, ClaimSummary, Receipt};
 
 pub(super) const GRANTS: &[u8] = b"g";
 const UPDATED: &[u8] = b"G";
@@ -70,6 +70,22 @@ pub(super) fn source(receipt: &Receipt) -> Option<Row> {
         player: receipt.player().to_string(),
     };
     Some(Row::Source(source_key, row))
+}
+
+/// Reads a stored grant for a report.
+pub(super) fn summary<'a>(stored_key: &[u8], value: &'a [u8]) -> Result<ClaimSummary<'a>, StorageFailure> {
+    let summary = split(value).and_then(|(_, receipt, _)| Ok(ClaimSummary::read(receipt)?));
+    summary.map_err(|source| corrupt("grant", stored_key.escape_ascii(), source))
+}
+
+/// A stored grant's flags, its receipt, and what follows.
+fn split(value: &[u8]) -> Result<(u8, &[u8], &[u8]), Cause> {
+    let Some((&[VERSION, flags, high, low], rest)) = value.split_first_chunk() else {
+        return Err("its version is unknown".into());
+    };
+    let parts = rest.split_at_checked(u16::from_be_bytes([high, low]).into());
+    let (receipt, rest) = parts.ok_or("it is truncated")?;
+    Ok((flags, receipt, rest))
 }
 
 impl Grant {
@@ -209,11 +225,7 @@ impl Grant {
 
     pub(super) fn decode(stored_key: &[u8], value: &[u8]) -> Result<Self, StorageFailure> {
         let decode = || -> Result<Self, Cause> {
-            let Some((&[VERSION, flags, high, low], rest)) = value.split_first_chunk() else {
-                return Err("its version is unknown".into());
-            };
-            let parts = rest.split_at_checked(u16::from_be_bytes([high, low]).into());
-            let (receipt, rest) = parts.ok_or("it is truncated")?;
+            let (flags, receipt, rest) = split(value)?;
             let (balance, outbox) = if flags & HAS_BALANCE == 0 {
                 (None, rest)
             } else {

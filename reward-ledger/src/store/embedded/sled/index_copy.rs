@@ -87,6 +87,7 @@ fn load(
     if digest == 0 || is_newer || rows.is_partial()? || is_unmarked_partial(&rows, journal)? {
         return Ok((rows, None));
     }
+    rows.index_older_reversals()?;
     for commit in journal.after(digest) {
         rows.replay(&commit.body)?;
         digest = commit.position.digest;

@@ -8,7 +8,7 @@
 //! ```
 //! sled is the record, and the journal has the commits since the last checkpoint. The index is a second copy of the rows,
 //! and either copy repairs the other. All requests go through the writer, including reads, because a row is in the index before
-//! it is durable.
+//! it is durable. A report takes a snapshot from the writer, and reads that in a thread of its own.
 
 mod barrier;
 mod block;
@@ -48,16 +48,18 @@ mod writer;
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
+use std::thread;
 
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 
 pub use config::{SledConfig, SledConfigBuilder};
 pub use progress::Stage;
 
 use super::creation;
 use super::row_store::RowStore;
+use super::rows::Rows;
 use super::transaction::{Transaction, archive};
-use crate::error::{Cause, OpenError, StorageFailure};
+use crate::error::{Cause, OpenError, StorageFailure, StoreError};
 use crate::limits::PAGE_ROWS_MAX;
 use crate::mutex::lock;
 use crate::store::{ArchivePage, ArchiveTable, Cursor, Health, Sealed, Snapshot, StoreFuture, split_failure};
@@ -213,6 +215,27 @@ impl RowStore for SledStore {
             self.writer
                 .ask(Intent::Read, 1, |group| group.transaction.isolate(job)),
         )
+    }
+
+    fn long_query<T: Send + 'static>(
+        &self,
+        job: impl FnOnce(&dyn Rows) -> Result<T, StorageFailure> + Send + 'static,
+    ) -> StoreFuture<'_, T> {
+        Box::pin(async {
+            let rows = self.writer.ask(Intent::Read, 1, |group| {
+                let served = group.transaction.refuse_unfinished_import();
+                Ok(served.map(|()| group.rows.snapshot()))
+            });
+            let (rows, (reply, result)) = (rows.await?, oneshot::channel());
+            let reader = thread::Builder::new().name("ledger-reader".to_owned());
+            let result = match reader.spawn(move || drop(reply.send(job(&rows)))) {
+                Ok(_detached) => result
+                    .await
+                    .unwrap_or_else(|died| Err(failed("read the ledger")(died))),
+                Err(error) => Err(failed("start a thread")(error)),
+            };
+            result.map_err(StoreError::of_one_request)
+        })
     }
 
     fn snapshot(&self) -> StoreFuture<'_, Box<dyn Snapshot>> {

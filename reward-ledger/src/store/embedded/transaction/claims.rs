@@ -139,6 +139,10 @@ impl Transaction<'_> {
     ) -> Result<(), StorageFailure> {
         self.rows
             .put(Row::Reversal(claim.claim_id(), ReversalRow::of(reversal)));
+        self.rows.put(Row::Index(Index::ByReversalTime(
+            reversal.recorded_at,
+            claim.claim_id(),
+        )));
         self.rows.put(Row::Ledger(
             claim.player().key(),
             reversal.id,

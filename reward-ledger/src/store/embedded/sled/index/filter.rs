@@ -8,7 +8,7 @@ const BITS_PER_KEY: usize = 12;
 const LINE_BYTES: usize = 64;
 const PROBES: u32 = 7;
 /// These kinds are read by range, so a filter would only take memory.
-const UNFILTERED_KINDS: &[u8] = b"ELQTW";
+const UNFILTERED_KINDS: &[u8] = b"ELQTWZ";
 
 /// A set of kinds. A key's kind is its first byte.
 #[derive(Debug, Clone, Copy, Default, serde::Serialize, serde::Deserialize)]

@@ -155,8 +155,27 @@ impl DiskIndex {
         after: Option<&[u8]>,
         rows_max: usize,
     ) -> Result<Vec<(Vec<u8>, Value)>, StorageFailure> {
-        let stack = lock(&self.layers.stack);
-        let (from, hash) = (prefix.max(after.unwrap_or_default()), hash_of_prefix(prefix));
+        let mut found = Vec::new();
+        self.visit(prefix, prefix.max(after.unwrap_or_default()), |key, value| {
+            if found.len() < rows_max && Some(key) != after {
+                found.push((key.to_vec(), Value::from_slice(value)));
+            }
+            match found.len() < rows_max {
+                true => ControlFlow::Continue(()),
+                false => ControlFlow::Break(()),
+            }
+        })?;
+        Ok(found)
+    }
+
+    /// Visits the entries whose keys begin with `prefix` and are not below `from`. The visitor must not use the index.
+    pub(super) fn visit(
+        &self,
+        prefix: &[u8],
+        from: &[u8],
+        mut visit: impl FnMut(&[u8], &[u8]) -> ControlFlow<()>,
+    ) -> Result<(), StorageFailure> {
+        let (stack, hash) = (lock(&self.layers.stack), hash_of_prefix(prefix));
         let in_range = |cursor: &Cursor<'_>| cursor.key().starts_with(prefix);
         let tables = self
             .tables(&stack, prefix)
@@ -167,18 +186,13 @@ impl DiskIndex {
             cursors.extend(cursor.filter(in_range));
         }
 
-        let mut found = Vec::new();
         let merged = merge(cursors, |key, value| {
-            if found.len() == rows_max || !key.starts_with(prefix) {
-                return Ok(ControlFlow::Break(()));
-            }
-            if let Some(value) = value.filter(|_| Some(key) != after) {
-                found.push((key.to_vec(), Value::from_slice(value)));
-            }
-            Ok(ControlFlow::Continue(()))
+            Ok(match key.starts_with(prefix) {
+                true => value.map_or(ControlFlow::Continue(()), |value| visit(key, value)),
+                false => ControlFlow::Break(()),
+            })
         });
-        merged.map_err(failed(READ))?;
-        Ok(found)
+        merged.map_err(failed(READ))
     }
 
     /// The last `rows_max` entries in `from..to`, in key order. They must be of one kind, which is never changed or removed.

@@ -40,7 +40,9 @@ impl SledRows {
                     grant.outbox = outbox;
                     (grant::update_key(id), Some(grant.encode()?))
                 }
-                (Write::Put(Row::Index(Index::Due(..))), _) | (_, Some(_)) => continue,
+                (Write::Put(Row::Index(Index::Due(..) | Index::ByReversalTime(..))), _) | (_, Some(_)) => {
+                    continue;
+                }
                 (Write::Put(row), None) => (key, Some(row.encode()?)),
                 (Write::Remove(_), None) => (key, None),
             };
@@ -116,6 +118,9 @@ impl SledRows {
             self.totals.derived_attempts = self.totals.derived_attempts.saturating_sub(1);
         }
         self.index.set(key, value);
+        if let Some(value) = value {
+            self.index_reversal(key, value);
+        }
         Ok(())
     }
 

@@ -2,11 +2,13 @@
 //!
 //! A claim has ten rows, but is stored as one [`Grant`] under its id. For each of its rows the index has a *derived* entry:
 //! the row's key with its first letter in upper case, and a number. All other rows, and the claims of formats 2 to 4, are
-//! *stored* under their own keys, and take precedence over derived ones.
+//! *stored* under their own keys, and take precedence over derived ones. The entry that lists a reversal by its time is
+//! derived from the stored reversal.
 
 mod changes;
 mod id_set;
 mod lists;
+mod times;
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -23,7 +25,7 @@ use crate::store::embedded::open_payments::PaymentCounts;
 use crate::store::embedded::rows::{Packed, Rows, merge};
 use crate::store::records::{BalanceRow, FenceRow};
 use crate::store::schema::{Key, PlayerKey, Range, Row};
-use crate::types::{ClaimId, Receipt};
+use crate::types::{ClaimId, ClaimSummary, Period, Receipt};
 use lists::Lists;
 
 const TOTALS_KEY: &[u8] = b"Mtotals";
@@ -90,7 +92,7 @@ impl SledRows {
         &self.index
     }
 
-    /// The rows as they are now, without the lists, which an export does not read.
+    /// The rows as they are now, without the lists, which an export or a report does not read.
     pub(super) fn snapshot(&self) -> Self {
         Self::new(self.index.snapshot(), self.totals)
     }
@@ -230,7 +232,11 @@ impl Rows for SledRows {
             self.derived_outbox(after.as_deref(), rows_max)?
         } else if matches!(
             range,
-            Range::StoredClaims | Range::StoredLedger | Range::StoredOutbox | Range::StoredAttempts
+            Range::StoredClaims
+                | Range::StoredLedger
+                | Range::StoredOutbox
+                | Range::StoredAttempts
+                | Range::StoredByTime
         ) {
             Vec::new()
         } else {
@@ -263,6 +269,14 @@ impl Rows for SledRows {
             receipt: grant.receipt.clone(),
             has_answer: grant.has_answer(),
         }))
+    }
+
+    fn visit_packed(
+        &self,
+        period: Period,
+        visit: &mut dyn FnMut(ClaimSummary<'_>),
+    ) -> Result<(), StorageFailure> {
+        self.visit_grants(period, visit)
     }
 
     fn first_open(&self) -> Result<Option<ClaimId>, StorageFailure> {

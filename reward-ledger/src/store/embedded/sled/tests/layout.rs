@@ -46,7 +46,11 @@ pub(super) fn unpacked(dir: &Path) -> BTreeMap<Vec<u8>, Vec<u8>> {
         Range::Fences,
         Range::Balances(None),
     ];
-    ranges.extend([Range::ByTime, Range::ByEventPrefix(String::new())]);
+    ranges.extend([
+        Range::ByTime,
+        Range::ByReversalTime,
+        Range::ByEventPrefix(String::new()),
+    ]);
     ranges.extend(Partition::all().map(Range::Due));
     while let Some(range) = ranges.pop() {
         for row in opened.rows.scan(&range, None, usize::MAX).unwrap() {

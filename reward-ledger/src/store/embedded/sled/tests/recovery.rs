@@ -48,7 +48,7 @@ async fn another_format_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     open(dir.path()).close().await.unwrap();
     let db = raw(dir.path());
-    db.insert(FORMAT_KEY, &13_u32.to_be_bytes()).unwrap();
+    db.insert(FORMAT_KEY, &14_u32.to_be_bytes()).unwrap();
     db.flush().unwrap();
     drop(db);
     let refused = SledStore::open(dir.path()).unwrap_err();
@@ -56,8 +56,8 @@ async fn another_format_is_refused() {
         matches!(
             refused,
             OpenError::Format {
-                found: 13,
-                known: 12,
+                found: 14,
+                known: 13,
                 ..
             }
         ),

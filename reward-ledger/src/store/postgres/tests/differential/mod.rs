@@ -338,6 +338,7 @@ impl Pair {
             Query::Resource(fence.resource.clone()),
             Query::Token(fence),
             Query::Time { from, to },
+            Query::ReversalTime { from, to },
         ] {
             both!(self, |ledger| find_all(ledger, &query));
         }

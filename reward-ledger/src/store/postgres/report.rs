@@ -1,0 +1,42 @@
+//! Sums the entries of a period. A long period takes longer than a request may, so it is read as a [`Scan`].
+
+use std::sync::Arc;
+
+use super::decode::{Decoded, Fields, INCONSISTENT, millis};
+use super::link::Params;
+use super::pool::Pool;
+use super::scan::{Scan, logged};
+use crate::error::StoreError;
+use crate::store::{Sums, corrupt};
+use crate::types::{ClaimKind, UnixMillis};
+
+/// The best plan depends on the period's share of the ledger. The planner cannot know that the groups are few.
+const PLANNING: &str = "SET LOCAL plan_cache_mode = force_custom_plan; SET LOCAL enable_sort = off";
+
+pub(super) async fn sum(reads: Arc<Pool>, mut sums: Sums) -> Result<Sums, StoreError> {
+    let session = Scan::begin(reads).await?.session;
+    let (link, period) = (&session.link, sums.period());
+    let starts = Vec::from_iter(sums.starts().iter().copied().map(millis));
+    let params: Params<'_> = &[&millis(period.from), &millis(period.to), &starts];
+    let rows = session.watch(async {
+        link.run("read the ledger", PLANNING).await?;
+        link.select(include_str!("sql/report.sql"), params, read).await
+    });
+    for (start, item, kind, amount) in Box::pin(rows).await.map_err(logged)? {
+        sums.add(start, &item, kind, amount);
+    }
+    Ok(sums)
+}
+
+fn read(row: &mut Fields<'_>) -> Decoded<(UnixMillis, String, ClaimKind, i128)> {
+    let (start, item) = (UnixMillis::new(row.count()?), row.get::<String>()?);
+    let kind = match row.get::<&str>()? {
+        "grant" => ClaimKind::Grant,
+        "purchase" => ClaimKind::Purchase,
+        "cost" => ClaimKind::Cost,
+        "exchange" => ClaimKind::Exchange,
+        "partial refund" => ClaimKind::PartialRefund,
+        _ => return Err(corrupt("claim", item, INCONSISTENT)),
+    };
+    Ok((start, item, kind, row.parsed(str::parse::<i128>)?.unwrap_or(0)))
+}
