@@ -61,27 +61,6 @@ CREATE TYPE ledger_entry AS (
     amount    bigint
 );
 
--- A checkout of 0.8.0 that waits for the upgrade's lock finishes in its old function, which needs this type and the fields that
--- are marked as unused.
-CREATE TYPE reward_payment_call AS (
-    intent          text,
-    order_id        text,
-    kind            text,
-    gateway         text,
-    key_lifetime_ms bigint,
-    currency        text,
-    amount          bigint,
-    data            text,
-    attempt_id      text,
-    after           text,
-    result          text,
-    reference       text,
-    note            text,
-    charged_amount  bigint,
-    record_failed   boolean,
-    awaits_payment  boolean
-);
-
 -- A row of ledger_grant_many.
 CREATE TYPE reward_grant_result AS (
     outcome          text,
@@ -136,8 +115,6 @@ CREATE TYPE reward_payment_event AS (
     reason              text,
     -- Whether the worker says that its own write has committed.
     recorded            boolean,
-    -- Unused.
-    older_call          text,
     -- The rest is read by the ledger. `seen` is the fence's token.
     at_ms               bigint,
     seen                bigint,

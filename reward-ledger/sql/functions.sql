@@ -751,14 +751,7 @@ BEGIN
     PERFORM reward_check_takes_parts(reward_wallet(), event);
     IF reward_outbox_state(purchase) <> 'delivered' THEN
         RAISE 'the event % was refunded in part, but its grant is not delivered; resolve the grant first', event USING ERRCODE = 'FN008';
-    ELSIF current_setting('reward.returns_parts', true) = 'on' THEN
-        RETURN;
-    ELSIF current_setting('reward.credits_wallet', true) = 'on' THEN
-        RAISE 'the ledger was upgraded during this void, and the event % was then refunded in part; repeat the call', event
-            USING ERRCODE = '40001';
     END IF;
-    RAISE 'the event % was refunded in part, and only the wallet function takes the rest; use voidEvent or voidSource '
-        '(ledger_void_event or ledger_void_source_key)', event USING ERRCODE = '55000', CONSTRAINT = 'wallet';
 END
 $$;
 
@@ -768,29 +761,13 @@ BEGIN
     IF reward_is_of_spend(claim.receipt) THEN
         PERFORM reward_check_spends(wallet), reward_check_spend_reversed(claim);
     ELSIF NOT reward_is_part(claim.receipt) THEN
-        PERFORM reward_check_rest(wallet, claim);
+        PERFORM reward_check_takes_parts(wallet, claim.reward_event_id) WHERE reward_part_ids(ARRAY[claim.claim_id]) <> '{}';
     ELSIF id <> claim.claim_id THEN
         RAISE 'a partial refund is reversed only with its purchase; void the source key'
             USING ERRCODE = 'FN003', CONSTRAINT = 'reward_event_id';
     ELSE
         PERFORM reward_check_takes_parts(wallet, reward_receipt_metadata(claim.receipt) ->> 'event');
     END IF;
-END
-$$;
-
-CREATE OR REPLACE FUNCTION reward_check_rest(wallet text, claim reward_claim) RETURNS void
-LANGUAGE plpgsql AS $$
-DECLARE
-    parts bigint[] := reward_part_ids(ARRAY[claim.claim_id]);
-BEGIN
-    IF parts = '{}' THEN
-        RETURN;
-    ELSIF cardinality(reward_reversals_of(parts)) < cardinality(parts) THEN
-        -- A service of version 0.7.0 or older writes reversals itself.
-        RAISE 'the event % was refunded in part, and this process would take that part again; upgrade it to 0.8.0',
-            claim.reward_event_id USING ERRCODE = 'FN003', CONSTRAINT = 'reward_event_id';
-    END IF;
-    PERFORM reward_check_takes_parts(wallet, claim.reward_event_id);
 END
 $$;
 
@@ -1412,8 +1389,8 @@ BEGIN
     IF TG_OP <> 'DELETE' AND current_setting('reward.credits_wallet', true) IS DISTINCT FROM 'on' THEN
         PERFORM FROM changed WHERE due_ms IS NOT NULL AND (SELECT reward_wallet()) IS NOT NULL LIMIT 1;
         IF FOUND THEN
-            RAISE 'this ledger credits the wallet function %, which this call would bypass; use voidEvent or voidSource '
-                '(ledger_void_event or ledger_void_source_key)', reward_wallet() USING ERRCODE = '55000', CONSTRAINT = 'wallet';
+            RAISE 'this ledger credits the wallet function %, which an open row of reward_outbox would bypass', reward_wallet()
+                USING ERRCODE = '55000', CONSTRAINT = 'wallet';
         END IF;
     END IF;
 
@@ -2443,10 +2420,6 @@ DECLARE
         - '{player,event,cost,items,resource,token,unfenced,source_key,source_once,metadata,allow_random_look,blocked_ms}'::text[];
 BEGIN
     IF is_spend THEN
-        -- A call of 0.8.0 that has waited for the upgrade marks an ordered cost so, and could not report its split.
-        IF request ? 'in_order' THEN
-            RAISE 'the ledger was upgraded during this spend; repeat the call' USING ERRCODE = 'lock_not_available';
-        END IF;
         spend := reward_spend_entries(request);
         names := spend.names;
         amounts := spend.amounts;
@@ -3049,7 +3022,6 @@ DECLARE
     ids         bigint[];
     conflicting bigint;
 BEGIN
-    PERFORM reward_refuse_credited(credited) WHERE current_setting('reward.credits_wallet', true) IS DISTINCT FROM 'on';
     WITH claims AS MATERIALIZED (
         SELECT place, c.claim_id, c.player_id, c.reward_event_id, c.item, c.amount,
             CASE WHEN reward_is_cost(c.item) THEN reward_check_spends(reward_wallet()) END,
@@ -3240,7 +3212,6 @@ DECLARE
 BEGIN
     unused := reward_begin(true);
     wallet := reward_wallet();
-    unused := set_config('reward.credits_wallet', 'on', true);
     -- Older calls may have granted an incomplete id, which must remain voidable.
     IF by_source THEN
         PERFORM reward_check_complete('source key', subject, true, NULL)
@@ -3251,7 +3222,6 @@ BEGIN
         FROM reward_player(subject) p WHERE NOT EXISTS (SELECT FROM reward_claim_of(p.key, event));
         ids := ARRAY(SELECT reward_void_event(subject, event, reason, wallet IS NOT NULL));
     END IF;
-    unused := set_config('reward.credits_wallet', '', true);
     held := cardinality(ids);
     ids := ARRAY(SELECT id FROM unnest(ids) id WHERE (SELECT state FROM reward_outbox WHERE claim_id = id) <> 'dead');
     held := held - cardinality(ids);
@@ -3341,9 +3311,7 @@ DECLARE
     checks pg_catalog.text := CASE WHEN txid_current_if_assigned() IS NULL THEN 'probe' END;
     voided pg_catalog.record;
 BEGIN
-    unused := set_config('reward.returns_parts', 'on', true);
     voided := ledger_internal_void(by_source, subject, event, reason);
-    unused := set_config('reward.returns_parts', '', true);
     reversals := cardinality(voided.entries) + voided.held;
     balances := reward_apply_refunds(voided.wallet, voided.entries, path, checks);
     outcome := CASE reversals WHEN 0 THEN 'voided' ELSE 'reversed' END;
@@ -6392,101 +6360,6 @@ EXCEPTION WHEN insufficient_privilege OR feature_not_supported THEN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION ledger_internal_history(player text, before_id bigint, max_rows integer)
-RETURNS TABLE (id ledger_number, event text, item text, amount bigint, recorded_at bigint, reverses bigint, reason text)
-LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(id), 0)).schema || ', pg_temp', true);
-BEGIN
-    RETURN QUERY
-        SELECT e.id, e.event, e.item, e.amount, e.recorded_at, e.reverses, e.reason
-        FROM ledger_internal_entries(player, before_id, max_rows) e;
-END
-$$;
-
-CREATE OR REPLACE FUNCTION ledger_void(player text, event text, reason text, credited boolean DEFAULT false)
-RETURNS TABLE (id ledger_number, player_id text, event_id text, item text, amount bigint)
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(id), 0)).schema || ', pg_temp', true);
-    limited boolean := reward_limit_lock_waits();
-    ids     bigint[];
-BEGIN
-    unused := reward_refuse_credited(credited);
-    ids := ARRAY(SELECT reward_void_event(player::text, event, reason));
-    RETURN QUERY SELECT * FROM reward_entries(ids);
-    unused := reward_lift_lock_limit(limited);
-END
-$$;
-
-CREATE OR REPLACE FUNCTION ledger_void(player bigint, event text, reason text, credited boolean DEFAULT false)
-RETURNS TABLE (id ledger_number, player_id text, event_id text, item text, amount bigint)
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(id), 0)).schema || ', pg_temp', true);
-    limited boolean := reward_limit_lock_waits();
-    ids     bigint[];
-BEGIN
-    unused := reward_refuse_credited(credited);
-    ids := ARRAY(SELECT reward_void_event(player::text, event, reason));
-    RETURN QUERY SELECT * FROM reward_entries(ids);
-    unused := reward_lift_lock_limit(limited);
-END
-$$;
-
-CREATE OR REPLACE FUNCTION ledger_void(player uuid, event text, reason text, credited boolean DEFAULT false)
-RETURNS TABLE (id ledger_number, player_id text, event_id text, item text, amount bigint)
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(id), 0)).schema || ', pg_temp', true);
-    limited boolean := reward_limit_lock_waits();
-    ids     bigint[];
-BEGIN
-    unused := reward_refuse_credited(credited);
-    ids := ARRAY(SELECT reward_void_event(player::text, event, reason));
-    RETURN QUERY SELECT * FROM reward_entries(ids);
-    unused := reward_lift_lock_limit(limited);
-END
-$$;
-
-CREATE OR REPLACE FUNCTION ledger_void_source(source_key text, reason text, credited boolean DEFAULT false)
-RETURNS TABLE (id ledger_number, player_id text, event_id text, item text, amount bigint)
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(id), 0)).schema || ', pg_temp', true);
-    limited boolean := reward_limit_lock_waits();
-    ids     bigint[];
-BEGIN
-    unused := reward_refuse_credited(credited);
-    ids := ARRAY(SELECT reward_void_source(source_key, reason));
-    RETURN QUERY SELECT * FROM reward_entries(ids);
-    unused := reward_lift_lock_limit(limited);
-END
-$$;
-
-CREATE OR REPLACE FUNCTION reward_refuse_credited(credited boolean) RETURNS void
-LANGUAGE plpgsql AS $$
-BEGIN
-    IF credited THEN
-        RAISE 'the caller cannot apply a reversal to the wallet itself; register a wallet function with ledger_set_wallet, '
-            'and use voidEvent or voidSource without credited (ledger_void_event or ledger_void_source_key)'
-            USING ERRCODE = '55000', CONSTRAINT = 'wallet';
-    END IF;
-END
-$$;
-
-CREATE OR REPLACE FUNCTION reward_grant_in_order(requests jsonb, path text, deferred text, OUT results reward_grant_result[])
-LANGUAGE sql AS $$ SELECT reward_grant_group(requests, path, deferred) $$;
-
-CREATE OR REPLACE FUNCTION reward_outbox_close(id bigint) RETURNS boolean
-LANGUAGE sql AS $$ SELECT reward_outbox_close(ARRAY[id]); SELECT reward_outbox_state(id) = 'delivered' $$;
-
-CREATE OR REPLACE FUNCTION reward_is_return(reversal ledger_entry) RETURNS boolean
-LANGUAGE sql IMMUTABLE AS $$ SELECT false $$;
-
-CREATE OR REPLACE FUNCTION reward_net_reversals(reversals ledger_entry[], OUT net ledger_entry[])
-LANGUAGE sql IMMUTABLE AS $$ SELECT reversals $$;
-
 DO $$
 BEGIN
     IF to_regprocedure('reward_claim_check_voids()') IS NOT NULL THEN
@@ -6509,6 +6382,7 @@ DO $$
 DECLARE
     existing oid[] := current_setting('reward.existing_functions');
     bound    jsonb := current_setting('reward.bound_settings');
+    history  regprocedure := to_regprocedure('ledger_internal_history(text, bigint, integer)');
     pair     text[];
     routine  regprocedure;
     grantee  text;
@@ -6539,15 +6413,14 @@ BEGIN
     -- A role that could call a function can also call the new ones that a client uses with it. Each pair has a new function
     -- and an older one. They are in the order of their releases, so that a grant carries over several.
     FOREACH pair SLICE 1 IN ARRAY ARRAY[
-        ['ledger_has_wallet', 'ledger_void_source'],
+        ['ledger_has_wallet', 'ledger_fence'],
         ['ledger_due_payments', 'ledger_open_payments'],
         ['ledger_lock_player', 'ledger_fence'],
         ['ledger_internal_reversals', 'ledger_internal_void'],
         ['ledger_owed', 'ledger_internal_void'],
         ['ledger_owed', 'ledger_get'],
         ['ledger_kept_balances', 'ledger_get'],
-        ['ledger_internal_history', 'ledger_get'],
-        ['ledger_internal_entries', 'ledger_internal_history'],
+        ['ledger_internal_entries', CASE WHEN history IS NULL THEN 'ledger_get' ELSE 'ledger_internal_history' END],
         ['ledger_internal_credit', 'ledger_internal_grant'],
         ['ledger_internal_credit', 'ledger_internal_void'],
         ['ledger_internal_expectation', 'ledger_internal_grant'],
@@ -6566,6 +6439,8 @@ BEGIN
             EXECUTE format('GRANT EXECUTE ON FUNCTION %s TO %s', routine, grantee);
         END LOOP;
     END LOOP;
+    -- A migration would drop it before its privileges have carried over.
+    DROP FUNCTION IF EXISTS ledger_internal_history(text, bigint, integer);
 
     PERFORM reward_bind_wallet(coalesce(reward_wallet(), bound ->> 'wallet'),
         coalesce(reward_wallet_setting('wallet_spends'), bound ->> 'wallet_spends'),

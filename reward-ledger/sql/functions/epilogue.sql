@@ -11,6 +11,7 @@ DO $$
 DECLARE
     existing oid[] := current_setting('reward.existing_functions');
     bound    jsonb := current_setting('reward.bound_settings');
+    history  regprocedure := to_regprocedure('ledger_internal_history(text, bigint, integer)');
     pair     text[];
     routine  regprocedure;
     grantee  text;
@@ -41,15 +42,14 @@ BEGIN
     -- A role that could call a function can also call the new ones that a client uses with it. Each pair has a new function
     -- and an older one. They are in the order of their releases, so that a grant carries over several.
     FOREACH pair SLICE 1 IN ARRAY ARRAY[
-        ['ledger_has_wallet', 'ledger_void_source'],
+        ['ledger_has_wallet', 'ledger_fence'],
         ['ledger_due_payments', 'ledger_open_payments'],
         ['ledger_lock_player', 'ledger_fence'],
         ['ledger_internal_reversals', 'ledger_internal_void'],
         ['ledger_owed', 'ledger_internal_void'],
         ['ledger_owed', 'ledger_get'],
         ['ledger_kept_balances', 'ledger_get'],
-        ['ledger_internal_history', 'ledger_get'],
-        ['ledger_internal_entries', 'ledger_internal_history'],
+        ['ledger_internal_entries', CASE WHEN history IS NULL THEN 'ledger_get' ELSE 'ledger_internal_history' END],
         ['ledger_internal_credit', 'ledger_internal_grant'],
         ['ledger_internal_credit', 'ledger_internal_void'],
         ['ledger_internal_expectation', 'ledger_internal_grant'],
@@ -68,6 +68,8 @@ BEGIN
             EXECUTE format('GRANT EXECUTE ON FUNCTION %s TO %s', routine, grantee);
         END LOOP;
     END LOOP;
+    -- A migration would drop it before its privileges have carried over.
+    DROP FUNCTION IF EXISTS ledger_internal_history(text, bigint, integer);
 
     PERFORM reward_bind_wallet(coalesce(reward_wallet(), bound ->> 'wallet'),
         coalesce(reward_wallet_setting('wallet_spends'), bound ->> 'wallet_spends'),

@@ -48,6 +48,8 @@ pub(crate) const MIGRATIONS: &[Migration] = &[
     migration!(25, "functions", "0025_functions.sql"),
     migration!(26, "reversal time", "0026_reversal_time.sql"),
     migration!(27, "functions", "0027_functions.sql"),
+    migration!(28, "retired functions", "0028_retired_functions.sql"),
+    migration!(29, "functions", "0029_functions.sql"),
 ];
 
 pub(crate) const FUNCTIONS: &str = include_str!("../../sql/functions.sql");

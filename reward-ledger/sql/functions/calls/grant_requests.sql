@@ -56,10 +56,6 @@ DECLARE
         - '{player,event,cost,items,resource,token,unfenced,source_key,source_once,metadata,allow_random_look,blocked_ms}'::text[];
 BEGIN
     IF is_spend THEN
-        -- A call of 0.8.0 that has waited for the upgrade marks an ordered cost so, and could not report its split.
-        IF request ? 'in_order' THEN
-            RAISE 'the ledger was upgraded during this spend; repeat the call' USING ERRCODE = 'lock_not_available';
-        END IF;
         spend := reward_spend_entries(request);
         names := spend.names;
         amounts := spend.amounts;

@@ -35,7 +35,6 @@ DECLARE
 BEGIN
     unused := reward_begin(true);
     wallet := reward_wallet();
-    unused := set_config('reward.credits_wallet', 'on', true);
     -- Older calls may have granted an incomplete id, which must remain voidable.
     IF by_source THEN
         PERFORM reward_check_complete('source key', subject, true, NULL)
@@ -46,7 +45,6 @@ BEGIN
         FROM reward_player(subject) p WHERE NOT EXISTS (SELECT FROM reward_claim_of(p.key, event));
         ids := ARRAY(SELECT reward_void_event(subject, event, reason, wallet IS NOT NULL));
     END IF;
-    unused := set_config('reward.credits_wallet', '', true);
     held := cardinality(ids);
     ids := ARRAY(SELECT id FROM unnest(ids) id WHERE (SELECT state FROM reward_outbox WHERE claim_id = id) <> 'dead');
     held := held - cardinality(ids);
@@ -141,9 +139,7 @@ DECLARE
     checks pg_catalog.text := CASE WHEN txid_current_if_assigned() IS NULL THEN 'probe' END;
     voided pg_catalog.record;
 BEGIN
-    unused := set_config('reward.returns_parts', 'on', true);
     voided := ledger_internal_void(by_source, subject, event, reason);
-    unused := set_config('reward.returns_parts', '', true);
     reversals := cardinality(voided.entries) + voided.held;
     balances := reward_apply_refunds(voided.wallet, voided.entries, path, checks);
     outcome := CASE reversals WHEN 0 THEN 'voided' ELSE 'reversed' END;

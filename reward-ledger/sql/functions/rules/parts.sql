@@ -73,8 +73,7 @@ BEGIN
 END
 $$;
 
--- The parts of a claim that is about to be reversed. Fails unless the wallet will get the rest, which a caller
--- promises in the setting reward.returns_parts.
+-- The parts of a claim that is about to be reversed. Fails unless the wallet can take the rest.
 CREATE OR REPLACE FUNCTION reward_parts_to_return(player bigint, purchase bigint, event text, OUT parts bigint[])
 LANGUAGE plpgsql AS $$
 BEGIN
@@ -85,14 +84,7 @@ BEGIN
     PERFORM reward_check_takes_parts(reward_wallet(), event);
     IF reward_outbox_state(purchase) <> 'delivered' THEN
         RAISE 'the event % was refunded in part, but its grant is not delivered; resolve the grant first', event USING ERRCODE = 'FN008';
-    ELSIF current_setting('reward.returns_parts', true) = 'on' THEN
-        RETURN;
-    ELSIF current_setting('reward.credits_wallet', true) = 'on' THEN
-        RAISE 'the ledger was upgraded during this void, and the event % was then refunded in part; repeat the call', event
-            USING ERRCODE = '40001';
     END IF;
-    RAISE 'the event % was refunded in part, and only the wallet function takes the rest; use voidEvent or voidSource '
-        '(ledger_void_event or ledger_void_source_key)', event USING ERRCODE = '55000', CONSTRAINT = 'wallet';
 END
 $$;
 
@@ -103,29 +95,12 @@ BEGIN
     IF reward_is_of_spend(claim.receipt) THEN
         PERFORM reward_check_spends(wallet), reward_check_spend_reversed(claim);
     ELSIF NOT reward_is_part(claim.receipt) THEN
-        PERFORM reward_check_rest(wallet, claim);
+        PERFORM reward_check_takes_parts(wallet, claim.reward_event_id) WHERE reward_part_ids(ARRAY[claim.claim_id]) <> '{}';
     ELSIF id <> claim.claim_id THEN
         RAISE 'a partial refund is reversed only with its purchase; void the source key'
             USING ERRCODE = 'FN003', CONSTRAINT = 'reward_event_id';
     ELSE
         PERFORM reward_check_takes_parts(wallet, reward_receipt_metadata(claim.receipt) ->> 'event');
     END IF;
-END
-$$;
-
--- For the new reversal of a claim that may have parts.
-CREATE OR REPLACE FUNCTION reward_check_rest(wallet text, claim reward_claim) RETURNS void
-LANGUAGE plpgsql AS $$
-DECLARE
-    parts bigint[] := reward_part_ids(ARRAY[claim.claim_id]);
-BEGIN
-    IF parts = '{}' THEN
-        RETURN;
-    ELSIF cardinality(reward_reversals_of(parts)) < cardinality(parts) THEN
-        -- A service of version 0.7.0 or older writes reversals itself.
-        RAISE 'the event % was refunded in part, and this process would take that part again; upgrade it to 0.8.0',
-            claim.reward_event_id USING ERRCODE = 'FN003', CONSTRAINT = 'reward_event_id';
-    END IF;
-    PERFORM reward_check_takes_parts(wallet, claim.reward_event_id);
 END
 $$;

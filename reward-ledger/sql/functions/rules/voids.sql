@@ -10,7 +10,6 @@ DECLARE
     ids         bigint[];
     conflicting bigint;
 BEGIN
-    PERFORM reward_refuse_credited(credited) WHERE current_setting('reward.credits_wallet', true) IS DISTINCT FROM 'on';
     WITH claims AS MATERIALIZED (
         SELECT place, c.claim_id, c.player_id, c.reward_event_id, c.item, c.amount,
             CASE WHEN reward_is_cost(c.item) THEN reward_check_spends(reward_wallet()) END,

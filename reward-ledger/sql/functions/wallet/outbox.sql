@@ -17,8 +17,8 @@ BEGIN
     IF TG_OP <> 'DELETE' AND current_setting('reward.credits_wallet', true) IS DISTINCT FROM 'on' THEN
         PERFORM FROM changed WHERE due_ms IS NOT NULL AND (SELECT reward_wallet()) IS NOT NULL LIMIT 1;
         IF FOUND THEN
-            RAISE 'this ledger credits the wallet function %, which this call would bypass; use voidEvent or voidSource '
-                '(ledger_void_event or ledger_void_source_key)', reward_wallet() USING ERRCODE = '55000', CONSTRAINT = 'wallet';
+            RAISE 'this ledger credits the wallet function %, which an open row of reward_outbox would bypass', reward_wallet()
+                USING ERRCODE = '55000', CONSTRAINT = 'wallet';
         END IF;
     END IF;
 

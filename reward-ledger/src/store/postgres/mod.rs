@@ -96,7 +96,7 @@ use preflight::Purpose;
 
 /// Waits for this ledger's writers, and holds back new ones until the commit.
 const LOCK_LEDGER: &str = "SELECT pg_advisory_xact_lock(reward_ledger_lock())";
-/// The advisory lock of all writes but claims. Corrections, and processes of older versions, take it exclusively.
+/// The advisory lock of all writes but claims. Corrections take it exclusively.
 const WRITERS_LOCK: i64 = 0x7265_7761_7264_0004;
 /// Connections of each pool: while one waits for a lock or a commit, the other goes on.
 const POOL_SIZE: usize = 2;

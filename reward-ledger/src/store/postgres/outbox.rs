@@ -1,8 +1,8 @@
 //! The outbox. A transaction that changes a player's open rows locks that player's head first.
 //!
-//! Triggers maintain the heads. Leasing rows therefore costs the same at any backlog, claims do not take the
-//! publishers' lock, and older builds keep the heads correct. In return, a process that freezes just before its commit
-//! blocks those players until the server ends its transaction after 10 s.
+//! Triggers maintain the heads. Leasing rows therefore costs the same at any backlog, and claims do not take the
+//! publishers' lock. In return, a process that freezes just before its commit blocks those players until the server ends
+//! its transaction after 10 s.
 
 use std::collections::BTreeMap;
 

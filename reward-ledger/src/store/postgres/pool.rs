@@ -40,9 +40,8 @@ const SHORT_FOR: Duration = Duration::from_secs(5);
 /// request on it would use up its patience.
 const CHECK_AFTER: Duration = Duration::from_secs(1);
 
-/// Lets a transaction open outbox rows although a wallet is registered, write reversals as credited, and return the parts of
-/// partial refunds. It must pass those entries to the wallet before it commits.
-const CREDITS_WALLET: &str = "SET LOCAL reward.credits_wallet = on; SET LOCAL reward.returns_parts = on";
+/// Lets a transaction open outbox rows although a wallet is registered. It must pass their entries to the wallet before it commits.
+const CREDITS_WALLET: &str = "SET LOCAL reward.credits_wallet = on";
 /// Waits for a transaction of that connection that is still in flight.
 const LAST_COMMIT: &str = "INSERT INTO reward_lane (lane, committed) VALUES ($1::text::uuid, 0) \
      ON CONFLICT (lane) DO UPDATE SET seen_at = now() RETURNING committed";

@@ -207,13 +207,16 @@ async fn an_upgrade_from_0_8_0_does_not_wait_for_a_transaction_that_has_read_a_c
     wait_for_value(&owner, "SELECT balance FROM wallet WHERE player = '101'", "5").await;
 }
 
-/// Each call starts in the definitions of 0.8.0, and continues after they were replaced.
+/// Each call starts in the definitions of the last release, and continues after they were replaced.
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
-async fn a_call_that_waited_for_the_upgrade_succeeds_or_fails_whole() {
+async fn a_call_that_waited_for_the_upgrade_succeeds() {
     let server = PostgresServer::shared().await;
     let owner = server.uri("postgres", &empty_database(server).await);
-    sql(&owner, &read("tests/data/0.8.0/postgres.sql")).await;
+    sql(&owner, &read("tests/data/0.9.0/postgres.sql")).await;
+    let purchase =
+        r#"SELECT ledger_grant(102, 'pack', '{"gold": 500}', unfenced => true, source_key => 'pi_102')"#;
+    sql(&owner, &format!("SELECT ledger_mark_restored(); {purchase}")).await;
     let upgrade = Transaction::begin(&owner, &(installer() + "SELECT 1"));
     let mut calls = tokio::task::JoinSet::new();
     for (call, expected) in [
@@ -230,16 +233,17 @@ async fn a_call_that_waited_for_the_upgrade_succeeds_or_fails_whole() {
             "reversed",
         ),
         (
-            "ledger_refund_part('in-part', 400, 1000, 'refund', wait => '1 minute')",
+            "ledger_refund_part('pi_102', 400, 1000, 'refund', wait => '1 minute')",
             "applied",
         ),
         (
-            r#"ledger_claim_items('lock:102', 7, 102, 'gift', '{"gold": 5}', credited => true)"#,
-            "does not exist",
+            "ledger_void_source_key('in-part', 'chargeback', wait => '1 minute')",
+            "reversed",
         ),
         (
-            "ledger_void(44, 'credited', 'refund', credited => true)",
-            "register a wallet function",
+            r#"ledger_payment_step('lock:order-7', 7, '{"intent": "pay", "order_id": "order-7", "gateway": "stripe",
+                "key_lifetime_ms": 86400000, "currency": "EUR-cent", "amount": 1999}')"#,
+            "(charge,",
         ),
     ] {
         let owner = owner.clone();
@@ -248,15 +252,12 @@ async fn a_call_that_waited_for_the_upgrade_succeeds_or_fails_whole() {
             assert!(result.contains(expected), "{call}: {result}");
         });
     }
-    wait_for_value(&owner, &SLEEPING.replace("PgSleep", "advisory"), "6").await;
+    let waiting = SLEEPING.replace("wait_event = 'PgSleep'", "wait_event_type = 'Lock'");
+    wait_for_value(&owner, &waiting, "6").await;
     upgrade.send("COMMIT");
     calls.join_all().await;
-    let balances = "SELECT balance FROM wallet WHERE item = 'gold' AND player IN ('101', '44', '46', '47', '48') ORDER BY player";
-    assert_eq!(sql(&owner, balances).await, ["5", "500", "500", "65", "300"]);
-    assert_eq!(
-        sql(&owner, "SELECT count(*) FROM reward_claim WHERE player_id = 102").await,
-        ["0"]
-    );
+    let balances = "SELECT balance FROM wallet WHERE item = 'gold' AND player IN ('101', '102', '46', '47', '48') ORDER BY player";
+    assert_eq!(sql(&owner, balances).await, ["5", "300", "500", "65", "0"]);
 }
 
 /// The server cancels the autovacuum within one particular second of the upgrade's wait. If a stall skips that second, the

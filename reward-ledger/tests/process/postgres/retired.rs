@@ -42,7 +42,7 @@ async fn a_function_that_uses_a_deleted_name_is_found_and_then_writes_nothing() 
     assert_eq!(sql(&store, find_callers).await, ["refund()", "reward_quest()"]);
 
     assert_fails(&store, "SELECT reward_quest()", "does not exist").await;
-    assert_fails(&store, "SELECT refund()", "register a wallet function").await;
+    assert_fails(&store, "SELECT refund()", "does not exist").await;
     assert_eq!(sql(&store, "SELECT count(*) FROM quest").await, ["0"]);
     assert_eq!(
         sql(&store, "SELECT status FROM ledger_get(44, 'credited')").await,

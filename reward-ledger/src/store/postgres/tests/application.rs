@@ -216,8 +216,6 @@ async fn a_role_needs_execute_and_nothing_else_also_after_the_schema_is_renamed(
         "ledger_void_event(1, 'a', 'b')",
         "ledger_void_source_key('a', 'b')",
         "ledger_get(1, 'a')",
-        "ledger_void(1, 'a', 'b')",
-        "ledger_void_source('a', 'b')",
         "ledger_mark_credited('{}')",
         "ledger_payment_step('r', 1, '{}')",
         "ledger_payment_close('a', 'b')",

@@ -22,10 +22,6 @@ async fn nothing_but_an_entry_changes_a_kept_balance() {
             r#"SELECT ledger_record_paid(7, 'old', '{"gold": 1}')"#,
             "55000 wallet",
         ),
-        (
-            "SELECT ledger_void(7, 'pack', 'own', credited => true)",
-            "55000 wallet",
-        ),
         ("SELECT ledger_mark_credited('{1}')", "55000 wallet"),
         ("UPDATE ledger_kept_balances SET balance = 1", "55000"),
         ("UPDATE reward_kept_balance SET balance = 1400", "FN011"),
@@ -109,11 +105,7 @@ async fn a_worker_cannot_choose_which_entries_count_toward_a_balance() {
         ("BEGIN", ""),
         (REFUND, r#"{"gold": "0"}"#),
         ("SELECT ledger_internal_hold(4, 'held')", "FN011"),
-        (
-            "ROLLBACK; SET reward.credits_wallet = on; SET reward.returns_parts = on",
-            "",
-        ),
-        ("SELECT count(*) FROM ledger_void(7, 'pack', 'own')", "1"),
+        ("ROLLBACK", ""),
         (recompute, "1"),
         (KEPT, "gold 350"),
     ];

@@ -101,35 +101,6 @@ async fn the_ordered_costs_of_a_repeated_player_are_split_in_turn() {
     is_sound(&ledger).await;
 }
 
-/// A call of 0.8.0 that has waited for the upgrade passes its request to one of these functions.
-#[tokio::test]
-#[ignore = "needs PostgreSQL"]
-async fn an_ordered_cost_of_the_previous_release_is_not_recorded_unsplit() {
-    let (_, _ledger, session) = keeping().await;
-    let fields = r#""player": 7, "event": "a", "cost": {"amount": 20, "from": ["gold"]}, "unfenced": true"#;
-    let marked = format!(r#"{{{fields}, "in_order": true}}"#);
-    for (call, expected) in [
-        (format!("ledger_internal_grant('[{marked}]')"), "55P03"),
-        (format!("reward_grant_claims('{marked}', 'auto')"), "55P03"),
-        (format!("reward_grant_claims('{{{fields}}}', 'auto')"), "23514"),
-    ] {
-        assert_eq!(run(&session, &format!("SELECT {call}")).await, expected, "{call}");
-    }
-    assert_eq!(run(&session, KEPT).await, "gold 500");
-}
-
-/// The body of `ledger_grant_many` in 0.8.0 calls this function, and can outlast the upgrade.
-#[tokio::test]
-#[ignore = "needs PostgreSQL"]
-async fn a_group_of_the_previous_release_is_applied_with_its_splits() {
-    let (_, _ledger, session) = keeping().await;
-    let group = r#"SELECT outcome, balances -> 'split' FROM unnest(reward_grant_in_order('[
-        {"player": 8, "event": "a", "items": {"gold": 1}, "unfenced": true},
-        {"player": 7, "event": "a", "cost": {"amount": 20, "from": ["free", "gold"]}, "unfenced": true}]',
-        'public', 'settle'))"#;
-    expect(&session, &[(group, r#"applied null, applied {"gold": "20"}"#)]).await;
-}
-
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn an_ordered_cost_is_split_after_the_players_open_transaction() {

@@ -37,8 +37,8 @@ async fn empty() -> Ledger {
     ledger
 }
 
-/// Inserts the rows of a reversal with the id 3, as a service of 0.7.0 does. It knows nothing of parts.
-fn older_reversal(claim: i64) -> String {
+/// Inserts the rows of a reversal with the id 3, without the checks of `reward_reverse`.
+fn inserted_reversal(claim: i64) -> String {
     let of_claim = format!("FROM reward_claim WHERE claim_id = {claim}");
     format!(
         "SET LOCAL reward.credits_wallet = on; SELECT setval('reward_claim_number', 3);
@@ -203,11 +203,6 @@ async fn a_part_and_its_void_need_a_wallet_that_takes_spends() {
     let (_, ledger, session) = shop().await;
     let steps = [
         (PART, TAKEN),
-        ("SELECT ledger_void_source('pi_1', 'refunded')", "55000 wallet"),
-        (
-            "SELECT ledger_void(7, 'pack', 'refunded', credited => true)",
-            "55000 wallet",
-        ),
         ("SELECT ledger_set_wallet('credit', spends => false)", "0"),
         (PART, "55000 spends"),
         (REFUND, "55000 spends"),
@@ -274,16 +269,13 @@ async fn a_part_and_a_void_that_race_take_the_purchase_once() {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
-async fn an_older_process_or_call_cannot_reverse_a_purchase_without_its_parts() {
+async fn a_part_is_not_returned_without_its_purchase() {
     let (_, ledger, session) = keeping().await;
     // The purchase is claim 1, and its part is claim 2.
-    let as_older_service = |claim| older_reversal(claim) + "; SELECT reward_credit_outbox('{3}')";
+    let reversal = inserted_reversal(2) + "; SELECT reward_credit_outbox('{3}')";
     let steps = [
         (PART, TAKEN),
-        (&as_older_service(1), "FN003 reward_event_id"),
-        (&as_older_service(2), "FN003 reward_event_id"),
-        // What a void of 0.7.0 calls after it has waited for the upgrade.
-        ("SELECT ledger_internal_void(true, 'pi_1', NULL, 'r')", "40001"),
+        (&reversal, "FN003 reward_event_id"),
         (KEPT, "gold 350"),
     ];
     expect(&session, &steps).await;
@@ -318,7 +310,7 @@ async fn a_role_that_may_only_get_an_event_sees_its_parts_and_takes_none() {
 #[ignore = "needs PostgreSQL"]
 async fn the_audit_finds_a_purchase_that_was_reversed_without_its_part() {
     let (_, ledger, session) = keeping().await;
-    expect(&session, &[(PART, TAKEN), (&older_reversal(1), "3")]).await;
+    expect(&session, &[(PART, TAKEN), (&inserted_reversal(1), "3")]).await;
     let expected = Violation::PartialRefundUnpaired {
         claim_id: ClaimId::new(2),
         problem: "its purchase was reversed without it, so it was taken twice",

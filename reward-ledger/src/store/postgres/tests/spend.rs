@@ -185,11 +185,6 @@ async fn the_void_of_a_spend_is_whole_or_fails() {
         (NEVER_NEGATIVE, ""),
         (BUY, "applied"),
         (&TAKE_BACK.replace(":1", ":1#2"), "FN003 reward_event_id"),
-        (
-            "SELECT ledger_void(7, 'shop:1', 'older', credited => true)",
-            "55000 wallet",
-        ),
-        ("SELECT ledger_void(7, 'shop:1', 'older')", "55000 wallet"),
         (&spend("chop", r#"{"axe": 1}"#), "applied"),
         (TAKE_BACK, "FN008 solvent"),
         (BUY, "replayed"),

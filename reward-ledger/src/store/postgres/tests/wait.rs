@@ -72,8 +72,6 @@ async fn every_write_stops_waiting_and_keeps_the_lock_timeout_of_its_caller() {
         r#"ledger_try_grant('{"player": 9, "event": "a", "items": {"gems": 1}, "unfenced": true}')"#,
         "ledger_fence('r', 1)",
         "ledger_lock_player(7)",
-        "ledger_void(7, 'd', 'refund')",
-        "ledger_void_source('pi_2', 'refund')",
         "ledger_mark_credited('{}')",
         "ledger_has_wallet()",
         r#"ledger_payment_step('r', 1, '{"intent": "finish", "order_id": "o", "gateway": "a", "key_lifetime_ms": 0}')"#,

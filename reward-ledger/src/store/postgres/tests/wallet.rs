@@ -168,6 +168,7 @@ async fn registration_credits_nothing_twice() {
         let (_, ledger, session) = opened().await;
         let register =
             format!("SELECT ledger_set_wallet('credit', pending => '{pending}', guarded => false)");
+        let open_reversal = "SELECT reward_reverse('{1}', 'refund', 1, credited => false)";
         let steps = [
             (PURCHASE, "applied outbox null"),
             (REGISTER, "42883"),
@@ -176,7 +177,7 @@ async fn registration_credits_nothing_twice() {
             (&register, "2"),
             (&register, "0"),
             (PURCHASE, "replayed null null"),
-            ("SELECT ledger_void(7, 'pack', 'refund')", "55000 wallet"),
+            (open_reversal, "55000 wallet"),
             (TOTAL, total),
             ("SELECT ledger_set_wallet(NULL)", "0"),
             (VOID_EVENT, "reversed 2 outbox"),

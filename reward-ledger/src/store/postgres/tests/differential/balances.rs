@@ -116,12 +116,6 @@ async fn check_sql_history(url: &str, player: &str, expected: &[Entry], context:
     let view = format!("ledger.ledger_history WHERE id IN (SELECT id FROM {function})");
     let kinds = Value::from_iter(expected.iter().map(|(kind, ..)| json!([kind])));
     assert_eq!(select("kind", &view).await, kinds, "{context}");
-
-    // The clients of 0.8.0 read the same entries without their kind.
-    let released = function.replace("ledger_internal_entries", "ledger_internal_history");
-    let columns = "id, event, item, amount, recorded_at, reverses, reason";
-    let entries = select(columns, &function).await;
-    assert_eq!(select(columns, &released).await, entries, "{context}");
 }
 
 /// For each claim with a source key, whether it is reversed, and its amount.
