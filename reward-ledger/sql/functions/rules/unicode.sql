@@ -21,12 +21,13 @@ DECLARE
         || $json$\u03B1\u0430\u0441\u0501\u0435\u03B9\u0456\u0458\u03BF\u043E\u03C1\u0440\u0455\u0445\u0443$json$ || '"';
 BEGIN
     IF getdatabaseencoding() <> 'UTF8' OR current_setting('server_version_num')::integer < 130000 THEN
-        RAISE 'the event id must have only visible ASCII characters; others need PostgreSQL 13 and the encoding UTF8, or the HTTP API'
-            USING ERRCODE = '23514';
+        RAISE 'the event id must have only visible ASCII characters; others need PostgreSQL 13 and the encoding UTF8, '
+            'or the service''s POST /v1/claims' USING ERRCODE = '23514';
     ELSIF event ~ format('[%s]|(?:^|[ -~])[%s]', forbidden, joiners) THEN
         RAISE 'the event id must not contain whitespace, control characters or invisible characters' USING ERRCODE = '23514';
     ELSIF event ~ format('[%s]', recent) THEN
-        RAISE 'the event id has a character that PostgreSQL may not normalize; use the HTTP API' USING ERRCODE = '23514';
+        RAISE 'the event id has a character that PostgreSQL may not normalize; use the service''s POST /v1/claims'
+            USING ERRCODE = '23514';
     END IF;
     event := "normalize"(regexp_replace(event, format('[%s]', joiners), '', 'g'), 'NFKD');
     RETURN "normalize"(translate(event, lookalikes::jsonb #>> '{}',

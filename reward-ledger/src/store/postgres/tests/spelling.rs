@@ -2,8 +2,9 @@
 
 use test_servers::sweep::{is_whole, sample};
 
-use super::database;
+use super::application::opened;
 use super::differential::{Dice, UUID, seeds};
+use super::{applied, database, gold};
 use crate::event_id::RewardEventId;
 use crate::testing::server::connect;
 use crate::types::{Claim, OrderId, PlayerIdType};
@@ -176,4 +177,16 @@ async fn sql_normalizes_order_ids_as_the_library_does() {
             .unwrap();
         assert_eq!(row.get::<_, &str>(0), OrderId::canonical_of(&id), "{id:?}");
     }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn an_id_that_sql_cannot_normalize_is_referred_to_a_claim() {
+    let (_, ledger, session) = opened().await;
+    let event = "quest:\u{1E030}";
+    let grant = format!(r#"SELECT ledger_grant(7, '{event}', '{{"gold": 1}}', unfenced => true)"#);
+    let error = session.batch_execute(&grant).await.unwrap_err();
+    let message = error.as_db_error().unwrap().message();
+    assert!(message.ends_with("POST /v1/claims"), "{message}");
+    applied(ledger.claim(gold(1, 7, event).build().unwrap()).await.unwrap());
 }
