@@ -14,7 +14,7 @@ use crate::store::outbox_records::{OutboxRow, ReversalRow, StateRow};
 use crate::store::payment_records::{FindingRow, FoundByRow, PaymentRow, PaymentStatusRow};
 use crate::store::records::{FenceRow, LedgerRow};
 use crate::store::schema::{Index, Key};
-use crate::store::{ClaimRequest, MemoryStore, Store};
+use crate::store::{BatchRequest, MemoryStore, Store};
 use crate::types::{Amount, AttemptId, Claim, ClaimId, OrderId, PlayerId, UnixMillis};
 
 type Rows = BTreeMap<Vec<u8>, Vec<u8>>;
@@ -52,12 +52,12 @@ async fn ask(store: &dyn Store, token: u64, player: i64, name: &str) -> ClaimOut
         .attempt(format!("{player}-{name}"))
         .build()
         .unwrap();
-    let request = ClaimRequest {
-        claim,
+    let request = BatchRequest {
+        claims: vec![claim],
         at: UnixMillis::new(0),
         forget_before: UnixMillis::new(0),
     };
-    store.claim(request).await.unwrap()
+    store.claim_each(request).await.unwrap().remove(0)
 }
 
 async fn report(store: &dyn Store, expectations: &Expectations) -> AuditReport {
@@ -273,12 +273,12 @@ async fn declared_amounts_are_compared_the_event_before_its_kind() {
     let id = "s:player-3:rank-1:weekly";
     let store = sound_store().await;
     let claim = Claim::unfenced_builder(3, event(id), 5).build().unwrap();
-    let request = ClaimRequest {
-        claim,
+    let request = BatchRequest {
+        claims: vec![claim],
         at: UnixMillis::new(0),
         forget_before: UnixMillis::new(0),
     };
-    assert!(store.claim(request).await.unwrap().is_accepted());
+    assert!(store.claim_each(request).await.unwrap()[0].is_accepted());
     for (expectations, violations) in [
         (Expectations::new().kind("weekly", amount(5)).unwrap(), 0),
         (Expectations::new().kind("weekly", amount(6)).unwrap(), 1),

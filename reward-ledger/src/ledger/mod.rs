@@ -28,15 +28,15 @@ pub(crate) use self::reversals::{CountedReversals, Reversals, Selected};
 pub use self::search::ClaimFilter;
 #[cfg(feature = "service")]
 pub(crate) use self::search::VoidSubject;
-use self::settings::{all_typed, typed};
+use self::settings::all_typed;
 use crate::audit::{Against, AuditReport, Expectations, OutsideRecords, Violation, audit};
 use crate::core::{BatchOutcome, ClaimOutcome, ReversalOutcome, SourceVoidOutcome, VoidOutcome};
 use crate::error::{ClaimError, ResetError, StoreError};
 use crate::event_id::RewardEventId;
 use crate::limits::{BATCH_CLAIMS_MAX, QUERY_ROWS_MAX, RESOURCE_BYTES_MAX};
 use crate::store::{
-    BatchRequest, ClaimRecord, ClaimRequest, Cursor, Health, Query, Records, ResetRequest, ReversalRequest,
-    Standing, Store, StoreFuture,
+    BatchRequest, ClaimRecord, Cursor, Health, Query, Records, ResetRequest, ReversalRequest, Standing,
+    Store, StoreFuture, only,
 };
 use crate::types::missing_value::check_complete;
 use crate::types::{
@@ -98,19 +98,7 @@ impl Ledger {
     /// # Cancel safety
     /// A claim whose future is dropped may or may not be granted; send the same claim again to learn it.
     pub async fn claim(&self, claim: Claim) -> Result<ClaimOutcome, ClaimError> {
-        self.check_authority(claim.authority())?;
-        self.check_complete(std::slice::from_ref(&claim)).await?;
-        let at = self.now();
-        let written = self.write_typed(|id_type| {
-            Ok(self.store.claim(ClaimRequest {
-                claim: typed(&claim, id_type)?,
-                at,
-                forget_before: at.before(self.config.refusals_kept),
-            }))
-        });
-        #[cfg(feature = "service")]
-        let written = self.metrics.measure(written);
-        Ok(written.await?)
+        Ok(only(self.claim_each(vec![claim]).await?)?)
     }
 
     /// Processes several claims, and returns one result for each, in order. They share one commit, unless one of them is
@@ -309,7 +297,7 @@ impl Ledger {
             reason,
             at: self.now(),
         };
-        self.store.reverse(request).await
+        only(self.store.reverse_each(vec![request]).await?)
     }
 
     /// Returns the receipt of a player's event, if it was granted under any spelling.

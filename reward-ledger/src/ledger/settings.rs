@@ -86,7 +86,7 @@ fn has_type_changed(error: &StoreError) -> bool {
     matches!(error.public_failure(), Some(StorageFailure::PlayerIdTypeChanged)) && !error.may_have_applied()
 }
 
-pub(super) fn typed(claim: &Claim, id_type: PlayerIdType) -> Result<Claim, InvalidField> {
+fn typed(claim: &Claim, id_type: PlayerIdType) -> Result<Claim, InvalidField> {
     let player = id_type.admit(claim.player)?;
     if player == claim.player {
         return Ok(claim.clone());

@@ -63,8 +63,8 @@ pub(crate) use self::records::ReceiptShown as Shown;
 pub(crate) use self::requests::WalletCheck;
 pub(crate) use self::requests::{
     AmendRequest, Amendment, ArchivedAnswer, ArchivedAttempt, ArchivedClaim, ArchivedGrant, Backlog,
-    BatchRequest, ClaimRequest, LeaseRequest, LeasedRows, PartialRefundRequest, PruneRequest, ResetRequest,
-    Restored, ReversalRequest, SettleRequest, Share,
+    BatchRequest, LeaseRequest, LeasedRows, PartialRefundRequest, PruneRequest, ResetRequest, Restored,
+    ReversalRequest, SettleRequest, Share,
 };
 pub use self::requests::{
     Amended, ArchiveTable, ClaimRecord, Deliveries, OutboxQuery, PaymentQuery, Payments, Query, Records,
@@ -79,7 +79,7 @@ use crate::core::{
     BatchOutcome, ClaimOutcome, PaymentOutcome, PaymentReport, ReportOutcome, ReversalOutcome,
     SourceVoidOutcome, VoidOutcome,
 };
-use crate::error::{Cause, StorageFailure, StoreError};
+use crate::error::{Cause, Certainty, StorageFailure, StoreError};
 use crate::event_id::RewardEventId;
 use crate::reward_error::RewardError;
 use crate::types::{
@@ -101,17 +101,12 @@ pub(crate) type Decided<T> = Result<T, RewardError>;
 pub trait Store: Sealed + fmt::Debug + Send + Sync + 'static {
     // Claims.
 
-    /// Processes one claim, writing its fence, ledger row, outbox row and result atomically.
-    fn claim(&self, request: ClaimRequest) -> StoreFuture<'_, ClaimOutcome>;
-
-    /// Processes claims in order and returns one result for each.
+    /// Processes claims in order and returns one result for each. A claim's fence, ledger row, outbox row and result are
+    /// written atomically.
     fn claim_each(&self, request: BatchRequest) -> StoreFuture<'_, Vec<ClaimOutcome>>;
 
     /// Processes claims in order. Either all are granted or nothing is written.
     fn claim_all(&self, request: BatchRequest) -> StoreFuture<'_, BatchOutcome>;
-
-    /// Reverses a grant, writing its ledger row and outbox row atomically.
-    fn reverse(&self, request: ReversalRequest) -> StoreFuture<'_, ReversalOutcome>;
 
     /// Returns the result that each claim would get by itself, or `None` if it would be granted.
     #[doc(hidden)]
@@ -432,6 +427,17 @@ fn split_failure<T>(result: Result<T, StorageFailure>) -> Result<Result<T, Stora
         Err(failure) if !failure.is_of_one_request() => Err(failure),
         result => Ok(result),
     }
+}
+
+/// The result of a request that has exactly one.
+pub(crate) fn only<T>(mut results: Vec<T>) -> Result<T, StoreError> {
+    results.pop().ok_or_else(|| StoreError::Unavailable {
+        certainty: Certainty::Unknown,
+        failure: Arc::new(StorageFailure::Database {
+            action: "read a result",
+            source: "the server returned no row".into(),
+        }),
+    })
 }
 
 fn corrupt(record: &'static str, key: impl fmt::Display, source: impl Into<Cause>) -> StorageFailure {

@@ -14,16 +14,6 @@ use crate::types::{
     UnixMillis, Void,
 };
 
-/// A claim with the times that its transaction needs.
-#[derive(Debug, Clone)]
-pub struct ClaimRequest {
-    pub(crate) claim: Claim,
-    /// Now, by the ledger's wall clock.
-    pub(crate) at: UnixMillis,
-    /// Answers of attempts that were refused before this are forgotten.
-    pub(crate) forget_before: UnixMillis,
-}
-
 /// Claims that are sent together, with the times that their transaction needs.
 #[derive(Debug, Clone)]
 pub struct BatchRequest {

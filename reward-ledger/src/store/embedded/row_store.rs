@@ -23,11 +23,11 @@ use crate::error::StorageFailure;
 use crate::event_id::RewardEventId;
 use crate::store::totals::Totals;
 use crate::store::{
-    AmendRequest, Amended, Archived, Backlog, BatchRequest, ClaimRecord, ClaimRequest, Cursor, Decided,
-    Deliveries, Entry, Health, ImportStart, ImportState, Inspection, ItemPage, ItemTotal, LeaseRequest,
-    LeasedRows, OutboxQuery, PartialRefundRequest, PaymentQuery, Payments, PruneRequest, Pruned, Query,
-    Records, ResetRequest, Restored, ReversalRequest, Sealed, SettleRequest, Snapshot, Standing, Store,
-    StoreFuture, Sums, Table, TablePages, split_failure,
+    AmendRequest, Amended, Archived, Backlog, BatchRequest, ClaimRecord, Cursor, Decided, Deliveries, Entry,
+    Health, ImportStart, ImportState, Inspection, ItemPage, ItemTotal, LeaseRequest, LeasedRows, OutboxQuery,
+    PartialRefundRequest, PaymentQuery, Payments, PruneRequest, Pruned, Query, Records, ResetRequest,
+    Restored, ReversalRequest, Sealed, SettleRequest, Snapshot, Standing, Store, StoreFuture, Sums, Table,
+    TablePages, split_failure,
 };
 use crate::types::{
     Amounts, AttemptId, Claim, ClaimId, FenceState, HistoryEntry, Item, OrderId, PartialRefundResult,
@@ -104,13 +104,6 @@ pub(crate) trait RowStore: Sealed + fmt::Debug + Send + Sync + 'static {
 }
 
 impl<S: RowStore> Store for S {
-    fn claim(&self, request: ClaimRequest) -> StoreFuture<'_, ClaimOutcome> {
-        self.serve(move |transaction| {
-            transaction.forget_refusals(request.forget_before)?;
-            transaction.claim(&request.claim, request.at)
-        })
-    }
-
     fn claim_each(&self, request: BatchRequest) -> StoreFuture<'_, Vec<ClaimOutcome>> {
         self.run(request.claims.len(), move |transaction| {
             transaction.claim_each(&request, identity)
@@ -121,10 +114,6 @@ impl<S: RowStore> Store for S {
         self.run(request.claims.len(), move |transaction| {
             transaction.claim_all(&request, identity)
         })
-    }
-
-    fn reverse(&self, request: ReversalRequest) -> StoreFuture<'_, ReversalOutcome> {
-        self.serve(move |transaction| transaction.reverse(&request))
     }
 
     fn preview(&self, claims: Vec<Claim>) -> StoreFuture<'_, Vec<Option<ClaimOutcome>>> {

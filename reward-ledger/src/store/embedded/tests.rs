@@ -5,7 +5,7 @@ use crate::event_id::RewardEventId;
 use crate::ledger::Ledger;
 use crate::store::records::LedgerRow;
 use crate::store::schema::{Index, Key, Range, Row};
-use crate::store::{ClaimRequest, LeaseRequest, MemoryStore, ReversalRequest, Share, Store as _};
+use crate::store::{BatchRequest, LeaseRequest, MemoryStore, ReversalRequest, Share, Store as _};
 use crate::testing::conformance;
 use crate::types::{Claim, ClaimId, Partition, PlayerId, PublisherId, Reason, UnixMillis};
 
@@ -120,12 +120,12 @@ async fn players_with_corrupt_outbox_rows_do_not_hide_those_behind_them() {
     let (store, at) = (MemoryStore::new(), UnixMillis::new(0));
     for player in players.take(7) {
         let claim = Claim::unfenced_builder(player, RewardEventId::parse("a").unwrap(), 1);
-        let request = ClaimRequest {
-            claim: claim.build().unwrap(),
+        let request = BatchRequest {
+            claims: vec![claim.build().unwrap()],
             at,
             forget_before: at,
         };
-        assert!(store.claim(request).await.unwrap().is_accepted());
+        assert!(store.claim_each(request).await.unwrap()[0].is_accepted());
     }
     store.tamper(|rows| {
         for id in 1..=5 {
@@ -151,19 +151,20 @@ async fn players_with_corrupt_outbox_rows_do_not_hide_those_behind_them() {
 async fn a_corrupt_reversal_that_waits_for_its_grant_makes_its_player_unreadable() {
     let (store, at) = (MemoryStore::new(), UnixMillis::new(0));
     let (player, event) = (PlayerId::new(1), RewardEventId::parse("a").unwrap());
-    let claim = ClaimRequest {
-        claim: Claim::unfenced_builder(player, event.clone(), 1).build().unwrap(),
+    let claim = BatchRequest {
+        claims: vec![Claim::unfenced_builder(player, event.clone(), 1).build().unwrap()],
         at,
         forget_before: at,
     };
-    assert!(store.claim(claim).await.unwrap().is_accepted());
+    assert!(store.claim_each(claim).await.unwrap()[0].is_accepted());
     let reversal = ReversalRequest {
         player,
         event,
         reason: Reason::new("refund").unwrap(),
         at,
     };
-    assert!(store.reverse(reversal).await.unwrap().into_reversal().is_some());
+    let outcome = store.reverse_each(vec![reversal]).await.unwrap().remove(0);
+    assert!(outcome.into_reversal().is_some());
     store.tamper(|rows| {
         rows.insert(Key::Reversal(ClaimId::new(1)).encode(), vec![200]);
     });

@@ -11,7 +11,7 @@ use super::export::PostgresSnapshot;
 use super::link::Link;
 use super::pool::Mode::{Exclusive, Import, Inspect, Read, Write};
 use super::scan::Scan;
-use super::transaction_error::{TransactionError, failed};
+use super::transaction_error::TransactionError;
 use super::{
     Access, LOCK_LEDGER, PostgresStore, audit, balances, claims, fences, import, lookup, origin, outbox,
     payment_events, payments, reversals, rewards, settings,
@@ -24,11 +24,10 @@ use crate::error::StoreError;
 use crate::event_id::RewardEventId;
 use crate::mutex::lock;
 use crate::store::{
-    AmendRequest, Amended, Archived, Backlog, BatchRequest, ClaimRecord, ClaimRequest, Cursor, Decided,
-    Deliveries, Health, ImportStart, ImportState, Inspection, LeaseRequest, LeasedRows, OutboxQuery,
-    PartialRefundRequest, PaymentQuery, Payments, PruneRequest, Pruned, Query, Records, ResetRequest,
-    Restored, ReversalRequest, Sealed, SettleRequest, Snapshot, Standing, Store, StoreFuture, Sums,
-    WalletDifferences,
+    AmendRequest, Amended, Archived, Backlog, BatchRequest, ClaimRecord, Cursor, Decided, Deliveries, Health,
+    ImportStart, ImportState, Inspection, LeaseRequest, LeasedRows, OutboxQuery, PartialRefundRequest,
+    PaymentQuery, Payments, PruneRequest, Pruned, Query, Records, ResetRequest, Restored, ReversalRequest,
+    Sealed, SettleRequest, Snapshot, Standing, Store, StoreFuture, Sums, WalletDifferences, only,
 };
 use crate::types::{
     Amounts, AttemptId, Claim, ClaimId, FenceState, HistoryEntry, Item, OrderId, PartialRefundResult,
@@ -110,15 +109,6 @@ impl Store for PostgresStore {
         self.run(Inspect, (), |link, ()| Box::pin(settings::check_guard(link)))
     }
 
-    fn claim(&self, request: ClaimRequest) -> StoreFuture<'_, ClaimOutcome> {
-        let request = BatchRequest {
-            claims: vec![request.claim],
-            at: request.at,
-            forget_before: request.forget_before,
-        };
-        Box::pin(only(self.claim_each(request)))
-    }
-
     fn claim_each(&self, request: BatchRequest) -> StoreFuture<'_, Vec<ClaimOutcome>> {
         Box::pin(self.send(request, Batch::Each))
     }
@@ -129,10 +119,6 @@ impl Store for PostgresStore {
                 .await
                 .map(BatchOutcome::of)
         })
-    }
-
-    fn reverse(&self, request: ReversalRequest) -> StoreFuture<'_, ReversalOutcome> {
-        Box::pin(only(self.reverse_each(vec![request])))
     }
 
     fn preview(&self, claims: Vec<Claim>) -> StoreFuture<'_, Vec<Option<ClaimOutcome>>> {
@@ -154,13 +140,12 @@ impl Store for PostgresStore {
     }
 
     fn standing(&self) -> StoreFuture<'_, Standing> {
-        Box::pin(only(self.run(Read, (), |link, ()| Box::pin(standing(link)))))
+        Box::pin(async { only(self.run(Read, (), |link, ()| Box::pin(standing(link))).await?) })
     }
 
     fn complete_upto(&self) -> StoreFuture<'_, ClaimId> {
-        Box::pin(only(
-            self.run(Inspect, (), |link, ()| Box::pin(complete_upto(link))),
-        ))
+        let last = self.run(Inspect, (), |link, ()| Box::pin(complete_upto(link)));
+        Box::pin(async { only(last.await?) })
     }
 
     fn inspect(&self) -> StoreFuture<'_, Inspection<'_>> {
@@ -263,12 +248,6 @@ async fn begin_snapshot(
         scan: store.spawn(Scan::begin(Arc::clone(&store.reads))).await?,
         _turn: turn,
     }))
-}
-
-/// The one result of a request.
-async fn only<T>(results: StoreFuture<'_, Vec<T>>) -> Result<T, StoreError> {
-    let none = || StoreError::of_one_request(failed("read the ledger", "the server returned no row"));
-    results.await?.pop().ok_or_else(none)
 }
 
 async fn standing(link: &Link) -> Result<Vec<Standing>, TransactionError> {

@@ -25,7 +25,7 @@ type Stored = fn(Effects) -> Effects;
 
 impl Transaction<'_> {
     /// Answers one claim.
-    pub(crate) fn claim(&mut self, claim: &Claim, at: UnixMillis) -> Result<ClaimOutcome, StorageFailure> {
+    pub(super) fn claim(&mut self, claim: &Claim, at: UnixMillis) -> Result<ClaimOutcome, StorageFailure> {
         self.claim_storing(claim, at, identity)
     }
 

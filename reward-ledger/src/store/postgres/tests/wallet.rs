@@ -267,12 +267,12 @@ async fn an_older_delivery_can_be_voided_but_not_credited_again() {
     let (_, ledger, session) = opened().await;
     let claim = gold(1, 7, "quest-undefined").build().unwrap();
     // An older release had no check of missing values above the store.
-    let request = crate::store::ClaimRequest {
-        claim: claim.clone(),
+    let request = crate::store::BatchRequest {
+        claims: vec![claim.clone()],
         at: ledger.now(),
         forget_before: crate::UnixMillis::new(0),
     };
-    applied(ledger.store().claim(request).await.unwrap());
+    applied(ledger.store().claim_each(request).await.unwrap().remove(0));
     assert_eq!(ledger.claim(claim).await.unwrap().name(), "replayed");
     let retry = r#"SELECT ledger_grant(7, 'quest-undefined', '{"gold": 500}', 'retry', 1)"#;
     expect(&session, &[(retry, "23514")]).await;

@@ -126,7 +126,7 @@ async fn operate(store: &dyn Store, seed: u64, now: u64) -> String {
                 reason,
                 at,
             };
-            format!("{:?}", store.reverse(request).await.unwrap())
+            format!("{:?}", store.reverse_each(vec![request]).await.unwrap())
         }
         1 => {
             let request = ResetRequest {
