@@ -1,4 +1,4 @@
-//! The ledger's reference pages list exactly the routes, functions and tables that its source defines.
+//! The ledger's reference pages list exactly the routes, functions, tables and settings that its source defines.
 
 use std::collections::BTreeSet;
 
@@ -9,6 +9,7 @@ const API_PAGE: &str = "docs/reference/ledger-api.md";
 const SQL_PAGE: &str = "docs/reference/ledger-sql.md";
 /// Its functions serve only the clients of the last release, and are not documented.
 const PREVIOUS_RELEASE: &str = "reward-ledger/sql/functions/previous_release.sql";
+const PROLOGUE: &str = "reward-ledger/sql/functions/prologue.sql";
 const FUNCTIONS: &str = "reward-ledger/sql/functions.sql";
 const MIGRATIONS: &str = "reward-ledger/migrations/";
 /// Creates the table that records the migrations.
@@ -40,6 +41,15 @@ fn created(sql: &str, kind: &str) -> BTreeSet<String> {
         .split(&format!("CREATE {kind} "))
         .skip(1)
         .filter_map(|rest| rest.split([' ', '(']).next())
+        .map(str::to_owned)
+        .collect()
+}
+
+/// The names that follow `prefix`, such as `reward.`, in `sql`.
+fn settings(sql: &str, prefix: &str) -> BTreeSet<String> {
+    sql.split(prefix)
+        .skip(1)
+        .filter_map(|rest| rest.split(|c: char| !c.is_ascii_lowercase() && c != '_').next())
         .map(str::to_owned)
         .collect()
 }
@@ -87,6 +97,16 @@ fn the_sql_reference_lists_every_table() {
     let documented = listed(&must_read(SQL_PAGE), "## Tables", "|");
     let sql = source(MIGRATIONS) + &must_read(MIGRATION_RUNNER);
     expect_same(SQL_PAGE, &documented, &created(&sql, "TABLE"));
+}
+
+#[test]
+fn the_prologue_lists_every_setting_of_the_functions() {
+    let documented = settings(&must_read(PROLOGUE), "--   reward.");
+    expect_same(
+        PROLOGUE,
+        &documented,
+        &settings(&must_read(FUNCTIONS), "'reward."),
+    );
 }
 
 #[test]

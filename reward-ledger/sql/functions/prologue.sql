@@ -13,6 +13,34 @@
 -- On the path of a claim, `unused := f()` replaces `PERFORM f()`, which would start the executor. PL/pgSQL also prepares the
 -- whole of each expression that a transaction reaches, so a condition that rarely matters has an IF of its own.
 --
+-- The functions pass these settings to each other. Each lasts at most until the end of the transaction.
+--
+--   Setting                     Written in                        Read in                    Meaning
+--
+--   Results that their functions cannot return, because a function that may be running cannot gain a column:
+--   reward.new_balances         grants, refunds                   grants, refunds            The kept balances after the entries
+--   reward.splits               ordered_costs                     ordered_costs              The split of each ordered cost
+--   reward.refunded             reads                             partial_refunds            What parts have taken of the event
+--
+--   Permissions, which triggers test:
+--   reward.entry_kind           wallet, wallet_proofs             wallet, guard              The wallet function is running
+--   reward.erase_balances       an application                    guard                      A balance may be deleted
+--   reward.writes_balances      kept_writes, kept_balances,       kept_guard                 The ledger is writing kept balances
+--                               test_databases
+--   reward.credits_wallet       store/postgres/pool.rs            outbox                     The service will credit its open rows
+--   reward.records_key_origin   dumps                             table_rules                The write needs no exclusive lock
+--
+--   The state of the transaction:
+--   reward.checks_voids         transactions                      baseline                   It is a call, and not a restore
+--   reward.awaits_fill          wallet_proofs, wallet_fill,       wallet_proofs              This ledger's wallet awaits its fill
+--                               kept_balances, test_databases
+--   reward.takeovers            takeover                          takeover, the clients      How many sessions it has ended
+--   reward.player_wait_ms       takeover                          fences                     When the wait for a player ends
+--
+--   The state of an upgrade. installer.sql.in reads its own options too:
+--   reward.existing_functions   prologue                          epilogue                   The functions that keep their privileges
+--   reward.bound_settings       prologue                          epilogue                   The wallet's settings, to bind again
+--
 -- scripts/ledger-sql expands two macros:
 --
 -- @ENTER_SCHEMA_OF(result)@ sets the search path to the ledger's schema. A fixed path would name another schema after a
