@@ -10,6 +10,7 @@ mod finding;
 mod workspace;
 
 // The rules.
+mod architecture;
 mod arrows;
 mod commands;
 mod database_urls;

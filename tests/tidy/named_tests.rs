@@ -124,6 +124,7 @@ fn every_invariant_names_a_test_that_exists() {
 #[test]
 fn every_guarantee_that_names_a_test_names_a_real_one() {
     for document in [
+        "ARCHITECTURE.md",
         "docs/concepts/guarantees.md",
         "docs/reference/guarantees.md",
         "tests/properties.md",
