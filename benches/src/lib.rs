@@ -9,6 +9,7 @@ mod database;
 pub mod embedded;
 pub mod host;
 mod limit;
+pub mod period_report;
 pub mod population;
 mod programs;
 pub mod progress;
