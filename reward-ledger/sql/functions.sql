@@ -6441,7 +6441,9 @@ BEGIN
         END LOOP;
     END LOOP;
     -- A migration would drop it before its privileges have carried over.
-    DROP FUNCTION IF EXISTS ledger_internal_history(text, bigint, integer);
+    IF history IS NOT NULL THEN
+        DROP FUNCTION ledger_internal_history(text, bigint, integer);
+    END IF;
 
     PERFORM reward_bind_wallet(coalesce(reward_wallet(), bound ->> 'wallet'),
         coalesce(reward_wallet_setting('wallet_spends'), bound ->> 'wallet_spends'),
