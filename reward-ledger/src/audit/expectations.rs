@@ -11,17 +11,20 @@ use crate::types::{Amount, Bundle, InvalidField, Item, PlayerId, Receipt, Revers
 /// A player id of this length is not part of an event id by chance.
 const OWN_ID_BYTES_MIN: usize = 5;
 
+type GrantKey = (PlayerId, RewardEventId, Option<Item>);
+
 /// Expected amounts, by player and event, by event, or by kind of event.
 ///
 /// The most specific expectation takes precedence. Claims without an expectation are not compared.
+/// An event id covers all items of its bundle, and an amount without an item must be that of one of them.
 /// An audit reports an expectation that matches no claim, and one that is declared with two different amounts.
 /// Where an event is expected by player, it warns of reversed claims and of players who are not listed.
 #[derive(Debug, Clone, Default)]
 pub struct Expectations {
     kinds: BTreeMap<String, Amount>,
     events: BTreeMap<RewardEventId, Amount>,
-    /// By canonical player and event.
-    grants: BTreeMap<(PlayerId, RewardEventId), (Option<Item>, Amount)>,
+    /// By canonical player and event, and by item if one is named.
+    grants: BTreeMap<GrantKey, Amount>,
     /// All items of an event, by canonical player and event. They are compared by name, and there may be none.
     bundles: BTreeMap<(PlayerId, RewardEventId), BTreeMap<Item, Amount>>,
     /// Descriptions of the declarations that replaced a different amount.
@@ -54,7 +57,8 @@ impl Expectations {
         self.checked(("event", event.as_str()), before, amount)
     }
 
-    /// Expects a claim of this event for this player, with this amount and, if one is given, this item.
+    /// Expects a claim of this event for this player, with this amount and, if one is given, this item. Call it for
+    /// each item of a bundle.
     ///
     /// # Errors
     /// [`InvalidField::Length`] if the set would exceed 1,000,000.
@@ -65,13 +69,8 @@ impl Expectations {
         item: Option<Item>,
         amount: Amount,
     ) -> Result<Self, InvalidField> {
-        let key = (player.canonical(), event.of(player).to_canonical());
-        let (other, before) = self.grants.insert(key, (item.clone(), amount)).unzip();
-        if other.is_some_and(|other| other != item) {
-            self.conflicts.push(format!(
-                "event {event} of player {player} is expected with two items; keep one"
-            ));
-        }
+        let key = (player.canonical(), event.of(player).to_canonical(), item);
+        let before = self.grants.insert(key, amount);
         self.checked(("event", event.as_str()), before, amount)
     }
 
@@ -91,6 +90,27 @@ impl Expectations {
         }
         self.bundles.insert(key, items);
         self.within_limit()
+    }
+
+    /// What is expected of a player's event. An amount without an item is first.
+    fn grants_of(&self, player: PlayerId, event: &RewardEventId) -> Vec<(&GrantKey, &Amount)> {
+        let start = (player.canonical(), event.to_canonical(), None);
+        let following = self.grants.range(&start..);
+        following
+            .take_while(|(key, _)| (key.0, &key.1) == (start.0, &start.1))
+            .collect()
+    }
+
+    /// The event id under which a claim is expected: that of its bundle, unless its own, such as `pack#2`, is listed.
+    fn event_of(&self, receipt: &Receipt) -> RewardEventId {
+        let (player, own) = (receipt.player(), receipt.event());
+        let is_own = !receipt.extras().is_later_item()
+            || self.events.contains_key(&own.to_canonical())
+            || !self.grants_of(player, own).is_empty();
+        let bundle = (!is_own).then(|| RewardEventId::stored(Bundle::event_of(own, receipt.extras())));
+        bundle
+            .and_then(Result::ok)
+            .map_or_else(|| own.clone(), |event| event.of(player))
     }
 
     fn checked(
@@ -127,12 +147,21 @@ pub(crate) struct Matching<'a> {
     expectations: &'a Expectations,
     kinds: BTreeSet<&'a str>,
     events: BTreeSet<&'a RewardEventId>,
-    grants: BTreeSet<&'a (PlayerId, RewardEventId)>,
+    grants: BTreeSet<&'a GrantKey>,
     items: BTreeSet<(&'a (PlayerId, RewardEventId), &'a Item)>,
+    /// The bundles that are compared with an amount without an item, until all of their items have been seen.
+    open_bundles: BTreeMap<(PlayerId, RewardEventId), OpenBundle>,
     /// The [shared form](shared) of each event that is expected by player.
     listed: BTreeSet<String>,
     unlisted: Examples,
     reversed: Examples,
+}
+
+#[derive(Debug)]
+struct OpenBundle {
+    unseen: u8,
+    /// `None` once an item has had the amount.
+    mismatch: Option<Violation>,
 }
 
 /// An event id in the form that it has for every player: canonical, and without the player's own id.
@@ -150,15 +179,24 @@ fn shared(player: PlayerId, event: &RewardEventId) -> String {
     own.min().unwrap_or_else(|| text.to_owned())
 }
 
+fn is_same(item: &Item, other: &Item) -> bool {
+    item.as_str().nfc().eq(other.as_str().nfc())
+}
+
 impl<'a> Matching<'a> {
     pub(crate) fn with(expectations: &'a Expectations) -> Self {
-        let grants = expectations.grants.keys().chain(expectations.bundles.keys());
+        let grants = expectations
+            .grants
+            .keys()
+            .map(|(player, event, _)| (player, event));
+        let grants = grants.chain(expectations.bundles.keys().map(|(player, event)| (player, event)));
         Self {
             expectations,
             kinds: BTreeSet::new(),
             events: BTreeSet::new(),
             grants: BTreeSet::new(),
             items: BTreeSet::new(),
+            open_bundles: BTreeMap::new(),
             listed: grants.map(|(player, event)| shared(*player, event)).collect(),
             unlisted: Examples::default(),
             reversed: Examples::default(),
@@ -170,26 +208,49 @@ impl<'a> Matching<'a> {
         if let Some(violations) = self.compare_with_bundle(receipt, reversal) {
             return violations;
         }
-        let Some((item, expected)) = self.expected_of(receipt, reversal) else {
+        let event = self.expectations.event_of(receipt);
+        let is_named_item = receipt.extras().is_later_item() && event == *receipt.event();
+        let size = receipt.bundle().filter(|_| !is_named_item).map(|(_, size)| size);
+        let Some((item, expected)) = self.expected_of((receipt, reversal), &event, size) else {
             return Vec::new();
         };
-        let (claim_id, mut violations) = (receipt.claim_id(), Vec::new());
-        if let Some(expected) = item.filter(|item| !item.as_str().nfc().eq(receipt.item().as_str().nfc())) {
-            violations.push(Violation::UnexpectedItem {
-                claim_id,
-                granted: receipt.item().clone(),
-                expected,
-            });
+        let (claim_id, granted) = (receipt.claim_id(), receipt.amount());
+        let mut wrong_amount = (granted != expected).then(|| Violation::UnexpectedAmount {
+            claim_id,
+            event: event.clone(),
+            granted,
+            expected,
+        });
+        if let Some(size) = size.filter(|_| item.is_none()) {
+            wrong_amount = self.see_item((receipt.player(), event), size, wrong_amount);
         }
-        if expected != receipt.amount() {
-            violations.push(Violation::UnexpectedAmount {
-                claim_id,
-                event: receipt.event().clone(),
-                granted: receipt.amount(),
-                expected,
-            });
+        let wrong_item = item.filter(|item| !is_same(item, receipt.item()));
+        let wrong_item = wrong_item.map(|expected| Violation::UnexpectedItem {
+            claim_id,
+            granted: receipt.item().clone(),
+            expected,
+        });
+        wrong_item.into_iter().chain(wrong_amount).collect()
+    }
+
+    /// Notes one item of a bundle. After the last, returns a mismatch if every item has had one.
+    fn see_item(
+        &mut self,
+        bundle: (PlayerId, RewardEventId),
+        size: u8,
+        mismatch: Option<Violation>,
+    ) -> Option<Violation> {
+        let mut open = self.open_bundles.remove(&bundle).unwrap_or_else(|| OpenBundle {
+            unseen: size,
+            mismatch: mismatch.clone(),
+        });
+        open.unseen = open.unseen.saturating_sub(1);
+        open.mismatch = mismatch.and(open.mismatch);
+        if open.unseen == 0 {
+            return open.mismatch;
         }
-        violations
+        self.open_bundles.insert(bundle, open);
+        None
     }
 
     /// `None` unless all items of the grant's event are expected.
@@ -229,45 +290,46 @@ impl<'a> Matching<'a> {
         Some(Vec::from_iter((granted != expected).then_some(wrong)))
     }
 
-    /// The item and amount that this grant should have, if anything is said of it.
+    /// The item and amount that this grant should have, if anything is said of it. `size` is that of its bundle.
     fn expected_of(
         &mut self,
-        receipt: &Receipt,
-        reversal: Option<&Reversal>,
+        (receipt, reversal): (&Receipt, Option<&Reversal>),
+        event: &RewardEventId,
+        size: Option<u8>,
     ) -> Option<(Option<Item>, Amount)> {
-        let is_kept = reversal.is_none();
-        let Expectations {
-            kinds,
-            events,
-            grants,
-            ..
-        } = self.expectations;
-        let by_grant = grants.get_key_value(&(receipt.player().canonical(), receipt.event().to_canonical()));
+        let (player, is_kept, expectations) = (receipt.player(), reversal.is_none(), self.expectations);
+        let Expectations { kinds, events, .. } = expectations;
+        let declared = expectations.grants_of(player, event);
+        let is_own = |key: &GrantKey| key.2.as_ref().is_some_and(|item| is_same(item, receipt.item()));
+        // Another item of a bundle may be the one that is named.
+        let fallback = declared
+            .first()
+            .filter(|(key, _)| size.is_none() || key.2.is_none());
+        let by_grant = declared.iter().find(|(key, _)| is_own(key)).or(fallback).copied();
         self.grants.extend(by_grant.map(|(key, _)| key));
-        let kind = receipt.event().parts().and_then(|parts| parts.kind);
+        let kind = event.parts().and_then(|parts| parts.kind);
         let by_kind = kind.and_then(|kind| kinds.get_key_value(kind));
-        let by_event = events.get_key_value(&receipt.event().to_canonical());
+        let by_event = events.get_key_value(&event.to_canonical());
         // An expectation that was parsed without its player does not know the spellings of a text id.
-        let by_event =
-            by_event.or_else(|| events.get_key_value(&receipt.event().of(0.into()).to_canonical()));
+        let by_event = by_event.or_else(|| events.get_key_value(&event.of(0.into()).to_canonical()));
         self.kinds.extend(by_kind.map(|(kind, _)| kind.as_str()));
         self.events.extend(by_event.map(|(event, _)| event));
-        let (player, event) = (receipt.player(), receipt.event());
-        let is_unexpected = by_grant.is_none() && by_event.is_none() && by_kind.is_none();
+        let is_unexpected = declared.is_empty() && by_event.is_none() && by_kind.is_none();
         if by_grant.is_some() && !is_kept {
             self.reversed.note(format_args!("{event} of player {player}"));
         } else if is_unexpected
             && is_kept
+            && !receipt.extras().is_later_item()
             && !self.listed.is_empty()
             && self.listed.contains(&shared(player, event))
         {
             self.unlisted.note(format_args!("{event} of player {player}"));
         }
+        if !declared.is_empty() {
+            return by_grant.map(|(key, amount)| (key.2.clone(), *amount));
+        }
         let by_event = by_event.map(|(_, amount)| *amount);
-        let amount = by_event.or(by_kind.map(|(_, amount)| *amount));
-        by_grant
-            .map(|(_, grant)| grant.clone())
-            .or(amount.map(|amount| (None, amount)))
+        Some((None, by_event.or(by_kind.map(|(_, amount)| *amount))?))
     }
 
     /// `undelivered` is the number of dead or discarded outbox rows.
@@ -311,8 +373,9 @@ impl<'a> Matching<'a> {
         conflicts
             .map(|problem| Violation::UnusableInput { problem })
             .chain(items)
+            .chain(self.open_bundles.values().filter_map(|it| it.mismatch.clone()))
             .chain(
-                grants.map(|((player, event), (_, expected))| Violation::GrantUnmatched {
+                grants.map(|((player, event, _), expected)| Violation::GrantUnmatched {
                     player: *player,
                     event: event.clone(),
                     expected: *expected,

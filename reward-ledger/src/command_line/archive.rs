@@ -3,7 +3,6 @@
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Seek as _, Write};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, UNIX_EPOCH};
 
 use clap::Args;
 use clap::builder::BoolishValueParser;
@@ -21,8 +20,6 @@ use crate::archive::{self, Exporter, ImportError, Reader, import_from};
 use crate::ledger::Ledger;
 use crate::rewards::RemoteLedger;
 
-/// The end of the year 9999, after which a time has no RFC 3339 form.
-const LAST_DATE_MS: u64 = 253_402_300_799_000;
 /// Rows between two lines of progress.
 pub(super) const PROGRESS_ROWS: u64 = 25_600;
 
@@ -185,7 +182,7 @@ pub(super) async fn verify(args: VerifyArgs) -> Result<Ended, Failure> {
         say_warning("this export's format has no checksums, so a changed value cannot be detected");
     }
     let at_ms = export.exported_at.get();
-    let at = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(at_ms.min(LAST_DATE_MS)));
+    let at = export.exported_at.iso();
     let rows = export.rows.to_string();
     lease_process::output::print(match args.json {
         true => json!({ "rows": rows, "at_ms": at_ms.to_string(), "has_checksums": export.has_checksums })

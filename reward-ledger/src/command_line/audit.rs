@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::audit_input::Input;
 use super::backend::Backend;
 use super::output::{counted, list, printable, progress_every, say_progress, say_warning, text};
+use super::period::PeriodArgs;
 use super::remote;
 use super::sheet::SheetArgs;
 use super::support::spent_and_owed;
@@ -32,18 +33,14 @@ pub(super) struct AuditArgs {
     #[arg(long, value_name = "FILE")]
     expected: Option<PathBuf>,
     /// External records as JSON lines: {"idempotency_key": ..} per downstream effect, {"payment_attempt_id": ..} per
-    /// gateway charge. "amount" is compared if present
+    /// gateway charge. "amount" is compared if present. Give the period that they cover, unless they are complete
     #[arg(long, value_name = "FILE")]
     outside: Option<PathBuf>,
     /// Receipts that callers received, as JSON lines
     #[arg(long, value_name = "FILE")]
     receipts: Option<PathBuf>,
-    /// Start of the period that --outside covers, as Unix time in milliseconds; earlier rows may be missing from it
-    #[arg(long, value_name = "MS")]
-    from_ms: Option<u64>,
-    /// Last millisecond of that period; later rows may be missing from --outside
-    #[arg(long, value_name = "MS")]
-    to_ms: Option<u64>,
+    #[command(flatten)]
+    period: PeriodArgs,
     #[command(flatten)]
     sheet: SheetArgs,
 }
@@ -54,7 +51,7 @@ const PROGRESS_ROWS: u64 = 100_000;
 const RECEIPTS: usize = 4_096;
 
 pub(super) async fn audit(args: AuditArgs, common: &Common) -> Result<Ended, Failure> {
-    let period = Period::of(args.from_ms, args.to_ms).map_err(BadArguments)?;
+    let period = args.period.period()?;
     if args.expected.is_none() && args.sheet != SheetArgs::default() {
         return Err(BadArguments("the options for a CSV file or a workbook require --expected").into());
     }
@@ -194,7 +191,7 @@ fn upload(inputs: Vec<Input<'_>>, books: &mut Books, period: Option<Period>) -> 
     if bytes > BOOKS_BYTES_MAX {
         return Err(format!(
             "the records of --outside and --receipts exceed the service's limit of {BOOKS_BYTES_MAX} bytes; audit a \
-             shorter period with --from-ms and --to-ms, or give --store the ledger's storage"
+             shorter period with --from and --to, or give --store the ledger's storage"
         )
         .into());
     }

@@ -5,19 +5,20 @@ use std::time::Duration;
 use lease_core::{FenceToken, LeaseName};
 use serde_json::{Value, json};
 
-use super::Failure;
+use super::{Failure, each_page};
 use crate::core::ClaimOutcome;
 use crate::error::StoreError;
 use crate::event_id::RewardEventId;
 use crate::json::{self, Fields, Response, merged};
 use crate::ledger::{ClaimFilter, CountedReversals, Ledger, Reversals, VoidSubject};
 use crate::limits::QUERY_ROWS_MAX;
+use crate::reward_error::RewardError;
 use crate::rewards::{Problem, RemoteLedger, RewardBackend, Rewards};
 use crate::store::{
     Amended, ClaimRecord, Cursor, Deliveries, OutboxQuery, PaymentQuery, Payments, Pruned, Records,
 };
 use crate::types::{
-    AttemptId, Bundle, ClaimId, Delivery, FenceState, OrderId, PartialRefund, PaymentAttempt, PlayerId,
+    AttemptId, Bundle, ClaimId, Delivery, FenceState, Item, OrderId, PartialRefund, PaymentAttempt, PlayerId,
     PlayerIdType, Reason, Settings,
 };
 
@@ -42,7 +43,12 @@ pub(super) use remote;
 type Reply = Result<Result<Fields, Problem>, Failure>;
 
 /// Sends the string fields of `query` as parameters, also for the segments `-` of `route`.
-async fn request(remote: &RemoteLedger, route: &str, query: &Value, body: Option<&Value>) -> Reply {
+pub(super) async fn request(
+    remote: &RemoteLedger,
+    route: &str,
+    query: &Value,
+    body: Option<&Value>,
+) -> Reply {
     let fields = query.as_object().into_iter().flatten();
     let query =
         Vec::from_iter(fields.filter_map(|(name, value)| Some((name.as_str(), value.as_str()?.to_owned()))));
@@ -125,13 +131,19 @@ impl Backend {
         }
     }
 
+    /// An event id matches all items of its bundle.
     pub(super) async fn search(
         &self,
         filter: &ClaimFilter,
         after: Option<Cursor>,
     ) -> Result<Records, Failure> {
-        let remote = remote!(self, ledger => ledger.search(filter, after, QUERY_ROWS_MAX).await?);
-        let paging = json!({ "after": after.map(json::Cursor), "limit": json::Limit(QUERY_ROWS_MAX) });
+        let remote =
+            remote!(self, ledger => ledger.search_bundles(filter, |_| true, after, QUERY_ROWS_MAX).await?);
+        let paging = json!({
+            "after": after.map(json::Cursor),
+            "limit": json::Limit(QUERY_ROWS_MAX),
+            "bundles": filter.event.as_ref().map(|_| "whole"),
+        });
         let query = merged(json!(json::ClaimFilter::of(filter.clone())?), paging);
         claim_page(remote, "claims", &query).await
     }
@@ -185,11 +197,19 @@ impl Backend {
         })
     }
 
-    pub(super) async fn covered_by(
-        &self,
-        subject: &VoidSubject,
-        after: Option<Cursor>,
-    ) -> Result<Records, Failure> {
+    /// The claims that a void covers, with their partial refunds.
+    pub(super) async fn covered_by(&self, subject: &VoidSubject) -> Result<Vec<ClaimRecord>, Failure> {
+        let mut records = Vec::new();
+        each_page(async |after| {
+            let page = self.covered_page(subject, after).await?;
+            records.extend(page.records);
+            Ok(page.next)
+        })
+        .await?;
+        Ok(records)
+    }
+
+    async fn covered_page(&self, subject: &VoidSubject, after: Option<Cursor>) -> Result<Records, Failure> {
         let remote = remote!(self, ledger => ledger.covered_by(subject, after).await?);
         let ids = match subject {
             VoidSubject::Event(player, event) => claim_ids(*player, event),
@@ -233,6 +253,21 @@ impl Backend {
         match self {
             Self::Local(ledger) => refund_part(ledger, refund).await,
             Self::Remote(remote) => refund_part(remote, refund).await,
+        }
+    }
+
+    pub(super) async fn balance(&self, player: PlayerId, item: &Item) -> Result<i64, RewardError> {
+        match self {
+            Self::Local(ledger) => {
+                Rewards::unfenced(ledger.clone())
+                    .balance(player, item.as_str())
+                    .await
+            }
+            Self::Remote(remote) => {
+                Rewards::unfenced(remote.clone())
+                    .balance(player, item.as_str())
+                    .await
+            }
         }
     }
 

@@ -5,14 +5,16 @@ use lease_core::{Fence, FenceToken, LeaseName};
 use serde_json::{Value, json};
 
 use super::other_ledgers::OtherLedgerArgs;
+use super::output::printable;
 use super::reversals::owed_in_words;
 use super::settings::PlayerArg;
 use super::{Common, Ended, Failure, Intent};
 use crate::core::ClaimOutcome;
 use crate::event_id::RewardEventId;
 use crate::json;
+use crate::ledger::VoidSubject;
 use crate::store::ClaimRecord;
-use crate::types::{Amount, Claim, Item};
+use crate::types::{Amount, Claim, Item, Zone};
 
 #[derive(Args)]
 pub(super) struct ClaimArgs {
@@ -131,7 +133,7 @@ fn in_words(outcome: &ClaimOutcome) -> String {
     format!("stale: token {presented} is below {seen}; {applied}")
 }
 
-pub(super) fn say_record(common: &Common, record: &ClaimRecord) -> std::io::Result<()> {
+pub(super) fn describe_record(record: &ClaimRecord, zone: &Zone) -> String {
     let mut words = format!("{}; {}", record.receipt, record.progress.state().name());
     if let Some(key) = record.receipt.source_key() {
         words.push_str(&format!("; source key {key}"));
@@ -141,14 +143,21 @@ pub(super) fn say_record(common: &Common, record: &ClaimRecord) -> std::io::Resu
     }
     if let Some(reversal) = &record.reversal {
         words.push_str(&format!("; reversed: {}", reversal.reason));
-        if let Some(owed) = reversal.owed() {
-            words.push_str(&format!(
-                "; {}",
-                owed_in_words(&json!(json::Owed::from((reversal.id, owed))))
-            ));
-        }
     }
-    common.say(&words, json::ClaimRecord::from(record))
+    if let Some((id, owed)) = record.owed() {
+        words.push_str(&format!(
+            "; {}",
+            owed_in_words(&json!(json::Owed::from((id, &owed))))
+        ));
+    }
+    words.push_str(&format!(
+        "; recorded at {}",
+        zone.format(record.receipt.recorded_at())
+    ));
+    if let Some(reversal) = &record.reversal {
+        words.push_str(&format!(", reversed at {}", zone.format(reversal.recorded_at)));
+    }
+    printable(&words)
 }
 
 pub(super) async fn get(args: GetArgs, common: &Common) -> Result<Ended, Failure> {
@@ -158,6 +167,19 @@ pub(super) async fn get(args: GetArgs, common: &Common) -> Result<Ended, Failure
     let Some(record) = ledger.record(player, &event).await? else {
         return common.end(Ended::Refused, "no such claim", Value::Null);
     };
-    say_record(common, &record)?;
-    Ok(Ended::Done)
+    let mut related = match record.receipt.bundle().is_some() || record.receipt.source_once() {
+        true => ledger.covered_by(&VoidSubject::Event(player, event)).await?,
+        false => Vec::new(),
+    };
+    related.retain(|other| other.receipt != record.receipt);
+    let lines = [&record].into_iter().chain(&related);
+    let words = Vec::from_iter(lines.map(|it| describe_record(it, &Zone::default()))).join("\n");
+    let mut result = json!(json::ClaimRecord::from(&record));
+    if !related.is_empty() {
+        result = json::merged(
+            result,
+            json!({ "related": json::all::<_, json::ClaimRecord>(&related) }),
+        );
+    }
+    common.end(Ended::Done, &words, result)
 }

@@ -4,6 +4,7 @@ use clap::{Args, Subcommand};
 use lease_core::{FenceToken, LeaseName};
 use serde_json::Value;
 
+use super::output::printable;
 use super::{Common, Ended, Failure, Intent, Invocation};
 use crate::json;
 use crate::types::FenceState;
@@ -64,7 +65,11 @@ async fn reset(args: ResetArgs, common: &Common) -> Result<Ended, Failure> {
 fn show(common: &Common, resource: &LeaseName, state: &FenceState) -> Result<Ended, Failure> {
     let mut words = state.seen.map_or("none".into(), |token| token.get().to_string());
     if let Some(reset) = &state.last_reset {
-        words.push_str(&format!("; reset at {}: {}", reset.at, reset.reason));
+        words.push_str(&format!(
+            "; reset at {}: {}",
+            reset.at.iso(),
+            printable(&reset.reason)
+        ));
     }
     common.end(Ended::Done, &words, json::Fence::from((resource, state)))
 }

@@ -6,7 +6,7 @@
 //! | 1 | The command failed |
 //! | 2 | Invalid arguments |
 //! | 3 | The ledger refused the request, for example as stale, conflicting or not found |
-//! | 4 | An audit found violations |
+//! | 4 | An audit found violations, or a reconciliation differences |
 
 mod archive;
 mod audit;
@@ -15,6 +15,8 @@ mod backend;
 mod claims;
 mod create;
 mod fences;
+mod grid;
+mod history;
 mod migrate;
 mod moving;
 mod opening;
@@ -26,8 +28,10 @@ mod payer;
 mod payout;
 mod period;
 mod publishing;
+mod reconcile;
 mod remote;
 mod report;
+mod resolve;
 mod reversals;
 mod secrets;
 mod serve;
@@ -55,7 +59,7 @@ use tracing_subscriber::EnvFilter;
 
 use self::backend::Backend;
 use self::opening::{Intent, StoreArgs};
-use self::output::{say_error, say_progress};
+use self::output::{printable, printable_lines, say_error, say_progress};
 use crate::types::InvalidField;
 
 /// What help says of the whole.
@@ -65,7 +69,7 @@ Exit codes:
   1  error
   2  invalid arguments
   3  refused by the ledger: stale token, conflict, insufficient balance or not found; or a reversal is still owed
-  4  an audit found violations, or migrate --check found problems
+  4  an audit found violations, reconcile found differences, or migrate --check found problems
 
 REWARD_LEDGER_LOG sets the filter for logs on standard error, such as warn or reward_ledger=debug.";
 
@@ -129,7 +133,7 @@ impl Common {
     fn say(&self, words: &str, json: impl Serialize) -> std::io::Result<()> {
         lease_process::output::print(match self.json {
             true => json!(json).to_string(),
-            false => words.to_owned(),
+            false => printable_lines(words),
         })
     }
 
@@ -137,6 +141,12 @@ impl Common {
     fn end(&self, ended: Ended, words: &str, json: impl Serialize) -> Result<Ended, Failure> {
         self.say(words, json)?;
         Ok(ended)
+    }
+
+    /// Ends a command whose request the ledger has refused.
+    fn refuse(&self, detail: &str) -> Result<Ended, Failure> {
+        let result = json!({ "outcome": "refused", "detail": detail });
+        self.end(Ended::Refused, &format!("refused: {}", printable(detail)), result)
     }
 }
 
@@ -146,10 +156,12 @@ enum Command {
     Serve(Box<Invocation<serve::ServeArgs>>),
     /// Grant a reward at most once
     Claim(Invocation<claims::ClaimArgs>),
-    /// Show a player's claim with its delivery and reversal
+    /// Show a player's event: each item with its delivery, partial refunds and reversal
     Get(Invocation<claims::GetArgs>),
     /// List the claims that match all filters
     Find(Invocation<support::Filter>),
+    /// List what a player has received and paid, newest first, with the balances
+    History(Invocation<history::HistoryArgs>),
     /// Show a player's totals by item, net of reversals
     Totals(Invocation<support::TotalsArgs>),
     /// Sum each item's grants, purchases, spends, refunds and reversals in a period
@@ -164,6 +176,10 @@ enum Command {
     Payout(Invocation<payout::PayoutArgs>),
     /// List payment attempts
     Payments(Invocation<support::PaymentsArgs>),
+    /// Decide a payment attempt that needs an operator
+    Resolve(Invocation<resolve::ResolveArgs>),
+    /// Compare a seller's report of a period with the ledger's purchases and refunds
+    Reconcile(Invocation<reconcile::ReconcileArgs>),
     /// Check the whole ledger against its invariants
     Audit(Invocation<audit::AuditArgs>),
     /// Resolve dead letters and prune delivered rows
@@ -269,6 +285,7 @@ async fn carry_out(command: Command) -> Result<Ended, Failure> {
         Command::Claim(it) => it.run(claims::claim).await,
         Command::Get(it) => it.run(claims::get).await,
         Command::Find(it) => it.run(support::find).await,
+        Command::History(it) => it.run(history::history).await,
         Command::Totals(it) => it.run(support::totals).await,
         Command::Report(it) => it.run(report::report).await,
         Command::Reverse(it) => it.run(reversals::reverse).await,
@@ -276,6 +293,8 @@ async fn carry_out(command: Command) -> Result<Ended, Failure> {
         Command::Spend(it) => it.run(spend::spend).await,
         Command::Payout(it) => it.run(payout::payout).await,
         Command::Payments(it) => it.run(support::payments).await,
+        Command::Resolve(it) => it.run(resolve::resolve).await,
+        Command::Reconcile(it) => it.run(reconcile::reconcile).await,
         Command::Audit(it) => it.run(audit::audit).await,
         Command::Outbox(command) => outbox::outbox(command).await,
         Command::Export(it) => it.run(archive::export).await,
@@ -357,6 +376,7 @@ mod tests {
                 "reward-ledger claim",
                 "reward-ledger get",
                 "reward-ledger find",
+                "reward-ledger history",
                 "reward-ledger totals",
                 "reward-ledger report",
                 "reward-ledger reverse",
@@ -364,6 +384,8 @@ mod tests {
                 "reward-ledger spend",
                 "reward-ledger payout",
                 "reward-ledger payments",
+                "reward-ledger resolve",
+                "reward-ledger reconcile",
                 "reward-ledger audit",
                 "reward-ledger outbox list",
                 "reward-ledger outbox retry",

@@ -6,7 +6,7 @@ use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
 use super::backend::Backend;
-use super::output::say_progress;
+use super::output::{printable, say_progress};
 use super::settings::PlayerArg;
 use super::{BadArguments, Common, Ended, Failure, Intent, Invocation, each_page};
 use crate::json;
@@ -237,6 +237,6 @@ fn in_words(delivery: &Delivery) -> String {
     );
     match progress.note().as_str() {
         "" => words,
-        note => format!("{words}: {note}"),
+        note => format!("{words}: {}", printable(note)),
     }
 }

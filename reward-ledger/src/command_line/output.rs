@@ -11,7 +11,7 @@ use crate::types::spelling;
 /// A line for people who wait: on the error output, so that it is not in anybody's JSON.
 pub(super) fn say_progress(line: &str) {
     // Nobody may be there to read it.
-    let _gone = Log::Queued.write(format!("{line}\n").as_bytes());
+    let _gone = Log::Queued.write(format!("{}\n", printable_lines(line)).as_bytes());
 }
 
 /// Text from a file or a request as one line that a terminal shows and does not obey.
@@ -25,6 +25,11 @@ pub(super) fn printable(text: &str) -> String {
         }
     }
     line
+}
+
+/// Like [`printable`], but keeps the line breaks. Text that may have its own must be made printable first.
+pub(super) fn printable_lines(text: &str) -> String {
+    Vec::from_iter(text.split('\n').map(printable)).join("\n")
 }
 
 /// A count with its noun, such as `1 player` or `2 players`.

@@ -53,8 +53,10 @@ pub(super) async fn report(args: ReportArgs, common: &Common) -> Result<Ended, F
         sums.insert(0, "opening");
         sums.push("closing");
     }
-    let headings = names.iter().copied().map(Heading::Text);
-    let headings = Vec::from_iter(headings.chain(sums.iter().copied().map(Heading::Number)));
+    let headings = Vec::from_iter(names.iter().chain(&sums).map(|name| match *name {
+        "item" => Heading::Text(name),
+        _ => Heading::Number(name),
+    }));
     let cells =
         |row: &Value| Vec::from_iter(names.iter().chain(&sums).map(|field| text(row, field).to_owned()));
     if !common.json {

@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
+use futures_util::{StreamExt as _, stream};
 use serde_json::Value;
 
+use super::backend::Backend;
 use super::output::{printable, say_progress, text};
 use super::support::Filter;
 use super::{BadArguments, Common, Ended, Failure, Intent, each_page};
@@ -14,7 +16,10 @@ use crate::json;
 use crate::ledger::{ClaimFilter, CountedReversals, Selected};
 use crate::reward_error::RewardError;
 use crate::rewards::Problem;
-use crate::types::{ClaimId, Item, Reason, Reversal};
+use crate::types::{ClaimId, Item, PlayerId, Reason, Reversal};
+
+/// Balances that are read at once.
+const BALANCE_READS: usize = 8;
 
 pub(super) const OWED: &str = "still owed";
 pub(super) const OWED_REMEDY: &str =
@@ -69,7 +74,7 @@ pub(super) async fn reverse(args: ReverseArgs, common: &Common) -> Result<Ended,
                  add the separator, as in season-3:, or use --event"
             }
             _ => {
-                "--from-ms and --to-ms must be Unix times in milliseconds, which have 13 digits, with --from-ms first"
+                "the period must lie between 2001 and 2286; --from-ms and --to-ms are Unix times in milliseconds, which have 13 digits"
             }
         };
         return Err(BadArguments(problem).into());
@@ -94,7 +99,7 @@ pub(super) async fn reverse(args: ReverseArgs, common: &Common) -> Result<Ended,
                 return Ok(Ended::Refused);
             }
         }
-        return Ok(listing.finish());
+        return listing.finish(ledger).await;
     }
     each_page(async |after| {
         let page = ledger.reverse(&filter, reason.as_ref(), after).await?;
@@ -102,7 +107,7 @@ pub(super) async fn reverse(args: ReverseArgs, common: &Common) -> Result<Ended,
         Ok(page.next)
     })
     .await?;
-    Ok(listing.finish())
+    listing.finish(ledger).await
 }
 
 /// What `reverse` has printed.
@@ -113,6 +118,8 @@ struct Listing {
     totals: BTreeMap<(&'static str, Item), (u64, i128)>,
     /// The items of bundles that the players keep.
     left: BTreeSet<ClaimId>,
+    /// The balances that the claims concern, each with what a dry run has yet to take from it.
+    balances: BTreeMap<(PlayerId, Item), i128>,
 }
 
 impl Listing {
@@ -122,41 +129,77 @@ impl Listing {
                 .left_in_bundle
                 .iter()
                 .filter(|item| self.left.insert(item.claim_id()));
-            let left = Vec::from_iter(left.map(|item| ("left in bundle", item)));
-            let mut lines = Vec::new();
-            let owed = claim.reversal.as_ref().and_then(Reversal::owed);
+            let left = Vec::from_iter(left);
+            let (receipt, owed) = (&claim.receipt, claim.reversal.as_ref().and_then(Reversal::owed));
             let outcome = owed.map_or(claim.outcome(), |_| OWED);
-            for (outcome, receipt) in [(outcome, &claim.receipt)].into_iter().chain(left) {
-                lines.push(format!("{outcome}: {receipt}"));
-                let (claims, amount) = self.totals.entry((outcome, receipt.item().clone())).or_default();
-                *claims += 1;
-                let rest = owed.filter(|_| outcome == OWED).map(|owed| owed.amount.get());
-                *amount += i128::from(rest.unwrap_or(receipt.signed_amount()));
+            let mut words = format!("{outcome}: {receipt}");
+            if claim.refunded != 0 {
+                words += &format!("; only the {} that partial refunds had left", claim.rest());
             }
-            if let Some((line, owed)) = lines.first_mut().zip(owed) {
-                line.push_str(&format!("; {}", printable(owed.problem.as_str())));
+            if let Some(owed) = owed {
+                words += &format!("; {}", printable(owed.problem.as_str()));
             }
-            common.say(&lines.join("\n"), json::Selected::from(claim))?;
+            self.count(outcome, receipt.item(), claim.rest());
+            let key = (receipt.player().canonical(), receipt.item().clone());
+            *self.balances.entry(key).or_default() += if claim.reversal.is_none() { claim.rest() } else { 0 };
+            for item in left {
+                words += &format!("\nleft in bundle: {item}");
+                self.count("left in bundle", item.item(), item.signed_amount().into());
+            }
+            common.say(&words, json::Selected::from(claim))?;
         }
         Ok(())
     }
 
-    fn finish(self) -> Ended {
+    fn count(&mut self, outcome: &'static str, item: &Item, amount: i128) {
+        let (claims, sum) = self.totals.entry((outcome, item.clone())).or_default();
+        *claims += 1;
+        *sum += amount;
+    }
+
+    /// Names the balances that are negative now, or would be after a dry run's reversals.
+    async fn say_debts(&self, ledger: &Backend) -> Result<(), Failure> {
+        if !ledger.settings().await?.keeps_balances() {
+            return Ok(());
+        }
+        let label = if self.is_dry_run {
+            "would be in debt"
+        } else {
+            "in debt"
+        };
+        let reads = stream::iter(&self.balances).map(|((player, item), due)| async move {
+            let balance = ledger.balance(*player, item).await;
+            balance.map(|balance| (player, item, i128::from(balance) - due))
+        });
+        let mut reads = std::pin::pin!(reads.buffered(BALANCE_READS));
+        while let Some(read) = reads.next().await {
+            let (player, item, balance) = read.map_err(|error| {
+                format!("the list above is complete, but the balances could not be read: {error}")
+            })?;
+            if balance < 0 {
+                say_progress(&format!("{label}: player {player} with {balance} {item}"));
+            }
+        }
+        Ok(())
+    }
+
+    async fn finish(self, ledger: &Backend) -> Result<Ended, Failure> {
         for ((outcome, item), (claims, amount)) in &self.totals {
             say_progress(&format!("total {outcome}: {amount} {item} in {claims} claims"));
         }
+        self.say_debts(ledger).await?;
         if !self.left.is_empty() {
             say_progress("to take back a whole bundle, select it by its event id alone");
         }
         if self.totals.is_empty() {
             say_progress("no claim matches; to cancel a spend, use void");
-            return Ended::Refused;
+            return Ok(Ended::Refused);
         }
         if !self.is_dry_run && self.totals.keys().any(|(outcome, _)| *outcome == OWED) {
             say_progress(OWED_REMEDY);
-            return Ended::Refused;
+            return Ok(Ended::Refused);
         }
-        Ended::Done
+        Ok(Ended::Done)
     }
 }
 

@@ -3,7 +3,6 @@
 use std::str::FromStr;
 
 use clap::Args;
-use serde_json::json;
 
 use super::backend::Backend;
 use super::output::printable;
@@ -37,10 +36,7 @@ pub(super) async fn settings(args: SettingsArgs, common: &Common) -> Result<Ende
             .into());
         };
         match change(ledger, args).await {
-            Err(SettingError::Refused { problem }) => {
-                let result = json!({ "outcome": "refused", "detail": problem });
-                return common.end(Ended::Refused, &format!("refused: {problem}"), result);
-            }
+            Err(SettingError::Refused { problem }) => return common.refuse(&problem),
             changed => changed?,
         }
     }

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::backend::Backend;
 use super::claims::bundled;
 use super::other_ledgers::OtherLedgerArgs;
-use super::output::{printable, text};
+use super::output::text;
 use super::remote::service_failure;
 use super::reversals::refusal;
 use super::settings::PlayerArg;
@@ -97,15 +97,7 @@ pub(super) async fn spend(args: SpendArgs, common: &Common) -> Result<Ended, Fai
     match result {
         Ok(result) => common.end(Ended::Done, &request.in_words(&result), result),
         Err(error) if needs_lease(&error) => Err(BadArguments(NEEDS_LEASE).into()),
-        Err(error) => {
-            let detail = refusal(&error).ok_or(error)?;
-            let result = json!({ "outcome": "refused", "detail": detail });
-            common.end(
-                Ended::Refused,
-                &format!("refused: {}", printable(&detail)),
-                result,
-            )
-        }
+        Err(error) => common.refuse(&refusal(&error).ok_or(error)?),
     }
 }
 

@@ -6,8 +6,9 @@ use clap::Args;
 use lease_core::{FenceToken, LeaseName};
 use serde_json::Value;
 
-use super::claims::say_record;
-use super::output::{list, text};
+use super::claims::describe_record;
+use super::output::{list, printable, text};
+use super::period::PeriodArgs;
 use super::settings::PlayerArg;
 use super::{Common, Ended, Failure, Intent, each_page};
 use crate::clock::{Clock as _, SystemClock};
@@ -22,7 +23,7 @@ pub(super) struct Filter {
     /// Only claims of this player
     #[arg(long, allow_negative_numbers = true)]
     player: Option<PlayerArg>,
-    /// Only claims of this event: in any spelling together with --player, otherwise in its stored one. `reverse` takes all items of its bundle
+    /// Only claims of this event, with all items of its bundle: in any spelling together with --player, otherwise in its stored one
     #[arg(long)]
     event: Option<String>,
     /// Only claims whose event id starts with this text. For `reverse`, it must end with a separator
@@ -40,16 +41,13 @@ pub(super) struct Filter {
     /// Only claims with this fencing token
     #[arg(long, requires = "resource")]
     fence_token: Option<u64>,
-    /// Only claims recorded at or after this Unix time in milliseconds
-    #[arg(long, value_name = "MS")]
-    from_ms: Option<u64>,
-    /// Only claims recorded at or before this Unix time in milliseconds
-    #[arg(long, value_name = "MS")]
-    to_ms: Option<u64>,
+    #[command(flatten)]
+    period: PeriodArgs,
 }
 
 impl Filter {
     pub(super) async fn checked(self, common: &Common, intent: Intent) -> Result<ClaimFilter, Failure> {
+        let period = self.period.period()?;
         Ok(ClaimFilter {
             player: match self.player {
                 Some(player) => Some(player.to_find(common.player_id_type(intent).await?)?),
@@ -61,19 +59,20 @@ impl Filter {
             source_key: self.source_key,
             resource: self.resource.as_deref().map(LeaseName::new).transpose()?,
             token: self.fence_token.map(FenceToken::new).transpose()?,
-            from: self.from_ms.map(UnixMillis::new),
-            to: self.to_ms.map(UnixMillis::new),
+            from: period.map(|it| it.from),
+            to: period.map(|it| it.to),
         })
     }
 }
 
 pub(super) async fn find(filter: Filter, common: &Common) -> Result<Ended, Failure> {
+    let zone = filter.period.zone.clone();
     let filter = filter.checked(common, Intent::Read).await?;
     let ledger = common.open(Intent::Read).await?;
     each_page(async |after| {
         let page = ledger.search(&filter, after).await?;
         for record in &page.records {
-            say_record(common, record)?;
+            common.say(&describe_record(record, &zone), json::ClaimRecord::from(record))?;
         }
         Ok(page.next)
     })
@@ -154,13 +153,13 @@ pub(super) async fn payments(args: PaymentsArgs, common: &Common) -> Result<Ende
     unresolved.sort_by_key(|attempt| attempt.started_at);
     for attempt in &unresolved {
         let age = humantime::format_duration(Duration::from_secs(now.seconds_since(attempt.started_at)));
-        let words = format!("{}, started {age} ago", describe(attempt, now));
+        let words = format!("{}, {age} ago", describe(attempt, now));
         common.say(&words, json::PaymentAttempt::from(attempt))?;
     }
     Ok(Ended::Done)
 }
 
-fn describe(it: &PaymentAttempt, now: UnixMillis) -> String {
+pub(super) fn describe(it: &PaymentAttempt, now: UnixMillis) -> String {
     let state = it.label(now);
     let mut parts = vec![format!(
         "{}: {} {} for order {}; {state}",
@@ -182,5 +181,6 @@ fn describe(it: &PaymentAttempt, now: UnixMillis) -> String {
     if it.is_unrecorded() && it.details.recording != Some(crate::types::Recording::Due) {
         parts.push("an older call may have fulfilled it".to_owned());
     }
-    parts.join(", ")
+    parts.push(format!("started at {}", it.started_at.iso()));
+    printable(&parts.join(", "))
 }

@@ -11,7 +11,7 @@ use super::other_ledgers::OtherLedgerArgs;
 use super::output::{list, printable, say_progress, text};
 use super::reversals::{OWED, OWED_REMEDY, owed_in_words, refusal};
 use super::settings::PlayerArg;
-use super::{Common, Ended, Failure, Intent, each_page};
+use super::{Common, Ended, Failure, Intent};
 use crate::event_id::RewardEventId;
 use crate::json::merged;
 use crate::ledger::VoidSubject;
@@ -73,19 +73,19 @@ pub(super) async fn void(args: VoidArgs, common: &Common) -> Result<Ended, Failu
 
     let ledger = common.open(Intent::Write).await?;
     let settings = ledger.settings().await?;
-    let before = claims_of(ledger, &subject).await?;
+    let before = ledger.covered_by(&subject).await?;
     // The ledger itself refuses a share of a purchase that it does not have.
     let is_whole = refund
         .as_ref()
         .is_none_or(|refund| refund.refunded == refund.price);
     if before.is_empty() && is_whole && !args.before_grant {
-        return refuse(common, NOT_GRANTED);
+        return common.refuse(NOT_GRANTED);
     }
     let result = match send(ledger, &subject, refund.as_ref(), reason.clone()).await? {
         Ok(result) => result,
-        Err(detail) => return refuse(common, &detail),
+        Err(detail) => return common.refuse(&detail),
     };
-    let after = claims_of(ledger, &subject).await.map_err(|error| {
+    let after = ledger.covered_by(&subject).await.map_err(|error| {
         format!(
             "the void is stored, but its effect could not be read: {}",
             error_chain(&*error)
@@ -114,17 +114,6 @@ pub(super) async fn void(args: VoidArgs, common: &Common) -> Result<Ended, Failu
     )
 }
 
-async fn claims_of(ledger: &Backend, subject: &VoidSubject) -> Result<Vec<ClaimRecord>, Failure> {
-    let mut records = Vec::new();
-    each_page(async |after| {
-        let page = ledger.covered_by(subject, after).await?;
-        records.extend(page.records);
-        Ok(page.next)
-    })
-    .await?;
-    Ok(records)
-}
-
 /// The ledger's result, or why it refused.
 async fn send(
     ledger: &Backend,
@@ -140,11 +129,6 @@ async fn send(
         (None, VoidSubject::SourceKey(key)) => ledger.void_source(key, reason).await.map(Ok),
         (None, VoidSubject::Event(player, event)) => ledger.void(*player, event, reason).await,
     }
-}
-
-fn refuse(common: &Common, detail: &str) -> Result<Ended, Failure> {
-    let result = json!({ "outcome": "refused", "detail": detail });
-    common.end(Ended::Refused, &format!("refused: {detail}"), result)
 }
 
 /// What one call has changed.

@@ -51,6 +51,7 @@ mod roles;
 mod search;
 mod settings;
 mod stalls;
+mod statements;
 #[cfg(test)]
 mod tests;
 mod wallet;
@@ -77,6 +78,9 @@ pub use self::access::{Access, BearerTokens};
 use self::bulk::Bulk;
 use self::connections::Patience;
 use self::metrics::Metrics;
+#[cfg(feature = "server")]
+pub(crate) use self::payments::reported_attempt;
+#[cfg(feature = "server")]
 pub(crate) use self::roles::OPERATOR_HEADER;
 use crate::ledger::Ledger;
 
@@ -320,6 +324,8 @@ static API: LazyLock<Api> = LazyLock::new(|| {
         .routes(routes!(rewards::balance))
         .routes(routes!(rewards::balances))
         .routes(routes!(rewards::history))
+        .routes(routes!(statements::statement))
+        .routes(routes!(statements::purchase_chain))
         .routes(routes!(claims::record))
         .routes(routes!(reversals::covered))
         .routes(routes!(wallet::check))

@@ -309,11 +309,18 @@ pub(super) async fn close(state: State, Path(path): Path, Json(body): Json) -> R
 }
 
 async fn note_result(state: &State, order: &OrderId, report: PaymentReport) -> Reply {
-    let attempts = state.ledger.payments(order).await?;
-    if !attempts.iter().any(|attempt| attempt.attempt == report.attempt) {
-        return Err(Problem::not_found("payment attempt of this order"));
-    }
-    match state.ledger.report_payment(report).await? {
+    let outcome = state.ledger.report_for_order(order, report).await?;
+    ok(json::PaymentAttempt::from(&recorded(outcome)?))
+}
+
+/// The attempt after a report, or why it was refused, in the words of the routes.
+#[cfg(feature = "server")]
+pub(crate) fn reported_attempt(outcome: ReportOutcome) -> Result<PaymentAttempt, String> {
+    recorded(outcome).map_err(Problem::into_detail)
+}
+
+fn recorded(outcome: ReportOutcome) -> Result<PaymentAttempt, Problem> {
+    match outcome {
         ReportOutcome::Incomplete(PaymentField::Amount) => {
             Err(json::BadField::new("amount", NO_AMOUNT).into())
         }
@@ -327,8 +334,8 @@ async fn note_result(state: &State, order: &OrderId, report: PaymentReport) -> R
             "only an approved attempt can be closed",
             &attempt,
         )),
-        ReportOutcome::Recorded(attempt) => ok(json::PaymentAttempt::from(&attempt)),
-        ReportOutcome::NotFound => Err(Problem::not_found("payment attempt")),
+        ReportOutcome::Recorded(attempt) => Ok(attempt),
+        ReportOutcome::NotFound => Err(Problem::not_found("payment attempt of this order")),
         ReportOutcome::Stale {
             presented,
             seen,

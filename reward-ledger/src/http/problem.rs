@@ -62,6 +62,11 @@ impl Problem {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, kind, detail)
     }
 
+    #[cfg(feature = "server")]
+    pub(super) fn into_detail(self) -> String {
+        self.detail
+    }
+
     /// The problem details object.
     pub(super) fn into_json(self) -> Value {
         let mut fields = self.more;

@@ -1,7 +1,7 @@
 //! Searches and totals.
 
 use serde::Deserialize;
-use utoipa::IntoParams;
+use utoipa::{IntoParams, ToSchema};
 
 use super::request::{Params, Path, ok};
 use super::{Reply, State};
@@ -16,6 +16,15 @@ struct Paging {
     /// Page size, 1 to 500; default 100
     #[param(inline)]
     limit: Option<json::Limit>,
+    /// With whole, `reward_event_id` matches all items of its bundle, which may exceed the page size
+    #[param(inline)]
+    bundles: Option<Bundles>,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+enum Bundles {
+    Whole,
 }
 
 /// Search claims by any combination of filters
@@ -25,7 +34,11 @@ struct Paging {
 pub(super) async fn find(state: State, Params(mut params): Params) -> Reply {
     let (filter, paging): (json::ClaimFilter, Paging) = (params.part()?, params.read()?);
     let (after, rows_max) = (paging.after.map(|it| it.0), paging.limit.unwrap_or_default().0);
-    let found = state.ledger.search(&filter.checked()?, after, rows_max).await?;
+    let (ledger, filter) = (&state.ledger, filter.checked()?);
+    let found = match paging.bundles {
+        Some(Bundles::Whole) => ledger.search_bundles(&filter, |_| true, after, rows_max).await?,
+        None => ledger.search(&filter, after, rows_max).await?,
+    };
     ok(json::ClaimPage::from(found))
 }
 

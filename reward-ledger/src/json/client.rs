@@ -5,7 +5,9 @@ use serde_json::{Value, json};
 
 use super::archive::{fence, payment, progress, reversal};
 use super::fields::REQUIRED;
-use super::{BadField, Fields, Id, Raw, Receipt, Reversal, StoredEvent, Token, Void, resource, resource_hex};
+use super::{
+    BadField, Count, Fields, Id, Raw, Receipt, Reversal, StoredEvent, Token, Void, resource, resource_hex,
+};
 use crate::core::{ClaimOutcome, ConflictSubject};
 use crate::ledger::Selected;
 use crate::store::ClaimRecord;
@@ -197,6 +199,9 @@ impl Response for Selected {
         Ok(Self {
             was_reversed: fields.get::<String>("outcome")? == "already-reversed",
             reversal: fields.reversal(&receipt)?,
+            refunded: fields
+                .get::<Option<Count>>("refunded")?
+                .map_or(0, |it| it.0.into()),
             left_in_bundle: match fields.has("left_in_bundle") {
                 true => fields.objects("left_in_bundle")?,
                 false => Vec::new(),

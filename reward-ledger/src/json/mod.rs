@@ -17,6 +17,7 @@ mod report;
 mod rewards;
 mod scalars;
 mod shapes;
+mod statement;
 mod support;
 mod unique;
 
@@ -37,5 +38,8 @@ pub(crate) use rewards::{
 };
 pub(crate) use scalars::*;
 pub(crate) use shapes::*;
+#[cfg(feature = "server")]
+pub(crate) use statement::{Purchase, StatementEntry};
+pub(crate) use statement::{PurchaseChain, Statement, StatementRequest};
 pub(crate) use support::*;
 pub(crate) use unique::Raw;

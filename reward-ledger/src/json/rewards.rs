@@ -115,7 +115,7 @@ fn outcomes() -> ObjectBuilder {
     one_of(["applied", "replayed", "voided"])
 }
 
-fn entry_kinds() -> ObjectBuilder {
+pub(super) fn entry_kinds() -> ObjectBuilder {
     one_of(["grant", "spend", "partial_refund", "reversal", "spend_reversal"])
 }
 
@@ -123,7 +123,7 @@ fn unless_empty(amounts: Amounts) -> Option<BTreeMap<String, String>> {
     (!amounts.is_empty()).then(|| as_text(amounts))
 }
 
-fn as_text(amounts: Amounts) -> BTreeMap<String, String> {
+pub(super) fn as_text(amounts: Amounts) -> BTreeMap<String, String> {
     amounts
         .into_iter()
         .map(|(item, amount)| (item, amount.to_string()))

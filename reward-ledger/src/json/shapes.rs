@@ -88,6 +88,7 @@ objects! {
     }
 
     /// A reversal that is a dead letter, for example because the wallet rejected it
+    #[derive(Deserialize)]
     struct Owed from (id, owed): (types::ClaimId, &types::Owed) {
         /// The outbox row to retry or discard
         delivery_id: Id = Id(id),

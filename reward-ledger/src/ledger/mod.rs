@@ -8,12 +8,16 @@ mod outbox;
 mod payments;
 #[cfg(feature = "service")]
 mod payouts;
+#[cfg(feature = "service")]
+mod purchase_chain;
 mod receipts;
 #[cfg(feature = "service")]
 mod report;
 mod reversals;
 mod search;
 mod settings;
+#[cfg(feature = "service")]
+mod statement;
 mod wallet;
 
 use std::sync::{Arc, Mutex};
@@ -23,12 +27,16 @@ use lease_core::{FenceToken, LeaseName};
 pub use self::config::LedgerBuilder;
 use self::config::LedgerConfig;
 #[cfg(feature = "service")]
+pub(crate) use self::purchase_chain::Purchase;
+#[cfg(feature = "service")]
 pub(crate) use self::report::{Moment, ReportQuery, ReportRow};
 pub(crate) use self::reversals::{CountedReversals, Reversals, Selected};
 pub use self::search::ClaimFilter;
 #[cfg(feature = "service")]
 pub(crate) use self::search::VoidSubject;
 use self::settings::all_typed;
+#[cfg(feature = "service")]
+pub(crate) use self::statement::{Statement, StatementEntry, StatementFilter};
 use crate::audit::{Against, AuditReport, Expectations, OutsideRecords, Violation, audit};
 use crate::core::{BatchOutcome, ClaimOutcome, ReversalOutcome, SourceVoidOutcome, VoidOutcome};
 use crate::error::{ClaimError, ResetError, StoreError};

@@ -50,6 +50,20 @@ impl Ledger {
         Ok(outcome)
     }
 
+    /// Like [`Ledger::report_payment`], but does not find the attempt of another order.
+    #[cfg(feature = "service")]
+    pub(crate) async fn report_for_order(
+        &self,
+        order: &OrderId,
+        report: PaymentReport,
+    ) -> Result<ReportOutcome, StoreError> {
+        let attempts = self.payments(order).await?;
+        match attempts.iter().any(|attempt| attempt.attempt == report.attempt) {
+            true => self.report_payment(report).await,
+            false => Ok(ReportOutcome::NotFound),
+        }
+    }
+
     /// Returns a page of at most `rows_max` attempts with a status, capped at 500. Pass the page's `next`
     /// as `after` until it is `None`; a short or empty page need not be the last.
     ///

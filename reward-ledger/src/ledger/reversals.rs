@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use super::{ClaimFilter, Ledger};
-use crate::core::ReversalOutcome;
+use crate::core::{ReversalOutcome, refund};
 use crate::error::StoreError;
 use crate::limits::QUERY_ROWS_MAX;
 use crate::store::{ClaimRecord, Cursor, Records, ReversalRequest};
-use crate::types::{Bundle, InvalidField, Reason, Receipt, Reversal, UnixMillis};
+use crate::types::{InvalidField, Reason, Receipt, Reversal, UnixMillis};
 
 /// The years 2001 to 2286 in Unix milliseconds. A time in another unit, or a date written as digits, is outside.
 const PLAUSIBLE_MILLIS: Range<u64> = 1_000_000_000_000..10_000_000_000_000;
@@ -44,6 +44,8 @@ pub(crate) struct Selected {
     pub(crate) receipt: Receipt,
     /// Its reversal; `None` if a dry run would have made it.
     pub(crate) reversal: Option<Reversal>,
+    /// What partial refunds had taken of it before.
+    pub(crate) refunded: i128,
     /// Whether it was already reversed before this call.
     pub(crate) was_reversed: bool,
     /// The other items of its bundle that the player keeps, because they are not reversed and do not match the filter.
@@ -51,6 +53,11 @@ pub(crate) struct Selected {
 }
 
 impl Selected {
+    /// What its reversal takes, or has yet to take if it is owed. It is negative for a cost.
+    pub(crate) fn rest(&self) -> i128 {
+        i128::from(self.receipt.signed_amount()) - self.refunded
+    }
+
     /// Returns `reversed`, `already-reversed` or `would-reverse`, as in JSON.
     #[must_use]
     pub(crate) const fn outcome(&self) -> &'static str {
@@ -68,6 +75,7 @@ impl From<ClaimRecord> for Selected {
             receipt: record.receipt,
             was_reversed: record.reversal.is_some(),
             reversal: record.reversal,
+            refunded: 0,
             left_in_bundle: Vec::new(),
         }
     }
@@ -170,41 +178,12 @@ impl Ledger {
 
     /// A filter that is meant to take back gold must not also refund the gold that players spent.
     async fn select(&self, filter: &ClaimFilter, after: Option<Cursor>) -> Result<Records, StoreError> {
-        let mut page = match filter.event {
-            Some(_) => self.search_bundles(filter, after).await?,
-            None => self.search(filter, after, QUERY_ROWS_MAX).await?,
-        };
+        let mut page = self
+            .search_bundles(filter, |first| !first.is_spend(), after, QUERY_ROWS_MAX)
+            .await?;
         let names_one_claim = filter.player.is_some() && filter.event.is_some();
         page.records
             .retain(|record| names_one_claim || !record.receipt.is_spend());
-        Ok(page)
-    }
-
-    /// Only the first item of a bundle is stored under its event id, so this adds the others.
-    async fn search_bundles(
-        &self,
-        filter: &ClaimFilter,
-        after: Option<Cursor>,
-    ) -> Result<Records, StoreError> {
-        let any_item = ClaimFilter {
-            item: None,
-            ..filter.clone()
-        };
-        let mut page = self.search(&any_item, after, QUERY_ROWS_MAX).await?;
-        for record in std::mem::take(&mut page.records) {
-            let first = record.receipt.clone();
-            page.records.push(record);
-            let Some((1, size)) = first.bundle().filter(|_| !first.is_spend()) else {
-                continue;
-            };
-            for position in 2..=size {
-                let event = Bundle::event_at(first.event().as_str(), position)?;
-                let item = self.record(first.player(), &event).await?;
-                page.records
-                    .extend(item.filter(|item| item.receipt.bundle() == Some((position, size))));
-            }
-        }
-        page.records.retain(|record| filter.matches(&record.receipt));
         Ok(page)
     }
 
@@ -222,6 +201,11 @@ impl Ledger {
         };
         for page in claims.chunks_mut(QUERY_ROWS_MAX) {
             self.reverse_page(&is_left, reason, page).await?;
+            // No part can be added after the reversal.
+            for claim in page {
+                let parts = self.parts(&claim.receipt).await?;
+                claim.refunded = refund::taken(&Vec::from_iter(parts.into_iter().map(|part| part.receipt)));
+            }
         }
         Ok(())
     }
@@ -242,11 +226,12 @@ impl Ledger {
         let Some(reason) = reason else {
             return Ok(());
         };
+        let at = self.now();
         let request = |claim: &Selected| ReversalRequest {
             player: claim.receipt.player(),
             event: claim.receipt.event().clone(),
             reason: reason.clone(),
-            at: self.now(),
+            at,
         };
         let outcomes = self
             .store

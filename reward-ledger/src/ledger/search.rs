@@ -136,6 +136,39 @@ impl Ledger {
         Ok(page)
     }
 
+    /// Like [`Ledger::search`], but an event id also matches the other items of each bundle that `is_whole` accepts. Only
+    /// the first is stored under that id. The page may grow beyond `rows_max` by those items.
+    pub(crate) async fn search_bundles(
+        &self,
+        filter: &ClaimFilter,
+        is_whole: fn(&Receipt) -> bool,
+        after: Option<Cursor>,
+        rows_max: usize,
+    ) -> Result<Records, StoreError> {
+        if filter.event.is_none() {
+            return self.search(filter, after, rows_max).await;
+        }
+        let any_item = ClaimFilter {
+            item: None,
+            ..filter.clone()
+        };
+        let mut page = self.search(&any_item, after, rows_max).await?;
+        for record in std::mem::take(&mut page.records) {
+            let first = record.receipt.clone();
+            page.records.push(record);
+            if first.extras().is_later_item() || !is_whole(&first) {
+                continue;
+            }
+            for (event, place) in bundle_events(&first)?.into_iter().skip(1) {
+                let item = self.record(first.player(), &event).await?;
+                page.records
+                    .extend(item.filter(|item| item.receipt.bundle() == place));
+            }
+        }
+        page.records.retain(|record| filter.matches(&record.receipt));
+        Ok(page)
+    }
+
     /// A page of the claims that a void covers, with their partial refunds, whether or not they are reversed.
     #[cfg(feature = "service")]
     pub(crate) async fn covered_by(
@@ -182,16 +215,23 @@ impl Ledger {
             let Some(item) = self.spelled(first.player(), event).await? else {
                 continue;
             };
-            for number in 1.. {
-                let event = PartialRefund::part_event(&item.receipt, number)?;
-                let Some(part) = self.spelled(first.player(), event).await? else {
-                    break;
-                };
-                records.push(part);
-            }
+            records.extend(self.parts(&item.receipt).await?);
             records.push(item);
         }
         Ok(records)
+    }
+
+    /// What partial refunds have taken of a claim, oldest first.
+    pub(super) async fn parts(&self, claim: &Receipt) -> Result<Vec<ClaimRecord>, StoreError> {
+        let mut parts = Vec::new();
+        while claim.source_once() && !claim.is_spend() {
+            let event = PartialRefund::part_event(claim, parts.len() + 1)?;
+            match self.spelled(claim.player(), event).await? {
+                Some(part) => parts.push(part),
+                None => break,
+            }
+        }
+        Ok(parts)
     }
 
     /// The claim with exactly this spelling of an event id.
@@ -219,9 +259,9 @@ impl Ledger {
         let mut found = self.store.history(player, before, limit + 1).await?;
         let has_more = found.len() > limit;
         found.truncate(limit);
-        let next = found.last().filter(|_| has_more).map(|(_, entry)| entry.id);
-        let own = found.into_iter().filter(|(owner, _)| owner.is(player));
-        let entries = own.map(|(_, entry)| entry).collect();
+        let next = found.last().filter(|_| has_more).map(|line| line.entry.id);
+        let own = found.into_iter().filter(|line| line.claim.player().is(player));
+        let entries = own.map(|line| line.entry).collect();
         Ok(HistoryPage { entries, next })
     }
 

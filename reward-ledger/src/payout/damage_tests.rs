@@ -139,9 +139,13 @@ fn an_amount_is_never_read_as_another_number() {
         ("500¹", None, None),
         ("10³", None, None),
     ] {
-        assert_eq!(cells::amount(cell, separator).ok(), expected, "{cell}");
+        assert_eq!(
+            crate::table::cells::amount(cell, separator).ok(),
+            expected,
+            "{cell}"
+        );
     }
-    let problem = cells::amount("12.000", Some(',')).unwrap_err();
+    let problem = crate::table::cells::amount("12.000", Some(',')).unwrap_err();
     assert!(problem.contains("--thousands-separator is ','"), "{problem}");
 }
 

@@ -5,13 +5,13 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 use futures_util::future::try_join_all;
 
-use super::cells::{AS_TEXT, problem, unmarked};
 use super::grants::{Depth, Grant, grants};
 use super::likeness::{self, Reading};
 use super::respellings::loose;
 use super::{CALLS_MAX, InvalidPayout, Payer, Payout, PayoutRow};
 use crate::core::{ClaimOutcome, ConflictSubject};
 use crate::event_id::RewardEventId;
+use crate::table::cells::{AS_TEXT, problem, unmarked};
 use crate::types::{ClaimField, ClaimId, PlayerId};
 
 /// Rows with a plain event id that are compared. Each takes a call, and a single match stops the payout.

@@ -1,8 +1,7 @@
 //! Models how a spreadsheet or a wrong encoding changes an id. An id and its damaged form share a [`Reading`].
 
+use crate::table::cells::{self, is_digits};
 use encoding_rs::Encoding;
-
-use super::cells::{self, is_digits};
 
 /// The significant digits that spreadsheets keep of a number.
 pub(super) const EXACT_DIGITS: usize = 15;

@@ -4,7 +4,6 @@
 
 #[cfg(test)]
 mod bundle_tests;
-mod cells;
 #[cfg(test)]
 mod damage_tests;
 #[cfg(test)]

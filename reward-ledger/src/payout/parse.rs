@@ -3,10 +3,10 @@
 use std::borrow::Cow;
 use std::fmt::Display;
 
-use super::cells::{self, AS_TEXT, problem};
 use super::layout::{Amounts, Layout};
 use super::{PayoutOptions, PayoutRow, likeness};
 use crate::event_id::RewardEventId;
+use crate::table::cells::{self, AS_TEXT, problem};
 use crate::table::{Cell, Row, trimmed};
 use crate::types::{InvalidClaim, Item, PlayerId, PlayerIdType};
 

@@ -2,9 +2,9 @@
 
 use std::collections::HashMap;
 
-use super::cells::problem;
 use super::{InvalidPayout, PayoutRow};
 use crate::event_id::RewardEventId;
+use crate::table::cells::problem;
 use crate::types::spelling;
 
 /// An event id without the differences that typing and autocorrection introduce.

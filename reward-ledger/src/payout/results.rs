@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use csv::WriterBuilder;
 
 use super::Payout;
+use crate::table::cells::inert;
 
 impl Payout {
     /// Writes one line for each item of each row, with the file's delimiter, as UTF-8 with a byte-order mark. Text that a spreadsheet
@@ -42,20 +43,4 @@ impl Payout {
         }
         writer.flush()
     }
-}
-
-/// A spreadsheet in another locale splits at another delimiter, so the text after each of them is guarded too.
-fn inert(cell: String) -> String {
-    if cell.parse::<i64>().is_ok() {
-        return cell;
-    }
-    let parts = cell.split_inclusive([',', ';', '\t']);
-    let guarded = parts.map(|part| format!("{}{part}", if is_formula(part) { "'" } else { "" }));
-    guarded.collect()
-}
-
-pub(super) fn is_formula(text: &str) -> bool {
-    let text = crate::types::spelling::fold(text);
-    text.trim_start_matches([' ', '"'])
-        .starts_with(['=', '+', '-', '@'])
 }

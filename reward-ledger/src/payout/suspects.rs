@@ -4,9 +4,9 @@
 
 use encoding_rs::WINDOWS_1252;
 
-use super::cells::{self, AS_TEXT, problem};
 use super::likeness::{self, EXACT_DIGITS};
 use super::{InvalidPayout, PayoutRow};
+use crate::table::cells::{self, AS_TEXT, problem};
 
 /// With this many trailing zeros, ids that were not rounded are taken for rounded once in a million files.
 const ROUNDED_DIGITS_MIN: usize = 6;

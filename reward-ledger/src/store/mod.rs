@@ -9,6 +9,7 @@ pub(crate) mod codec;
 mod embedded;
 #[cfg(test)]
 mod golden_tests;
+mod history;
 #[cfg(any(feature = "sled", feature = "postgres"))]
 mod hook;
 mod inspection;
@@ -46,6 +47,7 @@ pub(crate) use self::embedded::sled::tests::corrupt::tamper;
 pub use self::embedded::sled::{SledConfig, SledConfigBuilder, SledStore};
 #[cfg(all(feature = "sled", any(test, feature = "test-util")))]
 pub use self::embedded::testing::SimulatedStore;
+pub(crate) use self::history::{HistoryLine, HistoryPosition};
 pub(crate) use self::inspection::{
     ClaimEntry, Entry, Inspection, LedgerEntry, OutboxEntry, PaymentEntry, TablePages,
 };
@@ -83,9 +85,9 @@ use crate::error::{Cause, Certainty, StorageFailure, StoreError};
 use crate::event_id::RewardEventId;
 use crate::reward_error::RewardError;
 use crate::types::{
-    Amounts, AttemptId, Claim, ClaimId, FenceState, HistoryEntry, InvalidField, Item, OrderId,
-    PartialRefundResult, PaymentAttempt, PaymentStart, PlayerId, PlayerIdType, Receipt, RewardRecord,
-    RewardResult, Seal, Settings, Settled, SourceVoid, UnixMillis, Void, VoidResult,
+    Amounts, AttemptId, Claim, ClaimId, FenceState, InvalidField, Item, OrderId, PartialRefundResult,
+    PaymentAttempt, PaymentStart, PlayerId, PlayerIdType, Receipt, RewardRecord, RewardResult, Seal,
+    Settings, Settled, SourceVoid, UnixMillis, Void, VoidResult,
 };
 
 /// The answer of a store, later.
@@ -149,6 +151,10 @@ pub trait Store: Sealed + fmt::Debug + Send + Sync + 'static {
     #[doc(hidden)]
     fn rest_of_bundles(&self, receipts: Vec<Receipt>) -> StoreFuture<'_, Vec<Vec<Receipt>>>;
 
+    /// Returns the void of a source key.
+    #[doc(hidden)]
+    fn source_void(&self, source_key: String) -> StoreFuture<'_, Option<SourceVoid>>;
+
     /// Returns the grant that redeemed a source key.
     #[doc(hidden)]
     fn first_grant(&self, source_key: String) -> StoreFuture<'_, Option<Receipt>>;
@@ -195,14 +201,18 @@ pub trait Store: Sealed + fmt::Debug + Send + Sync + 'static {
     #[doc(hidden)]
     fn balances(&self, player: PlayerId) -> StoreFuture<'_, Decided<Amounts>>;
 
-    /// Returns the newest entries before an id. Each comes with its player, since two players can have the same key.
+    /// Returns the place after a player's newest entry. Its id and its balances are of the same moment.
+    #[doc(hidden)]
+    fn history_end(&self, player: PlayerId) -> StoreFuture<'_, HistoryPosition>;
+
+    /// Returns the newest entries under a player's key before an id.
     #[doc(hidden)]
     fn history(
         &self,
         player: PlayerId,
         before: ClaimId,
         rows_max: usize,
-    ) -> StoreFuture<'_, Vec<(PlayerId, HistoryEntry)>>;
+    ) -> StoreFuture<'_, Vec<HistoryLine>>;
 
     #[doc(hidden)]
     fn keep_balances(&self, backlog: Backlog, at: UnixMillis) -> StoreFuture<'_, ()>;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::ClaimRecord;
-use crate::types::{Item, SpendPart};
+use crate::types::{ClaimId, Item, Owed, SpendPart};
 
 /// What a player has been granted and has spent of one item.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,6 +31,23 @@ impl ItemTotal {
     }
 }
 
+impl ClaimRecord {
+    /// What is owed of a claim, with the id of the dead letter. That is nothing, unless it is the part of a partial refund
+    /// and a dead letter, or another claim whose reversal is one.
+    pub(crate) fn owed(&self) -> Option<(ClaimId, Owed)> {
+        let receipt = &self.receipt;
+        if let Some(reversal) = self.reversal.as_ref().filter(|_| !receipt.is_cost()) {
+            return reversal.owed().map(|owed| (reversal.id, owed.clone()));
+        }
+        let owed = || Owed {
+            item: receipt.item().clone(),
+            amount: receipt.amount(),
+            problem: self.progress.note().clone(),
+        };
+        (receipt.is_partial_refund() && self.progress.is_dead()).then(|| (receipt.claim_id(), owed()))
+    }
+}
+
 /// The totals of one player, while they are summed.
 #[derive(Debug, Default)]
 pub(super) struct Totals(BTreeMap<Item, ItemTotal>);
@@ -47,17 +64,10 @@ impl Totals {
         }
     }
 
-    /// Adds what is owed of a claim. That is nothing, unless it is the part of a partial refund and a dead letter, or
-    /// another claim whose reversal is one.
+    /// Adds what is owed of a claim.
     pub(super) fn add_owed(&mut self, record: &ClaimRecord) {
-        let receipt = &record.receipt;
-        let owed = match &record.reversal {
-            Some(reversal) if !receipt.is_cost() => reversal.owed().map(|owed| owed.amount),
-            Some(_) | None => {
-                (receipt.is_partial_refund() && record.progress.is_dead()).then(|| receipt.amount())
-            }
-        };
-        self.of(receipt.item()).owed += owed.map_or(0, |amount| i128::from(amount.get()));
+        let owed = record.owed().map_or(0, |(_, owed)| owed.amount.get());
+        self.of(record.receipt.item()).owed += i128::from(owed);
     }
 
     pub(super) fn by_item(self) -> Vec<ItemTotal> {

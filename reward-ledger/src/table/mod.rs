@@ -2,6 +2,7 @@
 //!
 //! What the cells mean is left to the caller.
 
+pub(crate) mod cells;
 mod header;
 mod text;
 mod workbook;
@@ -143,8 +144,8 @@ impl Cell<'_> {
         matches!(self, Self::Text(text) if text.is_empty())
     }
 
-    /// The cell as the name of a column.
-    fn name(&self) -> Cow<'_, str> {
+    /// The cell as a name, such as that of a column.
+    pub(crate) fn name(&self) -> Cow<'_, str> {
         match self {
             Self::Text(text) => Cow::Borrowed(text),
             Self::Number(number) => number.to_string().into(),

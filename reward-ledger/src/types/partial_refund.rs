@@ -102,6 +102,14 @@ impl PartialRefund {
         claim_id.parse().ok()
     }
 
+    /// A claim's metadata, without the event id that a part stores there.
+    #[cfg(feature = "service")]
+    pub(crate) fn without_event(claim: &Receipt) -> BTreeMap<String, String> {
+        let mut metadata = claim.metadata().clone();
+        metadata.retain(|key, _| key != PURCHASE || !claim.is_partial_refund());
+        metadata
+    }
+
     /// The event id of a part's purchase and the part's reason; `None` for any other claim.
     pub(crate) fn event_and_reason(part: &Receipt) -> Option<(&String, &String)> {
         let metadata = Some(part.metadata()).filter(|_| part.is_partial_refund())?;

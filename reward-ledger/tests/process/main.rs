@@ -50,6 +50,7 @@ mod spellings;
 mod spend;
 mod sql_files;
 mod stores;
+mod support;
 mod targets;
 mod upgrade;
 mod voids;

@@ -10,7 +10,7 @@ use crate::{done, refused};
 const NOTHING: &str = "this call took back nothing";
 
 /// Runs a test on each store with kept balances, first through a service, and then directly for another player.
-async fn with_balances(test: impl Fn(&str, &dyn Fn(&str) -> Exit)) {
+pub(crate) async fn with_balances(test: impl Fn(&str, &dyn Fn(&str) -> Exit)) {
     on_each_store(|store| {
         let service = Serving::start_with(store, &["--keep-balances", "--allow-unfenced"]);
         let url = format!("http://{}", service.address);

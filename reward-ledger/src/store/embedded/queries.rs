@@ -2,14 +2,16 @@
 
 use super::rows::Rows;
 use super::transaction::{
-    claim_of, join_delivery, join_record, listed_outbox_row, listed_payment, read_reversal,
+    claim_of, is_applied, join_delivery, join_record, listed_outbox_row, listed_payment, read_reversal,
 };
 use crate::error::StorageFailure;
 use crate::limits::QUERY_ROWS_MAX;
 use crate::store::outbox_records::SubjectRow;
 use crate::store::schema::{Index, Key, Range, Row};
 use crate::store::totals::Totals;
-use crate::store::{ClaimRecord, Cursor, Deliveries, OutboxQuery, PaymentQuery, Payments, Query, Records};
+use crate::store::{
+    ClaimRecord, Cursor, Deliveries, HistoryLine, OutboxQuery, PaymentQuery, Payments, Query, Records,
+};
 use crate::types::{AttemptId, ClaimId, HistoryEntry, PlayerId};
 
 /// The next claims of a query. A page may be short, or empty, and not be the last.
@@ -74,13 +76,13 @@ pub(super) fn add_to_totals(
     Ok(page.last().filter(|_| page.len() == QUERY_ROWS_MAX).map(Row::key))
 }
 
-/// The newest entries under a player's key before an id, each with its player.
+/// The newest entries under a player's key before an id.
 pub(crate) fn history(
     rows: &dyn Rows,
     player: PlayerId,
     before: ClaimId,
     rows_max: usize,
-) -> Result<Vec<(PlayerId, HistoryEntry)>, StorageFailure> {
+) -> Result<Vec<HistoryLine>, StorageFailure> {
     let mut entries = Vec::new();
     for row in rows.ledger_before(player.key(), before, rows_max)? {
         let Row::Ledger(key, id, line) = &row else {
@@ -89,7 +91,11 @@ pub(crate) fn history(
         let claim = claim_of(rows, *id, *key, &line.event)?;
         let claim = claim.ok_or_else(|| row.key().corrupt("its claim is missing"))?;
         let reversal = read_reversal(rows, &claim)?;
-        entries.push((claim.player(), HistoryEntry::new(*id, &claim, reversal.as_ref())));
+        entries.push(HistoryLine {
+            entry: HistoryEntry::new(*id, &claim, reversal.as_ref()),
+            is_applied: is_applied(rows, &claim, *id)?,
+            claim,
+        });
     }
     Ok(entries)
 }

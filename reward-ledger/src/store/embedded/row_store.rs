@@ -12,7 +12,7 @@ use super::balance_audit::BalanceAudit;
 use super::read_ahead::read_ahead;
 use super::rows::Rows;
 use super::transaction::{
-    Transaction, find_receipt, join_record, read_fence_state, read_payments, read_receipt,
+    Transaction, find_receipt, join_record, read_fence_state, read_payments, read_receipt, read_source_void,
 };
 use super::{known, pages, queries, report};
 use crate::core::{
@@ -24,15 +24,15 @@ use crate::event_id::RewardEventId;
 use crate::store::totals::Totals;
 use crate::store::{
     AmendRequest, Amended, Archived, Backlog, BatchRequest, ClaimRecord, Cursor, Decided, Deliveries, Entry,
-    Health, ImportStart, ImportState, Inspection, ItemPage, ItemTotal, LeaseRequest, LeasedRows, OutboxQuery,
-    PartialRefundRequest, PaymentQuery, Payments, PruneRequest, Pruned, Query, Records, ResetRequest,
-    Restored, ReversalRequest, Sealed, SettleRequest, Snapshot, Standing, Store, StoreFuture, Sums, Table,
-    TablePages, split_failure,
+    Health, HistoryLine, HistoryPosition, ImportStart, ImportState, Inspection, ItemPage, ItemTotal,
+    LeaseRequest, LeasedRows, OutboxQuery, PartialRefundRequest, PaymentQuery, Payments, PruneRequest,
+    Pruned, Query, Records, ResetRequest, Restored, ReversalRequest, Sealed, SettleRequest, Snapshot,
+    Standing, Store, StoreFuture, Sums, Table, TablePages, split_failure,
 };
 use crate::types::{
-    Amounts, AttemptId, Claim, ClaimId, FenceState, HistoryEntry, Item, OrderId, PartialRefundResult,
-    PaymentAttempt, PaymentStart, PlayerId, PlayerIdType, Receipt, RewardRecord, RewardResult, Seal,
-    Settings, Settled, SourceVoid, UnixMillis, Void, VoidResult,
+    Amounts, AttemptId, Claim, ClaimId, FenceState, Item, OrderId, PartialRefundResult, PaymentAttempt,
+    PaymentStart, PlayerId, PlayerIdType, Receipt, RewardRecord, RewardResult, Seal, Settings, Settled,
+    SourceVoid, UnixMillis, Void, VoidResult,
 };
 
 const REPAIRED: &str = "the ledger has repaired damaged or missing files since it was opened; check its disk";
@@ -155,6 +155,10 @@ impl<S: RowStore> Store for S {
 
     fn items(&self, before: ClaimId) -> StoreFuture<'_, ItemPage> {
         self.query(move |it| known::items(it.rows(), before.min(it.last_number().next())))
+    }
+
+    fn source_void(&self, source_key: String) -> StoreFuture<'_, Option<SourceVoid>> {
+        self.query(move |it| read_source_void(it.rows(), &source_key))
     }
 
     fn first_grant(&self, source_key: String) -> StoreFuture<'_, Option<Receipt>> {
@@ -416,12 +420,21 @@ impl<S: RowStore> Store for S {
         self.query(move |it| it.all_balances(player))
     }
 
+    fn history_end(&self, player: PlayerId) -> StoreFuture<'_, HistoryPosition> {
+        self.query(move |it| {
+            Ok(HistoryPosition {
+                before: it.last_number().next(),
+                balances: it.all_balances(player)?.ok(),
+            })
+        })
+    }
+
     fn history(
         &self,
         player: PlayerId,
         before: ClaimId,
         rows_max: usize,
-    ) -> StoreFuture<'_, Vec<(PlayerId, HistoryEntry)>> {
+    ) -> StoreFuture<'_, Vec<HistoryLine>> {
         self.query(move |it| queries::history(it.rows(), player, before, rows_max))
     }
 

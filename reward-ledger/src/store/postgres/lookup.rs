@@ -3,10 +3,11 @@
 use super::decode::{Decoded, Fields, INCONSISTENT, columns, id_column, millis, signed, token_column};
 use super::link::{Link, Params};
 use super::transaction_error::TransactionError;
+use super::{balances, settings};
 use crate::core::delivery;
 use crate::event_id::RewardEventId;
 use crate::store::schema::{Index, Key};
-use crate::store::{ClaimRecord, Cursor, Query, Records, corrupt};
+use crate::store::{ClaimRecord, Cursor, HistoryLine, HistoryPosition, Query, Records, corrupt};
 use crate::types::{
     ClaimId, Delivery, DeliveryProgress, DeliveryState, Doubt, HistoryEntry, Note, PlayerId, PublisherId,
     Reason, Receipt, Reversal,
@@ -208,21 +209,39 @@ pub(super) async fn record(
         .transpose()?)
 }
 
+/// A player's entries commit in the order of their ids, so no later one can be below the newest of this snapshot.
+pub(super) async fn history_end(link: &Link, player: &PlayerId) -> Result<HistoryPosition, TransactionError> {
+    let params: Params<'_> = &[&i64::MAX, &1_i64, &player.key()];
+    let newest = link.select(HISTORY, params, |row| row.id()).await?.pop();
+    Ok(HistoryPosition {
+        before: newest.map_or(ClaimId::new(0), ClaimId::next),
+        balances: match settings::has_kept_wallet(link).await? {
+            true => balances::all(link, player).await?.ok(),
+            false => None,
+        },
+    })
+}
+
 pub(super) async fn history(
     link: &Link,
     (player, before, rows_max): &(PlayerId, ClaimId, usize),
-) -> Result<Vec<(PlayerId, HistoryEntry)>, TransactionError> {
+) -> Result<Vec<HistoryLine>, TransactionError> {
     let params: Params<'_> = &[&signed(before.get()), &signed(*rows_max), &player.key()];
     let mut entries = Vec::new();
-    for Found {
-        id,
-        receipt,
-        reversal,
-        ..
-    } in Found::all(link, HISTORY, params).await?
-    {
-        let claim = receipt.ok_or_else(|| corrupt("ledger", id, "its claim is missing"))?;
-        entries.push((claim.player(), HistoryEntry::new(id, &claim, reversal.as_ref())));
+    for found in Found::all(link, HISTORY, params).await? {
+        let id = found.id;
+        let claim = found
+            .receipt
+            .ok_or_else(|| corrupt("ledger", id, "its claim is missing"))?;
+        let progress = match claim.claim_id() == id {
+            true => found.progress,
+            false => found.reversal_progress,
+        };
+        entries.push(HistoryLine {
+            entry: HistoryEntry::new(id, &claim, found.reversal.as_ref()),
+            is_applied: progress.is_none_or(|it| it.is_delivered()),
+            claim,
+        });
     }
     Ok(entries)
 }

@@ -25,14 +25,15 @@ use crate::event_id::RewardEventId;
 use crate::mutex::lock;
 use crate::store::{
     AmendRequest, Amended, Archived, Backlog, BatchRequest, ClaimRecord, Cursor, Decided, Deliveries, Health,
-    ImportStart, ImportState, Inspection, LeaseRequest, LeasedRows, OutboxQuery, PartialRefundRequest,
-    PaymentQuery, Payments, PruneRequest, Pruned, Query, Records, ResetRequest, Restored, ReversalRequest,
-    Sealed, SettleRequest, Snapshot, Standing, Store, StoreFuture, Sums, WalletDifferences, only,
+    HistoryLine, HistoryPosition, ImportStart, ImportState, Inspection, LeaseRequest, LeasedRows,
+    OutboxQuery, PartialRefundRequest, PaymentQuery, Payments, PruneRequest, Pruned, Query, Records,
+    ResetRequest, Restored, ReversalRequest, Sealed, SettleRequest, Snapshot, Standing, Store, StoreFuture,
+    Sums, WalletDifferences, only,
 };
 use crate::types::{
-    Amounts, AttemptId, Claim, ClaimId, FenceState, HistoryEntry, Item, OrderId, PartialRefundResult,
-    PaymentAttempt, PaymentStart, PlayerId, PlayerIdType, Receipt, RewardRecord, RewardResult, Settings,
-    Settled, SourceVoid, UnixMillis, Void, VoidResult,
+    Amounts, AttemptId, Claim, ClaimId, FenceState, Item, OrderId, PartialRefundResult, PaymentAttempt,
+    PaymentStart, PlayerId, PlayerIdType, Receipt, RewardRecord, RewardResult, Settings, Settled, SourceVoid,
+    UnixMillis, Void, VoidResult,
 };
 
 /// The sequence may be behind the stored rows.
@@ -59,6 +60,7 @@ impl Store for PostgresStore {
         wallet_players(players: Vec<PlayerId>) -> Vec<PlayerId> = Read, super::wallet_players::of_payout;
         knows_players(players: Vec<PlayerId>) -> Vec<bool> = Read, super::known::players;
         items(before: ClaimId) -> crate::store::ItemPage = Read, super::known::items;
+        source_void(source_key: String) -> Option<SourceVoid> = Read, reversals::source_void;
         first_grant(source_key: String) -> Option<Receipt> = Read, reversals::first_grant;
         record(player: PlayerId, event: RewardEventId) -> Option<ClaimRecord> = Read, lookup::record;
         find(query: Query, after: Option<Cursor>, rows_max: usize) -> Records = Read, lookup::find;
@@ -89,7 +91,8 @@ impl Store for PostgresStore {
         reward(player: PlayerId, event: RewardEventId) -> Decided<Option<RewardRecord>> = Read, rewards::get;
         balance(player: PlayerId, item: Item) -> Decided<i64> = Read, balances::one;
         balances(player: PlayerId) -> Decided<Amounts> = Read, balances::all;
-        history(player: PlayerId, before: ClaimId, rows_max: usize) -> Vec<(PlayerId, HistoryEntry)> =
+        history_end(player: PlayerId) -> HistoryPosition = Read, lookup::history_end;
+        history(player: PlayerId, before: ClaimId, rows_max: usize) -> Vec<HistoryLine> =
             Read, lookup::history;
     }
 

@@ -168,10 +168,7 @@ pub(super) async fn void_source(
 ) -> Result<SourceVoidOutcome, TransactionError> {
     let key = &void.source_key;
     link.rows(LOCK_ACTION, LOCK_SOURCE, &[key]).await?;
-    let earlier = match stored_void(link, SOURCE_VOID_PLAYER, &source_void_key(key)).await? {
-        Some(ArchivedClaim::SourceVoided(earlier)) => Some(earlier),
-        Some(_) | None => None,
-    };
+    let earlier = source_void(link, key).await?;
     put_voids(link, &[VoidRow::keyed_source(void)]).await?;
     let grants = Found::all(link, OF_SOURCE, &[key]).await?;
     Ok(SourceVoidOutcome {
@@ -185,6 +182,14 @@ pub(super) async fn void_source(
 async fn lock_players(link: &Link, keys: Vec<i64>) -> Result<(), TransactionError> {
     let subjects = Vec::from_iter(keys.iter().map(i64::to_string));
     link.rows(LOCK_ACTION, LOCK_PLAYERS, &[&subjects]).await.map(drop)
+}
+
+pub(super) async fn source_void(link: &Link, key: &str) -> Result<Option<SourceVoid>, TransactionError> {
+    let stored = stored_void(link, SOURCE_VOID_PLAYER, &source_void_key(key)).await?;
+    Ok(match stored {
+        Some(ArchivedClaim::SourceVoided(void)) => Some(void),
+        Some(_) | None => None,
+    })
 }
 
 async fn stored_void(link: &Link, player: i64, key: &str) -> Result<Option<ArchivedClaim>, TransactionError> {

@@ -88,7 +88,7 @@ pub(crate) fn read_void(
     void.map_err(|source| Key::Void(player.key(), canonical()).corrupt(source))
 }
 
-pub(super) fn read_source_void(
+pub(crate) fn read_source_void(
     rows: &dyn Rows,
     source_key: &str,
 ) -> Result<Option<SourceVoid>, StorageFailure> {

@@ -1,4 +1,4 @@
-//! Reads single cells: marked text, error values and the numbers that spreadsheets reformat.
+//! Reads and writes single cells: marked text, error values and the numbers that spreadsheets reformat.
 
 use std::borrow::Cow;
 
@@ -9,15 +9,15 @@ const VALUE_SHOWN_MAX: usize = 100;
 /// Error values of Excel and LibreOffice, in several languages, that have no `/`, `!` or `?`.
 const ERRORS: [&str; 6] = ["NV", "YOK", "HIÁNYZIK", "NENÍ_K_DISPOZICI", "GETTING_DATA", "FMT"];
 
-pub(super) const AS_TEXT: &str = "format the column as text and copy the values again from their source";
+pub(crate) const AS_TEXT: &str = "format the column as text and copy the values again from their source";
 
-pub(super) fn problem(column: &str, cell: &str, problem: impl std::fmt::Display) -> String {
+pub(crate) fn problem(column: &str, cell: &str, problem: impl std::fmt::Display) -> String {
     let shown = String::from_iter(cell.chars().take(VALUE_SHOWN_MAX));
     format!("{column} {shown:?}: {problem}")
 }
 
 /// The text of a cell that is marked as text in a spreadsheet's way: `'123` or `="123"`.
-pub(super) fn unmarked(cell: &str) -> Cow<'_, str> {
+pub(crate) fn unmarked(cell: &str) -> Cow<'_, str> {
     let formula = cell.strip_prefix("=\"").and_then(|rest| rest.strip_suffix('"'));
     match formula.filter(|text| !text.replace("\"\"", "").contains('"')) {
         Some(text) => text.replace("\"\"", "\"").into(),
@@ -26,25 +26,25 @@ pub(super) fn unmarked(cell: &str) -> Cow<'_, str> {
 }
 
 /// Whether the text is a number with an exponent.
-pub(super) fn is_scientific(text: &str) -> bool {
+pub(crate) fn is_scientific(text: &str) -> bool {
     text.contains(['e', 'E']) && text.replace(',', ".").parse::<f64>().is_ok()
 }
 
 /// A workbook's number, if it is whole to the 15 digits that a spreadsheet shows, and has no more than those. A formula
 /// such as `=100*1.1` stores `110.00000000000001`.
-pub(super) fn whole(number: f64) -> Option<i64> {
+pub(crate) fn whole(number: f64) -> Option<i64> {
     let shown: f64 = format!("{number:.14e}").parse().ok()?;
     shown.to_string().parse().ok().filter(|_| shown.abs() < 1e15)
 }
 
 /// Whether a cell has an apostrophe that a results file puts before text that looks like a formula.
-pub(super) fn is_guarded(cell: &str) -> bool {
+pub(crate) fn is_guarded(cell: &str) -> bool {
     let mut parts = cell.split([',', ';', '\t']);
-    parts.any(|part| part.strip_prefix('\'').is_some_and(super::results::is_formula))
+    parts.any(|part| part.strip_prefix('\'').is_some_and(is_formula))
 }
 
 /// `#N/A`, `#REF!`, `#NAME?`, `Err:502`, the `###` of a narrow column, and their translations.
-pub(super) fn is_error(text: &str) -> bool {
+pub(crate) fn is_error(text: &str) -> bool {
     if let Some(name) = text.strip_prefix('#') {
         let is_not_available = name.contains('/') && name.chars().all(|c| c == '/' || c.is_uppercase());
         let is_overflow = !name.is_empty() && name.chars().all(|c| c == '#');
@@ -58,7 +58,7 @@ pub(super) fn is_error(text: &str) -> bool {
 
 /// Reads a whole number in any format that has only one reading: `1 000`, `1,000,000` and `500.00`. `1,000` needs the
 /// thousands separator.
-pub(super) fn amount(cell: &str, separator: Option<char>) -> Result<u64, String> {
+pub(crate) fn amount(cell: &str, separator: Option<char>) -> Result<u64, String> {
     let text = spelling::fold(cell);
     let text = text.strip_prefix('+').unwrap_or(&text);
     let digits = without_exponent(text);
@@ -95,7 +95,7 @@ fn without_exponent(text: &str) -> Option<String> {
 }
 
 /// The digits before the decimal mark and the fraction without trailing zeros, for each mark that may be the decimal one.
-pub(super) fn readings(text: &str, separator: Option<char>) -> impl Iterator<Item = (String, &str)> {
+pub(crate) fn readings(text: &str, separator: Option<char>) -> impl Iterator<Item = (String, &str)> {
     let decimals = ['.', ',']
         .into_iter()
         .filter(move |mark| Some(*mark) != separator);
@@ -114,6 +114,30 @@ pub(super) fn readings(text: &str, separator: Option<char>) -> impl Iterator<Ite
     })
 }
 
-pub(super) fn is_digits(text: &str) -> bool {
+pub(crate) fn is_digits(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit())
+}
+
+/// Puts an apostrophe before text that a spreadsheet would evaluate. One in another locale splits at another delimiter, so
+/// the text after each of them is guarded too.
+pub(crate) fn inert(cell: String) -> String {
+    if cell.parse::<i128>().is_ok() {
+        return cell;
+    }
+    let parts = cell.split_inclusive([',', ';', '\t']);
+    let guarded = parts.map(|part| format!("{}{part}", if is_formula(part) { "'" } else { "" }));
+    guarded.collect()
+}
+
+/// Whether a spreadsheet would read this text as a number or a date, and so change it: `007`, `1e5`, `3-4`, or 16 digits.
+pub(crate) fn is_converted(text: &str) -> bool {
+    let is_kept = is_digits(text) && text.len() <= 15 && (text == "0" || !text.starts_with('0'));
+    let has_word = text.contains(|c: char| c.is_alphabetic() && !matches!(c, 'e' | 'E'));
+    text.contains(|c: char| c.is_ascii_digit()) && !has_word && !is_kept
+}
+
+fn is_formula(text: &str) -> bool {
+    let text = spelling::fold(text);
+    text.trim_start_matches([' ', '"'])
+        .starts_with(['=', '+', '-', '@'])
 }

@@ -1,0 +1,23 @@
+//! What a store reads of a player's entries.
+
+use crate::types::{Amounts, ClaimId, HistoryEntry, Receipt};
+
+/// One row of the ledger: a claim or its reversal.
+#[derive(Debug)]
+pub struct HistoryLine {
+    /// The change that it makes.
+    pub entry: HistoryEntry,
+    /// The claim. It says whose the row is, since two players can have the same key.
+    pub claim: Receipt,
+    /// Whether it has reached the balance.
+    pub is_applied: bool,
+}
+
+/// A place in a player's history.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HistoryPosition {
+    /// The older entries have ids below this one.
+    pub before: ClaimId,
+    /// The balances that those entries leave, if the ledger keeps them. An absent item has 0.
+    pub balances: Option<Amounts>,
+}

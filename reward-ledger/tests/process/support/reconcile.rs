@@ -1,0 +1,146 @@
+//! "What did we sell, refund and give away in December, and does it match the store's report?"
+
+use super::december::on_each_december;
+use super::{csv_rows, fails};
+use crate::program::{Exit, run};
+use crate::reversals::command;
+
+const STRIPE: &str = "--period 2025-12 --key-column payment_intent_id --key-prefix stripe: --type-column reporting_category \
+     --sold charge --refunded refund,dispute --reinstated refund_failure,dispute_reversal --ignore fee";
+const GOOGLE_PLAY: &str = "--period 2025-12 --zone America/Los_Angeles --key-column Description --key-prefix google: \
+     --type-column transaction_type --sold Charge --refunded charge_refund --ignore google_fee,google_fee_refund,tax";
+const STRIPE_FILE: &str = include_str!("../../data/sellers/stripe.csv");
+
+fn reconcile(store: &str, options: &str, file: impl AsRef<[u8]>) -> Exit {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("report.csv");
+    std::fs::write(&path, file).unwrap();
+    let words = ["reconcile", "--csv", path.to_str().unwrap()];
+    run(
+        store,
+        &Vec::from_iter(words.into_iter().chain(options.split(' '))),
+    )
+}
+
+fn differences(store: &str, options: &str, rows: &str) -> Vec<String> {
+    let exit = reconcile(store, options, format!("source_key,type\n{rows}"));
+    let first_cells = |row: &&str| Vec::from_iter(row.split(',').take(2)).join(" ");
+    csv_rows(&exit).iter().map(first_cells).collect()
+}
+
+#[tokio::test]
+async fn december_is_summed_and_compared_with_two_sellers() {
+    let test = |store: &str| {
+        assert_eq!(
+            csv_rows(&command(store, "report --period 2025-12 --totals --csv")),
+            [
+                "gems,0,0,5,0,0,-1,0,4",
+                "gold,1100,7,1251,-300,0,-1430,-7,621",
+                "sword,0,0,0,0,1,0,0,1",
+            ]
+        );
+        let stripe = reconcile(store, STRIPE, STRIPE_FILE);
+        assert_eq!(
+            csv_rows(&stripe),
+            [
+                "refunded_not_taken_back,stripe:pi_kept,10,2,2025-12-07T12:00:00.000Z,20 gold,",
+                "sold_not_granted,stripe:pi_lost,7,,,,",
+                "taken_back_not_refunded,stripe:pi_taken,,2,2025-12-10T12:00:00.000Z,30 gold,refund",
+                "granted_not_sold,stripe:pi_unsold,,2,2025-12-07T12:00:00.000Z,10 gold,",
+            ]
+        );
+        fails(&stripe, 4, "an entry of stripe:pi_edge near an end of the period");
+        let strict = reconcile(store, &format!("{STRIPE} --tolerance 0s"), STRIPE_FILE);
+        fails(&strict, 4, "5 differences");
+        let google = reconcile(
+            store,
+            GOOGLE_PLAY,
+            include_str!("../../data/sellers/google-play.csv"),
+        );
+        fails(
+            &google,
+            0,
+            "2 purchases compared, 2 of them in the report: 0 differences",
+        );
+
+        // The refund of December 12 was undone on the next day, and one of December 20 concerns the numbered key.
+        let on = |day: &str, rows| {
+            let options = format!("--period 2025-12-{day} --key-prefix stripe: --reinstated undone");
+            differences(store, &options, rows)
+        };
+        assert_eq!(on("12", "pi_again,refund\n"), [""; 0]);
+        assert_eq!(on("13", "pi_again,undone\n"), [""; 0]);
+        assert_eq!(on("13", ""), ["granted_not_sold stripe:pi_again:v2"]);
+        assert_eq!(
+            on(
+                "20",
+                "pi_again,refund\npi_taken,undone\npi_early,sale\npi_none,refund\n"
+            ),
+            [
+                "refunded_not_taken_back stripe:pi_again:v2",
+                "sold_not_granted stripe:pi_early",
+                "refunded_not_taken_back stripe:pi_none",
+                "sold_not_granted stripe:pi_taken",
+            ]
+        );
+    };
+    on_each_december(|_| (), test).await;
+}
+
+#[test]
+fn a_bad_report_is_refused_with_its_cause() {
+    let header = "source_key,type,amount\n";
+    for (rows, cause) in [
+        ("a,fee,1\n", "cell B2 \"fee\": is an unknown type"),
+        (",sale,1\n", "cell A2 has no id"),
+        ("a,,1\n", "cell B2 has no type"),
+        ("2.00E+15,sale,1\n", "is a rounded number"),
+        ("#N/A,sale,1\n", "is an error value"),
+        ("a b,sale,1\n", "cell A2 \"a b\""),
+        ("a,sale,1,000\n", "more cells than the header"),
+        ("a,sale,1\nb,sa", "ends inside row 3"),
+    ] {
+        fails(
+            &reconcile("memory:", "--period 2025-12", format!("{header}{rows}")),
+            1,
+            cause,
+        );
+    }
+    for (options, file, code, cause) in [
+        ("--period 2025-12", "", 1, "the file is empty"),
+        (
+            "--period 2025-12",
+            "id,type\n",
+            1,
+            "no header row has the column source_key",
+        ),
+        (
+            "--period 2025-12 --ignore sale",
+            "source_key,type\na,sale\n",
+            1,
+            "in two of",
+        ),
+        ("--period 2025-13", header, 2, "2025-13"),
+        ("--period 2025-12-01 --tolerance 1d", header, 2, "--tolerance"),
+        ("--from 2025-12", header, 2, "--to"),
+    ] {
+        fails(&reconcile("memory:", options, file), code, cause);
+    }
+}
+
+#[test]
+fn a_workbook_is_read_like_csv() {
+    let options = "--period 2025-12";
+    let exit = reconcile(
+        "memory:",
+        options,
+        include_bytes!("../../data/sellers/numbers.xlsx"),
+    );
+    assert_eq!(
+        csv_rows(&exit),
+        [
+            "sold_not_granted,'2000000123456789,3,,,,",
+            "sold_not_granted,4711,2,,,,"
+        ]
+    );
+}
