@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Runs the Rust examples, and checks the dashboard in a browser.
+# Runs the Rust examples, and checks the dashboard and the console in a browser.
 
 # Each must finish within EXAMPLE_SECONDS_MAX. tests/tidy compares the lists with examples/.
 EXAMPLES=(card_payment duplicate_reward embedded_store guarded_worker item_trade)
@@ -51,13 +51,15 @@ shop() {
         bounded with-servers --shared-postgres python3 -B tests/clients/sled_page.py
 }
 
-# A node's dashboard in a browser: narrow and wide, light and dark.
+# A node's dashboard and the ledger's console in a browser: narrow and wide, light and dark.
 run_browser() {
-    need chromium chromium "the dashboard is tested in a browser" || return 0
+    need chromium chromium "the web pages are tested in a browser" || return 0
     need python3 python3 "it drives the browser" || return 0
     mkdir -p "$PAGES"
     printf '\n>>> the dashboard of a node, in chromium\n'
     EXAMPLE_SECONDS_MAX=$BROWSER_SECONDS_MAX bounded python3 -B tests/browser/dashboard.py "$PAGES"
+    printf '\n>>> the console of a ledger, in chromium\n'
+    EXAMPLE_SECONDS_MAX=$BROWSER_SECONDS_MAX bounded python3 -B tests/browser/console.py "$PAGES"
 }
 
 bounded() {
