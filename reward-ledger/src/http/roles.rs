@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use axum::extract::{MatchedPath, Request};
+use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::middleware::Next;
 use axum::response::Response;
@@ -37,15 +37,18 @@ pub(super) enum Role {
     Support,
 }
 
-/// Whether the support token can use the route with this path template.
+/// Whether the support token can use this method and path.
 pub(super) fn is_support_route(method: &str, path: &str) -> bool {
-    SUPPORT_ROUTES.contains(&(method, path))
+    let fits = |(pattern, segment): (&str, &str)| pattern == segment || pattern.starts_with('{');
+    SUPPORT_ROUTES.iter().any(|&(listed, template)| {
+        listed == method
+            && template.split('/').count() == path.split('/').count()
+            && template.split('/').zip(path.split('/')).all(fits)
+    })
 }
 
-/// Like [`is_support_route`], for the route that a request has matched.
 pub(super) fn is_for_support(request: &Request) -> bool {
-    let path = request.extensions().get::<MatchedPath>();
-    path.is_some_and(|path| is_support_route(request.method().as_str(), path.as_str()))
+    is_support_route(request.method().as_str(), request.uri().path())
 }
 
 /// Refuses the support token outside [`SUPPORT_ROUTES`], so a new route is closed to it.
