@@ -288,7 +288,7 @@ $$;
 CREATE OR REPLACE FUNCTION ledger_check_schema(needed integer) RETURNS void
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-    IF (needed <= 1) IS NOT true THEN
+    IF (needed <= 2) IS NOT true THEN
         RAISE 'the ledger''s schema is older than this client; run reward-ledger migrate of the client''s release, or its SQL file'
             USING ERRCODE = '55000', CONSTRAINT = 'schema';
     END IF;
@@ -3246,7 +3246,10 @@ $$;
 CREATE OR REPLACE FUNCTION reward_claims_of_subject(by_source boolean, subject text, event text) RETURNS bigint[]
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    RETURN CASE WHEN by_source THEN ARRAY(SELECT reward_claims_of_source(subject)) ELSE reward_claims_of_event(subject, event) END;
+    IF by_source THEN
+        RETURN ARRAY(SELECT reward_claims_of_source(subject));
+    END IF;
+    RETURN reward_claims_of_event(subject, event);
 END
 $$;
 
@@ -3311,12 +3314,15 @@ DECLARE
     -- The caller's own earlier writes may not satisfy their deferred constraints yet.
     checks pg_catalog.text := CASE WHEN txid_current_if_assigned() IS NULL THEN 'probe' END;
     voided pg_catalog.record;
+    owed   pg_catalog.record;
 BEGIN
     voided := ledger_internal_void(by_source, subject, event, reason);
     reversals := cardinality(voided.entries) + voided.held;
     balances := reward_apply_refunds(voided.wallet, voided.entries, path, checks);
     outcome := CASE reversals WHEN 0 THEN 'voided' ELSE 'reversed' END;
-    SELECT r.delivery, r.problem INTO delivery, problem FROM ledger_internal_reversals(by_source, subject, event) r;
+    owed := ledger_internal_reversals(by_source, subject, event);
+    delivery := owed.delivery;
+    problem := owed.problem;
 END
 $$;
 
@@ -3440,8 +3446,8 @@ BEGIN
         RAISE 'refunded must be from 0 to the price, not %; pass the total that has been refunded so far', refunded
             USING ERRCODE = '23514';
     END IF;
-    PERFORM reward_check_source_key(source_key), reward_receipt_text('reason', reason, 1, 256);
-    PERFORM reward_begin(true), reward_check_numbering();
+    PERFORM reward_check_source_key(source_key), reward_receipt_text('reason', reason, 1, 256), reward_begin(true),
+        reward_check_numbering();
     PERFORM reward_check_complete('source key', source_key, true, NULL)
     WHERE NOT EXISTS (SELECT FROM reward_claim WHERE redeemed_source = source_key);
     wallet := reward_wallet();
@@ -3766,20 +3772,40 @@ $$;
 
 CREATE OR REPLACE FUNCTION reward_least_delivery(ids bigint[]) RETURNS text
 LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    states pg_catalog.text[] := '{dead_letter,discarded,outbox,delivered,wallet}';
+    place  integer;
+    id     bigint;
 BEGIN
-    RETURN (SELECT state FROM unnest(ids) id, reward_delivery_of(id) state
-        ORDER BY array_position('{dead_letter,discarded,outbox,delivered,wallet}', state) LIMIT 1);
+    FOREACH id IN ARRAY coalesce(ids, '{}') LOOP
+        place := least(place, array_position(states, reward_delivery_of(id)));
+    END LOOP;
+    RETURN states[place];
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_claims_of_keys(player text, event text, player_key bigint, canonical text) RETURNS bigint[]
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    first pg_catalog.record;
+BEGIN
+    SELECT claim_id, coalesce(player_text, player_id::text) AS player, receipt INTO first
+    FROM reward_claim_spelled(player_key, event, canonical);
+    IF NOT FOUND OR (first.player <> player AND reward_player_canonical(first.player) <> reward_player_canonical(player)) THEN
+        RETURN NULL;
+    ELSIF (reward_receipt_extras(first.receipt)).bundle IS NULL THEN
+        RETURN ARRAY[first.claim_id];
+    END IF;
+    RETURN reward_claims_of_bundle(first.claim_id);
 END
 $$;
 
 CREATE OR REPLACE FUNCTION reward_claims_of_event(player text, event text) RETURNS bigint[]
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
-    parsed    pg_catalog.record := reward_player(player, reward_player_id_type());
-    canonical pg_catalog.text := reward_event_key(event, parsed.canonical, true);
+    parsed pg_catalog.record := reward_player(player, reward_player_id_type());
 BEGIN
-    RETURN (SELECT reward_claims_of_bundle(c.claim_id) FROM reward_claim_spelled(parsed.key, event, canonical) c
-        WHERE reward_player_canonical(coalesce(c.player_text, c.player_id::text)) = reward_player_canonical(player));
+    RETURN reward_claims_of_keys(player, event, parsed.key, reward_event_key(event, parsed.canonical, true));
 END
 $$;
 
@@ -3825,33 +3851,123 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_with_owed(result jsonb, player text, event text, source_key text) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF result ->> 'delivery' = 'dead_letter' THEN
+        RETURN result || (SELECT jsonb_build_object('owed', coalesce(jsonb_object_agg(item, total::text), '{}')) FROM (
+            SELECT item, -sum(amount) AS total FROM ledger_owed(player, event, source_key) WHERE amount < 0 GROUP BY item) totals);
+    END IF;
+    RETURN result || '{"owed": {}}';
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_void_record(player_key bigint, key text) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    cause pg_catalog.text;
+BEGIN
+    SELECT reason INTO cause FROM reward_void WHERE player_id = player_key AND event_key = key;
+    IF NOT FOUND THEN
+        RETURN NULL;
+    END IF;
+    RETURN jsonb_build_object('voided', true, 'reason', cause) || '{"player_id": null, "reward_event_id": null, "claim_id": null,
+        "items": {}, "cost": {}, "source_key": null, "metadata": {}, "granted_at_ms": null, "delivery": null}';
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_record(ids bigint[], OUT result jsonb)
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    entries pg_catalog.record;
+    parts   bigint[];
+BEGIN
+    SELECT min(v.reason) AS reason, array_remove(array_agg(v.reversal_id), NULL) AS reversals,
+        bool_or(reward_may_have_parts(c.receipt)) AS may_have_parts,
+        jsonb_object_agg(c.item, c.amount::text) FILTER (WHERE NOT reward_is_cost(c.item)) AS items,
+        jsonb_object_agg(reward_item_name(c.item), c.amount::text) FILTER (WHERE reward_is_cost(c.item)) AS cost
+    INTO entries
+    FROM reward_claim c LEFT JOIN LATERAL (SELECT * FROM reward_reversal v WHERE v.claim_id = c.claim_id LIMIT 1) v ON true
+    WHERE c.claim_id = ANY (ids);
+    IF entries.may_have_parts THEN
+        parts := reward_part_ids(ids);
+    END IF;
+
+    SELECT jsonb_build_object('voided', cardinality(entries.reversals) = cardinality(ids), 'reason', entries.reason,
+        'player_id', coalesce(c.player_text, c.player_id::text), 'reward_event_id', c.reward_event_id, 'claim_id', c.claim_id::text,
+        'items', coalesce(entries.items, '{}'), 'cost', coalesce(entries.cost, '{}'),
+        'source_key', (reward_receipt_extras(c.receipt)).source_key, 'metadata', reward_receipt_metadata(c.receipt),
+        'granted_at_ms', c.recorded_at_ms::text, 'delivery', reward_least_delivery(ids || entries.reversals || parts))
+    INTO result FROM reward_claim c WHERE c.claim_id = ids[1];
+    IF parts <> '{}' THEN
+        result := result || jsonb_strip_nulls(jsonb_build_object('refunded', reward_refunded(ids)));
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_event_record(player text, event text) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    unused    pg_catalog.text := reward_check_import();
+    parsed    pg_catalog.record := reward_player(player, reward_player_id_type());
+    canonical pg_catalog.text := reward_event_key(event, parsed.canonical, true);
+    ids       bigint[] := reward_claims_of_keys(player, event, parsed.key, canonical);
+BEGIN
+    IF ids IS NOT NULL THEN
+        RETURN reward_record(ids);
+    END IF;
+    unused := reward_check_complete('event id', event, true, NULL);
+    RETURN reward_void_record(parsed.key, canonical);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_internal_record(player text, event text, source_key text, OUT result jsonb, OUT home ledger_number)
+LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(home), 0)).schema || ', pg_temp', true);
+BEGIN
+    IF source_key IS NULL THEN
+        result := reward_event_record(player, event);
+    ELSIF num_nonnulls(player, event) > 0 THEN
+        RAISE 'pass a player and an event, or a source key' USING ERRCODE = '23514';
+    ELSE
+        PERFORM reward_check_source_key(source_key), reward_check_import();
+        SELECT reward_record(reward_claims_of_bundle(claim_id)) INTO result FROM reward_claim WHERE redeemed_source = source_key;
+        IF NOT FOUND THEN
+            unused := reward_check_complete('source key', source_key, true, NULL);
+            result := reward_void_record(0, 'source_key ' || source_key);
+        END IF;
+    END IF;
+    IF result IS NOT NULL THEN
+        result := reward_with_owed(result, result ->> 'player_id', result ->> 'reward_event_id', NULL);
+    END IF;
+END
+$$;
+
 CREATE OR REPLACE FUNCTION reward_get(player text, event text, OUT status text, OUT claim_id ledger_number, OUT items jsonb,
     OUT source_key text, OUT metadata jsonb, OUT granted_at_ms bigint, OUT delivery text, OUT reason text)
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
-    unused pg_catalog.text := reward_check_import();
-    ids    bigint[] := reward_claims_of_event(player, event);
+    unused pg_catalog.text;
+    r      pg_catalog.jsonb := reward_event_record(player, event);
 BEGIN
-    IF ids IS NULL THEN
-        unused := reward_check_complete('event id', event, true, NULL);
-        SELECT 'voided', v.reason INTO status, reason FROM reward_player(player, reward_player_id_type()) p, LATERAL (
-            SELECT * FROM reward_void WHERE player_id = p.key AND event_key = reward_event_key(event, p.canonical, true) LIMIT 1) v;
+    status := CASE r ->> 'voided' WHEN 'true' THEN 'voided' WHEN 'false' THEN 'granted' END;
+    reason := r ->> 'reason';
+    claim_id := r ->> 'claim_id';
+    IF claim_id IS NULL THEN
         RETURN;
     END IF;
-
-    SELECT c.claim_id, (reward_receipt_extras(c.receipt)).source_key, reward_receipt_metadata(c.receipt), c.recorded_at_ms
-    INTO claim_id, source_key, metadata, granted_at_ms FROM reward_claim c WHERE c.claim_id = ids[1];
-
-    SELECT CASE WHEN bool_and(v.reason IS NOT NULL) THEN 'voided' ELSE 'granted' END, min(v.reason),
-        jsonb_object_agg(reward_item_name(c.item), reward_wallet_amount(c.item, c.amount)::text)
-    INTO status, reason, items
-    FROM reward_claim c LEFT JOIN LATERAL (SELECT * FROM reward_reversal v WHERE v.claim_id = c.claim_id LIMIT 1) v ON true
-    WHERE c.claim_id = ANY (ids);
-
-    delivery := reward_least_delivery(ids || reward_refunds_of(ids));
+    items := r -> 'items';
+    source_key := r ->> 'source_key';
+    metadata := r -> 'metadata';
+    granted_at_ms := r ->> 'granted_at_ms';
+    delivery := r ->> 'delivery';
+    IF r -> 'cost' <> '{}' THEN
+        items := items || (SELECT jsonb_object_agg(key, '-' || value) FROM jsonb_each_text(r -> 'cost'));
+    END IF;
     -- For ledger_refunded.
     IF source_key IS NOT NULL THEN
-        unused := set_config('reward.refunded', coalesce(reward_refunded(ids), '{}')::text, true);
+        unused := set_config('reward.refunded', coalesce(r ->> 'refunded', '{}'), true);
     END IF;
 END
 $$;
@@ -3901,7 +4017,7 @@ BEGIN
     wallet := reward_wallet();
     IF wallet IS NULL THEN
         RAISE 'this ledger has no wallet; retry the dead letter with reward-ledger outbox retry'
-            USING ERRCODE = '55000', CONSTRAINT = 'wallet_function';
+            USING ERRCODE = '55000', CONSTRAINT = 'kept_balances';
     ELSIF by_source THEN
         PERFORM reward_check_source_key(subject), reward_lock_source(subject);
     ELSE
@@ -3984,15 +4100,60 @@ CREATE OR REPLACE FUNCTION ledger_internal_refunded_events(by_source boolean, su
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(size), 0)).schema || ', pg_temp', true);
-    claims bigint[] := reward_claims_of_subject(by_source, subject, event);
+    claims bigint[];
+    first  record;
 BEGIN
-    SELECT coalesce(c.player_text, c.player_id::text), c.reward_event_id INTO player_id, event_id
-    FROM reward_claim c WHERE c.claim_id = claims[1];
-    SELECT coalesce(jsonb_agg(reversed.event ORDER BY reversed.first), '[]'), count(*) INTO events, size FROM (
-        SELECT reward_bundle_event(c.reward_event_id, (reward_receipt_extras(c.receipt)).bundle), min(c.claim_id) FROM reward_claim c
-        WHERE c.claim_id = ANY (ARRAY(
-            SELECT v.claim_id FROM reward_reversal v WHERE v.claim_id = ANY (claims) ORDER BY v.reversal_id + 0 DESC LIMIT reversals))
-        GROUP BY 1) reversed (event, first);
+    IF by_source THEN
+        SELECT * INTO first FROM reward_claim WHERE redeemed_source = subject;
+    ELSE
+        claims := reward_claims_of_event(subject, event);
+        SELECT * INTO first FROM reward_claim WHERE claim_id = claims[1];
+    END IF;
+    player_id := coalesce(first.player_text, first.player_id::text);
+    event_id := first.reward_event_id;
+    IF reversals = 0 THEN
+        events := '[]';
+    ELSIF NOT by_source OR (reward_receipt_extras(first.receipt)).source_once THEN
+        events := jsonb_build_array(event_id);
+    ELSE
+        claims := reward_claims_of_subject(by_source, subject, event);
+        SELECT coalesce(jsonb_agg(reversed.event ORDER BY reversed.oldest), '[]') INTO events FROM (
+            SELECT reward_bundle_event(c.reward_event_id, (reward_receipt_extras(c.receipt)).bundle), min(c.claim_id) FROM reward_claim c
+            WHERE c.claim_id = ANY (ARRAY(
+                SELECT v.claim_id FROM reward_reversal v WHERE v.claim_id = ANY (claims) ORDER BY v.reversal_id + 0 DESC LIMIT reversals))
+            GROUP BY 1) reversed (event, oldest);
+    END IF;
+    size := jsonb_array_length(events);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_run_refund(operation text, player text, event text, source_key text, reason text, refunded bigint,
+    price bigint, wait interval, path text, OUT outcome text, OUT entries bigint, OUT delivery text, OUT balances jsonb,
+    OUT problem text, OUT player_id text, OUT event_id text, OUT events jsonb)
+LANGUAGE plpgsql AS $$
+DECLARE
+    by_source boolean := num_nonnulls(player, event) = 0;
+    subject   pg_catalog.text := coalesce(source_key, player);
+    reversals bigint := 0;
+    named     pg_catalog.record;
+BEGIN
+    IF NOT by_source AND (source_key IS NOT NULL OR operation = 'refund_part') THEN
+        RAISE 'pass a player and an event, or a source key; a partial refund needs the source key' USING ERRCODE = '23514';
+    ELSIF operation = 'void' THEN
+        SELECT * INTO outcome, entries, delivery, balances, problem FROM reward_refund(by_source, subject, event, reason, wait, path);
+        reversals := entries;
+    ELSIF operation = 'refund_part' THEN
+        SELECT * INTO outcome, entries, delivery, balances, problem FROM reward_refund_share(source_key, refunded, price, reason, wait, path);
+        reversals := CASE refunded WHEN price THEN entries ELSE 0 END;
+    ELSIF operation = 'retry_owed' THEN
+        SELECT 'retried', * INTO outcome, entries, delivery, balances, problem FROM reward_retry_owed(by_source, subject, event, wait, path);
+    ELSE
+        RAISE 'the operation must be void, refund_part or retry_owed' USING ERRCODE = '23514';
+    END IF;
+    named := ledger_internal_refunded_events(by_source, subject, event, reversals);
+    player_id := named.player_id;
+    event_id := named.event_id;
+    events := named.events;
 END
 $$;
 
@@ -4003,29 +4164,13 @@ CREATE OR REPLACE FUNCTION ledger_try_refund(operation text, player text DEFAULT
     OUT player_id text, OUT event_id text, OUT events jsonb, OUT error_code text, OUT error_message text, OUT error_constraint text)
 LANGUAGE plpgsql AS $$
 DECLARE
-    path      text := current_setting('search_path');
-    unused    text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(entries), 0)).schema || ', pg_temp', true);
-    by_source boolean := num_nonnulls(player, event) = 0;
-    subject   text := coalesce(source_key, player);
-    reversals bigint := 0;
-    hint      text;
+    path   text := current_setting('search_path');
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(entries), 0)).schema || ', pg_temp', true);
+    hint   text;
 BEGIN
     BEGIN
-        IF NOT by_source AND (source_key IS NOT NULL OR operation = 'refund_part') THEN
-            RAISE 'pass a player and an event, or a source key; a partial refund needs the source key' USING ERRCODE = '23514';
-        ELSIF operation = 'void' THEN
-            SELECT * INTO outcome, entries, delivery, balances, problem FROM reward_refund(by_source, subject, event, reason, wait, path);
-            reversals := entries;
-        ELSIF operation = 'refund_part' THEN
-            SELECT * INTO outcome, entries, delivery, balances, problem FROM reward_refund_share(source_key, refunded, price, reason, wait, path);
-            reversals := CASE refunded WHEN price THEN entries ELSE 0 END;
-        ELSIF operation = 'retry_owed' THEN
-            SELECT 'retried', * INTO outcome, entries, delivery, balances, problem FROM reward_retry_owed(by_source, subject, event, wait, path);
-        ELSE
-            RAISE 'the operation must be void, refund_part or retry_owed' USING ERRCODE = '23514';
-        END IF;
-        SELECT e.player_id, e.event_id, e.events INTO player_id, event_id, events
-        FROM ledger_internal_refunded_events(by_source, subject, event, reversals) e;
+        SELECT * INTO outcome, entries, delivery, balances, problem, player_id, event_id, events
+        FROM reward_run_refund(operation, player, event, source_key, reason, refunded, price, wait, path);
     EXCEPTION WHEN OTHERS THEN
         IF NOT reward_is_refusal(SQLSTATE) THEN
             RAISE;
@@ -4884,7 +5029,8 @@ BEGIN
     -- Whole keys are compared, so that no other index than reward_ledger_player gives the order.
     RETURN QUERY
         SELECT l.id::ledger_number,
-            coalesce(notice ->> 'event', reward_bundle_event(c.reward_event_id, (reward_receipt_extras(c.receipt)).bundle)),
+            coalesce(notice ->> 'event', CASE strpos(c.reward_event_id, '#') WHEN 0 THEN c.reward_event_id
+                ELSE reward_bundle_event(c.reward_event_id, (reward_receipt_extras(c.receipt)).bundle) END),
             reward_item_name(l.item), reward_wallet_amount(l.item, l.amount), coalesce(v.at_ms, c.recorded_at_ms), v.claim_id,
             coalesce(v.reason, notice ->> 'reason'), reward_history_kind(c.receipt, v.claim_id IS NOT NULL)
         FROM reward_ledger l CROSS JOIN reward_claim_of(l.player_id, l.reward_event_id) c
@@ -6182,6 +6328,101 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_check_call(request jsonb) RETURNS void
+LANGUAGE plpgsql IMMUTABLE AS $$
+DECLARE
+    fields pg_catalog.text[] := CASE request ->> 'call'
+        WHEN 'void' THEN '{player_id,reward_event_id,source_key,reason}'
+        WHEN 'refund_part' THEN '{source_key,refunded,price,reason}'
+        WHEN 'retry_owed' THEN '{player_id,reward_event_id,source_key}'
+        WHEN 'get' THEN '{player_id,reward_event_id,source_key}'
+        WHEN 'balance' THEN '{player_id,item}'
+        WHEN 'balances' THEN '{player_id}'
+        WHEN 'history' THEN '{player_id,before,limit}'::text[] END;
+BEGIN
+    IF fields IS NULL THEN
+        RAISE 'the request must be an object whose call is void, refund_part, retry_owed, get, balance, balances or history'
+            USING ERRCODE = '23514';
+    ELSIF request - fields - '{call,wait}'::text[] <> '{}' THEN
+        RAISE 'the call % has only the fields %', request ->> 'call', array_to_string(fields, ', ') USING ERRCODE = '23514';
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_refund_json(request jsonb, path text, OUT result jsonb)
+LANGUAGE plpgsql AS $$
+DECLARE
+    r pg_catalog.record := reward_run_refund(request ->> 'call', request ->> 'player_id', request ->> 'reward_event_id',
+        request ->> 'source_key', request ->> 'reason', (request ->> 'refunded')::bigint, (request ->> 'price')::bigint,
+        coalesce((request ->> 'wait')::interval, '5 seconds'), path);
+BEGIN
+    result := jsonb_build_object('outcome', r.outcome, 'player_id', r.player_id, 'reward_event_id', r.event_id, 'events', r.events,
+        'delivery', r.delivery, 'balances', coalesce(r.balances, '{}'), 'problem', r.problem);
+    IF request ->> 'call' <> 'refund_part' THEN
+        result := result || jsonb_build_object('was_granted', r.player_id IS NOT NULL, 'reversals', r.entries::text);
+    END IF;
+    result := reward_with_owed(result, request ->> 'player_id', request ->> 'reward_event_id', request ->> 'source_key');
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_history_json(player text, before_id bigint, size integer) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF size NOT BETWEEN 1 AND 500 THEN
+        RAISE 'the limit must be from 1 to 500, not %', size USING ERRCODE = '23514';
+    END IF;
+    -- One more entry shows whether there is a next page.
+    RETURN (
+        SELECT jsonb_build_object('next', CASE WHEN count(*) > size THEN min(id) FILTER (WHERE ordinality <= size)::text END,
+            'entries', coalesce(jsonb_agg(jsonb_build_object('id', id::text, 'kind', kind, 'reward_event_id', event, 'item', item,
+                'amount', amount::text, 'recorded_at_ms', recorded_at::text, 'reverses', reverses::text, 'reason', reason))
+                FILTER (WHERE ordinality <= size), '[]'))
+        FROM ledger_internal_entries(player, before_id, size + 1) WITH ORDINALITY);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_call(request jsonb, home ledger_number DEFAULT NULL) RETURNS jsonb
+LANGUAGE plpgsql AS $$
+DECLARE
+    path   text := current_setting('search_path');
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(home), 0)).schema || ', pg_temp', true);
+    player text;
+    result jsonb;
+    hint   text;
+    name   text;
+BEGIN
+    BEGIN
+        unused := reward_check_call(request);
+        player := request ->> 'player_id';
+        CASE request ->> 'call'
+            WHEN 'get' THEN
+                result := (ledger_internal_record(player, request ->> 'reward_event_id', request ->> 'source_key')).result;
+            WHEN 'balance' THEN
+                unused := reward_receipt_text('item', request ->> 'item', 0, 128);
+                SELECT jsonb_build_object('balance', coalesce(min(balance), 0)::text) INTO result
+                FROM ledger_kept_balances(player, request ->> 'item');
+            WHEN 'balances' THEN
+                SELECT jsonb_build_object('balances', coalesce(jsonb_object_agg(item, balance::text), '{}')) INTO result
+                FROM ledger_kept_balances(player);
+            WHEN 'history' THEN
+                result := reward_history_json(player, coalesce((request ->> 'before')::bigint, 9223372036854775807),
+                    coalesce((request ->> 'limit')::integer, 100));
+            ELSE
+                result := reward_refund_json(request, path);
+        END CASE;
+    EXCEPTION WHEN OTHERS THEN
+        IF NOT reward_is_refusal(SQLSTATE) THEN
+            RAISE;
+        END IF;
+        GET STACKED DIAGNOSTICS hint = PG_EXCEPTION_HINT, name = CONSTRAINT_NAME;
+        result := jsonb_build_object('outcome', 'refused', 'error_code', SQLSTATE,
+            'error_message', concat_ws('. ', SQLERRM, nullif(hint, '')), 'error_constraint', nullif(name, ''));
+    END;
+    unused := set_config('search_path', path, true);
+    RETURN coalesce(result, 'null');
+END
+$$;
+
 CREATE OR REPLACE FUNCTION reward_claim_is_valid(claim_id bigint, player_id bigint, amount bigint, resource bytea, fence_token bigint,
     status text, receipt bytea) RETURNS boolean
 LANGUAGE plpgsql IMMUTABLE AS $$
@@ -6429,7 +6670,8 @@ BEGIN
         ['ledger_internal_refund_part', 'ledger_internal_void'],
         ['ledger_internal_retry', 'ledger_internal_void'],
         ['ledger_internal_refunded_events', 'ledger_internal_void'],
-        ['ledger_wallet_guard', 'ledger_internal_grant']]
+        ['ledger_wallet_guard', 'ledger_internal_grant'],
+        ['ledger_internal_record', 'ledger_get']]
     LOOP
         FOR routine, grantee IN
             SELECT DISTINCT added.oid, CASE acl.grantee WHEN 0 THEN 'PUBLIC' ELSE acl.grantee::regrole::text END

@@ -57,7 +57,8 @@ BEGIN
         ['ledger_internal_refund_part', 'ledger_internal_void'],
         ['ledger_internal_retry', 'ledger_internal_void'],
         ['ledger_internal_refunded_events', 'ledger_internal_void'],
-        ['ledger_wallet_guard', 'ledger_internal_grant']]
+        ['ledger_wallet_guard', 'ledger_internal_grant'],
+        ['ledger_internal_record', 'ledger_get']]
     LOOP
         FOR routine, grantee IN
             SELECT DISTINCT added.oid, CASE acl.grantee WHEN 0 THEN 'PUBLIC' ELSE acl.grantee::regrole::text END

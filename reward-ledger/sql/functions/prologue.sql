@@ -44,7 +44,7 @@
 -- scripts/ledger-sql expands two macros:
 --
 -- @ENTER_SCHEMA_OF(result)@ sets the search path to the ledger's schema. A fixed path would name another schema after a
--- rename, so the function finds it through one of its results, which must have the type ledger_number.
+-- rename, so the function finds it through a result or a parameter, which must have the type ledger_number.
 --
 -- @ANY_OF(text, ...)@ makes an overload for each type, for drivers that send typed parameters. Untyped ones resolve to text.
 

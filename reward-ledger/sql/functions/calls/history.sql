@@ -80,7 +80,8 @@ BEGIN
     -- Whole keys are compared, so that no other index than reward_ledger_player gives the order.
     RETURN QUERY
         SELECT l.id::ledger_number,
-            coalesce(notice ->> 'event', reward_bundle_event(c.reward_event_id, (reward_receipt_extras(c.receipt)).bundle)),
+            coalesce(notice ->> 'event', CASE strpos(c.reward_event_id, '#') WHEN 0 THEN c.reward_event_id
+                ELSE reward_bundle_event(c.reward_event_id, (reward_receipt_extras(c.receipt)).bundle) END),
             reward_item_name(l.item), reward_wallet_amount(l.item, l.amount), coalesce(v.at_ms, c.recorded_at_ms), v.claim_id,
             coalesce(v.reason, notice ->> 'reason'), reward_history_kind(c.receipt, v.claim_id IS NOT NULL)
         FROM reward_ledger l CROSS JOIN reward_claim_of(l.player_id, l.reward_event_id) c

@@ -14,7 +14,7 @@ BEGIN
     wallet := reward_wallet();
     IF wallet IS NULL THEN
         RAISE 'this ledger has no wallet; retry the dead letter with reward-ledger outbox retry'
-            USING ERRCODE = '55000', CONSTRAINT = 'wallet_function';
+            USING ERRCODE = '55000', CONSTRAINT = 'kept_balances';
     ELSIF by_source THEN
         PERFORM reward_check_source_key(subject), reward_lock_source(subject);
     ELSE

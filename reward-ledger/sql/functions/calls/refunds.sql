@@ -70,7 +70,10 @@ $$;
 CREATE OR REPLACE FUNCTION reward_claims_of_subject(by_source boolean, subject text, event text) RETURNS bigint[]
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    RETURN CASE WHEN by_source THEN ARRAY(SELECT reward_claims_of_source(subject)) ELSE reward_claims_of_event(subject, event) END;
+    IF by_source THEN
+        RETURN ARRAY(SELECT reward_claims_of_source(subject));
+    END IF;
+    RETURN reward_claims_of_event(subject, event);
 END
 $$;
 
@@ -138,12 +141,15 @@ DECLARE
     -- The caller's own earlier writes may not satisfy their deferred constraints yet.
     checks pg_catalog.text := CASE WHEN txid_current_if_assigned() IS NULL THEN 'probe' END;
     voided pg_catalog.record;
+    owed   pg_catalog.record;
 BEGIN
     voided := ledger_internal_void(by_source, subject, event, reason);
     reversals := cardinality(voided.entries) + voided.held;
     balances := reward_apply_refunds(voided.wallet, voided.entries, path, checks);
     outcome := CASE reversals WHEN 0 THEN 'voided' ELSE 'reversed' END;
-    SELECT r.delivery, r.problem INTO delivery, problem FROM ledger_internal_reversals(by_source, subject, event) r;
+    owed := ledger_internal_reversals(by_source, subject, event);
+    delivery := owed.delivery;
+    problem := owed.problem;
 END
 $$;
 

@@ -50,19 +50,64 @@ CREATE OR REPLACE FUNCTION ledger_internal_refunded_events(by_source boolean, su
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     unused text := @ENTER_SCHEMA_OF(size)@;
-    claims bigint[] := reward_claims_of_subject(by_source, subject, event);
+    claims bigint[];
+    first  record;
 BEGIN
-    SELECT coalesce(c.player_text, c.player_id::text), c.reward_event_id INTO player_id, event_id
-    FROM reward_claim c WHERE c.claim_id = claims[1];
-    SELECT coalesce(jsonb_agg(reversed.event ORDER BY reversed.first), '[]'), count(*) INTO events, size FROM (
-        SELECT reward_bundle_event(c.reward_event_id, (reward_receipt_extras(c.receipt)).bundle), min(c.claim_id) FROM reward_claim c
-        WHERE c.claim_id = ANY (ARRAY(
-            SELECT v.claim_id FROM reward_reversal v WHERE v.claim_id = ANY (claims) ORDER BY v.reversal_id + 0 DESC LIMIT reversals))
-        GROUP BY 1) reversed (event, first);
+    IF by_source THEN
+        SELECT * INTO first FROM reward_claim WHERE redeemed_source = subject;
+    ELSE
+        claims := reward_claims_of_event(subject, event);
+        SELECT * INTO first FROM reward_claim WHERE claim_id = claims[1];
+    END IF;
+    player_id := coalesce(first.player_text, first.player_id::text);
+    event_id := first.reward_event_id;
+    IF reversals = 0 THEN
+        events := '[]';
+    ELSIF NOT by_source OR (reward_receipt_extras(first.receipt)).source_once THEN
+        events := jsonb_build_array(event_id);
+    ELSE
+        claims := reward_claims_of_subject(by_source, subject, event);
+        SELECT coalesce(jsonb_agg(reversed.event ORDER BY reversed.oldest), '[]') INTO events FROM (
+            SELECT reward_bundle_event(c.reward_event_id, (reward_receipt_extras(c.receipt)).bundle), min(c.claim_id) FROM reward_claim c
+            WHERE c.claim_id = ANY (ARRAY(
+                SELECT v.claim_id FROM reward_reversal v WHERE v.claim_id = ANY (claims) ORDER BY v.reversal_id + 0 DESC LIMIT reversals))
+            GROUP BY 1) reversed (event, oldest);
+    END IF;
+    size := jsonb_array_length(events);
 END
 $$;
 
 -- `operation` is void, refund_part or retry_owed.
+CREATE OR REPLACE FUNCTION reward_run_refund(operation text, player text, event text, source_key text, reason text, refunded bigint,
+    price bigint, wait interval, path text, OUT outcome text, OUT entries bigint, OUT delivery text, OUT balances jsonb,
+    OUT problem text, OUT player_id text, OUT event_id text, OUT events jsonb)
+LANGUAGE plpgsql AS $$
+DECLARE
+    by_source boolean := num_nonnulls(player, event) = 0;
+    subject   pg_catalog.text := coalesce(source_key, player);
+    reversals bigint := 0;
+    named     pg_catalog.record;
+BEGIN
+    IF NOT by_source AND (source_key IS NOT NULL OR operation = 'refund_part') THEN
+        RAISE 'pass a player and an event, or a source key; a partial refund needs the source key' USING ERRCODE = '23514';
+    ELSIF operation = 'void' THEN
+        SELECT * INTO outcome, entries, delivery, balances, problem FROM reward_refund(by_source, subject, event, reason, wait, path);
+        reversals := entries;
+    ELSIF operation = 'refund_part' THEN
+        SELECT * INTO outcome, entries, delivery, balances, problem FROM reward_refund_share(source_key, refunded, price, reason, wait, path);
+        reversals := CASE refunded WHEN price THEN entries ELSE 0 END;
+    ELSIF operation = 'retry_owed' THEN
+        SELECT 'retried', * INTO outcome, entries, delivery, balances, problem FROM reward_retry_owed(by_source, subject, event, wait, path);
+    ELSE
+        RAISE 'the operation must be void, refund_part or retry_owed' USING ERRCODE = '23514';
+    END IF;
+    named := ledger_internal_refunded_events(by_source, subject, event, reversals);
+    player_id := named.player_id;
+    event_id := named.event_id;
+    events := named.events;
+END
+$$;
+
 CREATE OR REPLACE FUNCTION ledger_try_refund(operation text, player text DEFAULT NULL, event text DEFAULT NULL,
     source_key text DEFAULT NULL, reason text DEFAULT NULL, refunded bigint DEFAULT NULL, price bigint DEFAULT NULL,
     wait interval DEFAULT '5 seconds',
@@ -70,29 +115,13 @@ CREATE OR REPLACE FUNCTION ledger_try_refund(operation text, player text DEFAULT
     OUT player_id text, OUT event_id text, OUT events jsonb, OUT error_code text, OUT error_message text, OUT error_constraint text)
 LANGUAGE plpgsql AS $$
 DECLARE
-    path      text := current_setting('search_path');
-    unused    text := @ENTER_SCHEMA_OF(entries)@;
-    by_source boolean := num_nonnulls(player, event) = 0;
-    subject   text := coalesce(source_key, player);
-    reversals bigint := 0;
-    hint      text;
+    path   text := current_setting('search_path');
+    unused text := @ENTER_SCHEMA_OF(entries)@;
+    hint   text;
 BEGIN
     BEGIN
-        IF NOT by_source AND (source_key IS NOT NULL OR operation = 'refund_part') THEN
-            RAISE 'pass a player and an event, or a source key; a partial refund needs the source key' USING ERRCODE = '23514';
-        ELSIF operation = 'void' THEN
-            SELECT * INTO outcome, entries, delivery, balances, problem FROM reward_refund(by_source, subject, event, reason, wait, path);
-            reversals := entries;
-        ELSIF operation = 'refund_part' THEN
-            SELECT * INTO outcome, entries, delivery, balances, problem FROM reward_refund_share(source_key, refunded, price, reason, wait, path);
-            reversals := CASE refunded WHEN price THEN entries ELSE 0 END;
-        ELSIF operation = 'retry_owed' THEN
-            SELECT 'retried', * INTO outcome, entries, delivery, balances, problem FROM reward_retry_owed(by_source, subject, event, wait, path);
-        ELSE
-            RAISE 'the operation must be void, refund_part or retry_owed' USING ERRCODE = '23514';
-        END IF;
-        SELECT e.player_id, e.event_id, e.events INTO player_id, event_id, events
-        FROM ledger_internal_refunded_events(by_source, subject, event, reversals) e;
+        SELECT * INTO outcome, entries, delivery, balances, problem, player_id, event_id, events
+        FROM reward_run_refund(operation, player, event, source_key, reason, refunded, price, wait, path);
     EXCEPTION WHEN OTHERS THEN
         IF NOT reward_is_refusal(SQLSTATE) THEN
             RAISE;
