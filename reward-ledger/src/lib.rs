@@ -98,7 +98,7 @@ pub use rewards::{Grant, Rewards, Spend};
 pub use store::PostgresStore;
 #[cfg(feature = "sled")]
 pub use store::SledStore;
-pub use types::{PartialRefundResult, RewardOutcome, RewardRecord, RewardResult, VoidResult};
+pub use types::{PartialRefundResult, RefundOutcome, RewardOutcome, RewardRecord, RewardResult, VoidResult};
 
 // Every name is also available at the root. rustdoc shows each glob as one line.
 pub use auditing::*;

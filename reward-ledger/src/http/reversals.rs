@@ -236,14 +236,22 @@ struct CoveredParams {
 ))]
 pub(super) async fn covered(state: State, Params(params): Params) -> Reply {
     let params: CoveredParams = params.read()?;
-    let subject = match (params.source_key, params.player_id, params.reward_event_id) {
-        (Some(key), None, None) => VoidSubject::SourceKey(key.0),
-        (None, Some(player), Some(event)) => VoidSubject::Event(player.0, event.0),
-        _ => {
-            let problem = "must be given alone, or be replaced by player_id and reward_event_id";
-            return Err(BadField::new("source_key", problem).into());
-        }
-    };
+    let subject = subject_of(params.source_key, params.player_id, params.reward_event_id)?;
     let page = state.ledger.covered_by(&subject, params.after.map(|it| it.0));
     ok(json::ClaimPage::from(page.await?))
+}
+
+pub(super) fn subject_of(
+    source_key: Option<json::SourceKey>,
+    player: Option<json::Player>,
+    event: Option<json::Event>,
+) -> Result<VoidSubject, BadField> {
+    match (source_key, player, event) {
+        (Some(key), None, None) => Ok(VoidSubject::SourceKey(key.0)),
+        (None, Some(player), Some(event)) => Ok(VoidSubject::Event(player.0, event.0)),
+        _ => {
+            let problem = "must be given alone, or be replaced by player_id and reward_event_id";
+            Err(BadField::new("source_key", problem))
+        }
+    }
 }

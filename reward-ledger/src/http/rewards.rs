@@ -11,11 +11,11 @@ use utoipa::{IntoParams, ToSchema};
 use super::claims::{ClaimPath, ReasonRequest};
 use super::problem::Problem;
 use super::request::{Json, Params, Path, answer, ok};
-use super::reversals::SourceVoidRequest;
+use super::reversals::{SourceVoidRequest, subject_of};
 use super::{Reply, State, roles};
 use crate::json::{self, BadField, Fields, Raw};
 use crate::rewards::Rewards;
-use crate::types::{Authority, RewardOutcome, RewardResult};
+use crate::types::{Authority, RewardOutcome, RewardResult, VoidSubject};
 
 // Both requests omit the fence, which `read_fence` reads and `openapi::document` adds.
 #[derive(Deserialize, ToSchema)]
@@ -85,6 +85,23 @@ struct PartialRefundRequest {
     /// The whole price, in the same unit
     price: json::Amount,
     reason: json::Reason,
+}
+
+/// A source key, or a player and an event
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct RetryOwedRequest {
+    source_key: Option<json::SourceKey>,
+    player_id: Option<json::Player>,
+    reward_event_id: Option<json::Event>,
+}
+
+#[derive(Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+struct PurchaseQuery {
+    /// Source key
+    source_key: json::SourceKey,
 }
 
 #[derive(Deserialize, IntoParams)]
@@ -209,6 +226,33 @@ pub(super) async fn void(state: State, Path(path): Path<true>, Json(body): Json)
         .void_event(player, event.as_str(), reason.0.as_str())
         .await?;
     ok(json::RefundResult::from(result))
+}
+
+/// Pass the refunds that the wallet function has rejected to it again
+#[utoipa::path(post, path = "/v1/refunds/retry", operation_id = "retryOwed", request_body = RetryOwedRequest, responses(
+    (status = 200, description = "What is still owed", body = json::RefundResult), (status = 409), (status = 422),
+))]
+pub(super) async fn retry_owed(state: State, Params(params): Params, Json(body): Json) -> Reply {
+    params.end()?;
+    let request: RetryOwedRequest = body.read()?;
+    let subject = subject_of(request.source_key, request.player_id, request.reward_event_id)?;
+    tracing::info!(?subject, "retry of a refund requested");
+    let result = match subject {
+        VoidSubject::Event(player, event) => rewards(&state).retry_owed_event(player, event.as_str()).await?,
+        VoidSubject::SourceKey(key) => rewards(&state).retry_owed_source(key).await?,
+    };
+    ok(json::RefundResult::from(result))
+}
+
+/// Get the event that a source key has paid for, or the first of several
+#[utoipa::path(get, path = "/v1/rewards", operation_id = "getRewardBySourceKey", params(PurchaseQuery), responses(
+    (status = 200, description = "The event", body = json::RewardRecord), (status = 404),
+))]
+pub(super) async fn get_purchase(state: State, Params(params): Params) -> Reply {
+    let PurchaseQuery { source_key } = params.read()?;
+    let record = rewards(&state).get_purchase(source_key.0).await?;
+    let record = record.ok_or_else(|| Problem::not_found("event"))?;
+    ok(json::RewardRecord::from(record))
 }
 
 /// Get an event that was granted, spent or voided

@@ -7,7 +7,7 @@ use utoipa::openapi::ObjectBuilder;
 use super::objects::objects;
 use super::scalars::{Count, Id, Millis};
 use super::shapes::one_of;
-use crate::types::{self, Amounts, EntryKind, RewardDelivery, RewardOutcome};
+use crate::types::{self, Amounts, EntryKind, RefundOutcome, RewardDelivery, RewardOutcome};
 
 objects! {
     struct RewardResult from result: types::RewardResult {
@@ -27,6 +27,12 @@ objects! {
     struct PartialRefundResult from result: types::PartialRefundResult {
         #[schema(schema_with = outcomes)]
         outcome: RewardOutcome = result.outcome,
+        /// The player who was granted the purchase
+        player_id: Option<String> = result.player,
+        /// The event id as it was granted
+        reward_event_id: Option<String> = result.event,
+        /// The events that this request reversed, after a refund of the whole price
+        events: Vec<String> = result.events,
         /// Where the entries are
         #[schema(value_type = Option<String>)]
         delivery: Option<RewardDelivery> = result.delivery,
@@ -39,8 +45,9 @@ objects! {
     }
 
     struct RefundResult from result: types::VoidResult {
-        /// reversed if this request reversed an entry, and otherwise voided
-        outcome: &'static str = if result.reversals > 0 { "reversed" } else { "voided" },
+        /// Of a void: reversed if this request reversed an entry, and otherwise voided. Of a retry: retried
+        #[schema(value_type = String)]
+        outcome: RefundOutcome = result.outcome,
         /// False if nothing was ever granted under the event or key
         was_granted: bool = result.was_granted,
         /// The player who was granted the event or key
@@ -63,6 +70,10 @@ objects! {
 
     struct RewardRecord from record: types::RewardRecord {
         voided: bool = record.voided,
+        /// The player who was granted the event
+        player_id: Option<String> = record.player,
+        /// The event id as it was granted
+        reward_event_id: Option<String> = record.event,
         claim_id: Option<Id> = record.claim_id.map(Id),
         items: BTreeMap<String, String> = as_text(record.items),
         cost: BTreeMap<String, String> = as_text(record.cost),

@@ -32,8 +32,6 @@ pub(crate) use self::purchase_chain::Purchase;
 pub(crate) use self::report::{Moment, ReportQuery, ReportRow};
 pub(crate) use self::reversals::{CountedReversals, Reversals, Selected};
 pub use self::search::ClaimFilter;
-#[cfg(feature = "service")]
-pub(crate) use self::search::VoidSubject;
 use self::settings::all_typed;
 #[cfg(feature = "service")]
 pub(crate) use self::statement::{Statement, StatementEntry, StatementFilter};
@@ -46,6 +44,8 @@ use crate::store::{
     BatchRequest, ClaimRecord, Cursor, Health, Query, Records, ResetRequest, ReversalRequest, Standing,
     Store, StoreFuture, only,
 };
+#[cfg(feature = "service")]
+pub(crate) use crate::types::VoidSubject;
 use crate::types::missing_value::check_complete;
 use crate::types::{
     Authority, Bundle, Claim, FenceState, PlayerId, PlayerIdType, Reason, Receipt, SourceVoid, UnixMillis,

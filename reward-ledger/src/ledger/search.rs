@@ -7,6 +7,8 @@ use crate::error::StoreError;
 use crate::event_id::RewardEventId;
 use crate::limits::QUERY_ROWS_MAX;
 use crate::store::{ClaimRecord, Cursor, ItemTotal, Query, Records, bundle_events};
+#[cfg(feature = "service")]
+use crate::types::VoidSubject;
 use crate::types::{
     ClaimId, HistoryPage, Item, PartialRefund, PlayerId, Receipt, UnixMillis, check_source_key,
 };
@@ -43,14 +45,6 @@ pub struct ClaimFilter {
     pub from: Option<UnixMillis>,
     /// The last millisecond.
     pub to: Option<UnixMillis>,
-}
-
-/// What a void cancels.
-#[cfg(feature = "service")]
-#[derive(Debug, Clone)]
-pub(crate) enum VoidSubject {
-    Event(PlayerId, RewardEventId),
-    SourceKey(String),
 }
 
 impl ClaimFilter {

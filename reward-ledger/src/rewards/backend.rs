@@ -3,13 +3,12 @@
 use std::fmt::Debug;
 use std::pin::Pin;
 
-use crate::event_id::RewardEventId;
 use crate::ledger::Ledger;
 use crate::reward_error::RewardError;
 use crate::store::PartialRefundRequest;
 use crate::types::{
     Amounts, AttemptId, Authority, Bundle, ClaimId, HistoryPage, InvalidClaim, Item, PartialRefund,
-    PartialRefundResult, PlayerId, Reason, RewardRecord, RewardResult, VoidResult,
+    PartialRefundResult, PlayerId, Reason, RewardRecord, RewardResult, VoidResult, VoidSubject,
 };
 
 pub(super) type Call<'a, T> = Pin<Box<dyn Future<Output = Result<T, RewardError>> + Send + 'a>>;
@@ -26,13 +25,22 @@ pub trait RewardBackend: Backend + Clone {}
 
 impl<L: Backend + Clone> RewardBackend for L {}
 
-/// A [`RewardBackend`] that also reads balances and history: a [`Ledger`], a `RemoteLedger` or a `SqlxLedger`.
-pub trait RewardReader: RewardBackend + Reads {}
+/// A [`RewardBackend`] that borrows no transaction: a [`Ledger`], a `RemoteLedger` or a `SqlxLedger`.
+pub trait RewardReader: RewardBackend + 'static {}
 
-impl<L: RewardBackend + Reads> RewardReader for L {}
+impl<L: RewardBackend + 'static> RewardReader for L {}
 
-/// The calls behind [`RewardReader`].
-pub trait Reads: Debug + Send + Sync + 'static {
+/// The refunds and reads, which are the calls of `ledger_call`.
+pub trait Calls: Debug + Send + Sync {
+    fn void(&self, subject: VoidSubject, reason: Reason) -> Call<'_, VoidResult>;
+
+    /// The refund is of less than the whole price.
+    fn refund_part(&self, refund: PartialRefund) -> Call<'_, PartialRefundResult>;
+
+    fn retry_owed(&self, subject: VoidSubject) -> Call<'_, VoidResult>;
+
+    fn reward(&self, subject: VoidSubject) -> Call<'_, Option<RewardRecord>>;
+
     fn balance(&self, player: PlayerId, item: Item) -> Call<'_, i64>;
 
     fn balances(&self, player: PlayerId) -> Call<'_, Amounts>;
@@ -41,17 +49,8 @@ pub trait Reads: Debug + Send + Sync + 'static {
 }
 
 /// The calls behind [`RewardBackend`]. Arguments are valid, except that a player id may have the wrong type.
-pub trait Backend: Debug + Send + Sync {
+pub trait Backend: Calls {
     fn apply<'a>(&'a self, bundle: &'a Bundle, authority: Authority) -> Call<'a, RewardResult>;
-
-    fn refund_event(&self, player: PlayerId, event: RewardEventId, reason: Reason) -> Call<'_, VoidResult>;
-
-    fn refund_source(&self, source_key: String, reason: Reason) -> Call<'_, VoidResult>;
-
-    /// The refund is of less than the whole price.
-    fn refund_part(&self, refund: PartialRefund) -> Call<'_, PartialRefundResult>;
-
-    fn reward(&self, player: PlayerId, event: RewardEventId) -> Call<'_, Option<RewardRecord>>;
 
     /// Refuses a write that would commit beside the caller's transaction. It precedes the wait for a lease.
     fn admit_write(&self) -> Result<(), RewardError> {
@@ -69,17 +68,25 @@ impl Backend for Ledger {
         Box::pin(self.apply_reward(bundle, authority))
     }
 
-    fn refund_event(&self, player: PlayerId, event: RewardEventId, reason: Reason) -> Call<'_, VoidResult> {
-        Box::pin(async move {
-            let void = self.new_void(player, &event, reason).await?;
-            self.store().refund_event(void).await?
-        })
+    fn opened(&self) -> Option<&Ledger> {
+        Some(self)
     }
+}
 
-    fn refund_source(&self, source_key: String, reason: Reason) -> Call<'_, VoidResult> {
+impl Calls for Ledger {
+    fn void(&self, subject: VoidSubject, reason: Reason) -> Call<'_, VoidResult> {
         Box::pin(async move {
-            let void = self.new_source_void(&source_key, reason).await?;
-            self.store().refund_source(void).await?
+            let result = match subject {
+                VoidSubject::Event(player, event) => {
+                    let void = self.new_void(player, &event, reason).await?;
+                    self.store().refund_event(void)
+                }
+                VoidSubject::SourceKey(key) => {
+                    let void = self.new_source_void(&key, reason).await?;
+                    self.store().refund_source(void)
+                }
+            };
+            result.await?
         })
     }
 
@@ -96,19 +103,14 @@ impl Backend for Ledger {
         })
     }
 
-    fn reward(&self, player: PlayerId, event: RewardEventId) -> Call<'_, Option<RewardRecord>> {
-        Box::pin(async move {
-            let player = self.resolve(player).await?;
-            self.store().reward(player, event.of(player)).await?
-        })
+    fn retry_owed(&self, subject: VoidSubject) -> Call<'_, VoidResult> {
+        Box::pin(async move { self.store().retry_owed(resolve(self, subject).await?).await? })
     }
 
-    fn opened(&self) -> Option<&Ledger> {
-        Some(self)
+    fn reward(&self, subject: VoidSubject) -> Call<'_, Option<RewardRecord>> {
+        Box::pin(async move { self.store().reward(resolve(self, subject).await?).await? })
     }
-}
 
-impl Reads for Ledger {
     fn balance(&self, player: PlayerId, item: Item) -> Call<'_, i64> {
         Box::pin(async move { self.store().balance(self.resolve(player).await?, item).await? })
     }
@@ -120,4 +122,13 @@ impl Reads for Ledger {
     fn history(&self, player: PlayerId, before: Option<ClaimId>, limit: usize) -> Call<'_, HistoryPage> {
         Box::pin(async move { Ok(self.history_page(player, before, limit).await?) })
     }
+}
+
+/// Gives the subject's player the ledger's type of id.
+async fn resolve(ledger: &Ledger, subject: VoidSubject) -> Result<VoidSubject, RewardError> {
+    let VoidSubject::Event(player, event) = subject else {
+        return Ok(subject);
+    };
+    let player = ledger.resolve(player).await?;
+    Ok(VoidSubject::Event(player, event.of(player)))
 }

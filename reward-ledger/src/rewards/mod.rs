@@ -4,6 +4,8 @@ mod backend;
 #[cfg(test)]
 #[cfg(feature = "sled")]
 mod balance_tests;
+#[cfg(any(feature = "remote", feature = "sqlx"))]
+mod exchange;
 #[cfg(test)]
 #[cfg(feature = "test-store")]
 mod lease_tests;
@@ -19,6 +21,7 @@ mod reads;
 pub(crate) mod refund_order_tests;
 #[cfg(test)]
 pub(crate) mod refund_tests;
+mod refunds;
 #[cfg(feature = "remote")]
 mod remote;
 mod requests;
@@ -48,15 +51,11 @@ pub(crate) use self::remote::Problem;
 pub use self::remote::{RemoteLedger, RemoteLedgerBuilder};
 use self::requests::Request;
 pub use self::requests::{Grant, Spend};
-use self::trace::{Subject, Trace};
 use crate::event_id::RewardEventId;
 use crate::ledger::Ledger;
 use crate::reward_error::RewardError;
 use crate::store::Health;
-use crate::types::{
-    PartialRefund, PartialRefundResult, PlayerId, Reason, RewardDelivery, RewardRecord, VoidResult,
-    check_source_key,
-};
+use crate::types::{PlayerId, VoidSubject, check_source_key};
 
 /// Grants, sells and refunds, each exactly once. Clones are cheap and share the ledger.
 ///
@@ -223,150 +222,6 @@ impl<L: RewardBackend> Rewards<L> {
         Request::new(self.erased(), player.to_string(), event.as_ref(), cost).into_ordered_spend()
     }
 
-    /// Refunds a purchase: reverses every grant with this source key, and prevents later ones. It takes no lease.
-    ///
-    /// ```
-    /// # use reward_ledger::*;
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), RewardError> {
-    /// # let rewards = Rewards::unfenced(Ledger::in_memory());
-    /// rewards.grant(42, "purchase:pi_1", [("gems", 5)]).source_key("pi_1").await?;
-    /// rewards.void_source("pi_1", "refunded").await?;
-    /// assert_eq!(rewards.balance(42, "gems").await?, 0);
-    /// # Ok(())
-    /// # }
-    /// ```
-    ///
-    /// # Errors
-    /// [`RewardError`]. If a wallet function rejects a reversal, the void still succeeds; see [`VoidResult::owed`].
-    pub async fn void_source(
-        &self,
-        source_key: impl AsRef<str>,
-        reason: impl AsRef<str>,
-    ) -> Result<VoidResult, RewardError> {
-        let trace = Trace::start("VoidSource", Subject::SourceKey(source_key.as_ref()));
-        let void = self.refund_source(source_key.as_ref(), reason.as_ref());
-        trace.run(void).await
-    }
-
-    async fn refund_source(&self, source_key: &str, reason: &str) -> Result<VoidResult, RewardError> {
-        self.ledger.admit_write()?;
-        check_source_key(source_key)?;
-        let void = self
-            .ledger
-            .refund_source(source_key.to_owned(), Reason::new(reason)?);
-        void.await
-            .inspect(|it| warn_if_owed(it.delivery, &it.owed, it.problem.as_deref()))
-    }
-
-    /// Takes back a share of each item of a purchase, rounded down, even if that leaves a debt. `refunded` is how much of
-    /// `price` the seller has refunded so far, in all. The whole price [voids the key](Rewards::void_source). It takes no lease.
-    ///
-    /// ```
-    /// # use reward_ledger::*;
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), RewardError> {
-    /// # let rewards = Rewards::unfenced(Ledger::in_memory());
-    /// rewards.grant(42, "purchase:pi_1", [("gems", 1_000)]).source_key("pi_1").await?;
-    /// for cents in [150, 250, 150] {
-    ///     rewards.refund_part("pi_1", cents, 500, "refunded").await?;
-    /// }
-    /// assert_eq!(rewards.balance(42, "gems").await?, 500);
-    /// # Ok(())
-    /// # }
-    /// ```
-    ///
-    /// # Errors
-    /// [`RewardError::NotGranted`] before the purchase's grant, so that the seller sends the refund again.
-    /// [`RewardError::NoBalances`] unless the ledger keeps balances or its wallet function takes spends.
-    /// [`RewardError::Conflict`] for a [shared source key](Grant::shared_source_key).
-    /// If a wallet function rejects a share, the call still succeeds; see [`PartialRefundResult::owed`].
-    pub async fn refund_part(
-        &self,
-        source_key: impl AsRef<str>,
-        refunded: i64,
-        price: i64,
-        reason: impl AsRef<str>,
-    ) -> Result<PartialRefundResult, RewardError> {
-        let (source_key, reason) = (source_key.as_ref(), reason.as_ref());
-        let trace = Trace::start("RefundPart", Subject::SourceKey(source_key));
-        let refund = async {
-            self.ledger.admit_write()?;
-            let refund = PartialRefund::new(source_key, refunded, price, Reason::new(reason)?)?;
-            if refund.is_whole() {
-                let void = self.refund_source(source_key, reason);
-                return void.await.map(PartialRefundResult::of_void);
-            }
-            let part = self.ledger.refund_part(refund).await;
-            part.inspect(|it| warn_if_owed(it.delivery, &it.owed, it.problem.as_deref()))
-        };
-        trace.run_with(refund, |result| result.outcome).await
-    }
-
-    /// Cancels a grant or a spend, before or after it happens. It takes no lease.
-    ///
-    /// ```
-    /// # use reward_ledger::*;
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), RewardError> {
-    /// # let rewards = Rewards::unfenced(Ledger::in_memory());
-    /// assert!(!rewards.void_event(42, "s34:rank-3", "cheated").await?.was_granted);
-    /// let late = rewards.grant(42, "s34:rank-3", [("gold", 500)]).await?;
-    /// assert_eq!(late.outcome, RewardOutcome::Voided);
-    /// # Ok(())
-    /// # }
-    /// ```
-    ///
-    /// # Errors
-    /// As [`Rewards::void_source`]. A spend is reversed whole, or the call fails with [`RewardError::Rejected`].
-    pub async fn void_event(
-        &self,
-        player: impl Display,
-        event: impl AsRef<str>,
-        reason: impl AsRef<str>,
-    ) -> Result<VoidResult, RewardError> {
-        let (player, event, reason) = (player.to_string(), event.as_ref(), reason.as_ref());
-        let trace = Trace::start("VoidEvent", Subject::Event(&player, event));
-        let void = async {
-            self.ledger.admit_write()?;
-            let (player, event) = parse_ids(&player, event)?;
-            let void = self.ledger.refund_event(player, event, Reason::new(reason)?);
-            void.await
-                .inspect(|it| warn_if_owed(it.delivery, &it.owed, it.problem.as_deref()))
-        };
-        trace.run(void).await
-    }
-
-    /// Returns an event that was granted, spent or voided.
-    ///
-    /// ```
-    /// # use reward_ledger::*;
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), RewardError> {
-    /// # let rewards = Rewards::unfenced(Ledger::in_memory());
-    /// rewards.grant(42, "s34:rank-3", [("gold", 500)]).await?;
-    /// assert_eq!(rewards.get(42, "s34:rank-3").await?.unwrap().items["gold"], 500);
-    /// assert_eq!(rewards.get(43, "s34:rank-3").await?, None);
-    /// # Ok(())
-    /// # }
-    /// ```
-    ///
-    /// # Errors
-    /// [`RewardError`]. Nothing is modified.
-    pub async fn get(
-        &self,
-        player: impl Display,
-        event: impl AsRef<str>,
-    ) -> Result<Option<RewardRecord>, RewardError> {
-        let (player, event) = (player.to_string(), event.as_ref());
-        let trace = Trace::start("Get", Subject::Event(&player, event));
-        let read = async {
-            let (player, event) = parse_ids(&player, event)?;
-            self.ledger.reward(player, event).await
-        };
-        trace.run(read).await
-    }
-
     /// Waits until a [`Ledger`] is closed, or stopped by a storage error. The process should then exit. On an sqlx pool or
     /// a service, it waits forever, because calls there recover without a restart.
     pub async fn ended(&self) -> Health {
@@ -428,14 +283,13 @@ impl Rewards {
 /// Lets a request borrow a transaction without naming its type.
 type AnyRewards<'a> = Rewards<Arc<dyn Backend + 'a>>;
 
-fn parse_ids(player: &str, event: &str) -> Result<(PlayerId, RewardEventId), RewardError> {
+fn event_subject(player: &str, event: &str) -> Result<VoidSubject, RewardError> {
     let player = PlayerId::parse_untyped(player)?;
     let event = RewardEventId::parse_of(player, event).map_err(RewardError::invalid)?;
-    Ok((player, event))
+    Ok(VoidSubject::Event(player, event))
 }
 
-fn warn_if_owed(delivery: Option<RewardDelivery>, owed: &crate::types::Amounts, cause: Option<&str>) {
-    if delivery == Some(RewardDelivery::DeadLetter) {
-        tracing::warn!(?owed, cause, "a refund did not take everything back");
-    }
+fn source_subject(source_key: &str) -> Result<VoidSubject, RewardError> {
+    check_source_key(source_key)?;
+    Ok(VoidSubject::SourceKey(source_key.to_owned()))
 }

@@ -1,18 +1,73 @@
-//! A player's balances and history.
+//! Reads an event, a purchase, and a player's balances and history.
 
 use std::fmt::Display;
 use std::sync::Arc;
 
-use super::Rewards;
-use super::backend::{Call, Reads, RewardReader};
+use super::backend::{Call, Calls, RewardBackend};
 use super::trace::{Subject, Trace};
+use super::{Rewards, event_subject, source_subject};
 use crate::limits::QUERY_ROWS_MAX;
 use crate::reward_error::RewardError;
-use crate::types::{Amounts, ClaimId, HistoryPage, Item, PlayerId};
+use crate::types::{Amounts, ClaimId, HistoryPage, Item, PlayerId, RewardRecord};
 
 const DEFAULT_LIMIT: usize = 100;
 
-impl<L: RewardReader> Rewards<L> {
+impl<L: RewardBackend> Rewards<L> {
+    /// Returns an event that was granted, spent or voided.
+    ///
+    /// ```
+    /// # use reward_ledger::*;
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), RewardError> {
+    /// # let rewards = Rewards::unfenced(Ledger::in_memory());
+    /// rewards.grant(42, "s34:rank-3", [("gold", 500)]).await?;
+    /// assert_eq!(rewards.get(42, "s34:rank-3").await?.unwrap().items["gold"], 500);
+    /// assert_eq!(rewards.get(43, "s34:rank-3").await?, None);
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// [`RewardError`]. Nothing is modified.
+    pub async fn get(
+        &self,
+        player: impl Display,
+        event: impl AsRef<str>,
+    ) -> Result<Option<RewardRecord>, RewardError> {
+        let (player, event) = (player.to_string(), event.as_ref());
+        let trace = Trace::start("Get", Subject::Event(&player, event));
+        trace
+            .run(async { self.ledger.reward(event_subject(&player, event)?).await })
+            .await
+    }
+
+    /// Like [`Rewards::get`], for the purchase with a source key. Of a [shared key](crate::Grant::shared_source_key), it
+    /// returns the first event.
+    ///
+    /// ```
+    /// # use reward_ledger::*;
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), RewardError> {
+    /// # let rewards = Rewards::unfenced(Ledger::in_memory());
+    /// rewards.grant(42, "purchase:pi_1", [("gems", 5)]).source_key("pi_1").await?;
+    /// assert_eq!(rewards.get_purchase("pi_1").await?.unwrap().player.unwrap(), "42");
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// [`RewardError`]. Nothing is modified.
+    pub async fn get_purchase(
+        &self,
+        source_key: impl AsRef<str>,
+    ) -> Result<Option<RewardRecord>, RewardError> {
+        let source_key = source_key.as_ref();
+        let trace = Trace::start("Get", Subject::SourceKey(source_key));
+        trace
+            .run(async { self.ledger.reward(source_subject(source_key)?).await })
+            .await
+    }
+
     /// Returns a balance, by reading one row. It is negative if a void took back what the player had already spent.
     ///
     /// ```
@@ -66,7 +121,10 @@ impl<L: RewardReader> Rewards<L> {
     /// # Ok(())
     /// # }
     /// ```
-    pub fn history(&self, player: impl Display) -> History {
+    pub fn history<'a>(&self, player: impl Display) -> History<Arc<dyn Calls + 'a>>
+    where
+        L: 'a,
+    {
         History {
             ledger: Arc::new(self.ledger.clone()),
             player: player.to_string(),
@@ -76,17 +134,17 @@ impl<L: RewardReader> Rewards<L> {
     }
 }
 
-/// A call of [`Rewards::history`]. Await it to read the page.
+/// A call of [`Rewards::history`]. Await it to read the page. Its parameter differs only in a transaction, which it borrows.
 #[derive(Debug, Clone)]
 #[must_use = "a history is not read until it is awaited"]
-pub struct History {
-    ledger: Arc<dyn Reads>,
+pub struct History<L = Arc<dyn Calls>> {
+    ledger: L,
     player: String,
     before: Option<ClaimId>,
     limit: usize,
 }
 
-impl History {
+impl<L> History<L> {
     /// Reads the entries that are older than this one. `None` starts at the newest.
     pub fn before(mut self, id: impl Into<Option<ClaimId>>) -> Self {
         self.before = id.into();
@@ -98,25 +156,25 @@ impl History {
         self.limit = entries;
         self
     }
-
-    async fn read(&self) -> Result<HistoryPage, RewardError> {
-        if !(1..=QUERY_ROWS_MAX).contains(&self.limit) {
-            let problem = format!("the limit must be from 1 to {QUERY_ROWS_MAX}, not {}", self.limit);
-            return Err(RewardError::Invalid { problem });
-        }
-        let player = PlayerId::parse_untyped(&self.player)?;
-        self.ledger.history(player, self.before, self.limit).await
-    }
 }
 
-impl IntoFuture for History {
+impl<'a> IntoFuture for History<Arc<dyn Calls + 'a>> {
     type Output = Result<HistoryPage, RewardError>;
-    type IntoFuture = Call<'static, HistoryPage>;
+    type IntoFuture = Call<'a, HistoryPage>;
 
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(async move {
-            let trace = Trace::start("History", Subject::Player(&self.player));
-            trace.run(self.read()).await
+            let read = async {
+                if !(1..=QUERY_ROWS_MAX).contains(&self.limit) {
+                    let problem = format!("the limit must be from 1 to {QUERY_ROWS_MAX}, not {}", self.limit);
+                    return Err(RewardError::Invalid { problem });
+                }
+                let player = PlayerId::parse_untyped(&self.player)?;
+                self.ledger.history(player, self.before, self.limit).await
+            };
+            Trace::start("History", Subject::Player(&self.player))
+                .run(read)
+                .await
         })
     }
 }

@@ -6,6 +6,12 @@
 #[cfg(test)]
 mod bent_tests;
 pub(crate) mod codec;
+#[cfg(any(feature = "postgres", feature = "remote", feature = "sqlx"))]
+#[cfg_attr(
+    not(feature = "remote"),
+    expect(dead_code, reason = "only the service's client reads every result")
+)]
+pub(crate) mod documents;
 mod embedded;
 #[cfg(test)]
 mod golden_tests;
@@ -87,7 +93,7 @@ use crate::reward_error::RewardError;
 use crate::types::{
     Amounts, AttemptId, Claim, ClaimId, FenceState, InvalidField, Item, OrderId, PartialRefundResult,
     PaymentAttempt, PaymentStart, PlayerId, PlayerIdType, Receipt, RewardRecord, RewardResult, Seal,
-    Settings, Settled, SourceVoid, UnixMillis, Void, VoidResult,
+    Settings, Settled, SourceVoid, UnixMillis, Void, VoidResult, VoidSubject,
 };
 
 /// The answer of a store, later.
@@ -189,11 +195,10 @@ pub trait Store: Sealed + fmt::Debug + Send + Sync + 'static {
     fn refund_part(&self, request: PartialRefundRequest) -> StoreFuture<'_, Decided<PartialRefundResult>>;
 
     #[doc(hidden)]
-    fn reward(
-        &self,
-        player: PlayerId,
-        event: RewardEventId,
-    ) -> StoreFuture<'_, Decided<Option<RewardRecord>>>;
+    fn retry_owed(&self, subject: VoidSubject) -> StoreFuture<'_, Decided<VoidResult>>;
+
+    #[doc(hidden)]
+    fn reward(&self, subject: VoidSubject) -> StoreFuture<'_, Decided<Option<RewardRecord>>>;
 
     #[doc(hidden)]
     fn balance(&self, player: PlayerId, item: Item) -> StoreFuture<'_, Decided<i64>>;

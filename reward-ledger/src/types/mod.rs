@@ -66,12 +66,14 @@ pub use receipt::Receipt;
 pub(crate) use receipt_bytes::InvalidReceipt;
 pub use reversal::{Owed, Reversal};
 pub use reward::{
-    Amounts, PartialRefundResult, RewardDelivery, RewardOutcome, RewardRecord, RewardResult, VoidResult,
+    Amounts, PartialRefundResult, RefundOutcome, RewardDelivery, RewardOutcome, RewardRecord, RewardResult,
+    VoidResult,
 };
 pub(crate) use settings::Seal;
 pub use settings::Settings;
 pub use text::{AttemptId, Item, Note, OrderId, PublisherId, Reason};
 pub use unix_millis::UnixMillis;
+pub(crate) use void::VoidSubject;
 pub use void::{SourceVoid, Void};
 pub(crate) use wallet_difference::Debt;
 pub use wallet_difference::WalletDifference;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{ClaimId, DeliveryProgress, DeliveryState, UnixMillis};
+use super::{ClaimId, DeliveryProgress, DeliveryState, Receipt, UnixMillis};
 
 /// Amounts by item.
 pub type Amounts = BTreeMap<String, i64>;
@@ -57,10 +57,27 @@ pub struct RewardResult {
     pub split: Amounts,
 }
 
-/// The result of a void, which is now in force.
+/// How a void, or the retry of what it has left owed, ended.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum RefundOutcome {
+    /// This call reversed a grant.
+    Reversed,
+    /// The void is in force, and this call found nothing to reverse.
+    #[default]
+    Voided,
+    /// This call passed what was owed, if anything, to the wallet again.
+    Retried,
+}
+
+/// The result of a void, which is now in force, or of [`Rewards::retry_owed_source`](crate::Rewards::retry_owed_source).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct VoidResult {
+    /// What this call did.
+    #[serde(default)]
+    pub outcome: RefundOutcome,
     /// False if nothing was ever granted under the event or key, as when it is mistyped or its grant is late.
     pub was_granted: bool,
     /// The player who was granted the event or key.
@@ -69,7 +86,7 @@ pub struct VoidResult {
     pub event: Option<String>,
     /// The events that this call reversed, oldest first. Undo your own writes for these, in the void's transaction.
     pub events: Vec<String>,
-    /// The number of entries that this call reversed.
+    /// The number of entries that this call reversed or retried.
     pub reversals: u64,
     /// Where the reversals are, including those of earlier calls: in the wallet, in the outbox, or dead letters.
     pub delivery: Option<RewardDelivery>,
@@ -87,6 +104,13 @@ pub struct VoidResult {
 pub struct PartialRefundResult {
     /// `Applied` if this call took something back, `Voided` if the purchase is cancelled, and otherwise `Replayed`.
     pub outcome: RewardOutcome,
+    /// The player who was granted the purchase.
+    pub player: Option<String>,
+    /// The event id as it was granted.
+    pub event: Option<String>,
+    /// As [`VoidResult::events`], after a refund of the whole price.
+    #[serde(default)]
+    pub events: Vec<String>,
     /// Where this call's entries are, or `DeadLetter` if any part was not taken. After a refund of the whole price, it is that of [`VoidResult`].
     pub delivery: Option<RewardDelivery>,
     /// The balances that this call changed. It is empty when a call is repeated, so use `get`, not an index.
@@ -99,9 +123,12 @@ pub struct PartialRefundResult {
 
 impl PartialRefundResult {
     /// A result without entries or balances.
-    pub(crate) const fn new(outcome: RewardOutcome) -> Self {
+    pub(crate) fn new(outcome: RewardOutcome, purchase: Option<&Receipt>) -> Self {
         Self {
             outcome,
+            player: purchase.map(|it| it.player().to_string()),
+            event: purchase.map(|it| it.event().to_string()),
+            events: Vec::new(),
             delivery: None,
             balances: Amounts::new(),
             owed: Amounts::new(),
@@ -116,6 +143,9 @@ impl PartialRefundResult {
                 0 => RewardOutcome::Voided,
                 _ => RewardOutcome::Applied,
             },
+            player: void.player,
+            event: void.event,
+            events: void.events,
             delivery: void.delivery,
             balances: void.balances,
             owed: void.owed,
@@ -130,6 +160,10 @@ impl PartialRefundResult {
 pub struct RewardRecord {
     /// Whether all of the event is cancelled.
     pub voided: bool,
+    /// The player who was granted the event.
+    pub player: Option<String>,
+    /// The event id as it was granted.
+    pub event: Option<String>,
     /// The event's first claim.
     pub claim_id: Option<ClaimId>,
     /// What the player received.

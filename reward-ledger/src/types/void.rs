@@ -3,6 +3,15 @@ use serde::{Deserialize, Serialize};
 use super::{PlayerId, Reason, UnixMillis};
 use crate::event_id::RewardEventId;
 
+/// What a void cancels.
+#[derive(Debug, Clone)]
+pub enum VoidSubject {
+    /// An event of a player.
+    Event(PlayerId, RewardEventId),
+    /// Every grant with this source key.
+    SourceKey(String),
+}
+
 /// An event that was cancelled before it was granted. It can never be granted to this player.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]

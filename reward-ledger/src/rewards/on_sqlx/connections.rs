@@ -12,12 +12,11 @@ use sqlx::{PgConnection, PgPool, Postgres};
 use super::leaks::{self, began_its_transaction, only_leaks};
 use super::replication::Replication;
 use super::schemas::Schemas;
-use super::statements::{Access, Input, Statement, classify, not_applied, text_constant};
+use super::statements::{Access, Arguments, Driver, Input, Statement, classify, not_applied, text_constant};
 use crate::error::Certainty;
 use crate::reward_error::RewardError;
-use crate::store::sql_calls::{
-    Arguments, Driver, GRANT_MANY, GroupError, GroupFuture, GroupWriter, RowsFuture, failure, slow_after,
-};
+use crate::rewards::backend::Call;
+use crate::store::sql_calls::{GRANT_MANY, GroupError, GroupFuture, GroupWriter, failure, slow_after};
 
 /// Bounds the wait for a server that has stopped responding.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -45,10 +44,8 @@ pub(super) enum OpenTransactions {
 /// The connection of one try.
 pub(super) struct Pooled<'a> {
     connections: &'a Connections,
-    /// `None` after a leaked connection was closed.
+    /// `None` once the statement has taken it.
     held: Option<Held>,
-    /// Known after the try's first statement, which has checked the connection and may have committed.
-    schema: Option<Arc<str>>,
 }
 
 /// A connection from the pool, which is closed when it is dropped unless it is reusable.
@@ -67,9 +64,6 @@ struct Request<'a> {
     function: &'a str,
     input: Input<'a>,
 }
-
-/// The rows of a statement, and its schema.
-type Answer = (Vec<String>, Arc<str>);
 
 impl Connections {
     pub(super) fn new(
@@ -91,7 +85,6 @@ impl Connections {
         Ok(Pooled {
             connections: self,
             held: Some(self.hold().await?),
-            schema: None,
         })
     }
 
@@ -108,9 +101,10 @@ impl Connections {
         Err(only_leaks())
     }
 
-    /// Like [`Connections::connect_for_transaction`], but refuses to end a transaction that the pool has begun on purpose.
+    /// Returns a connection for [`begin_within`](super::time_limits::begin_within), which fails on a leaked one. It refuses
+    /// to end a transaction that the pool has begun on purpose.
     pub(super) async fn connect_outside_transaction(&self) -> Result<Held, RewardError> {
-        let mut held = self.connect_for_transaction().await?;
+        let mut held = self.hold().await?;
         if self.open_transactions == OpenTransactions::Intended
             && leaks::is_in_transaction(&mut held.connection).await?
         {
@@ -130,7 +124,8 @@ impl Connections {
         })
     }
 
-    fn tries(&self) -> u32 {
+    /// How many connections a call takes before it gives up on their leaks.
+    pub(super) fn tries(&self) -> u32 {
         let size = self.pool.options().get_max_connections();
         size.saturating_add(FURTHER_LEAKS_MAX)
     }
@@ -142,12 +137,12 @@ impl Connections {
         }
     }
 
-    /// Runs the first statement on a connection. `None` means that the connection is leaked, and that nothing ran.
-    async fn send_first(
+    /// Runs a statement on the connection's ledger. `None` means that the connection is leaked, and that nothing ran.
+    async fn send_checked(
         &self,
         connection: &mut PgConnection,
         request: Request<'_>,
-    ) -> Result<Option<Answer>, RewardError> {
+    ) -> Result<Option<Vec<String>>, RewardError> {
         let failed = match self.send_if_presumptions_hold(connection, request).await {
             Ok(None) => None,
             Err(error @ RewardError::Store(_)) if !error.may_have_applied() => Some(error),
@@ -162,21 +157,21 @@ impl Connections {
         }
         let schema = self.schemas.find(connection).await?;
         let statement = request.in_schema(schema, Vec::new());
-        self.send(connection, statement, Certainty::NotApplied).await
+        self.send(connection, statement).await
     }
 
     async fn send_if_presumptions_hold(
         &self,
         connection: &mut PgConnection,
         request: Request<'_>,
-    ) -> Result<Option<Answer>, RewardError> {
+    ) -> Result<Option<Vec<String>>, RewardError> {
         let presumed = self.schemas.presume(connection).await?;
         let mut conditions = Vec::from_iter(presumed.condition());
         if self.open_transactions == OpenTransactions::Leaked {
             conditions.push(began_its_transaction(request.input).to_owned());
         }
         let statement = request.in_schema(presumed.schema, conditions);
-        self.send(connection, statement, Certainty::NotApplied).await
+        self.send(connection, statement).await
     }
 
     /// Runs a statement, and confirms its commit. `None` means that one of its conditions was false.
@@ -184,19 +179,18 @@ impl Connections {
         &self,
         connection: &mut PgConnection,
         statement: Statement<'_>,
-        earlier: Certainty,
-    ) -> Result<Option<Answer>, RewardError> {
+    ) -> Result<Option<Vec<String>>, RewardError> {
         let replication = &self.replication;
         self.schemas.check(connection, &statement.schema).await?;
         let sent = statement.fetch(connection).await;
-        let (Some(rows), commit_id) = sent.map_err(|error| classify(error, earlier))? else {
+        let (Some(rows), commit_id) = sent.map_err(classify)? else {
             return Ok(None);
         };
         let schema = statement.schema;
         if let Some(commit_id) = commit_id {
             replication.confirm(connection, &schema, &commit_id).await?;
         }
-        Ok(Some((rows, schema)))
+        Ok(Some(rows))
     }
 }
 
@@ -218,7 +212,7 @@ impl GroupWriter for Connections {
         Box::pin(async move {
             let mut pooled = self.connect().await.map_err(group_failed)?;
             let rows = if size == 1 {
-                pooled.write(GRANT_MANY, &[Some(&argument)]).await
+                pooled.call(Access::Write, GRANT_MANY, &[Some(&argument)]).await
             } else {
                 let text = text_constant(&argument);
                 let (call, input) = (GRANT_MANY.replace("$1", &text), Input::Constant(slow_after(size)));
@@ -258,18 +252,9 @@ impl Pooled<'_> {
                 None => connections.hold().await?,
             };
             held.is_reusable = false;
-            let (connection, known) = (&mut held.connection, self.schema.take());
-            let result = bounded(Box::pin(async move {
-                let Some(schema) = known else {
-                    return connections.send_first(connection, request).await;
-                };
-                let statement = request.in_schema(schema, Vec::new());
-                connections.send(connection, statement, Certainty::Unknown).await
-            }));
-            let result = result.await;
+            let result = bounded(Box::pin(connections.send_checked(&mut held.connection, request))).await;
             held.is_reusable = !matches!(result, Ok(None) | Err(RewardError::Store(_)));
-            if let Some((rows, schema)) = result? {
-                (self.held, self.schema) = (Some(held), Some(schema));
+            if let Some(rows) = result? {
                 return Ok(rows);
             }
         }
@@ -285,13 +270,14 @@ impl Drop for Held {
     }
 }
 
-impl Driver<RewardError> for Pooled<'_> {
-    fn call<'a>(&'a mut self, function: &'a str, arguments: Arguments<'a>) -> RowsFuture<'a, RewardError> {
-        Box::pin(self.run(Access::Read, function, Input::Bound(arguments)))
-    }
-
-    fn write<'a>(&'a mut self, function: &'a str, arguments: Arguments<'a>) -> RowsFuture<'a, RewardError> {
-        Box::pin(self.run(Access::Write, function, Input::Bound(arguments)))
+impl Driver for Pooled<'_> {
+    fn call<'a>(
+        &'a mut self,
+        access: Access,
+        function: &'a str,
+        arguments: Arguments<'a>,
+    ) -> Call<'a, Vec<String>> {
+        Box::pin(self.run(access, function, Input::Bound(arguments)))
     }
 }
 

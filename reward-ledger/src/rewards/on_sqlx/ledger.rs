@@ -3,26 +3,23 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use serde::de::DeserializeOwned;
 use sqlx::{AssertSqlSafe, Connection as _, PgPool};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 
 use super::connections::{Connections, OpenTransactions, Pooled};
 use super::running_work;
-use super::statements::{fetch, not_applied, not_installed, not_kept, send_grant, text_constant};
+use super::statements::{fetch, not_applied, not_installed, not_kept, send_call, send_grant, text_constant};
 use super::time_limits::{BEGIN, DEFAULT_TRANSACTION_TIMEOUT};
 use crate::error::Certainty;
-use crate::event_id::RewardEventId;
 use crate::reward_error::RewardError;
 use crate::rewards::backend::{Backend, Call};
+use crate::rewards::exchange::Exchange;
+use crate::store::documents::{CallName, Fields};
 use crate::store::installer::{self, MIGRATIONS};
-use crate::store::sql_calls::{
-    self, DEFAULT_SCHEMA, GrantRequest, Groups, Subject, failure, retry_if_blocked,
-};
-use crate::types::{
-    Authority, Bundle, PartialRefund, PartialRefundResult, PlayerId, Reason, RewardRecord, RewardResult,
-    VoidResult,
-};
+use crate::store::sql_calls::{self, DEFAULT_SCHEMA, GrantRequest, Groups, failure, retry_if_blocked};
+use crate::types::{Authority, Bundle, RewardResult};
 
 const KEEP_BALANCES: &str = "ledger_keep_balances()";
 const KEEP_AND_CREDIT: &str = "ledger_keep_balances(pending => 'credit')";
@@ -202,18 +199,27 @@ impl SqlxLedger {
         // After an import, keeping balances reads every entry, so this has no time limit.
         let kept = fetch(&mut transaction, &schema, function, &[]).await;
         kept.map_err(not_kept)?;
-        Box::pin(super::transaction::commit(transaction, &self.connections)).await
+        Box::pin(super::transaction::commit(transaction, &self.connections, None)).await
     }
 
     pub(super) async fn connect(&self) -> Result<Pooled<'_>, RewardError> {
         self.connections.connect().await
     }
+}
 
-    async fn void(&self, subject: Subject<'_>, reason: &Reason) -> Result<VoidResult, RewardError> {
-        let send = |_| async move {
-            sql_calls::void(&mut self.connect().await?, subject, reason, Some(VOID_WAIT)).await
-        };
-        retry_if_blocked(send(Duration::ZERO).await, &self.blocked_turn, send).await
+impl Exchange for SqlxLedger {
+    fn exchange<T: DeserializeOwned + Send + 'static>(&self, name: CallName, fields: Fields) -> Call<'_, T> {
+        Box::pin(async move {
+            let fields = &fields;
+            let send = |_| async move {
+                send_call(&mut self.connect().await?, name, fields.clone(), VOID_WAIT).await
+            };
+            let first = send(Duration::ZERO).await;
+            match name.writes() {
+                true => retry_if_blocked(first, &self.blocked_turn, send).await,
+                false => first,
+            }
+        })
     }
 }
 
@@ -233,30 +239,6 @@ impl Backend for SqlxLedger {
             };
             retry_if_blocked(first, &self.blocked_turn, send_alone).await
         })
-    }
-
-    fn refund_event(&self, player: PlayerId, event: RewardEventId, reason: Reason) -> Call<'_, VoidResult> {
-        let player = player.to_string();
-        Box::pin(async move { self.void(Subject::Event(&player, event.as_str()), &reason).await })
-    }
-
-    fn refund_source(&self, source_key: String, reason: Reason) -> Call<'_, VoidResult> {
-        Box::pin(async move { self.void(Subject::Source(&source_key), &reason).await })
-    }
-
-    fn refund_part(&self, refund: PartialRefund) -> Call<'_, PartialRefundResult> {
-        Box::pin(async move {
-            let refund = &refund;
-            let send = |_| async move {
-                sql_calls::refund_part(&mut self.connect().await?, refund, Some(VOID_WAIT)).await
-            };
-            retry_if_blocked(send(Duration::ZERO).await, &self.blocked_turn, send).await
-        })
-    }
-
-    fn reward(&self, player: PlayerId, event: RewardEventId) -> Call<'_, Option<RewardRecord>> {
-        let player = player.to_string();
-        Box::pin(async move { sql_calls::get(&mut self.connect().await?, &player, event.as_str()).await })
     }
 
     fn admit_write(&self) -> Result<(), RewardError> {

@@ -36,7 +36,6 @@ mod player_transaction;
 #[cfg(test)]
 #[cfg(all(feature = "postgres", feature = "test-store"))]
 mod player_transaction_tests;
-mod reads;
 mod replication;
 mod running_work;
 mod schemas;
@@ -98,7 +97,7 @@ impl Rewards<SqlxLedger> {
     /// # Cancel safety
     /// After a dropped call, the outcome is unknown.
     pub async fn commit(&self, transaction: PgTransaction<'_>) -> Result<(), RewardError> {
-        Box::pin(transaction::commit(transaction, &self.ledger.connections)).await
+        Box::pin(transaction::commit(transaction, &self.ledger.connections, None)).await
     }
 
     /// Protects a whole transaction with a lease that you hold, and ends the open transactions of its earlier holders.

@@ -10,7 +10,7 @@ use sqlx::postgres::PgTransactionManager;
 use sqlx_core::transaction::TransactionManager as _;
 
 use super::connections::{Connections, Held};
-use super::statements::not_applied;
+use super::leaks::{only_leaks, unless_leaked};
 use super::time_limits::{Deadline, begin_within};
 use super::transaction::LastCommit;
 use super::{SqlxLedger, SqlxTransaction, running_work};
@@ -109,14 +109,8 @@ impl PlayerTransaction {
     fn begin(ledger: &SqlxLedger, player: PlayerId, authority: Authority) -> Call<'_, Self> {
         let deadline = Deadline::after(ledger.transaction_timeout);
         let begin = Box::pin(async move {
-            // Unlike the pool's `begin`, this never continues a leaked transaction.
-            let mut held = ledger.connections.connect_outside_transaction().await?;
-            held.is_reusable = false;
-            let statement = Some(begin_within(ledger.transaction_timeout));
-            let begun = PgTransactionManager::begin(&mut held.connection, statement);
-            begun.await.map_err(not_applied)?;
             let mut begun = Self {
-                held,
+                held: Self::connect_and_begin(ledger).await?,
                 ledger: Arc::clone(&ledger.connections),
                 fence: None,
                 deadline,
@@ -127,6 +121,20 @@ impl PlayerTransaction {
             }
         });
         Box::pin(async move { deadline.enforce(Certainty::NotApplied, begin).await? })
+    }
+
+    /// Unlike the pool's `begin`, this never continues a leaked transaction.
+    async fn connect_and_begin(ledger: &SqlxLedger) -> Result<Held, RewardError> {
+        for _ in 0..ledger.connections.tries() {
+            let mut held = ledger.connections.connect_outside_transaction().await?;
+            held.is_reusable = false;
+            let statement = Some(begin_within(ledger.transaction_timeout));
+            let begun = PgTransactionManager::begin(&mut held.connection, statement);
+            if unless_leaked(begun.await)?.is_some() {
+                return Ok(held);
+            }
+        }
+        Err(only_leaks())
     }
 
     async fn lock(&mut self, player: PlayerId, authority: Authority) -> Result<(), RewardError> {
@@ -157,7 +165,7 @@ impl PlayerTransaction {
     fn commit(mut self) -> Call<'static, ()> {
         Box::pin(async move {
             let connection = &mut *self.held.connection;
-            let committed = match LastCommit::prepare(connection, &self.ledger).await {
+            let committed = match LastCommit::prepare(connection, &self.ledger, None).await {
                 Ok(last) => last.send(PgTransactionManager::commit(connection)).await,
                 Err(error) => Err(error),
             };

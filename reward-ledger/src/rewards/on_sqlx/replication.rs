@@ -6,6 +6,7 @@
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use serde::Deserialize;
 use sqlx::{AssertSqlSafe, PgConnection, Postgres};
 
 use crate::error::Certainty;
@@ -13,11 +14,11 @@ use crate::reward_error::RewardError;
 use crate::store::sql_calls::{failure, quoted};
 
 const FUNCTIONS: &str = include_str!("../../../sql/functions/locks/replication.sql");
-/// Has the body of `ledger_commit_id`, which is that file's first function. A commit then needs no search for its schema,
-/// unless it waits for a standby.
-static COMMIT_ID_AND_ROLE: LazyLock<String> = LazyLock::new(|| {
+/// The columns of [`BeforeCommit`]. They have the body of `ledger_commit_id`, which is that file's first function. A commit
+/// then needs no search for its schema, unless it waits for a standby.
+pub(super) static BEFORE_COMMIT: LazyLock<String> = LazyLock::new(|| {
     let body = FUNCTIONS.split("$$").nth(1).unwrap_or_default();
-    format!("SELECT ({body}), pg_catalog.current_setting('role')")
+    format!("({body}) AS commit_id, pg_catalog.current_setting('role') AS role")
 });
 
 /// What the clones of one ledger have logged about their server's replication.
@@ -53,12 +54,19 @@ pub(super) async fn warnings(connection: &mut PgConnection, schema: &str) -> sql
     query.fetch_all(connection).await
 }
 
-/// The id of an open transaction, if its commit will wait for a standby, and its role. This fails in an aborted transaction.
-pub(super) async fn commit_id_and_role(
-    connection: &mut PgConnection,
-) -> sqlx::Result<(Option<String>, String)> {
-    let statement: &'static str = COMMIT_ID_AND_ROLE.as_str();
-    sqlx::query_as::<Postgres, _>(statement)
-        .fetch_one(connection)
-        .await
+/// What the confirmation of a transaction needs from before its commit.
+#[derive(Deserialize)]
+pub(super) struct BeforeCommit {
+    /// `None` unless the commit will wait for a standby.
+    pub(super) commit_id: Option<String>,
+    pub(super) role: String,
+}
+
+impl BeforeCommit {
+    /// This fails in an aborted transaction.
+    pub(super) async fn read(connection: &mut PgConnection) -> sqlx::Result<Self> {
+        let query = sqlx::query_as::<Postgres, _>(AssertSqlSafe(format!("SELECT {}", *BEFORE_COMMIT)));
+        let (commit_id, role) = query.fetch_one(connection).await?;
+        Ok(Self { commit_id, role })
+    }
 }

@@ -3,14 +3,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use serde::de::DeserializeOwned;
 use sqlx::postgres::{PgDatabaseError, PgSeverity};
 use sqlx::{AssertSqlSafe, FromRow as _, PgConnection, Postgres};
 
 use crate::error::{Cause, Certainty, StorageFailure, StoreError};
 use crate::reward_error::RewardError;
-use crate::store::sql_calls::{self, Arguments, Driver, GRANT_MANY, GrantRequest, failure};
+use crate::rewards::backend::Call;
+use crate::store::documents::{CallName, Fields};
+use crate::store::sql_calls::{self, GRANT_MANY, GrantRequest, Reply, decode, failure};
 use crate::types::RewardResult;
 
+const LEDGER_CALL: &str = "ledger_call($1::text::jsonb)";
 /// The SQLSTATEs of a missing schema, privilege and function.
 const SCHEMA_STATES: [&str; 3] = ["3F000", "42501", "42883"];
 /// The classes of SQLSTATE for the state of a transaction, a rollback, resources, locks, an operator and the system.
@@ -27,6 +31,19 @@ pub(super) const DEADLOCK: &str =
 pub(super) enum Access {
     Read,
     Write,
+}
+
+pub(super) type Arguments<'a> = &'a [Option<&'a str>];
+
+/// The pool's connection, or a transaction.
+pub(super) trait Driver: Send {
+    /// Returns the rows of a function, as JSON.
+    fn call<'a>(
+        &'a mut self,
+        access: Access,
+        function: &'a str,
+        arguments: Arguments<'a>,
+    ) -> Call<'a, Vec<String>>;
 }
 
 /// The arguments of a function.
@@ -107,16 +124,47 @@ pub(super) async fn fetch(
 
 /// Tries a grant or a spend once, with the short waits of `ledger_grant_many`.
 pub(super) async fn send_grant(
-    driver: &mut dyn Driver<RewardError>,
+    driver: &mut dyn Driver,
     request: &GrantRequest,
     blocked: Duration,
 ) -> Result<RewardResult, RewardError> {
-    let rows = driver.write(GRANT_MANY, &[Some(&request.alone(blocked))]).await?;
+    let rows = driver
+        .call(Access::Write, GRANT_MANY, &[Some(&request.alone(blocked))])
+        .await?;
     request.result(rows.first())
 }
 
+/// Tries a refund or a read once. A refund waits up to `wait` for a lock.
+pub(super) async fn send_call<T: DeserializeOwned>(
+    driver: &mut dyn Driver,
+    name: CallName,
+    mut fields: Fields,
+    wait: Duration,
+) -> Result<T, RewardError> {
+    fields.push(("wait", format!("{} ms", wait.as_millis())));
+    let access = if name.writes() {
+        Access::Write
+    } else {
+        Access::Read
+    };
+    let request = sql_calls::request(name, &fields);
+    let rows = driver.call(access, LEDGER_CALL, &[Some(&request)]).await?;
+    match decode(rows.first())? {
+        Reply::Done(result) => Ok(result),
+        Reply::Refused(refusal) => Err(refusal.into()),
+    }
+}
+
 pub(super) fn not_applied(error: sqlx::Error) -> RewardError {
-    failed(Certainty::NotApplied, error)
+    let certainty = Certainty::NotApplied;
+    if has_state(&error, &SCHEMA_STATES) {
+        schema_unusable(certainty, error)
+    } else if has_state(&error, &[IDLE_STATE]) {
+        let failure = Arc::new(StorageFailure::TransactionIdle { source: error.into() });
+        RewardError::Store(StoreError::Unavailable { certainty, failure })
+    } else {
+        failure(certainty, error)
+    }
 }
 
 pub(super) fn not_installed(error: sqlx::Error) -> RewardError {
@@ -132,18 +180,7 @@ pub(super) fn not_kept(error: sqlx::Error) -> RewardError {
         Some(raised) if raised.constraint() == Some("settings") => RewardError::NoBalances {
             problem: raised.message().to_owned(),
         },
-        Some(_) | None => classify(error, Certainty::NotApplied),
-    }
-}
-
-fn failed(certainty: Certainty, error: sqlx::Error) -> RewardError {
-    if has_state(&error, &SCHEMA_STATES) {
-        schema_unusable(certainty, error)
-    } else if has_state(&error, &[IDLE_STATE]) {
-        let failure = Arc::new(StorageFailure::TransactionIdle { source: error.into() });
-        RewardError::Store(StoreError::Unavailable { certainty, failure })
-    } else {
-        failure(certainty, error)
+        Some(_) | None => classify(error),
     }
 }
 
@@ -174,14 +211,13 @@ pub(super) fn not_committed(error: sqlx::Error) -> RewardError {
                 refusal.code()
             ),
         },
-        None => classify(error, Certainty::NotApplied),
+        None => classify(error),
     }
 }
 
-/// `earlier` says whether the call's earlier statements may have committed.
-pub(super) fn classify(error: sqlx::Error, earlier: Certainty) -> RewardError {
+pub(super) fn classify(error: sqlx::Error) -> RewardError {
     if has_state(&error, &[IDLE_STATE]) {
-        return failed(earlier, error);
+        return not_applied(error);
     }
     let Some(raised) = raised(&error) else {
         return failure(Certainty::Unknown, error);
@@ -193,5 +229,5 @@ pub(super) fn classify(error: sqlx::Error, earlier: Certainty) -> RewardError {
         }),
         code => sql_calls::refusal(code, raised.constraint(), raised.message()),
     };
-    refusal.unwrap_or_else(|| failed(earlier, error))
+    refusal.unwrap_or_else(|| not_applied(error))
 }

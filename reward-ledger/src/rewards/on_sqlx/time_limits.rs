@@ -7,6 +7,7 @@ use std::time::Duration;
 use sqlx::{AssertSqlSafe, SqlSafeStr as _, SqlStr};
 use tokio::time::{Instant, timeout};
 
+use super::leaks::REFUSE_LEAK;
 use crate::clock::timer_now;
 use crate::error::{Certainty, StorageFailure, StoreError};
 use crate::reward_error::RewardError;
@@ -19,12 +20,12 @@ pub(super) const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED; \
      WHERE pg_catalog.current_setting('idle_in_transaction_session_timeout') = '0' \
          AND coalesce(pg_catalog.current_setting('transaction_timeout', true), '0') = '0'";
 
-/// Like [`BEGIN`], and limits each statement. The server would otherwise finish one whose connection is closed, and keep
-/// the transaction's locks until then.
+/// Like [`BEGIN`], but fails on a leaked connection, and limits each statement. The server would otherwise finish one whose
+/// connection is closed, and keep the transaction's locks until then.
 pub(super) fn begin_within(limit: Duration) -> SqlStr {
     let ms = i32::try_from(limit.as_millis()).unwrap_or(i32::MAX);
     let statements = format!(
-        "{BEGIN}; SELECT pg_catalog.set_config('statement_timeout', '{ms}', true) \
+        "{BEGIN}; {REFUSE_LEAK}; SELECT pg_catalog.set_config('statement_timeout', '{ms}', true) \
          WHERE pg_catalog.current_setting('statement_timeout')::interval NOT BETWEEN '1 ms' AND '{ms} ms'"
     );
     AssertSqlSafe(statements).into_sql_str()

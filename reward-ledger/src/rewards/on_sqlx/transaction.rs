@@ -3,26 +3,25 @@
 use std::sync::Arc;
 
 use lease_core::Fence;
+use serde::de::DeserializeOwned;
 use sqlx::postgres::PgTransactionManager;
 use sqlx::{Executor as _, PgConnection, PgTransaction};
 use sqlx_core::transaction::TransactionManager as _;
 use tokio::sync::Mutex;
 
 use super::connections::{Connections, bounded};
-use super::replication::commit_id_and_role;
-use super::statements::{DEADLOCK, classify, fetch, not_applied, not_committed, send_grant};
+use super::replication::BeforeCommit;
+use super::statements::{
+    Access, Arguments, DEADLOCK, Driver, classify, fetch, not_applied, not_committed, send_call, send_grant,
+};
 use crate::clock::monotonic_now;
 use crate::error::Certainty;
-use crate::event_id::RewardEventId;
 use crate::reward_error::RewardError;
 use crate::rewards::backend::{Backend, Call};
-use crate::store::sql_calls::{
-    self, Arguments, BLOCKED_MAX, Driver, GrantRequest, RowsFuture, Subject, failure,
-};
-use crate::types::{
-    Authority, Bundle, PartialRefund, PartialRefundResult, PlayerId, Reason, RewardRecord, RewardResult,
-    VoidResult,
-};
+use crate::rewards::exchange::Exchange;
+use crate::store::documents::{CallName, Fields};
+use crate::store::sql_calls::{self, BLOCKED_MAX, GrantRequest, failure};
+use crate::types::{Authority, Bundle, PlayerId, RewardResult};
 
 const LOCK_PLAYER: &str = "ledger_lock_player($1::text)";
 const TAKE_OVER: &str = "ledger_take_over($1, $2::bigint)";
@@ -74,7 +73,7 @@ impl<'a> SqlxTransaction<'a> {
     ) -> Result<Vec<String>, RewardError> {
         let schema = self.ledger.schemas.find_current(connection).await?;
         let rows = fetch(connection, &schema, function, arguments).await;
-        rows.map_err(|error| classify(error, Certainty::NotApplied))
+        rows.map_err(classify)
     }
 
     /// A failed statement would abort the transaction, and sqlx reports the commit of an aborted transaction as a success.
@@ -97,10 +96,6 @@ impl<'a> SqlxTransaction<'a> {
         let ended = connection.execute(end).await;
         ended.map_err(unknown)?;
         rows
-    }
-
-    async fn void(&self, subject: Subject<'_>, reason: &Reason) -> Result<VoidResult, RewardError> {
-        sql_calls::void(&mut self.clone(), subject, reason, Some(BLOCKED_MAX)).await
     }
 }
 
@@ -128,27 +123,21 @@ impl Backend for SqlxTransaction<'_> {
             }
         })
     }
+}
 
-    fn refund_event(&self, player: PlayerId, event: RewardEventId, reason: Reason) -> Call<'_, VoidResult> {
-        let player = player.to_string();
-        Box::pin(async move { self.void(Subject::Event(&player, event.as_str()), &reason).await })
-    }
-
-    fn refund_source(&self, source_key: String, reason: Reason) -> Call<'_, VoidResult> {
-        Box::pin(async move { self.void(Subject::Source(&source_key), &reason).await })
-    }
-
-    fn refund_part(&self, refund: PartialRefund) -> Call<'_, PartialRefundResult> {
-        Box::pin(async move { sql_calls::refund_part(&mut self.clone(), &refund, Some(BLOCKED_MAX)).await })
-    }
-
-    fn reward(&self, player: PlayerId, event: RewardEventId) -> Call<'_, Option<RewardRecord>> {
-        Box::pin(async move { sql_calls::get(&mut self.clone(), &player.to_string(), event.as_str()).await })
+impl Exchange for SqlxTransaction<'_> {
+    fn exchange<T: DeserializeOwned + Send + 'static>(&self, name: CallName, fields: Fields) -> Call<'_, T> {
+        Box::pin(async move { send_call(&mut self.clone(), name, fields, BLOCKED_MAX).await })
     }
 }
 
-impl Driver<RewardError> for SqlxTransaction<'_> {
-    fn call<'a>(&'a mut self, function: &'a str, arguments: Arguments<'a>) -> RowsFuture<'a, RewardError> {
+impl Driver for SqlxTransaction<'_> {
+    fn call<'a>(
+        &'a mut self,
+        _: Access,
+        function: &'a str,
+        arguments: Arguments<'a>,
+    ) -> Call<'a, Vec<String>> {
         Box::pin(self.run_in_savepoint(function, arguments))
     }
 }
@@ -164,12 +153,13 @@ fn check_open(connection: &PgConnection) -> Result<(), RewardError> {
     }
 }
 
-/// Commits, and confirms the commit if it waits for a standby.
+/// Commits, and confirms the commit if it waits for a standby. `known` is from the transaction's last statement.
 pub(super) async fn commit(
     mut transaction: PgTransaction<'_>,
     ledger: &Connections,
+    known: Option<BeforeCommit>,
 ) -> Result<(), RewardError> {
-    let last = LastCommit::prepare(&mut transaction, ledger).await?;
+    let last = LastCommit::prepare(&mut transaction, ledger, known).await?;
     last.send(transaction.commit()).await
 }
 
@@ -186,10 +176,14 @@ impl LastCommit {
     pub(super) async fn prepare(
         connection: &mut PgConnection,
         ledger: &Connections,
+        known: Option<BeforeCommit>,
     ) -> Result<Self, RewardError> {
         check_open(connection)?;
-        // This also refuses an aborted transaction, whose commit sqlx would report as a success.
-        let (commit_id, role) = commit_id_and_role(connection).await.map_err(not_applied)?;
+        let BeforeCommit { commit_id, role } = match known {
+            Some(known) => known,
+            // This also refuses an aborted transaction, whose commit sqlx would report as a success.
+            None => BeforeCommit::read(connection).await.map_err(not_applied)?,
+        };
         let Some(commit_id) = commit_id else {
             return Ok(Self::StoresTheWork);
         };

@@ -2,15 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::{RemoteLedger, replies};
-use crate::event_id::RewardEventId;
-use crate::rewards::backend::{Backend, Call, Reads};
-use crate::types::{
-    Amounts, Authority, Bundle, Claim, ClaimId, HistoryPage, Item, PartialRefund, PartialRefundResult,
-    PlayerId, Reason, RewardRecord, RewardResult, VoidResult,
-};
+use super::RemoteLedger;
+use crate::rewards::backend::{Backend, Call};
+use crate::rewards::exchange::Exchange;
+use crate::store::documents::{self, CallName, Fields};
+use crate::types::{Authority, Bundle, Claim, RewardResult};
 
 impl Backend for RemoteLedger {
     fn apply<'a>(&'a self, bundle: &'a Bundle, authority: Authority) -> Call<'a, RewardResult> {
@@ -20,75 +19,43 @@ impl Backend for RemoteLedger {
             } else {
                 "grants"
             };
-            let reply: replies::Reward = self
+            let reply: documents::Reward = self
                 .post(self.url(route, &[]), request(bundle, &authority))
                 .await?;
             Ok(reply.into_result(&authority))
         })
     }
+}
 
-    fn refund_event(&self, player: PlayerId, event: RewardEventId, reason: Reason) -> Call<'_, VoidResult> {
-        let url = self.url("rewards/-/-/void", &[player_id(player), event_id(&event)]);
-        let reply = self.post::<replies::Refund>(url, json!({ "reason": reason.as_str() }));
-        Box::pin(async { Ok(reply.await?.into()) })
-    }
-
-    fn refund_source(&self, source_key: String, reason: Reason) -> Call<'_, VoidResult> {
-        let body = json!({ "source_key": source_key, "reason": reason.as_str() });
-        let reply = self.post::<replies::Refund>(self.url("refunds", &[]), body);
-        Box::pin(async { Ok(reply.await?.into()) })
-    }
-
-    fn refund_part(&self, refund: PartialRefund) -> Call<'_, PartialRefundResult> {
-        let body = json!({
-            "source_key": refund.source_key,
-            "refunded": refund.refunded.to_string(),
-            "price": refund.price.to_string(),
-            "reason": refund.reason.as_str(),
-        });
-        let reply = self.post::<replies::PartialRefund>(self.url("partial-refunds", &[]), body);
-        Box::pin(async { Ok(reply.await?.into()) })
-    }
-
-    fn reward(&self, player: PlayerId, event: RewardEventId) -> Call<'_, Option<RewardRecord>> {
-        let url = self.url("rewards/-/-", &[player_id(player), event_id(&event)]);
-        Box::pin(async {
-            match self.get::<replies::Record>(url).await? {
-                Err(problem) if problem.is_missing("event") => Ok(None),
-                reply => Ok(Some(reply?.into())),
+impl Exchange for RemoteLedger {
+    fn exchange<T: DeserializeOwned + Send + 'static>(&self, name: CallName, fields: Fields) -> Call<'_, T> {
+        let has_source_key = fields.iter().any(|(field, _)| *field == "source_key");
+        let route = match name {
+            CallName::Void if has_source_key => "refunds",
+            CallName::Void => "rewards/-/-/void",
+            CallName::RefundPart => "partial-refunds",
+            CallName::RetryOwed => "refunds/retry",
+            CallName::Get if has_source_key => "rewards",
+            CallName::Get => "rewards/-/-",
+            CallName::Balance => "players/-/balances/-",
+            CallName::Balances => "players/-/balances",
+            CallName::History => "players/-/history",
+        };
+        Box::pin(async move {
+            if name.writes() {
+                let is_in_route = |field: &str| route.contains("/-") && field != "reason";
+                let (ids, body): (Fields, Fields) =
+                    fields.into_iter().partition(|(field, _)| is_in_route(field));
+                return self.post(self.url(route, &ids), Value::from_iter(body)).await;
+            }
+            match self.get(self.url(route, &fields)).await? {
+                Err(problem) if problem.is_missing("event") => {
+                    serde_json::from_value(Value::Null).map_err(|_| problem.into())
+                }
+                reply => Ok(reply?),
             }
         })
     }
-}
-
-impl Reads for RemoteLedger {
-    fn balance(&self, player: PlayerId, item: Item) -> Call<'_, i64> {
-        let url = self.url(
-            "players/-/balances/-",
-            &[player_id(player), ("item", item.to_string())],
-        );
-        Box::pin(async { Ok(self.get::<replies::Balance>(url).await??.into()) })
-    }
-
-    fn balances(&self, player: PlayerId) -> Call<'_, Amounts> {
-        let url = self.url("players/-/balances", &[player_id(player)]);
-        Box::pin(async { Ok(self.get::<replies::Balances>(url).await??.into()) })
-    }
-
-    fn history(&self, player: PlayerId, before: Option<ClaimId>, limit: usize) -> Call<'_, HistoryPage> {
-        let mut query = vec![player_id(player), ("limit", limit.to_string())];
-        query.extend(before.map(|id| ("before", id.to_string())));
-        let url = self.url("players/-/history", &query);
-        Box::pin(async { Ok(self.get::<replies::History>(url).await??.into()) })
-    }
-}
-
-fn player_id(player: PlayerId) -> (&'static str, String) {
-    ("player_id", player.to_string())
-}
-
-fn event_id(event: &RewardEventId) -> (&'static str, String) {
-    ("reward_event_id", event.to_string())
 }
 
 /// The body of a grant or a spend.
@@ -106,7 +73,8 @@ fn request(bundle: &Bundle, authority: &Authority) -> Value {
         fields.insert("cost", json!(cost));
     }
     if let Some(first) = bundle.claims().first() {
-        fields.extend([player_id(first.player), event_id(&first.event)].map(|(name, id)| (name, json!(id))));
+        fields.insert("player_id", json!(first.player.to_string()));
+        fields.insert("reward_event_id", json!(first.event.as_str()));
         fields.insert("metadata", json!(first.extras.metadata));
         if let Some(ordered) = &first.extras.ordered_cost {
             fields.insert("cost", ordered.to_json());

@@ -3,7 +3,6 @@
 mod calls;
 mod failures;
 mod problem;
-mod replies;
 #[cfg(test)]
 #[cfg(feature = "service")]
 mod tests;

@@ -32,7 +32,7 @@ use crate::store::{
 use crate::types::{
     Amounts, AttemptId, Claim, ClaimId, FenceState, Item, OrderId, PartialRefundResult, PaymentAttempt,
     PaymentStart, PlayerId, PlayerIdType, Receipt, RewardRecord, RewardResult, Seal, Settings, Settled,
-    SourceVoid, UnixMillis, Void, VoidResult,
+    SourceVoid, UnixMillis, Void, VoidResult, VoidSubject,
 };
 
 const REPAIRED: &str = "the ledger has repaired damaged or missing files since it was opened; check its disk";
@@ -137,7 +137,9 @@ impl<S: RowStore> Store for S {
     }
 
     fn void_source(&self, void: SourceVoid) -> StoreFuture<'_, SourceVoidOutcome> {
-        with_grants(self, void, |it, void, grants| it.void_source(void, grants))
+        with_grants(self, void.source_key.clone(), move |it, grants| {
+            it.void_source(&void, grants)
+        })
     }
 
     fn rest_of_bundles(&self, receipts: Vec<Receipt>) -> StoreFuture<'_, Vec<Vec<Receipt>>> {
@@ -397,19 +399,29 @@ impl<S: RowStore> Store for S {
     }
 
     fn refund_source(&self, void: SourceVoid) -> StoreFuture<'_, Decided<VoidResult>> {
-        with_grants(self, void, |it, void, grants| it.refund_source(void, grants))
+        with_grants(self, void.source_key.clone(), move |it, grants| {
+            it.refund_source(&void, grants)
+        })
     }
 
     fn refund_part(&self, request: PartialRefundRequest) -> StoreFuture<'_, Decided<PartialRefundResult>> {
         self.serve(move |it| it.refund_part(&request))
     }
 
-    fn reward(
-        &self,
-        player: PlayerId,
-        event: RewardEventId,
-    ) -> StoreFuture<'_, Decided<Option<RewardRecord>>> {
-        self.query(move |it| it.reward(player, &event))
+    fn retry_owed(&self, subject: VoidSubject) -> StoreFuture<'_, Decided<VoidResult>> {
+        match subject {
+            VoidSubject::Event(player, event) => {
+                self.query(move |it| it.retry_owed(&it.entries(player, &event)?))
+            }
+            VoidSubject::SourceKey(key) => with_grants(self, key, |it, grants| it.retry_owed(grants)),
+        }
+    }
+
+    fn reward(&self, subject: VoidSubject) -> StoreFuture<'_, Decided<Option<RewardRecord>>> {
+        self.query(move |it| match &subject {
+            VoidSubject::Event(player, event) => it.reward(*player, event),
+            VoidSubject::SourceKey(key) => it.purchase(key),
+        })
     }
 
     fn balance(&self, player: PlayerId, item: Item) -> StoreFuture<'_, Decided<i64>> {
@@ -456,15 +468,15 @@ impl<S: RowStore> Store for S {
 /// Searches for a source key's grants in short transactions, and calls `finish` in the one that completes the search.
 fn with_grants<T: Send + 'static>(
     store: &impl RowStore,
-    void: SourceVoid,
-    finish: fn(&mut Transaction<'_>, &SourceVoid, &[Receipt]) -> Result<T, StorageFailure>,
+    source_key: String,
+    finish: impl Fn(&mut Transaction<'_>, &[Receipt]) -> Result<T, StorageFailure> + Clone + Send + 'static,
 ) -> StoreFuture<'_, T> {
     Box::pin(async move {
         let mut search = None;
         loop {
-            let (void, unfinished) = (void.clone(), search.take());
-            let step = store.serve(move |it| match it.search_source(&void.source_key, unfinished)? {
-                ControlFlow::Break(grants) => finish(it, &void, &grants).map(ControlFlow::Break),
+            let (key, finish, unfinished) = (source_key.clone(), finish.clone(), search.take());
+            let step = store.serve(move |it| match it.search_source(&key, unfinished)? {
+                ControlFlow::Break(grants) => finish(it, &grants).map(ControlFlow::Break),
                 ControlFlow::Continue(search) => Ok(ControlFlow::Continue(search)),
             });
             match step.await? {

@@ -33,7 +33,7 @@ use crate::store::{
 use crate::types::{
     Amounts, AttemptId, Claim, ClaimId, FenceState, Item, OrderId, PartialRefundResult, PaymentAttempt,
     PaymentStart, PlayerId, PlayerIdType, Receipt, RewardRecord, RewardResult, Settings, Settled, SourceVoid,
-    UnixMillis, Void, VoidResult,
+    UnixMillis, Void, VoidResult, VoidSubject,
 };
 
 /// The sequence may be behind the stored rows.
@@ -88,7 +88,8 @@ impl Store for PostgresStore {
         refund_source(void: SourceVoid) -> Decided<VoidResult> = Write, rewards::refund_source;
         refund_part(request: PartialRefundRequest) -> Decided<PartialRefundResult> =
             Write, rewards::refund_part;
-        reward(player: PlayerId, event: RewardEventId) -> Decided<Option<RewardRecord>> = Read, rewards::get;
+        retry_owed(subject: VoidSubject) -> Decided<VoidResult> = Write, rewards::retry_owed;
+        reward(subject: VoidSubject) -> Decided<Option<RewardRecord>> = Read, rewards::get;
         balance(player: PlayerId, item: Item) -> Decided<i64> = Read, balances::one;
         balances(player: PlayerId) -> Decided<Amounts> = Read, balances::all;
         history_end(player: PlayerId) -> HistoryPosition = Read, lookup::history_end;

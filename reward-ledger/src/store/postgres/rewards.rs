@@ -1,108 +1,86 @@
-//! The refunds and reads of [`Rewards`](crate::Rewards), through the SQL functions that the other clients use.
+//! The refunds and reads of [`Rewards`](crate::Rewards), through `ledger_call`, as in the other clients.
 
 use std::error::Error as _;
 
-use tokio_postgres::types::ToSql;
+use serde::de::DeserializeOwned;
 
-use super::decode::{Decoded, column};
+use super::decode::column;
 use super::link::Link;
-use super::transaction_error::{TransactionError, failed};
-use crate::event_id::RewardEventId;
+use super::transaction_error::{TransactionError, raised_failure};
 use crate::reward_error::RewardError;
-use crate::store::sql_calls::{self, ACTION, Arguments, Driver, RowsFuture, Subject, refusal};
+use crate::store::documents::{self, CallName, Fields};
+use crate::store::sql_calls::{self, ACTION, Reply, decode, refusal};
 use crate::store::{Decided, PartialRefundRequest};
-use crate::types::{PartialRefundResult, PlayerId, RewardRecord, SourceVoid, Void, VoidResult};
+use crate::types::{PartialRefundResult, RewardRecord, SourceVoid, Void, VoidResult, VoidSubject};
 
-/// Returns the ledger's schema and the store's search path. The wallet function then gets the session's defaults.
-const ENTER: &str = "SAVEPOINT reward_call; \
-     SELECT relnamespace::regnamespace, current_setting('search_path') FROM pg_class WHERE oid = 'reward_claim'::regclass; \
-     SET LOCAL enable_seqscan TO DEFAULT; SET LOCAL enable_bitmapscan TO DEFAULT; SET LOCAL enable_hashjoin TO DEFAULT; \
-     SET LOCAL enable_mergejoin TO DEFAULT; SET LOCAL plan_cache_mode TO DEFAULT; SET LOCAL search_path TO DEFAULT";
-const LEAVE: &str = "SELECT set_config('search_path', $1, true)";
+/// The wallet function gets the session's defaults, which a null value restores, and the store then gets its search path back.
+/// The pool decides whether to try again after a lock timeout.
+const CALL: &str = "SELECT ledger_call($1::text::jsonb || jsonb_build_object('wait', current_setting('lock_timeout')))::text, \
+       set_config('search_path', path, true) \
+     FROM (SELECT current_setting('search_path') AS path, set_config('search_path', NULL, true), \
+       set_config('enable_seqscan', NULL, true), set_config('enable_bitmapscan', NULL, true), \
+       set_config('enable_hashjoin', NULL, true), set_config('enable_mergejoin', NULL, true), \
+       set_config('plan_cache_mode', NULL, true)) entered";
 
-/// Calls a public function as an application would. A refusal leaves the transaction usable.
-struct Caller<'a>(&'a Link);
+type Answer<T> = Result<Decided<T>, TransactionError>;
 
-enum CallError {
-    Refused(RewardError),
-    /// The pool decides whether to try again, as it does for a void's lock timeout.
-    Failed(TransactionError),
+pub(super) async fn refund_event(link: &Link, void: &Void) -> Answer<VoidResult> {
+    let subject = VoidSubject::Event(void.player, void.event.clone());
+    refund(
+        link,
+        CallName::Void,
+        documents::void_fields(&subject, &void.reason),
+    )
+    .await
 }
 
-pub(super) async fn refund_event(link: &Link, void: &Void) -> Result<Decided<VoidResult>, TransactionError> {
-    let player = void.player.to_string();
-    let subject = Subject::Event(&player, void.event.as_str());
-    split(sql_calls::void(&mut Caller(link), subject, &void.reason, None).await)
+pub(super) async fn refund_source(link: &Link, void: &SourceVoid) -> Answer<VoidResult> {
+    let subject = VoidSubject::SourceKey(void.source_key.clone());
+    refund(
+        link,
+        CallName::Void,
+        documents::void_fields(&subject, &void.reason),
+    )
+    .await
 }
 
-pub(super) async fn refund_source(
-    link: &Link,
-    void: &SourceVoid,
-) -> Result<Decided<VoidResult>, TransactionError> {
-    let subject = Subject::Source(&void.source_key);
-    split(sql_calls::void(&mut Caller(link), subject, &void.reason, None).await)
+pub(super) async fn retry_owed(link: &Link, subject: &VoidSubject) -> Answer<VoidResult> {
+    refund(link, CallName::RetryOwed, documents::subject_fields(subject)).await
 }
 
-pub(super) async fn refund_part(
-    link: &Link,
-    request: &PartialRefundRequest,
-) -> Result<Decided<PartialRefundResult>, TransactionError> {
-    split(sql_calls::refund_part(&mut Caller(link), &request.refund, None).await)
+async fn refund(link: &Link, name: CallName, fields: Fields) -> Answer<VoidResult> {
+    Ok(call::<documents::Refund>(link, name, fields)
+        .await?
+        .map(Into::into))
 }
 
-pub(super) async fn get(
-    link: &Link,
-    (player, event): &(PlayerId, RewardEventId),
-) -> Result<Decided<Option<RewardRecord>>, TransactionError> {
-    split(sql_calls::get(&mut Caller(link), &player.to_string(), event.as_str()).await)
+pub(super) async fn refund_part(link: &Link, request: &PartialRefundRequest) -> Answer<PartialRefundResult> {
+    let fields = documents::refund_fields(&request.refund);
+    let result = call::<documents::PartialRefund>(link, CallName::RefundPart, fields).await?;
+    Ok(result.map(Into::into))
 }
 
-impl Driver<CallError> for Caller<'_> {
-    fn call<'a>(&'a mut self, function: &'a str, arguments: Arguments<'a>) -> RowsFuture<'a, CallError> {
-        Box::pin(async move {
-            let rows = call(self.0, function, arguments).await;
-            rows.map_err(CallError::Failed)?.map_err(CallError::Refused)
-        })
-    }
+pub(super) async fn get(link: &Link, subject: &VoidSubject) -> Answer<Option<RewardRecord>> {
+    let fields = documents::subject_fields(subject);
+    let result = call::<Option<documents::Record>>(link, CallName::Get, fields).await?;
+    Ok(result.map(|record| record.map(Into::into)))
 }
 
-impl From<RewardError> for CallError {
-    fn from(refusal: RewardError) -> Self {
-        Self::Refused(refusal)
-    }
-}
-
-fn split<T>(result: Result<T, CallError>) -> Result<Decided<T>, TransactionError> {
-    match result {
-        Ok(value) => Ok(Ok(value)),
-        Err(CallError::Refused(refusal)) => Ok(Err(refusal)),
-        Err(CallError::Failed(error)) => Err(error),
-    }
-}
-
-async fn call(
-    link: &Link,
-    function: &str,
-    arguments: Arguments<'_>,
-) -> Result<Decided<Vec<String>>, TransactionError> {
-    let entered = link.last_row(ACTION, ENTER).await?;
-    let found = entered.get(0).zip(entered.get(1));
-    let (schema, path) = found.ok_or_else(|| failed(ACTION, "the server returned no schema"))?;
-    let params = Vec::from_iter(arguments.iter().map(|text| text as &(dyn ToSql + Sync)));
-    match link
-        .rows(ACTION, &sql_calls::statement(schema, function), &params)
-        .await
-    {
-        Ok(rows) => {
-            link.rows(ACTION, LEAVE, &[&path]).await?;
-            let texts: Decoded<Vec<String>> = rows.iter().map(|row| column(row, 0)).collect();
-            Ok(Ok(texts?))
+/// A refusal leaves the transaction usable.
+async fn call<T: DeserializeOwned>(link: &Link, name: CallName, fields: Fields) -> Answer<T> {
+    let rows = link
+        .rows(ACTION, CALL, &[&sql_calls::request(name, &fields)])
+        .await?;
+    let text: Option<String> = rows.first().map(|row| column(row, 0)).transpose()?;
+    match decode(text.as_ref()) {
+        Ok(Reply::Done(result)) => Ok(Ok(result)),
+        Ok(Reply::Refused(it)) => {
+            match raised_failure(ACTION, &it.code, it.constraint.as_deref(), &it.message) {
+                Some(failure) => Err(failure.into()),
+                None => Ok(Err(it.into())),
+            }
         }
-        Err(error) => {
-            let refusal = raised_refusal(&error).ok_or(error)?;
-            link.run(ACTION, "ROLLBACK TO reward_call").await?;
-            Ok(Err(refusal))
-        }
+        Err(error) => Ok(Err(error)),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::error::Error;
 
-use tokio_postgres::error::{DbError, Severity, SqlState};
+use tokio_postgres::error::{Severity, SqlState};
 
 use crate::error::{Cause, StorageFailure};
 use crate::store::corrupt;
@@ -28,44 +28,14 @@ impl TransactionError {
     /// Sorts an error of any statement but a commit.
     pub(super) fn of(action: &'static str, error: tokio_postgres::Error) -> Self {
         let code = error.code().cloned();
-        // What the ledger's own functions raise.
-        let raised = error
-            .as_db_error()
-            .map(|error| (error.code().code(), error.constraint()));
-        let message = || error.as_db_error().map_or("", DbError::message).to_owned();
-        match raised {
-            Some(("55000", Some("import"))) => return StorageFailure::ImportUnfinished.into(),
-            Some(("55000", Some(name @ ("fsync" | "synchronous_commit")))) => {
-                let setting = if name == "fsync" {
-                    "fsync"
-                } else {
-                    "synchronous_commit"
-                };
-                return StorageFailure::UnsafeSetting { setting }.into();
-            }
-            Some(("55000", Some("sequence"))) => {
-                return StorageFailure::SequenceBehind { message: message() }.into();
-            }
-            Some(("55000", Some("loaded_dump"))) => {
-                return StorageFailure::LoadedDump { problem: message() }.into();
-            }
-            Some(("23514", Some("player_id"))) => return StorageFailure::PlayerIdTypeChanged.into(),
-            Some(("55000" | "42501", Some("settings"))) => {
-                return StorageFailure::SettingRefused { problem: message() }.into();
-            }
-            Some(("55000", Some("destination"))) => {
-                return StorageFailure::NoDestination { problem: message() }.into();
-            }
-            Some(("55000", Some("wallet_function" | "balances"))) => {
-                return StorageFailure::WalletBroken { problem: message() }.into();
-            }
-            Some(("FN003" | "FN008" | "FN010", _) | ("55000", Some("spends")))
-                if action == super::outbox::CREDIT_WALLET =>
-            {
-                return StorageFailure::SpendNotVoided { problem: message() }.into();
-            }
-            Some(("XX001", _)) => return corrupt("ledger", "of this request", error).into(),
-            Some(_) | None => {}
+        let raised = error.as_db_error();
+        if let Some(failure) =
+            raised.and_then(|it| raised_failure(action, it.code().code(), it.constraint(), it.message()))
+        {
+            return failure.into();
+        }
+        if code == Some(SqlState::DATA_CORRUPTED) {
+            return corrupt("ledger", "of this request", error).into();
         }
         let failure = failed(action, error);
         match code {
@@ -102,6 +72,35 @@ impl TransactionError {
         let (Self::Overtaken(failure) | Self::Lost(failure) | Self::Refused(failure)) = self;
         failure
     }
+}
+
+/// The failure that an error of the ledger's own functions stands for.
+pub(super) fn raised_failure(
+    action: &str,
+    code: &str,
+    constraint: Option<&str>,
+    message: &str,
+) -> Option<StorageFailure> {
+    let problem = message.to_owned();
+    Some(match (code, constraint) {
+        ("55000", Some("import")) => StorageFailure::ImportUnfinished,
+        ("55000", Some("fsync")) => StorageFailure::UnsafeSetting { setting: "fsync" },
+        ("55000", Some("synchronous_commit")) => StorageFailure::UnsafeSetting {
+            setting: "synchronous_commit",
+        },
+        ("55000", Some("sequence")) => StorageFailure::SequenceBehind { message: problem },
+        ("55000", Some("loaded_dump")) => StorageFailure::LoadedDump { problem },
+        ("23514", Some("player_id")) => StorageFailure::PlayerIdTypeChanged,
+        ("55000" | "42501", Some("settings")) => StorageFailure::SettingRefused { problem },
+        ("55000", Some("destination")) => StorageFailure::NoDestination { problem },
+        ("55000", Some("wallet_function" | "balances")) => StorageFailure::WalletBroken { problem },
+        ("FN003" | "FN008" | "FN010", _) | ("55000", Some("spends"))
+            if action == super::outbox::CREDIT_WALLET =>
+        {
+            StorageFailure::SpendNotVoided { problem }
+        }
+        _ => return None,
+    })
 }
 
 pub(super) fn failed(action: &'static str, error: impl Into<Cause>) -> StorageFailure {

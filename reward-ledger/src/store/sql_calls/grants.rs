@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serde::Deserialize;
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer};
 use serde_json::{Value, json};
 
-use super::{amounts, blocked_error, decode, failure, refusal, resource_text};
+use super::{Refusal, blocked_error, decode, failure, resource_text};
 use crate::error::Certainty;
 use crate::store::Decided;
 use crate::types::{
@@ -26,11 +27,7 @@ pub(crate) struct GrantRequest {
 #[derive(Deserialize)]
 #[serde(untagged)]
 enum GrantRow {
-    Refused {
-        error_code: String,
-        error_constraint: Option<String>,
-        error_message: String,
-    },
+    Refused(Refusal),
     Done {
         outcome: RewardOutcome,
         claim_id: Option<ClaimId>,
@@ -136,18 +133,7 @@ impl GrantRequest {
                     split,
                 })
             }
-            GrantRow::Refused {
-                error_code,
-                error_constraint,
-                error_message,
-            } => {
-                let refusal = refusal(&error_code, error_constraint.as_deref(), &error_message);
-                Err(refusal.unwrap_or_else(|| {
-                    // The statement succeeded, so neither the pool nor the server has logged this.
-                    tracing::warn!(cause = error_message, "the database refused a request");
-                    failure(Certainty::NotApplied, error_message)
-                }))
-            }
+            GrantRow::Refused(refusal) => Err(refusal.into()),
             GrantRow::Other { outcome } if outcome == "blocked" => Err(blocked_error()),
             GrantRow::Other { outcome } => Err(failure(
                 Certainty::Unknown,
@@ -155,4 +141,14 @@ impl GrantRequest {
             )),
         }
     }
+}
+
+/// Reads null, or an object whose values are decimal strings.
+fn amounts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Amounts, D::Error> {
+    let texts = Option::<BTreeMap<String, String>>::deserialize(deserializer)?;
+    let mut amounts = Amounts::new();
+    for (item, text) in texts.unwrap_or_default() {
+        amounts.insert(item, text.parse().map_err(D::Error::custom)?);
+    }
+    Ok(amounts)
 }

@@ -33,8 +33,9 @@ use crate::reward_error::RewardError;
 use crate::rewards::Rewards;
 use crate::rewards::backend::Backend as _;
 use crate::rewards::leases::PlayerLeases;
+use crate::rewards::on_sqlx::statements::{Access, Arguments, Driver as _};
 use crate::rewards::trace::{Subject, Trace};
-use crate::store::sql_calls::{Arguments, DEFAULT_SCHEMA, Driver as _, decode};
+use crate::store::sql_calls::{DEFAULT_SCHEMA, decode};
 use crate::types::OrderId;
 use crate::types::missing_value::check_complete;
 use crate::types::payment_details::check_name;
@@ -263,7 +264,7 @@ impl Checkout {
             .ledger
             .connect()
             .await?
-            .call(function, arguments)
+            .call(Access::Read, function, arguments)
             .await?;
         let listed = rows.iter().map(|row| decode::<Listed>(Some(row)));
         listed.map(|row| row.map(|row| row.payment)).collect()

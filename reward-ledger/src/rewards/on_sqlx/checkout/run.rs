@@ -19,9 +19,11 @@ use super::results::{CheckoutAttempt, CheckoutOutcome, CheckoutResult};
 use crate::error::{Cause, Certainty};
 use crate::reward_error::RewardError;
 use crate::rewards::on_sqlx::connections::bounded;
-use crate::rewards::on_sqlx::running_work;
-use crate::rewards::on_sqlx::statements::{classify, fetch, not_applied, raised};
+use crate::rewards::on_sqlx::leaks::{only_leaks, unless_leaked};
+use crate::rewards::on_sqlx::replication::BEFORE_COMMIT;
+use crate::rewards::on_sqlx::statements::{classify, fetch, raised};
 use crate::rewards::on_sqlx::time_limits::begin_within;
+use crate::rewards::on_sqlx::{running_work, transaction};
 use crate::store::sql_calls::{decode, failure, resource_text};
 
 /// A stale token gives null, which is not a row.
@@ -225,27 +227,35 @@ impl Run {
     }
 
     async fn transact(&mut self, request: &Request) -> Result<Decision, Cause> {
-        let connections = &self.checkout.rewards.ledger.connections;
-        let mut held = bounded(Box::pin(connections.connect_outside_transaction())).await?;
-        // The pool's hooks may have selected another tenant, whose order of the same id must not be charged.
-        if self.is_detached.load(Ordering::Relaxed)
-            && request.finding.result.is_none()
-            && !request.record_failed
-        {
-            return Err("nothing was started, because the call was dropped".into());
+        let connections = Arc::clone(&self.checkout.rewards.ledger.connections);
+        for _ in 0..connections.tries() {
+            let mut held = bounded(Box::pin(connections.connect_outside_transaction())).await?;
+            // The pool's hooks may have selected another tenant, whose order of the same id must not be charged.
+            if self.is_detached.load(Ordering::Relaxed)
+                && request.finding.result.is_none()
+                && !request.record_failed
+            {
+                return Err("nothing was started, because the call was dropped".into());
+            }
+            let transaction = Box::pin(self.transact_on(&mut held.connection, request));
+            let result = timeout(TRANSACTION_TIMEOUT, transaction).await;
+            let result = result.unwrap_or_else(|elapsed| Err(failure(Certainty::Unknown, elapsed).into()));
+            held.is_reusable = result
+                .as_ref()
+                .map_or_else(|error| !is_interruption(error), Option::is_some);
+            if let Some(decision) = result? {
+                return Ok(decision);
+            }
         }
-        let transaction = Box::pin(self.transact_on(&mut held.connection, request));
-        let result = timeout(TRANSACTION_TIMEOUT, transaction).await;
-        let result = result.unwrap_or_else(|elapsed| Err(failure(Certainty::Unknown, elapsed).into()));
-        held.is_reusable = !result.as_ref().is_err_and(is_interruption);
-        result
+        Err(only_leaks().into())
     }
 
+    /// `None` means that the connection is leaked, and that nothing ran.
     async fn transact_on(
         &mut self,
         connection: &mut PgConnection,
         request: &Request,
-    ) -> Result<Decision, Cause> {
+    ) -> Result<Option<Decision>, Cause> {
         let Checkout {
             rewards,
             callbacks,
@@ -254,7 +264,9 @@ impl Run {
         let (fence, connections) = (self.fence.clone(), &rewards.ledger.connections);
         let (name, token) = (resource_text(&fence.resource)?, fence.token.get().to_string());
         let begin = connection.begin_with(begin_within(TRANSACTION_TIMEOUT));
-        let mut tx = begin.await.map_err(not_applied)?;
+        let Some(mut tx) = unless_leaked(begin.await)? else {
+            return Ok(None);
+        };
         let schema = bounded(connections.schemas.find_current(&mut tx)).await?;
         // A reply is stored under a stale token too.
         let allow_stale = request.finding.result.is_some().to_string();
@@ -266,8 +278,10 @@ impl Run {
             self.priced_by = task::try_id();
         }
         let json = request.json(&terms, self.price.as_ref())?;
-        let rows = call(&mut tx, &schema, STEP, [name, &token, &json]).await?;
+        let step = format!("{STEP} decided, LATERAL (SELECT decided.*, {})", *BEFORE_COMMIT);
+        let rows = call(&mut tx, &schema, &step, [name, &token, &json]).await?;
         let decision: Decision = decode(rows.first())?;
+        let mut before_commit = None;
         match (decision.step, &decision.payment) {
             (Step::Record, Some(attempt)) => {
                 self.performed = Some(Step::Record);
@@ -277,10 +291,11 @@ impl Run {
                 let record = callbacks.record_decline(&mut tx, attempt);
                 running_work::run(Arc::clone(connections), record).await?;
             }
-            _ => {}
+            // No callback follows the step, so none can have aborted the transaction.
+            _ => before_commit = Some(decode(rows.first())?),
         }
-        bounded(rewards.commit(tx)).await?;
-        Ok(decision)
+        bounded(Box::pin(transaction::commit(tx, connections, before_commit))).await?;
+        Ok(Some(decision))
     }
 
     /// Without the lease, the order can have changed. In the task that continues a dropped call, the pool's hooks may
@@ -298,7 +313,7 @@ async fn call(
 ) -> Result<Vec<String>, RewardError> {
     bounded(async {
         let rows = fetch(tx, schema, function, &arguments.map(Some)).await;
-        rows.map_err(|error| classify(error, Certainty::NotApplied))
+        rows.map_err(classify)
     })
     .await
 }

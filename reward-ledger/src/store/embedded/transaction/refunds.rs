@@ -33,7 +33,10 @@ impl Transaction<'_> {
             return Ok(Err(RewardError::NoBalances { problem }));
         }
         if read_source_void(&self.rows, key)?.is_some() {
-            return Ok(Ok(PartialRefundResult::new(RewardOutcome::Voided)));
+            return Ok(Ok(PartialRefundResult::new(
+                RewardOutcome::Voided,
+                first.as_ref(),
+            )));
         }
         let Some(first) = first else {
             let problem = format!(
@@ -53,7 +56,7 @@ impl Transaction<'_> {
     }
 
     fn take_parts(&mut self, first: &Receipt, request: &PartialRefundRequest) -> Answer {
-        let mut result = PartialRefundResult::new(RewardOutcome::Voided);
+        let mut result = PartialRefundResult::new(RewardOutcome::Voided, Some(first));
         for purchase in self.bundle(first)? {
             if read_reversal(&self.rows, &purchase)?.is_some() {
                 continue;

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use super::Transaction;
 use super::balances::out_of_range;
 use super::read::{
-    find_receipt, join_reversal, listed_outbox_row, read_parts, read_receipt, read_reversal, read_void,
+    find_receipt, join_reversal, listed_outbox_row, read_parts, read_receipt, read_reversal,
+    read_source_void, read_void,
 };
 use crate::core::spend::{self, Balances, Refusal};
 use crate::core::{BatchOutcome, ClaimOutcome, ConflictSubject, Effects, VoidOutcome, VoidRefusal};
@@ -17,8 +18,8 @@ use crate::store::schema::{Key, Range, Row, Tables as _};
 use crate::store::{BatchRequest, Decided};
 use crate::types::missing_value::check_complete;
 use crate::types::{
-    Amounts, Bundle, Claim, ClaimId, Item, OrderedCost, Owed, PlayerId, Receipt, Reversal, RewardDelivery,
-    RewardOutcome, RewardRecord, RewardResult, SourceVoid, Void, VoidResult,
+    Amounts, Bundle, Claim, ClaimId, Item, OrderedCost, Owed, PlayerId, Reason, Receipt, RefundOutcome,
+    Reversal, RewardDelivery, RewardOutcome, RewardRecord, RewardResult, SourceVoid, Void, VoidResult,
 };
 
 type Answer<T> = Result<Decided<T>, StorageFailure>;
@@ -172,16 +173,13 @@ impl Transaction<'_> {
             was_granted: least.is_some(),
             player: oldest_first.first().map(|it| it.player.to_string()),
             event: oldest_first.first().map(|it| it.event.to_string()),
-            delivery: least.map(|least| match least {
-                RewardDelivery::DeadLetter | RewardDelivery::Discarded => RewardDelivery::DeadLetter,
-                RewardDelivery::Outbox | RewardDelivery::Delivered => RewardDelivery::Outbox,
-                RewardDelivery::Wallet => RewardDelivery::Wallet,
-            }),
+            delivery: least.map(as_refund),
             owed: owed(&debts),
             problem: debts.values().next().map(|it| it.problem.to_string()),
             ..VoidResult::default()
         };
         for reversal in oldest_first.iter().filter(|it| it.id > before) {
+            result.outcome = RefundOutcome::Reversed;
             result.reversals += 1;
             let Some(entry) = read_receipt(&self.rows, reversal.player, &reversal.event)? else {
                 continue;
@@ -198,21 +196,60 @@ impl Transaction<'_> {
         Ok(result)
     }
 
+    /// Kept balances reject no refund, so this only reports where the refunds of these claims are.
+    pub(crate) fn retry_owed(&self, claims: &[Receipt]) -> Answer<VoidResult> {
+        if !self.keeps_balances {
+            let problem =
+                "this ledger has no wallet; retry the dead letter with reward-ledger outbox retry".to_owned();
+            return Ok(Err(RewardError::NoBalances { problem }));
+        }
+        let mut ids = Vec::new();
+        for claim in claims {
+            ids.extend(read_reversal(&self.rows, claim)?.map(|it| it.id));
+            ids.extend(read_parts(&self.rows, claim)?.iter().map(Receipt::claim_id));
+        }
+        Ok(Ok(VoidResult {
+            outcome: RefundOutcome::Retried,
+            was_granted: !claims.is_empty(),
+            player: claims.first().map(|it| it.player().to_string()),
+            event: claims.first().map(|it| it.event().to_string()),
+            delivery: self.least_delivery(ids.into_iter())?.map(as_refund),
+            ..VoidResult::default()
+        }))
+    }
+
+    /// The claims of an event, in any spelling.
+    pub(crate) fn entries(
+        &self,
+        player: PlayerId,
+        event: &RewardEventId,
+    ) -> Result<Vec<Receipt>, StorageFailure> {
+        match find_receipt(&self.rows, player, event)? {
+            Some(first) if !first.extras().is_later_item() => self.bundle(&first),
+            found => Ok(Vec::from_iter(found)),
+        }
+    }
+
+    /// The record of a source key's first grant.
+    pub(crate) fn purchase(&self, source_key: &str) -> Answer<Option<RewardRecord>> {
+        if let Some(first) = self.first_grant(source_key)? {
+            return self.reward(first.player(), first.event());
+        }
+        if let Err(invalid) = check_complete("the source key", source_key) {
+            return Ok(Err(invalid.into()));
+        }
+        let void = read_source_void(&self.rows, source_key)?;
+        Ok(Ok(void.map(|void| void_record(&void.reason))))
+    }
+
     pub(crate) fn reward(&self, player: PlayerId, event: &RewardEventId) -> Answer<Option<RewardRecord>> {
-        let Some(first) = find_receipt(&self.rows, player, event)? else {
+        let entries = self.entries(player, event)?;
+        let Some(first) = entries.first() else {
             if let Err(invalid) = check_complete("the event id", event.as_str()) {
                 return Ok(Err(invalid.into()));
             }
             let void = read_void(&self.rows, player, event)?.filter(|void| void.player.is(player));
-            return Ok(Ok(void.map(|void| RewardRecord {
-                voided: true,
-                reason: Some(void.reason.to_string()),
-                ..RewardRecord::default()
-            })));
-        };
-        let entries = match first.extras().is_later_item() {
-            true => vec![first.clone()],
-            false => self.bundle(&first)?,
+            return Ok(Ok(void.map(|void| void_record(&void.reason))));
         };
         let (mut reversals, mut refunded) = (Vec::new(), Amounts::new());
         for entry in &entries {
@@ -233,6 +270,8 @@ impl Transaction<'_> {
             .chain(debts.keys().copied());
         let mut record = RewardRecord {
             voided: reversals.len() == entries.len(),
+            player: Some(first.player().to_string()),
+            event: Some(first.event().to_string()),
             claim_id: Some(first.claim_id()),
             source_key: first.source_key().map(str::to_owned),
             metadata: first.metadata().clone(),
@@ -318,6 +357,23 @@ fn result_of(request: &BatchRequest, outcome: RewardOutcome, claim_id: Option<Cl
         balances: Amounts::new(),
         fenced: request.claims.iter().any(|claim| claim.token().is_some()),
         split: Amounts::new(),
+    }
+}
+
+/// How the result of a refund reports its entries' delivery.
+const fn as_refund(delivery: RewardDelivery) -> RewardDelivery {
+    match delivery {
+        RewardDelivery::DeadLetter | RewardDelivery::Discarded => RewardDelivery::DeadLetter,
+        RewardDelivery::Outbox | RewardDelivery::Delivered => RewardDelivery::Outbox,
+        RewardDelivery::Wallet => RewardDelivery::Wallet,
+    }
+}
+
+fn void_record(reason: &Reason) -> RewardRecord {
+    RewardRecord {
+        voided: true,
+        reason: Some(reason.to_string()),
+        ..RewardRecord::default()
     }
 }
 

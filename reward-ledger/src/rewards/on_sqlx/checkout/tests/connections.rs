@@ -34,11 +34,11 @@ async fn count_replies(listener: UnixListener, mut server: UnixStream, replies: 
     }
 }
 
-/// Each of two transactions takes the pool's two pings, a check for a leak, `BEGIN`, a fence, a step, the commit's id and
-/// `COMMIT`.
+/// Each of two transactions takes the pool's two pings, `BEGIN`, a fence, a step and `COMMIT`. After `record`, the second
+/// also checks that it can still commit.
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
-async fn an_immediate_approval_takes_16_round_trips() {
+async fn an_immediate_approval_takes_13_round_trips() {
     let (direct, dir) = (Sale::open().await, tempfile::tempdir().unwrap());
     let options = PgConnectOptions::clone(&direct.pool.connect_options());
     let socket = format!(".s.PGSQL.{}", options.get_port());
@@ -61,7 +61,7 @@ async fn an_immediate_approval_takes_16_round_trips() {
     };
     tokio::select! {
         _ = count_replies(listener, server.unwrap(), &replies) => panic!("the connection has ended"),
-        () = Box::pin(pay_twice) => assert_eq!(replies.get(), 16),
+        () = Box::pin(pay_twice) => assert_eq!(replies.get(), 13),
     }
 }
 

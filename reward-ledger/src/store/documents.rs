@@ -1,15 +1,65 @@
-//! Reads the service's replies. Unknown fields are ignored, so that the service can be newer.
+//! The requests and results of [`Rewards`](crate::Rewards) in the HTTP API's JSON, which `ledger_call` uses too.
+//!
+//! Unknown fields of a result are ignored, so that the service or the schema can be newer.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::str::FromStr;
 
-use serde::{Deserialize, Deserializer};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::types::{
-    Amounts, Authority, ClaimId, EntryKind, HistoryEntry, HistoryPage, PartialRefundResult, RewardDelivery,
-    RewardOutcome, RewardRecord, RewardResult, UnixMillis, VoidResult,
+    self, Amounts, Authority, ClaimId, EntryKind, HistoryEntry, HistoryPage, PartialRefundResult, Reason,
+    RefundOutcome, RewardDelivery, RewardOutcome, RewardRecord, RewardResult, UnixMillis, VoidResult,
+    VoidSubject,
 };
+
+/// The fields of a request.
+pub(crate) type Fields = Vec<(&'static str, String)>;
+
+pub(crate) fn subject_fields(subject: &VoidSubject) -> Fields {
+    match subject {
+        VoidSubject::Event(player, event) => vec![
+            ("player_id", player.to_string()),
+            ("reward_event_id", event.to_string()),
+        ],
+        VoidSubject::SourceKey(key) => vec![("source_key", key.clone())],
+    }
+}
+
+pub(crate) fn void_fields(subject: &VoidSubject, reason: &Reason) -> Fields {
+    let mut fields = subject_fields(subject);
+    fields.push(("reason", reason.to_string()));
+    fields
+}
+
+pub(crate) fn refund_fields(refund: &types::PartialRefund) -> Fields {
+    vec![
+        ("source_key", refund.source_key.clone()),
+        ("refunded", refund.refunded.to_string()),
+        ("price", refund.price.to_string()),
+        ("reason", refund.reason.to_string()),
+    ]
+}
+
+/// A call of `ledger_call`, or its route.
+#[derive(Debug, Clone, Copy, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum CallName {
+    Void,
+    RefundPart,
+    RetryOwed,
+    Get,
+    Balance,
+    Balances,
+    History,
+}
+
+impl CallName {
+    pub(crate) const fn writes(self) -> bool {
+        matches!(self, Self::Void | Self::RefundPart | Self::RetryOwed)
+    }
+}
 
 /// An integer in a string.
 struct Decimal<T>(T);
@@ -35,7 +85,7 @@ const fn claim_id(id: Decimal<u64>) -> ClaimId {
 }
 
 #[derive(Deserialize)]
-pub(super) struct Reward {
+pub(crate) struct Reward {
     outcome: RewardOutcome,
     claim_id: Option<Decimal<u64>>,
     delivery: Option<RewardDelivery>,
@@ -45,7 +95,7 @@ pub(super) struct Reward {
 }
 
 impl Reward {
-    pub(super) fn into_result(self, authority: &Authority) -> RewardResult {
+    pub(crate) fn into_result(self, authority: &Authority) -> RewardResult {
         RewardResult {
             outcome: self.outcome,
             claim_id: self.claim_id.map(claim_id),
@@ -58,7 +108,8 @@ impl Reward {
 }
 
 #[derive(Deserialize)]
-pub(super) struct Refund {
+pub(crate) struct Refund {
+    outcome: RefundOutcome,
     was_granted: bool,
     player_id: Option<String>,
     reward_event_id: Option<String>,
@@ -73,6 +124,7 @@ pub(super) struct Refund {
 impl From<Refund> for VoidResult {
     fn from(reply: Refund) -> Self {
         Self {
+            outcome: reply.outcome,
             was_granted: reply.was_granted,
             player: reply.player_id,
             event: reply.reward_event_id,
@@ -87,8 +139,12 @@ impl From<Refund> for VoidResult {
 }
 
 #[derive(Deserialize)]
-pub(super) struct PartialRefund {
+pub(crate) struct PartialRefund {
     outcome: RewardOutcome,
+    player_id: Option<String>,
+    reward_event_id: Option<String>,
+    #[serde(default)]
+    events: Vec<String>,
     delivery: Option<RewardDelivery>,
     balances: DecimalAmounts,
     owed: DecimalAmounts,
@@ -99,6 +155,9 @@ impl From<PartialRefund> for PartialRefundResult {
     fn from(reply: PartialRefund) -> Self {
         Self {
             outcome: reply.outcome,
+            player: reply.player_id,
+            event: reply.reward_event_id,
+            events: reply.events,
             delivery: reply.delivery,
             balances: amounts(reply.balances),
             owed: amounts(reply.owed),
@@ -108,8 +167,10 @@ impl From<PartialRefund> for PartialRefundResult {
 }
 
 #[derive(Deserialize)]
-pub(super) struct Record {
+pub(crate) struct Record {
     voided: bool,
+    player_id: Option<String>,
+    reward_event_id: Option<String>,
     claim_id: Option<Decimal<u64>>,
     items: DecimalAmounts,
     cost: DecimalAmounts,
@@ -127,6 +188,8 @@ impl From<Record> for RewardRecord {
     fn from(reply: Record) -> Self {
         Self {
             voided: reply.voided,
+            player: reply.player_id,
+            event: reply.reward_event_id,
             claim_id: reply.claim_id.map(claim_id),
             items: amounts(reply.items),
             cost: amounts(reply.cost),
@@ -142,7 +205,7 @@ impl From<Record> for RewardRecord {
 }
 
 #[derive(Deserialize)]
-pub(super) struct Balance {
+pub(crate) struct Balance {
     balance: Decimal<i64>,
 }
 
@@ -153,7 +216,7 @@ impl From<Balance> for i64 {
 }
 
 #[derive(Deserialize)]
-pub(super) struct Balances {
+pub(crate) struct Balances {
     balances: DecimalAmounts,
 }
 
@@ -164,7 +227,7 @@ impl From<Balances> for Amounts {
 }
 
 #[derive(Deserialize)]
-pub(super) struct History {
+pub(crate) struct History {
     entries: Vec<Entry>,
     next: Option<Decimal<u64>>,
 }
