@@ -44,7 +44,7 @@ UNGUARDED_WALLET = """
         INSERT INTO wallet VALUES (entry.player_id, entry.item, entry.amount)
         ON CONFLICT (player, item) DO UPDATE SET balance = wallet.balance + entry.amount RETURNING balance
     $$;
-    SELECT ledger.ledger_set_wallet('credit', spends => true);
+    SELECT ledger.ledger_set_wallet('credit', spends => true, guarded => false);
 """
 
 

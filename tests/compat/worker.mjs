@@ -3,14 +3,11 @@
 import assert from "node:assert/strict";
 import process from "node:process";
 
-import { closeSilentConnections, FenceClient, Ledger } from "fence-client";
-import pg from "pg";
+import { FenceClient, Ledger } from "fence-client";
 
 const [servers, connectionString, firstPlayer, callers] = process.argv.slice(2);
 const client = await FenceClient.connect(servers);
-const pool = new pg.Pool({ connectionString, connectionTimeoutMillis: 5000 });
-closeSilentConnections(pool, 10_000);
-const ledger = new Ledger(client, pool, { ttlMs: 5000, callTimeoutMs: 10_000, insideTransaction: "refuse" });
+const ledger = new Ledger(client, connectionString);
 
 const checkout = ledger.checkout({
     gateway: {
@@ -41,10 +38,9 @@ async function playRound(player, id) {
     await ledger.playerTransaction(player, async (tx) => {
         const { outcome } = await tx.spend({ player, event: `entry:${id}`, cost: { gold: 10 }, items: { ticket: 1 } });
         if (outcome === "applied") await tx.update("INSERT INTO entrant VALUES ($1)", [player]);
+        await tx.update("INSERT INTO orders VALUES ($1) ON CONFLICT DO NOTHING", [id]);
     });
     assert.equal((await ledger.history(player, { limit: 2 })).entries.length, 2);
-
-    await pool.query("INSERT INTO orders VALUES ($1) ON CONFLICT DO NOTHING", [id]);
     assert.equal((await checkout.pay({ order: id })).group, "paid");
 }
 
@@ -59,5 +55,5 @@ process.stdin.resume();
 await ledger.installSchema();
 await Promise.all(Array.from({ length: Number(callers) }, (_, index) => play(Number(firstPlayer) + index)));
 await checkout.finishAbandoned();
+await ledger.close();
 await client.close();
-await pool.end();
