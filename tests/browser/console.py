@@ -198,18 +198,21 @@ def the_shown_commands_resolve_payments(opened: Browser, pictures: pathlib.Path)
         service.pay("order-4", "a-4", approval)
         service.pay("order-5", "a-5", {"result": "pending"})
         sign_in(opened, service)
-        expect(texts(opened, ".badge"), ["expired", "contradicted", "mismatched", "unrecorded"])
-        wait_for_text(opened, "#view", "Other unfinished payments: 1.")
+        expect(texts(opened, ".badge"), ["expired", "contradicted", "mismatched"])
+        wait_for_text(opened, "#view", "Other unfinished payments: 2.")
         look_at(opened, service, pictures, {"payments": ("", "Overview")})
 
         approve = "a-1 --as=approved"
         assert paste(opened, service, approve, reference="pi_9").returncode, "it ran without a reason"
         assert paste(opened, service, approve, reason="seen").returncode, "it ran without a reference"
-        for part in (approve, "a-2 --as=failed", "a-3 --as=failed", "a-4 --as=closed"):
+        for part in (approve, "a-2 --as=failed", "a-3 --as=failed"):
             done = paste(opened, service, part, reference="pi_9", reason="seen")
             assert done.returncode == 0, done
-        visit(opened, service, "", "Overview")
-        expect(texts(opened, ".badge"), ["unrecorded"])
+        visit(opened, service, "#order=order-4", "Order")
+        expect(paste(opened, service, "--as=closed", reason="refunded").returncode, 0)
+        for number, state in enumerate(("unrecorded", "failed", "failed", "closed"), 1):
+            visit(opened, service, f"#order=order-{number}", "Order")
+            expect(texts(opened, ".badge"), [state])
 
 
 def a_purchase_shows_what_is_owed(opened: Browser, pictures: pathlib.Path) -> None:
@@ -218,10 +221,12 @@ def a_purchase_shows_what_is_owed(opened: Browser, pictures: pathlib.Path) -> No
         look_at(opened, service, pictures, views)
         expect(
             texts(opened, ".case h3"),
-            ["Deduction of 150 gold not applied", "Reversal of 350 gold not applied"],
+            ["Take back 150 gold not applied", "Take back 350 gold not applied"],
         )
         visit(opened, service, "#player=1", "Player 1")
         wait_for_text(opened, "#view", "does not keep the balances")
+        press(opened, "Sum the player's entries")
+        wait_for("it shows the sums", lambda: texts(opened, ".figures a") == ["gold", "sword"])
         assert "not applied -350 gold" in rows(opened)[0], rows(opened)
         press(opened, "pi_1")
         wait_for_view(opened, "Purchase pi_1")

@@ -1,13 +1,26 @@
 //! What the console needs of the service. `tests/browser` tests the page itself.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use serde_json::{Value, json};
 
 use super::tests::{Running, serve};
 use super::{Access, BearerTokens, Service, ServiceError};
+use crate::clock::Clock;
 use crate::ledger::Ledger;
 use crate::store::MemoryStore;
+use crate::types::UnixMillis;
+
+#[derive(Debug, Clone)]
+struct SetClock(Arc<AtomicU64>);
+
+impl Clock for SetClock {
+    fn now(&self) -> UnixMillis {
+        UnixMillis::new(self.0.load(Ordering::Relaxed))
+    }
+}
 
 async fn open(access: Access) -> Running {
     serve(Ledger::open(MemoryStore::new()), access).await
@@ -70,7 +83,9 @@ async fn a_support_token_is_refused_where_every_client_can_write() {
 
 #[tokio::test]
 async fn each_payment_that_needs_an_operator_is_listed_once_and_without_its_card() {
-    let service = open(Access::LoopbackOnly).await;
+    let clock = SetClock(Arc::new(AtomicU64::new(1_800_000_000_000)));
+    let ledger = Ledger::builder(MemoryStore::new()).clock(clock.clone()).open();
+    let service = serve(ledger, Access::LoopbackOnly).await;
     let report = |result: &str, amount: &str, is_recorded: bool| json!({ "result": result, "fence_token": "7", "reference": "ch_1", "amount": amount, "recorded": is_recorded });
     let (approved, failed) = (report("approved", "499", false), report("failed", "499", false));
     for (order, key_lifetime_ms, reports) in [
@@ -94,14 +109,38 @@ async fn each_payment_that_needs_an_operator_is_listed_once_and_without_its_card
         }
         let (_, found) = service.get(&format!("/v1/payment-states?order_id={order}")).await;
         assert_eq!(found["attempts"][0]["state"], order, "{found}");
+        #[cfg(all(feature = "sqlx", feature = "leases"))]
+        assert_eq!(
+            found["attempts"][0]["needs_operator"],
+            checkout_needs_operator(order)
+        );
         assert!(!found.to_string().contains("card-token"), "{found}");
     }
+    let mut states = vec!["contradicted", "expired", "mismatched"];
+    assert_eq!(listed(&service).await, json!([states, "2"]));
+    clock.0.fetch_add(15 * 60 * 1000, Ordering::Relaxed);
+    states.push("unrecorded");
+    assert_eq!(listed(&service).await, json!([states, "1"]));
+}
+
+/// The states that are listed for an operator, and the number of unlisted attempts.
+async fn listed(service: &Running) -> Value {
     let (_, found) = service.get("/v1/payment-states").await;
     let attempts = found["attempts"].as_array().unwrap();
-    let states: Value = attempts.iter().map(|it| it["state"].clone()).collect();
-    assert_eq!(
-        states,
-        json!(["contradicted", "expired", "mismatched", "unrecorded"])
-    );
-    assert_eq!(found["unlisted"], "1");
+    json!([
+        Vec::from_iter(attempts.iter().map(|it| &it["state"])),
+        found["unlisted"]
+    ])
+}
+
+#[cfg(all(feature = "sqlx", feature = "leases"))]
+fn checkout_needs_operator(state: &str) -> bool {
+    let result = crate::CheckoutResult {
+        outcome: serde_json::from_value(state.into()).unwrap(),
+        attempt: None,
+        action: None,
+        recorded: false,
+        cause: None,
+    };
+    result.group() == crate::PaymentGroup::NeedsOperator
 }

@@ -1,6 +1,7 @@
 //! Payment attempts as people see them: with their state, and without the caller's data, which may be a card's token.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -12,7 +13,10 @@ use crate::json;
 use crate::ledger::Ledger;
 use crate::limits::QUERY_ROWS_MAX;
 use crate::store::PaymentQuery;
-use crate::types::{PaymentAttempt, UnixMillis};
+use crate::types::{Finding, PaymentAttempt, UnixMillis};
+
+/// Every approval is unrecorded for a moment, so it is listed only after this time, as its alert fires.
+const RECORDED_WITHIN: Duration = Duration::from_secs(15 * 60);
 
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
@@ -82,7 +86,9 @@ async fn for_operator(ledger: &Ledger, now: UnixMillis) -> Result<(Vec<PaymentAt
             let is_new = |it: &PaymentAttempt| query == PaymentQuery::Contradicted || !it.is_contradicted();
             let attempts = Vec::from_iter(page.attempts.into_iter().filter(is_new));
             unfinished += attempts.len() as u64;
-            let needy = attempts.into_iter().filter(|it| it.needs_operator(now));
+            let needy = attempts
+                .into_iter()
+                .filter(|it| it.needs_operator(now) && !is_being_recorded(it, now));
             oldest.extend(needy.map(|it| ((it.started_at, it.attempt.clone()), it)));
             while oldest.len() > QUERY_ROWS_MAX {
                 oldest.pop_last();
@@ -95,4 +101,9 @@ async fn for_operator(ledger: &Ledger, now: UnixMillis) -> Result<(Vec<PaymentAt
     }
     let unlisted = unfinished - oldest.len() as u64;
     Ok((oldest.into_values().collect(), unlisted))
+}
+
+fn is_being_recorded(attempt: &PaymentAttempt, now: UnixMillis) -> bool {
+    let is_recent = |approval: &Finding| approval.at > now.before(RECORDED_WITHIN);
+    attempt.is_unrecorded() && !attempt.is_contradicted() && attempt.status.finding().is_some_and(is_recent)
 }

@@ -1,6 +1,7 @@
 // Shows the commands that resolve a problem, for an operator to paste into a POSIX shell.
 
 import { button, fill, make, note } from "./elements.js";
+import { token } from "./session.js";
 
 /** @import { Child, Payment } from "./types.js" */
 
@@ -45,17 +46,28 @@ export const command = (purpose, words, options = {}) => {
     return make("div", {}, note(purpose), make("div", { class: "command" }, code, copy));
 };
 
-/** @type {(id: string, outcome?: string) => Element[]} */
-export const deliveryCommands = (id, outcome) => [
-    outcome === "unknown"
-        ? command("If it was not applied, send it again, with a reason:", ["outbox", "retry", id], {
-              reason: "",
-          })
-        : command("Once the cause is fixed, send it again:", ["outbox", "retry", id]),
-    command("If it must not be sent again, close it, with a reason:", ["outbox", "discard", id], {
-        reason: "",
-    }),
-];
+/** @type {(id: string, letter: { isDebt: boolean, outcome?: string }) => Element[]} */
+export const deliveryCommands = (id, { isDebt, outcome }) => {
+    const [retry, discard] = [
+        ["outbox", "retry", id],
+        ["outbox", "discard", id],
+    ];
+    if (outcome === "unknown") {
+        return [
+            command("If the target did not apply it, send it again:", retry, { reason: "" }),
+            command("If the target applied it, or never should, close it:", discard, { reason: "" }),
+        ];
+    }
+    return [
+        command(
+            isDebt ? "When the player can pay, collect it:" : "Once the cause is fixed, send it again:",
+            retry,
+        ),
+        command(isDebt ? "Or forgive it:" : "If the player must not get it, close it:", discard, {
+            reason: "",
+        }),
+    ];
+};
 
 /** @type {(payment: Payment) => Element[]} */
 export const paymentCommands = ({ state, attempt }) => {
@@ -69,19 +81,17 @@ export const paymentCommands = ({ state, attempt }) => {
         });
     if (state === "unrecorded") {
         return [
-            resolve("If the order cannot be fulfilled, refund it, and close it with a reason:", {
-                as: "closed",
-            }),
+            note(
+                "The checkout fulfills it at its next run. If that keeps failing, fix the error in the game's log.",
+            ),
+            resolve("Only if it can never be fulfilled, refund it, and close it for good:", { as: "closed" }),
         ];
     }
+    /** @type {Record<string, string>} */
+    const reference = attempt.details?.reference ? {} : { reference: "" };
     return [
-        attempt.details?.reference
-            ? resolve("If the gateway has charged it, approve it, with a reason:", { as: "approved" })
-            : resolve("If the gateway has charged it, approve it, with the charge's id and a reason:", {
-                  as: "approved",
-                  reference: "",
-              }),
-        resolve("If it was not charged, or you have refunded it, fail it, with a reason:", { as: "failed" }),
+        resolve("If the gateway has charged it, approve it:", { as: "approved", ...reference }),
+        resolve("If it was not charged, or you have refunded it, fail it:", { as: "failed" }),
     ];
 };
 
@@ -89,10 +99,12 @@ export const paymentCommands = ({ state, attempt }) => {
  * A card with a subject on one side, and any commands on the other.
  * @type {(subject: Child[], commands: Element[]) => Element}
  */
-export const caseCard = (subject, commands) =>
-    make(
-        "div",
-        { class: "case" },
-        make("div", {}, ...subject),
-        commands.length > 0 && make("div", {}, ...commands),
+export const caseCard = (subject, commands) => {
+    const hint = note(
+        "Fill in each empty value",
+        token() && ", and add the operator's --store-token-file",
+        ".",
     );
+    const remedies = commands.length > 0 && make("div", {}, ...commands, hint);
+    return make("div", { class: "case" }, make("div", {}, ...subject), remedies);
+};

@@ -5,11 +5,11 @@
 const SVG_TAGS = ["svg", "line", "polygon", "polyline", "rect", "title"];
 
 /**
- * Spells out the characters that would hide or reorder the text around them.
+ * Spells out the characters that are invisible, or would reorder the text around them.
  * @type {(text: string) => string}
  */
 const visible = (text) =>
-    text.replace(/[\p{Cc}\p{Bidi_Control}]/gu, (found) => `\\u{${found.charCodeAt(0).toString(16)}}`);
+    text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, (found) => `\\u{${found.codePointAt(0)?.toString(16)}}`);
 
 /** @type {(children: Child[]) => (Node | string)[]} */
 const nodes = (children) =>

@@ -77,12 +77,12 @@ const activity = async (from, to) => {
 
 /** @type {(row: Delivery) => Element} */
 const deadLetterCard = ({ delivery_id, receipt, reversal, owed, delivery }) => {
-    const action = reversal ? "Reversal" : receipt.amount.startsWith("-") ? "Deduction" : "Grant";
+    const isDebt = (reversal !== null) !== receipt.amount.startsWith("-");
     const amount = number(owed?.[0]?.amount ?? receipt.amount.replace("-", ""));
     const outcome =
         delivery.outcome === "unknown" ? badge("may be applied", "waits") : badge("not applied", "bad");
     const subject = [
-        make("h3", {}, `${action} of ${amount} `, itemName(receipt.item), " ", outcome),
+        make("h3", {}, `${isDebt ? "Take back" : "Give"} ${amount} `, itemName(receipt.item), " ", outcome),
         facts({
             Player: link("player", receipt.player_id),
             Event: name(receipt.reward_event_id),
@@ -91,7 +91,7 @@ const deadLetterCard = ({ delivery_id, receipt, reversal, owed, delivery }) => {
             Cause: name(delivery.note),
         }),
     ];
-    return caseCard(subject, deliveryCommands(delivery_id, delivery.outcome));
+    return caseCard(subject, deliveryCommands(delivery_id, { isDebt, outcome: delivery.outcome }));
 };
 
 /** @type {(after?: string) => Promise<Child[]>} */

@@ -10,17 +10,6 @@ import { loading, more, section } from "./loading.js";
 
 const PAGE_ENTRIES = "50";
 
-/**
- * The kept balances, or else the sums of the player's entries.
- * @type {(player: string) => Promise<{ areKept: boolean, amounts: [string, string][] }>}
- */
-const readBalances = async (player) => {
-    const kept = await unless("no-balances", get("players/-/balances", { player_id: player }));
-    if (kept) return { areKept: true, amounts: Object.entries(kept.balances) };
-    const { totals } = await get("players/-/totals", { player_id: player });
-    return { areKept: false, amounts: totals.map(({ item, net }) => [item, net]) };
-};
-
 /** @type {(item: string, entries: Entry[]) => Child} */
 const balanceChart = (item, entries) => {
     const steps = entries.toReversed().flatMap((entry) => {
@@ -90,12 +79,21 @@ export const playerView = (player, filter) => {
             shown.map(([item, amount]) => balanceCard(player, item, amount, loaded.entries)),
         );
     };
-    const balances = loading(async () => {
-        const { areKept, amounts } = await readBalances(player);
+    const show = (/** @type {[string, string][]} */ amounts) => {
         loaded.amounts = amounts;
+        return [amounts.length > 0 ? drawCards() : note("None.")];
+    };
+    const balances = loading(async () => {
+        const kept = await unless("no-balances", get("players/-/balances", { player_id: player }));
+        if (kept) return show(Object.entries(kept.balances));
+        // This reads all of the player's entries, so it is not done for every visit.
+        const sums = more("Sum the player's entries", async () => {
+            const { totals } = await get("players/-/totals", { player_id: player });
+            return show(totals.map(({ item, net }) => [item, net]));
+        });
         return [
-            !areKept && note("The ledger does not keep the balances. These are the sums of its entries."),
-            amounts.length > 0 ? drawCards() : note("None."),
+            note("The ledger does not keep the balances. The sums of its entries can differ from them."),
+            sums,
         ];
     });
     const pages = history(player, filter, (entries) => {

@@ -11,6 +11,8 @@ import { loading, section } from "./loading.js";
 /** @type {(purchase: Purchase) => Element} */
 const status = ({ voided, player_id, entries }) => {
     if (voided) return badge(player_id === null ? "voided before any grant" : "refunded", "bad");
+    const isUndelivered = entries.some((entry) => entry.kind === "grant" && entry.unapplied.length > 0);
+    if (isUndelivered) return badge("delivery not confirmed", "bad");
     if (entries.some((entry) => entry.kind !== "grant")) return badge("has refunds", "waits");
     return badge("granted", "good");
 };
@@ -22,7 +24,7 @@ const owedCard = ({ delivery_id, item, amount, problem }) =>
             make("h3", {}, `${number(amount)} `, itemName(item), " not taken back"),
             facts({ "Dead letter": delivery_id, Cause: name(problem) }),
         ],
-        deliveryCommands(delivery_id),
+        deliveryCommands(delivery_id, { isDebt: true }),
     );
 
 /** @type {(purchase: Purchase) => Element} */
