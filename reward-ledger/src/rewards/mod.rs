@@ -283,9 +283,14 @@ impl Rewards {
 /// Lets a request borrow a transaction without naming its type.
 type AnyRewards<'a> = Rewards<Arc<dyn Backend + 'a>>;
 
-fn event_subject(player: &str, event: &str) -> Result<VoidSubject, RewardError> {
+fn parse_ids(player: &str, event: &str) -> Result<(PlayerId, RewardEventId), RewardError> {
     let player = PlayerId::parse_untyped(player)?;
     let event = RewardEventId::parse_of(player, event).map_err(RewardError::invalid)?;
+    Ok((player, event))
+}
+
+fn event_subject(player: &str, event: &str) -> Result<VoidSubject, RewardError> {
+    let (player, event) = parse_ids(player, event)?;
     Ok(VoidSubject::Event(player, event))
 }
 

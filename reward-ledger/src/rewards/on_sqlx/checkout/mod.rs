@@ -178,7 +178,9 @@ impl Checkout {
     pub async fn close_unrecorded(&self, attempt_id: &str, reason: &str) -> Result<bool, RewardError> {
         self.rewards.ledger.admit_write()?;
         let mut pooled = self.rewards.ledger.connect().await?;
-        let rows = pooled.write(CLOSE, &[Some(attempt_id), Some(reason)]).await?;
+        let rows = pooled
+            .call(Access::Write, CLOSE, &[Some(attempt_id), Some(reason)])
+            .await?;
         Ok(decode::<u64>(rows.first())? == 1)
     }
 
