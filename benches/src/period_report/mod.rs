@@ -25,10 +25,14 @@ use crate::{Error, database, progress};
 const REPORT_RATIO_MAX: f64 = 3.0;
 /// The limit of the grants' p99 during reports, as a multiple of that without.
 const P99_RATIO_MAX: f64 = 2.0;
+/// The limit of a day's report, as a share of the month's.
+const DAY_SHARE_MAX: f64 = 0.25;
 const ROUNDS: usize = 7;
 const GRANTS_TIME: Duration = Duration::from_secs(1);
-const MONTH: &str = "from=2026-12&to=2026-12&by_day=true";
-const FIRST_DAY: &str = "from=2026-12-01&to=2026-12-01";
+const MONTH: &str = "report?from=2026-12&to=2026-12&by_day=true";
+const FIRST_DAY: &str = "report?from=2026-12-01&to=2026-12-01";
+/// The first page of the listing that `reconcile` reads.
+const PURCHASES: &str = "report/purchases?moment=recorded&from_ms=0&to_ms=1798761599999";
 
 /// Prints the results, and returns whether they are within their limits.
 ///
@@ -60,13 +64,15 @@ pub async fn run(dir: &Path, claims: u64) -> Result<bool, Error> {
     let mut holds = time_reports(&client, sled, postgres).await?;
     let players = Arc::new(AtomicU64::new(claims));
     for callers in [1, 64] {
-        let (mut alone, mut beside) = (Vec::new(), Vec::new());
+        let (mut alone, mut beside, mut listing) = (Vec::new(), Vec::new(), Vec::new());
         for _ in 0..ROUNDS {
             alone.push(p99_of_grants(&ledger, &players, callers, None).await?);
-            beside.push(p99_of_grants(&ledger, &players, callers, Some(sled)).await?);
+            beside.push(p99_of_grants(&ledger, &players, callers, Some((sled, MONTH))).await?);
+            listing.push(p99_of_grants(&ledger, &players, callers, Some((sled, PURCHASES))).await?);
         }
         let figure = format!("p99 of grants on sled during reports / without, callers: {callers}");
         holds &= compare(&figure, &beside, &alone) <= P99_RATIO_MAX;
+        compare("The same while purchases are listed", &listing, &alone);
     }
     ledger.close().await?;
     Ok(holds)
@@ -90,17 +96,19 @@ async fn time_reports(client: &Client, sled: SocketAddr, postgres: SocketAddr) -
     let mut holds = true;
     for ((name, _), month, day) in &stores {
         holds &= compare(&format!("A month on {name} / GROUP BY"), month, &baseline) <= REPORT_RATIO_MAX;
-        compare(&format!("A day / a month, on {name}"), day, month);
+        holds &= compare(&format!("A day / a month, on {name}"), day, month) <= DAY_SHARE_MAX;
     }
+    let [(_, on_postgres, _), (_, on_sled, _)] = &stores;
+    compare("A month on sled / on PostgreSQL", on_sled, on_postgres);
     Ok(holds)
 }
 
-/// Grants to new players for [`GRANTS_TIME`], while a service, if any, answers one report after another.
+/// Grants to new players for [`GRANTS_TIME`], while a service answers the request, if any, again and again.
 async fn p99_of_grants(
     ledger: &Ledger,
     players: &Arc<AtomicU64>,
     callers: usize,
-    service: Option<SocketAddr>,
+    request: Option<(SocketAddr, &str)>,
 ) -> Result<f64, Error> {
     let (start, has_ended) = (Stopwatch::start(), Arc::new(AtomicBool::new(false)));
     let caller = |_| {
@@ -112,8 +120,8 @@ async fn p99_of_grants(
     };
     let callers = JoinSet::from_iter((0..callers).map(caller));
     while start.elapsed() < GRANTS_TIME {
-        match service {
-            Some(service) => drop(report(service, MONTH).await?),
+        match request {
+            Some((service, route)) => drop(report(service, route).await?),
             None => tokio::time::sleep(GRANTS_TIME).await,
         }
     }
@@ -145,9 +153,9 @@ async fn serve(ledger: Ledger) -> Result<SocketAddr, Error> {
 }
 
 /// The body of a report.
-async fn report(service: SocketAddr, query: &str) -> Result<String, Error> {
+async fn report(service: SocketAddr, route: &str) -> Result<String, Error> {
     let (mut socket, mut response) = (TcpStream::connect(service).await?, String::new());
-    let request = format!("GET /v1/report?{query} HTTP/1.1\r\nhost: {service}\r\nconnection: close\r\n\r\n");
+    let request = format!("GET /v1/{route} HTTP/1.1\r\nhost: {service}\r\nconnection: close\r\n\r\n");
     socket.write_all(request.as_bytes()).await?;
     socket.read_to_string(&mut response).await?;
     match response.split_once("\r\n\r\n") {

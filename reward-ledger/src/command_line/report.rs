@@ -75,7 +75,8 @@ pub(super) async fn report(args: ReportArgs, common: &Common) -> Result<Ended, F
 impl Backend {
     /// A [`json::Report`].
     async fn report(&self, query: &ReportQuery) -> Result<Value, Failure> {
-        let remote = remote!(self, ledger => json!(json::Report::from((query, ledger.report(query).await?))));
+        let remote =
+            remote!(self, ledger => json!(json::Report::from((query, ledger.report(query, None).await?))));
         let query = json!({
             "from": query.period.from.iso(),
             "to": query.period.end().iso(),

@@ -23,6 +23,8 @@ pub(super) struct Bulk {
     pub(super) writes: Queue,
     /// Separate, because an audit lasts as long as it takes to read the whole ledger.
     pub(super) audits: Queue,
+    /// Reports take turns, which leaves the other cores to the game.
+    pub(super) report_turn: Arc<Semaphore>,
 }
 
 impl Default for Bulk {
@@ -31,6 +33,7 @@ impl Default for Bulk {
             rows_max: BULK_ROWS_MAX,
             writes: Queue::new(),
             audits: Queue::new(),
+            report_turn: Arc::new(Semaphore::new(1)),
         }
     }
 }

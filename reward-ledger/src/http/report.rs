@@ -1,13 +1,20 @@
 //! The sums and the purchases of a period.
 
+use std::time::Duration;
+
 use serde::Deserialize;
+use serde_json::json;
 use utoipa::IntoParams;
 
+use super::problem::Problem;
 use super::request::{Flag, Params, ok};
 use super::{Reply, State};
 use crate::json::{self, BadField};
 use crate::ledger::{Moment, ReportQuery};
 use crate::types::{InvalidTime, Period, Zone};
+
+/// Shorter than the time that clients wait for a reply.
+const TURN_WAIT_MAX: Duration = Duration::from_secs(20);
 
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
@@ -52,7 +59,15 @@ impl ReportParams {
 ))]
 pub(super) async fn report(state: State, Params(params): Params) -> Reply {
     let query = params.read::<ReportParams>()?.checked()?;
-    ok(json::Report::from((&query, state.ledger.report(&query).await?)))
+    let Ok(turn) = tokio::time::timeout(TURN_WAIT_MAX, state.bulk.report_turn.acquire_owned()).await else {
+        let problem = Problem::unavailable(
+            "too-many-requests-at-once",
+            "another report is running; try again later",
+        );
+        return Err(problem.with(json!({ "may_have_applied": false })));
+    };
+    let rows = state.ledger.report(&query, turn.ok()).await?;
+    ok(json::Report::from((&query, rows)))
 }
 
 #[derive(Deserialize, IntoParams)]

@@ -296,3 +296,20 @@ async fn an_invalid_period_names_its_parameter() {
         assert_eq!((status, problem["field"].as_str()), (400, Some(field)), "{query}");
     }
 }
+
+#[tokio::test]
+async fn an_entry_counts_before_it_is_delivered_and_after_it_is_discarded() {
+    let ledger = Ledger::open(MemoryStore::new());
+    let rewards = Rewards::unfenced(ledger.clone());
+    rewards
+        .grant(42, "buy-1", [("gold", 700)])
+        .source_key("pi_1")
+        .await
+        .unwrap();
+    let gift = rewards.grant(43, "gift-1", [("gold", 5)]).await.unwrap();
+    let service = serve(ledger, Access::LoopbackOnly).await;
+    let discard = format!("/v1/outbox/{}/discard", gift.claim_id.unwrap());
+    assert_eq!(service.post(&discard, &json!({ "reason": "test" })).await.0, 200);
+    let rows = rows(&service, "from=1970-01&to=9000-01").await;
+    assert_eq!([&rows[0]["purchases"], &rows[0]["grants"]], ["700", "5"]);
+}

@@ -60,8 +60,6 @@ pub struct Ledger {
     assumed_id_type: Arc<Mutex<PlayerIdType>>,
     #[cfg(feature = "service")]
     pub(crate) metrics: Arc<metrics::ClaimMetrics>,
-    #[cfg(feature = "service")]
-    report_turn: Arc<tokio::sync::Semaphore>,
 }
 
 impl Ledger {
@@ -83,8 +81,6 @@ impl Ledger {
             assumed_id_type: Arc::default(),
             #[cfg(feature = "service")]
             metrics: Arc::new(metrics::ClaimMetrics::new()),
-            #[cfg(feature = "service")]
-            report_turn: Arc::new(tokio::sync::Semaphore::new(1)),
         }
     }
 

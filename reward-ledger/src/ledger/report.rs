@@ -1,16 +1,18 @@
 //! What was granted, sold, spent and taken back in a period. An entry counts at the time when it was recorded.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use tokio::sync::OwnedSemaphorePermit;
 
 use super::Ledger;
-use super::search::EMPTY_PAGES_MAX;
 use crate::error::StoreError;
 use crate::limits::QUERY_ROWS_MAX;
 use crate::store::{Changes, Cursor, Query, Records, Sums};
 use crate::types::{Day, Period, Zone};
+
+/// The claims that one call examines for purchases, which bounds its time.
+const EXAMINED_CLAIMS_MAX: usize = 16_384;
 
 #[derive(Debug, Clone)]
 pub(crate) struct ReportQuery {
@@ -41,8 +43,12 @@ pub(crate) enum Moment {
 }
 
 impl Ledger {
-    /// Returns the rows by day and item. Reports take turns, so that they leave the other cores to the game.
-    pub(crate) async fn report(&self, query: &ReportQuery) -> Result<Vec<ReportRow>, StoreError> {
+    /// Returns the rows by day and item. The `turn` is released when the store stops reading.
+    pub(crate) async fn report(
+        &self,
+        query: &ReportQuery,
+        turn: Option<OwnedSemaphorePermit>,
+    ) -> Result<Vec<ReportRow>, StoreError> {
         let days = match &query.days {
             Some(days) => Vec::from_iter(days.iter().copied().map(Some)),
             None => vec![None],
@@ -51,7 +57,6 @@ impl Ledger {
             .iter()
             .map(|day| day.map_or(query.period.from, |day| day.start));
         let earlier = query.has_totals.then_some(Period::ALL.from);
-        let turn = Arc::clone(&self.report_turn).acquire_owned().await.ok();
         let sums = Sums::new(earlier.into_iter().chain(starts).collect(), query.period.to, turn);
         let mut spans = self.store.sum(sums).await?.into_spans();
 
@@ -97,12 +102,15 @@ impl Ledger {
             records: Vec::new(),
             next: after,
         };
-        for _ in 0..EMPTY_PAGES_MAX {
-            found = self.find(query.clone(), found.next, QUERY_ROWS_MAX).await?;
+        let rows_max = self.store.scanned_rows_max();
+        for _ in 0..EXAMINED_CLAIMS_MAX / rows_max {
+            let page = self.find(query.clone(), found.next, rows_max).await?;
+            let records = page.records.into_iter();
             found
                 .records
-                .retain(|record| record.receipt.source_key().is_some());
-            if !found.records.is_empty() || found.next.is_none() {
+                .extend(records.filter(|record| record.receipt.source_key().is_some()));
+            found.next = page.next;
+            if found.records.len() >= QUERY_ROWS_MAX || found.next.is_none() {
                 break;
             }
         }

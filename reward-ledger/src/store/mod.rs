@@ -171,6 +171,12 @@ pub trait Store: Sealed + fmt::Debug + Send + Sync + 'static {
     /// Returns the next page of matching claims, with at most `rows_max` rows.
     fn find(&self, query: Query, after: Option<Cursor>, rows_max: usize) -> StoreFuture<'_, Records>;
 
+    /// The size of the pages in which a long scan delays writes only briefly.
+    #[doc(hidden)]
+    fn scanned_rows_max(&self) -> usize {
+        crate::limits::QUERY_ROWS_MAX
+    }
+
     /// Returns a player's totals, by item name.
     #[doc(hidden)]
     fn totals(&self, player: PlayerId) -> StoreFuture<'_, Vec<ItemTotal>>;

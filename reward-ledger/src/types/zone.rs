@@ -68,10 +68,6 @@ impl FromStr for Zone {
 }
 
 impl Zone {
-    pub(crate) const fn jiff(&self) -> &TimeZone {
-        &self.rules
-    }
-
     /// The first millisecond of a month, day or time. An offset in the text takes precedence over the zone.
     pub(crate) fn start(&self, text: &str) -> Result<UnixMillis, InvalidTime> {
         self.start_and_end(text).map(|(start, _)| start)

@@ -167,8 +167,12 @@ impl Store for PostgresStore {
         Box::pin(async {
             // Like every read, this fails during an import.
             self.run(Read, (), |_, ()| Box::pin(async { Ok(()) })).await?;
-            self.spawn(super::report::sum(Arc::clone(&self.reads), sums))
-                .await
+            // The server finishes the query even if the caller has gone, so the task outlives the call, with its turn.
+            let task = self
+                .runtime
+                .spawn(super::report::sum(Arc::clone(&self.reads), sums));
+            task.await
+                .map_err(|_| super::died(crate::error::Certainty::NotApplied))?
         })
     }
 

@@ -26,6 +26,7 @@ mod pause;
 mod queue;
 mod refund;
 mod refusal_rows;
+mod report;
 mod rewards;
 mod scan;
 mod settings;
