@@ -110,7 +110,7 @@ impl SledConfigBuilder {
     }
 
     #[cfg(test)]
-    pub(super) const fn checkpoint_bytes(mut self, bytes: u64) -> Self {
+    pub(crate) const fn checkpoint_bytes(mut self, bytes: u64) -> Self {
         self.config.checkpoint_bytes = bytes;
         self
     }
