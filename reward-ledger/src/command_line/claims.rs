@@ -4,6 +4,7 @@ use clap::Args;
 use lease_core::{Fence, FenceToken, LeaseName};
 use serde_json::{Value, json};
 
+use super::backend::Backend;
 use super::other_ledgers::OtherLedgerArgs;
 use super::output::printable;
 use super::reversals::owed_in_words;
@@ -167,19 +168,32 @@ pub(super) async fn get(args: GetArgs, common: &Common) -> Result<Ended, Failure
     let Some(record) = ledger.record(player, &event).await? else {
         return common.end(Ended::Refused, "no such claim", Value::Null);
     };
-    let mut related = match record.receipt.bundle().is_some() || record.receipt.source_once() {
-        true => ledger.covered_by(&VoidSubject::Event(player, event)).await?,
+    say_event(common, ledger, &record, &Zone::default()).await?;
+    Ok(Ended::Done)
+}
+
+/// Prints a claim with the other items of its bundle, and their partial refunds.
+pub(super) async fn say_event(
+    common: &Common,
+    ledger: &Backend,
+    record: &ClaimRecord,
+    zone: &Zone,
+) -> Result<(), Failure> {
+    let receipt = &record.receipt;
+    let subject = VoidSubject::Event(receipt.player(), receipt.event().clone());
+    let mut related = match receipt.bundle().is_some() || receipt.source_once() {
+        true => ledger.covered_by(&subject).await?,
         false => Vec::new(),
     };
-    related.retain(|other| other.receipt != record.receipt);
-    let lines = [&record].into_iter().chain(&related);
-    let words = Vec::from_iter(lines.map(|it| describe_record(it, &Zone::default()))).join("\n");
-    let mut result = json!(json::ClaimRecord::from(&record));
+    related.retain(|other| other.receipt != *receipt);
+    let lines = [record].into_iter().chain(&related);
+    let words = Vec::from_iter(lines.map(|it| describe_record(it, zone))).join("\n  with ");
+    let mut result = json!(json::ClaimRecord::from(record));
     if !related.is_empty() {
         result = json::merged(
             result,
             json!({ "related": json::all::<_, json::ClaimRecord>(&related) }),
         );
     }
-    common.end(Ended::Done, &words, result)
+    Ok(common.say(&words, result)?)
 }

@@ -7,7 +7,8 @@ use serde::Serialize;
 
 use super::Common;
 use super::output::printable;
-use crate::table::cells::{inert, is_converted};
+use crate::payout::is_changed;
+use crate::table::cells::inert;
 
 /// Rows that are held back to find the widths of a table's columns.
 const ROWS_HELD_MAX: usize = 1_000;
@@ -88,7 +89,7 @@ impl Grid<'_> {
                 .iter()
                 .zip(row)
                 .map(|((heading, _), cell)| match heading {
-                    Heading::Text(_) if is_converted(&cell) => inert(format!("'{cell}")),
+                    Heading::Text(_) if is_changed(&cell) => inert(format!("'{cell}")),
                     Heading::Text(_) | Heading::Number(_) => inert(cell),
                 });
             writer.write_record(cells)?;

@@ -11,7 +11,7 @@ use super::settings::PlayerArg;
 use super::{Common, Ended, Failure, Intent, each_page};
 use crate::json::{self, Statement, StatementEntry, StatementRequest};
 use crate::limits::QUERY_ROWS_MAX;
-use crate::types::{Item, Zone};
+use crate::types::Item;
 
 const HEADINGS: [Heading; 9] = [
     Heading::Text("time"),
@@ -59,7 +59,9 @@ pub(super) async fn history(args: HistoryArgs, common: &Common) -> Result<Ended,
         };
         let page = ledger.statement(request).await?;
         for entry in &page.entries {
-            grid.add(entry, rows(entry, &args.period.zone))?;
+            let time = args.period.zone.format(entry.recorded_at_ms.0);
+            let result = json::merged(json!(entry), json!({ "recorded_at": time }));
+            grid.add(result, rows(entry, &time))?;
         }
         shown += page.entries.len();
         Ok(page.next.filter(|_| shown < limit))
@@ -73,12 +75,14 @@ pub(super) async fn history(args: HistoryArgs, common: &Common) -> Result<Ended,
 }
 
 /// One for each item.
-fn rows(entry: &StatementEntry, zone: &Zone) -> Vec<Vec<String>> {
-    let (time, kind) = (zone.format(entry.recorded_at_ms.0), json!(entry.kind));
+fn rows(entry: &StatementEntry, time: &str) -> Vec<Vec<String>> {
+    let kind = json!(entry.kind);
     Vec::from_iter(entry.items.iter().map(|(item, amount)| {
         let balance = entry.balances.as_ref().and_then(|balances| balances.get(item));
+        let in_doubt = entry.in_doubt.contains(item).then_some("may be applied");
+        let note = in_doubt.or(entry.unapplied.contains(item).then_some("not applied"));
         let cells = [
-            Some(time.as_str()),
+            Some(time),
             kind.as_str(),
             Some(entry.reward_event_id.as_str()),
             Some(item.as_str()),
@@ -86,7 +90,7 @@ fn rows(entry: &StatementEntry, zone: &Zone) -> Vec<Vec<String>> {
             balance.map(String::as_str),
             entry.source_key.as_deref(),
             entry.reason.as_deref(),
-            entry.unapplied.contains(item).then_some("not applied"),
+            note,
         ];
         Vec::from(cells.map(|cell| cell.unwrap_or_default().to_owned()))
     }))

@@ -7,16 +7,16 @@ use futures_util::{StreamExt as _, stream};
 use serde_json::Value;
 
 use super::backend::Backend;
-use super::output::{printable, say_progress, text};
+use super::output::{printable, say_progress, say_warning, text};
 use super::support::Filter;
 use super::{BadArguments, Common, Ended, Failure, Intent, each_page};
 use crate::clock::{Clock as _, SystemClock};
 use crate::error::{StorageFailure, StoreError};
 use crate::json;
-use crate::ledger::{ClaimFilter, CountedReversals, Selected};
+use crate::ledger::{ClaimFilter, CountedReversals, Selected, VoidSubject};
 use crate::reward_error::RewardError;
 use crate::rewards::Problem;
-use crate::types::{ClaimId, Item, PlayerId, Reason, Reversal};
+use crate::types::{ClaimId, Item, PartialRefund, PlayerId, Reason, Receipt, Reversal};
 
 /// Balances that are read at once.
 const BALANCE_READS: usize = 8;
@@ -91,7 +91,7 @@ pub(super) async fn reverse(args: ReverseArgs, common: &Common) -> Result<Ended,
     };
     if let Some(expected) = args.expect {
         match ledger.reverse_exactly(&filter, reason.as_ref(), expected).await? {
-            CountedReversals::Done(claims) => listing.say(common, &claims)?,
+            CountedReversals::Done(claims) => listing.say(common, ledger, &claims).await?,
             CountedReversals::Unexpected(matched) => {
                 say_progress(&format!(
                     "{matched} claims match, not {expected}; nothing was changed"
@@ -99,15 +99,15 @@ pub(super) async fn reverse(args: ReverseArgs, common: &Common) -> Result<Ended,
                 return Ok(Ended::Refused);
             }
         }
-        return listing.finish(ledger).await;
+        return Ok(listing.finish(ledger).await);
     }
     each_page(async |after| {
         let page = ledger.reverse(&filter, reason.as_ref(), after).await?;
-        listing.say(common, &page.claims)?;
+        listing.say(common, ledger, &page.claims).await?;
         Ok(page.next)
     })
     .await?;
-    listing.finish(ledger).await
+    Ok(listing.finish(ledger).await)
 }
 
 /// What `reverse` has printed.
@@ -123,7 +123,7 @@ struct Listing {
 }
 
 impl Listing {
-    fn say(&mut self, common: &Common, claims: &[Selected]) -> std::io::Result<()> {
+    async fn say(&mut self, common: &Common, ledger: &Backend, claims: &[Selected]) -> Result<(), Failure> {
         for claim in claims {
             let left = claim
                 .left_in_bundle
@@ -132,10 +132,7 @@ impl Listing {
             let left = Vec::from_iter(left);
             let (receipt, owed) = (&claim.receipt, claim.reversal.as_ref().and_then(Reversal::owed));
             let outcome = owed.map_or(claim.outcome(), |_| OWED);
-            let mut words = format!("{outcome}: {receipt}");
-            if claim.refunded != 0 {
-                words += &format!("; only the {} that partial refunds had left", claim.rest());
-            }
+            let mut words = format!("{outcome}: {}", with_rest(receipt, claim.rest()));
             if let Some(owed) = owed {
                 words += &format!("; {}", printable(owed.problem.as_str()));
             }
@@ -143,8 +140,9 @@ impl Listing {
             let key = (receipt.player().canonical(), receipt.item().clone());
             *self.balances.entry(key).or_default() += if claim.reversal.is_none() { claim.rest() } else { 0 };
             for item in left {
-                words += &format!("\nleft in bundle: {item}");
-                self.count("left in bundle", item.item(), item.signed_amount().into());
+                let rest = rest_of(ledger, item).await?;
+                words += &format!("\nleft in bundle: {}", with_rest(item, rest));
+                self.count("left in bundle", item.item(), rest);
             }
             common.say(&words, json::Selected::from(claim))?;
         }
@@ -173,9 +171,7 @@ impl Listing {
         });
         let mut reads = std::pin::pin!(reads.buffered(BALANCE_READS));
         while let Some(read) = reads.next().await {
-            let (player, item, balance) = read.map_err(|error| {
-                format!("the list above is complete, but the balances could not be read: {error}")
-            })?;
+            let (player, item, balance) = read?;
             if balance < 0 {
                 say_progress(&format!("{label}: player {player} with {balance} {item}"));
             }
@@ -183,23 +179,48 @@ impl Listing {
         Ok(())
     }
 
-    async fn finish(self, ledger: &Backend) -> Result<Ended, Failure> {
+    async fn finish(self, ledger: &Backend) -> Ended {
         for ((outcome, item), (claims, amount)) in &self.totals {
             say_progress(&format!("total {outcome}: {amount} {item} in {claims} claims"));
         }
-        self.say_debts(ledger).await?;
+        // The reversals are done, so this must not change the exit code.
+        if let Err(error) = self.say_debts(ledger).await {
+            say_warning(&format!("debts were not checked: {error}"));
+        }
         if !self.left.is_empty() {
             say_progress("to take back a whole bundle, select it by its event id alone");
         }
         if self.totals.is_empty() {
             say_progress("no claim matches; to cancel a spend, use void");
-            return Ok(Ended::Refused);
+            return Ended::Refused;
         }
         if !self.is_dry_run && self.totals.keys().any(|(outcome, _)| *outcome == OWED) {
             say_progress(OWED_REMEDY);
-            return Ok(Ended::Refused);
+            return Ended::Refused;
         }
-        Ok(Ended::Done)
+        Ended::Done
+    }
+}
+
+/// What partial refunds have left of a claim.
+async fn rest_of(ledger: &Backend, claim: &Receipt) -> Result<i128, Failure> {
+    let subject = VoidSubject::Event(claim.player(), claim.event().clone());
+    let records = match claim.source_once() {
+        true => ledger.covered_by(&subject).await?,
+        false => Vec::new(),
+    };
+    let receipts = records.iter().map(|record| &record.receipt);
+    let parts = receipts.filter(|it| PartialRefund::claim_of(it.event()) == Some(claim.claim_id()));
+    Ok(parts
+        .chain([claim])
+        .map(|it| i128::from(it.signed_amount()))
+        .sum())
+}
+
+fn with_rest(claim: &Receipt, rest: i128) -> String {
+    match rest == i128::from(claim.signed_amount()) {
+        true => claim.to_string(),
+        false => format!("{claim}; only the {rest} that partial refunds had left"),
     }
 }
 

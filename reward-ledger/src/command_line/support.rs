@@ -6,7 +6,7 @@ use clap::Args;
 use lease_core::{FenceToken, LeaseName};
 use serde_json::Value;
 
-use super::claims::describe_record;
+use super::claims::{describe_record, say_event};
 use super::output::{list, printable, text};
 use super::period::PeriodArgs;
 use super::settings::PlayerArg;
@@ -72,7 +72,11 @@ pub(super) async fn find(filter: Filter, common: &Common) -> Result<Ended, Failu
     each_page(async |after| {
         let page = ledger.search(&filter, after).await?;
         for record in &page.records {
-            common.say(&describe_record(record, &zone), json::ClaimRecord::from(record))?;
+            // Every other filter matches all items of a bundle.
+            match filter.item.is_some() && record.receipt.bundle().is_some() {
+                true => say_event(common, ledger, record, &zone).await?,
+                false => common.say(&describe_record(record, &zone), json::ClaimRecord::from(record))?,
+            }
         }
         Ok(page.next)
     })

@@ -9,7 +9,7 @@ use super::objects::{all, objects};
 use super::rewards::{as_text, entry_kinds};
 use super::{Id, Item, Limit, Millis, Owed, Player, SignedAmount, SourceKey};
 use crate::error::StoreError;
-use crate::types::{EntryKind, InvalidField, Period};
+use crate::types::{Doubt, EntryKind, InvalidField, Period};
 use crate::{ledger, store};
 
 #[derive(Serialize, Deserialize, ToSchema)]
@@ -102,7 +102,9 @@ objects! {
         /// The balances of those items after the entry; only in a statement of a ledger that keeps them
         balances: Option<BTreeMap<String, String>> = entry.balances.clone().map(as_text),
         /// The items whose change has not reached the balance
-        unapplied: Vec<String> = entry.unapplied.iter().cloned().collect(),
+        unapplied: Vec<String> = unconfirmed(entry, Doubt::NotDone),
+        /// The items whose delivery has an unknown outcome
+        in_doubt: Vec<String> = unconfirmed(entry, Doubt::Unknown),
         source_key: Option<String> = entry.source_key.clone(),
         reason: Option<String> = entry.reason.clone(),
         metadata: BTreeMap<String, String> = entry.metadata.clone(),
@@ -110,7 +112,7 @@ objects! {
 
     #[derive(Deserialize)]
     struct PurchaseChain from chain: Vec<ledger::Purchase> {
-        /// The source key, and then those with :v2, :v3 and so on appended, as far as they were granted or voided
+        /// The first purchase, and then those with :v2, :v3 and so on appended, as far as they were granted or voided
         purchases: Vec<Purchase> = all(&chain),
     }
 
@@ -127,4 +129,9 @@ objects! {
         /// What dead letters have not taken back
         owed: Vec<Owed> = purchase.owed.iter().map(|(id, owed)| Owed::from((*id, owed))).collect(),
     }
+}
+
+fn unconfirmed(entry: &ledger::StatementEntry, wanted: Doubt) -> Vec<String> {
+    let items = entry.unconfirmed.iter().filter(|(_, doubt)| **doubt == wanted);
+    items.map(|(item, _)| item.clone()).collect()
 }

@@ -24,7 +24,6 @@ pub(crate) struct Purchase {
 
 impl Purchase {
     /// The key of the first grant: `pi_1` for both `pi_1` and `pi_1:v2`.
-    #[cfg(feature = "server")]
     pub(crate) fn unnumbered(key: &str) -> &str {
         let is_number = |text: &str| {
             text.parse::<u32>()
@@ -38,8 +37,18 @@ impl Purchase {
 }
 
 impl Ledger {
-    /// The purchase with a source key, and then those with `:v2`, `:v3` and so on appended, as far as they exist.
+    /// The purchases under `pi_1`, `pi_1:v2`, `pi_1:v3` and so on, as far as they exist, for any one of those keys.
     pub(crate) async fn purchase_chain(&self, source_key: &str) -> Result<Vec<Purchase>, StoreError> {
+        let first = Purchase::unnumbered(source_key);
+        let chain = self.chain_from(first).await?;
+        // A seller's own id may end like a numbered key.
+        match first == source_key || chain.iter().any(|it| it.source_key == source_key) {
+            true => Ok(chain),
+            false => self.chain_from(source_key).await,
+        }
+    }
+
+    async fn chain_from(&self, source_key: &str) -> Result<Vec<Purchase>, StoreError> {
         let (mut chain, mut key) = (Vec::new(), source_key.to_owned());
         while check_source_key(&key).is_ok()
             && let Some(purchase) = self.purchase_with(key).await?
@@ -66,38 +75,47 @@ impl Ledger {
             .as_ref()
             .map(|it| &it.reason)
             .or(last_reversal.map(|it| &it.reason));
+        let entries = self.entries_of(&records).await?;
         Ok((void.is_some() || !records.is_empty()).then(|| Purchase {
             source_key,
             player: records.first().map(|it| it.receipt.player()),
             void_reason: void_reason.map(ToString::to_string),
-            entries: entries(&records),
+            entries,
             owed: records.iter().filter_map(ClaimRecord::owed).collect(),
         }))
     }
-}
 
-fn entries(records: &[ClaimRecord]) -> Vec<StatementEntry> {
-    let mut rows = Vec::new();
-    for record in records {
-        let (claim, reversal) = (&record.receipt, record.reversal.as_ref());
-        let own = (claim.claim_id(), record.progress.is_delivered());
-        let of_reversal = reversal.map(|it| (it.id, it.owed().is_none()));
-        rows.extend([own].into_iter().chain(of_reversal).map(|(id, is_applied)| {
-            StatementEntry::from(HistoryLine {
-                entry: HistoryEntry::new(id, claim, reversal),
-                claim: claim.clone(),
-                is_applied,
-            })
-        }));
+    async fn entries_of(&self, records: &[ClaimRecord]) -> Result<Vec<StatementEntry>, StoreError> {
+        let mut lines = Vec::new();
+        for ClaimRecord {
+            receipt,
+            progress,
+            reversal,
+        } in records
+        {
+            lines.push(HistoryLine {
+                entry: HistoryEntry::new(receipt.claim_id(), receipt, None),
+                claim: receipt.clone(),
+                unconfirmed: progress.unconfirmed(),
+            });
+            // A record lacks the delivery of its reversal.
+            if let Some(reversal) = reversal {
+                lines.extend(
+                    self.store
+                        .history(receipt.player(), reversal.id.next(), 1)
+                        .await?,
+                );
+            }
+        }
+        lines.sort_by_key(|line| line.entry.id);
+        let mut entries = Vec::<StatementEntry>::new();
+        for line in lines {
+            let next = match entries.last_mut() {
+                Some(last) => last.absorb(line.into()),
+                None => Some(line.into()),
+            };
+            entries.extend(next);
+        }
+        Ok(entries)
     }
-    rows.sort_by_key(|row| row.id);
-    let mut entries = Vec::<StatementEntry>::new();
-    for row in rows {
-        let next = match entries.last_mut() {
-            Some(last) => last.absorb(row),
-            None => Some(row),
-        };
-        entries.extend(next);
-    }
-    entries
 }

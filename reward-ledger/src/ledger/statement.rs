@@ -3,13 +3,13 @@
 //! No past balance is stored. The first page starts from the current ones, and each entry is subtracted from them. The cursor
 //! carries the result, so a page reads only its own rows and those that its filter skips.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use super::Ledger;
 use crate::error::StoreError;
 use crate::limits::QUERY_ROWS_MAX;
 use crate::store::{HistoryLine, HistoryPosition};
-use crate::types::{Amounts, ClaimId, EntryKind, Item, PartialRefund, Period, PlayerId, UnixMillis};
+use crate::types::{Amounts, ClaimId, Doubt, EntryKind, Item, PartialRefund, Period, PlayerId, UnixMillis};
 
 /// Skipped entries after which a page ends early, which bounds the time of one call.
 const SKIPPED_MAX: usize = 10_000;
@@ -43,8 +43,8 @@ pub(crate) struct StatementEntry {
     pub(crate) items: Amounts,
     /// The balances of those items after the entry, if the ledger keeps them.
     pub(crate) balances: Option<Amounts>,
-    /// The items whose change has not reached the balance.
-    pub(crate) unapplied: BTreeSet<String>,
+    /// The items whose change is not known to have reached the balance.
+    pub(crate) unconfirmed: BTreeMap<String, Doubt>,
     pub(crate) source_key: Option<String>,
     pub(crate) reason: Option<String>,
     pub(crate) metadata: BTreeMap<String, String>,
@@ -60,13 +60,15 @@ impl From<HistoryLine> for StatementEntry {
         };
         let own_reason = metadata.remove(REASON);
         // The return of a partial refund counts together with the reversal of its purchase.
-        let is_applied = line.is_applied || (is_reversal && claim.is_partial_refund());
+        let doubt = line
+            .unconfirmed
+            .filter(|_| !(is_reversal && claim.is_partial_refund()));
         Self {
             id: entry.id,
             recorded_at: entry.recorded_at,
             kind: entry.kind,
             event: entry.event,
-            unapplied: BTreeSet::from_iter((!is_applied).then(|| entry.item.clone())),
+            unconfirmed: BTreeMap::from_iter(doubt.map(|doubt| (entry.item.clone(), doubt))),
             items: Amounts::from([(entry.item, entry.amount)]),
             balances: None,
             source_key: claim.source_key().map(str::to_owned),
@@ -89,7 +91,7 @@ impl StatementEntry {
         }
         self.id = self.id.min(row.id);
         self.recorded_at = self.recorded_at.min(row.recorded_at);
-        self.unapplied.extend(row.unapplied);
+        self.unconfirmed.extend(row.unconfirmed);
         for (item, amount) in row.items {
             let sum = self.items.entry(item).or_default();
             *sum = sum.wrapping_add(amount);
@@ -103,7 +105,7 @@ impl StatementEntry {
         for (item, amount) in &self.items {
             let balance = balances.entry(item.clone()).or_default();
             after.insert(item.clone(), *balance);
-            if !self.unapplied.contains(item) {
+            if !self.unconfirmed.contains_key(item) {
                 *balance = balance.wrapping_sub(*amount);
             }
         }

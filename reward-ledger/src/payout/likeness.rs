@@ -1,7 +1,8 @@
 //! Models how a spreadsheet or a wrong encoding changes an id. An id and its damaged form share a [`Reading`].
 
-use crate::table::cells::{self, is_digits};
 use encoding_rs::Encoding;
+
+use crate::table::cells::{self, is_digits};
 
 /// The significant digits that spreadsheets keep of a number.
 pub(super) const EXACT_DIGITS: usize = 15;
@@ -185,4 +186,10 @@ pub(super) fn significant(digits: &str) -> usize {
 pub(super) fn is_converted(text: &str) -> bool {
     let is_truth = ["true", "false"].iter().any(|it| text.eq_ignore_ascii_case(it));
     is_truth || !numbers(text).is_empty() || date(text).is_some()
+}
+
+/// Whether a spreadsheet would convert the text, and save something else: `007`, `dec-25` or 16 digits, but not `42`.
+pub(crate) fn is_changed(text: &str) -> bool {
+    let is_plain = text.parse::<u64>().is_ok_and(|number| number.to_string() == text);
+    is_converted(text) && (!is_plain || is_long(text))
 }

@@ -37,6 +37,7 @@ mod zeros;
 use futures_util::future::join_all;
 use lease_core::Fence;
 
+pub(crate) use likeness::is_changed;
 pub use options::PayoutOptions;
 pub(crate) use payer::Payer;
 pub use read::InvalidPayout;

@@ -1,16 +1,16 @@
 //! What a store reads of a player's entries.
 
-use crate::types::{Amounts, ClaimId, HistoryEntry, Receipt};
+use crate::types::{Amounts, ClaimId, Doubt, HistoryEntry, Receipt};
 
 /// One row of the ledger: a claim or its reversal.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq)]
 pub struct HistoryLine {
     /// The change that it makes.
     pub entry: HistoryEntry,
     /// The claim. It says whose the row is, since two players can have the same key.
     pub claim: Receipt,
-    /// Whether it has reached the balance.
-    pub is_applied: bool,
+    /// `None` once it is known to have reached the balance.
+    pub unconfirmed: Option<Doubt>,
 }
 
 /// A place in a player's history.

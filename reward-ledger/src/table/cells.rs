@@ -129,13 +129,6 @@ pub(crate) fn inert(cell: String) -> String {
     guarded.collect()
 }
 
-/// Whether a spreadsheet would read this text as a number or a date, and so change it: `007`, `1e5`, `3-4`, or 16 digits.
-pub(crate) fn is_converted(text: &str) -> bool {
-    let is_kept = is_digits(text) && text.len() <= 15 && (text == "0" || !text.starts_with('0'));
-    let has_word = text.contains(|c: char| c.is_alphabetic() && !matches!(c, 'e' | 'E'));
-    text.contains(|c: char| c.is_ascii_digit()) && !has_word && !is_kept
-}
-
 fn is_formula(text: &str) -> bool {
     let text = spelling::fold(text);
     text.trim_start_matches([' ', '"'])

@@ -119,11 +119,19 @@ impl DeliveryProgress {
     /// `done`, `not-done` or `unknown`, as in JSON. The outcome of a row in flight is unknown.
     #[must_use]
     pub const fn outcome(&self) -> &'static str {
+        match self.unconfirmed() {
+            Some(doubt) => doubt.name(),
+            None => "done",
+        }
+    }
+
+    /// Unless the row is delivered, whether it may have been applied all the same.
+    pub(crate) const fn unconfirmed(&self) -> Option<Doubt> {
         match self.state {
-            DeliveryState::Delivered { .. } => "done",
-            DeliveryState::Leased { .. } => Doubt::Unknown.name(),
+            DeliveryState::Delivered { .. } => None,
+            DeliveryState::Leased { .. } => Some(Doubt::Unknown),
             DeliveryState::Pending { .. } | DeliveryState::Dead { .. } | DeliveryState::Discarded { .. } => {
-                self.doubt.name()
+                Some(self.doubt)
             }
         }
     }

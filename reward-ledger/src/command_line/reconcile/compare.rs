@@ -27,27 +27,45 @@ pub(super) struct Finding<'a> {
     pub(super) detail: String,
 }
 
-impl Finding<'_> {
-    /// Whether it is only an entry so close to an end of the period that a neighboring report may have it.
-    pub(super) fn is_at_edge(&self, period: Period, tolerance: Duration) -> bool {
-        let at = self
+/// The time that the report covers.
+#[derive(Clone, Copy)]
+pub(super) struct Coverage {
+    pub(super) period: Period,
+    /// How far the two sides' times of one purchase or refund may differ.
+    pub(super) tolerance: Duration,
+}
+
+impl Coverage {
+    /// Whether a finding is only an entry so close to an end of the period that a neighboring report may have it.
+    pub(super) fn has_at_edge(self, finding: &Finding<'_>) -> bool {
+        let Self { period, tolerance } = self;
+        let at = finding
             .entry
-            .filter(|_| self.row.is_none())
+            .filter(|_| finding.row.is_none())
             .map(|it| it.recorded_at_ms.0);
         at.is_some_and(|at| at < period.from.after(tolerance) || period.to.before(tolerance) < at)
+    }
+
+    fn is_earlier(self, entry: &StatementEntry) -> bool {
+        entry.recorded_at_ms.0 < self.period.from.before(self.tolerance)
+    }
+
+    fn is_later(self, entry: &StatementEntry) -> bool {
+        self.period.to < entry.recorded_at_ms.0
     }
 }
 
 /// `chain` is what the ledger has under the key and its numbered keys, at any date.
-pub(super) fn compare<'a>(rows: &SellerRows, chain: &'a [Purchase], period: Period) -> Vec<Finding<'a>> {
+pub(super) fn compare<'a>(rows: &SellerRows, chain: &'a [Purchase], coverage: Coverage) -> Vec<Finding<'a>> {
     let missing = [
-        missing_grant(rows, chain, period),
-        missing_refund(rows, chain, period),
+        missing_grant(rows, chain),
+        missing_refund(rows, chain, coverage),
+        missing_return(rows, chain, coverage),
     ];
     let mut findings = Vec::from_iter(missing.into_iter().flatten());
     let has_refund = !(rows.refunded.is_empty() && rows.reinstated.is_empty());
     for (number, purchase) in chain.iter().enumerate() {
-        let in_period = |entry: &&StatementEntry| period.contains(entry.recorded_at_ms.0);
+        let in_period = |entry: &&StatementEntry| coverage.period.contains(entry.recorded_at_ms.0);
         let of_ledger = |difference, entry: &'a StatementEntry| Finding {
             difference,
             row: None,
@@ -63,57 +81,34 @@ pub(super) fn compare<'a>(rows: &SellerRows, chain: &'a [Purchase], period: Peri
             .filter(in_period)
             .filter(|_| !is_explained);
         findings.extend(grant.map(|entry| of_ledger(Difference::GrantedNotSold, entry)));
-        let refund = refunds(purchase).filter(in_period).find(|_| !has_refund);
+        let refund = refunds(purchase).find(in_period).filter(|_| !has_refund);
         findings.extend(refund.map(|entry| of_ledger(Difference::TakenBackNotRefunded, entry)));
     }
     findings
 }
 
-fn missing_grant<'a>(rows: &SellerRows, chain: &'a [Purchase], period: Period) -> Option<Finding<'a>> {
-    let last = chain.last();
-    let void_reason = last.and_then(|it| it.void_reason.as_deref());
-    let (row, detail) = if chain.iter().all(|it| it.entries.is_empty()) {
-        let row = rows.sold.first().or(rows.reinstated.first())?;
-        match void_reason {
-            Some(_) if is_refunded(rows) => return None,
-            Some(reason) => (row, format!("voided before its grant: {reason}")),
-            None => (row, String::new()),
-        }
-    } else {
-        let row = rows.reinstated.last().filter(|_| !is_refunded(rows))?;
-        // A void after the period belongs to a later refund.
-        let voided = last?.entries.last();
-        void_reason.filter(|_| voided.is_none_or(|it| it.recorded_at_ms.0 <= period.to))?;
-        (
-            row,
-            "the refund was undone; grant it again under a numbered key".to_owned(),
-        )
+fn missing_grant<'a>(rows: &SellerRows, chain: &'a [Purchase]) -> Option<Finding<'a>> {
+    let (row, last) = (rows.sold.first().or(rows.reinstated.first())?, chain.last());
+    let grant = chain.iter().rev().find_map(|it| it.entries.first());
+    let detail = match (grant, last.and_then(|it| it.void_reason.as_deref())) {
+        (None, None) => String::new(),
+        (None, Some(reason)) if !is_refunded(rows) => format!("voided before its grant: {reason}"),
+        (Some(grant), None) if !grant.unapplied.is_empty() => "recorded, but not applied".to_owned(),
+        _ => return None,
     };
     Some(of_seller(Difference::SoldNotGranted, *row, last, detail))
 }
 
-fn missing_refund<'a>(rows: &SellerRows, chain: &'a [Purchase], period: Period) -> Option<Finding<'a>> {
+fn missing_refund<'a>(rows: &SellerRows, chain: &'a [Purchase], coverage: Coverage) -> Option<Finding<'a>> {
     let row = rows.refunded.last().filter(|_| is_refunded(rows))?;
     // A numbered key of a later date undoes this refund, and so is not what it had to take back.
-    let is_later = |it: &&Purchase| {
-        it.entries
-            .first()
-            .is_some_and(|it| period.to < it.recorded_at_ms.0)
-    };
+    let is_later = |it: &Purchase| it.entries.first().is_some_and(|it| coverage.is_later(it));
     let purchase = chain.iter().rfind(|it| !is_later(it)).or(chain.first());
     let detail = match purchase {
+        Some(purchase) => not_taken_back(purchase, coverage)?,
         None if rows.sold.is_empty() => "the ledger has neither a grant nor a void".to_owned(),
         // It is listed as not granted.
         None => return None,
-        Some(purchase) if !purchase.owed.is_empty() => {
-            let owed = purchase
-                .owed
-                .iter()
-                .map(|it| format!("{} {}", it.amount.0, it.item.0));
-            format!("still owed: {}", Vec::from_iter(owed).join(", "))
-        }
-        Some(purchase) if purchase.voided || refunds(purchase).next().is_some() => return None,
-        Some(_) => String::new(),
     };
     Some(of_seller(
         Difference::RefundedNotTakenBack,
@@ -121,6 +116,51 @@ fn missing_refund<'a>(rows: &SellerRows, chain: &'a [Purchase], period: Period) 
         purchase,
         detail,
     ))
+}
+
+/// What to add, if a refund of the period has not been taken from a purchase.
+fn not_taken_back(purchase: &Purchase, coverage: Coverage) -> Option<String> {
+    if !purchase.owed.is_empty() {
+        let owed = purchase
+            .owed
+            .iter()
+            .map(|it| format!("{} {}", it.amount.0, it.item.0));
+        return Some(format!("still owed: {}", Vec::from_iter(owed).join(", ")));
+    }
+    // What has never arrived need not be taken.
+    let has_arrived = |item: &String| {
+        purchase
+            .entries
+            .first()
+            .is_some_and(|it| !it.unapplied.contains(item))
+    };
+    if refunds(purchase).flat_map(|it| &it.unapplied).any(has_arrived) {
+        return Some("recorded, but not applied".to_owned());
+    }
+    match refunds(purchase).rfind(|it| it.kind == EntryKind::PartialRefund) {
+        _ if purchase.voided => None,
+        Some(part) => coverage
+            .is_earlier(part)
+            .then(|| "its last partial refund precedes the period".to_owned()),
+        None => Some(String::new()),
+    }
+}
+
+/// The seller has undone a refund, and the ledger has not granted the purchase again.
+fn missing_return<'a>(rows: &SellerRows, chain: &'a [Purchase], coverage: Coverage) -> Option<Finding<'a>> {
+    let row = rows.reinstated.last().filter(|_| !is_refunded(rows))?;
+    let last = chain.last()?;
+    let is_granted_again = chain.len() > 1 && last.entries.first().is_some_and(|it| !coverage.is_earlier(it));
+    let refund = refunds(last)
+        .rfind(|it| !coverage.is_later(it))
+        .filter(|_| !is_granted_again)?;
+    Some(Finding {
+        difference: Difference::TakenBackNotRefunded,
+        row: Some(*row),
+        purchase: Some(last),
+        entry: Some(refund),
+        detail: "the seller has undone the refund".to_owned(),
+    })
 }
 
 fn of_seller(difference: Difference, row: u64, purchase: Option<&Purchase>, detail: String) -> Finding<'_> {
@@ -138,6 +178,6 @@ fn is_refunded(rows: &SellerRows) -> bool {
     rows.refunded.len() > rows.reinstated.len()
 }
 
-fn refunds(purchase: &Purchase) -> impl Iterator<Item = &StatementEntry> {
+fn refunds(purchase: &Purchase) -> impl DoubleEndedIterator<Item = &StatementEntry> {
     purchase.entries.iter().filter(|it| it.kind != EntryKind::Grant)
 }

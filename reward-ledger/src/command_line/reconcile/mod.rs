@@ -10,7 +10,7 @@ use std::time::Duration;
 use clap::Args;
 use serde_json::json;
 
-use self::compare::{Finding, compare};
+use self::compare::{Coverage, Finding, compare};
 use self::seller::{LayoutArgs, SellerRows};
 use super::backend::{Backend, get, remote};
 use super::grid::{Grid, GridArgs, Heading};
@@ -19,6 +19,7 @@ use super::period::PeriodArgs;
 use super::{BadArguments, Common, Ended, Failure, Intent, each_page, of_file};
 use crate::json::{self, PurchaseChain};
 use crate::ledger::{Moment, Purchase};
+use crate::store::ClaimRecord;
 use crate::types::{Period, Zone};
 
 const HEADINGS: [Heading; 7] = [
@@ -47,29 +48,31 @@ pub(super) struct ReconcileArgs {
 }
 
 pub(super) async fn reconcile(args: ReconcileArgs, common: &Common) -> Result<Ended, Failure> {
-    let period = args.period.closed()?;
-    if period.to.before(args.tolerance) < period.from.after(args.tolerance) {
+    let (period, tolerance) = (args.period.closed()?, args.tolerance);
+    let coverage = Coverage { period, tolerance };
+    if period.to.before(tolerance) < period.from.after(tolerance) {
         return Err(BadArguments("--tolerance covers the whole period; shorten it").into());
     }
     let file = std::fs::read(&args.file).map_err(of_file(&args.file))?;
     let report = args.layout.read(&file);
     let report = report.map_err(|problem| format!("{}: {problem}", args.file.display()))?;
     let ledger = common.open(Intent::Read).await?;
-    let recorded = Recorded::read(ledger, period, &args.layout.key_prefix, &report).await?;
+    let recorded = Recorded::read(ledger, period, &args.layout.key_prefix).await?;
+    recorded.check_overlap(&report);
 
-    let keys = BTreeSet::from_iter(report.keys().chain(&recorded.granted).chain(&recorded.taken_back));
+    let keys = BTreeSet::from_iter(report.keys().chain(&recorded.granted).chain(&recorded.others));
     let (mut grid, mut differences) = (args.grid.start(common, &HEADINGS), 0_u64);
     let no_rows = SellerRows::default();
     for key in keys.iter().copied() {
         let rows = report.get(key).unwrap_or(&no_rows);
         let is_only_sold = !rows.sold.is_empty() && rows.refunded.is_empty() && rows.reinstated.is_empty();
-        if is_only_sold && recorded.granted.contains(key) && !recorded.taken_back.contains(key) {
+        if is_only_sold && recorded.granted.contains(key) && !recorded.others.contains(key) {
             continue;
         }
         let chain = ledger.purchase_chain(key).await?;
-        for finding in compare(rows, &chain.purchases, period) {
+        for finding in compare(rows, &chain.purchases, coverage) {
             let key = finding.purchase.map_or(key, |it| &it.source_key.0);
-            if finding.is_at_edge(period, args.tolerance) {
+            if coverage.has_at_edge(&finding) {
                 say_warning(&format!(
                     "the report lacks an entry of {key} near an end of the period; look for it in the neighboring report"
                 ));
@@ -92,49 +95,66 @@ pub(super) async fn reconcile(args: ReconcileArgs, common: &Common) -> Result<En
     })
 }
 
-/// The source keys of a period's entries, as the seller knows them.
+/// The source keys of a period's entries, without their numbers.
 #[derive(Default)]
 struct Recorded {
+    /// Those with a grant that was delivered.
     granted: BTreeSet<String>,
-    taken_back: BTreeSet<String>,
+    /// Those with any other entry.
+    others: BTreeSet<String>,
 }
 
 impl Recorded {
-    async fn read(
-        ledger: &Backend,
-        period: Period,
-        prefix: &str,
-        report: &BTreeMap<String, SellerRows>,
-    ) -> Result<Self, Failure> {
-        let mut entries = BTreeSet::new();
+    async fn read(ledger: &Backend, period: Period, prefix: &str) -> Result<Self, Failure> {
+        let mut recorded = Self::default();
         for moment in [Moment::Recorded, Moment::Reversed] {
             each_page(async |after| {
                 let page = ledger.purchases_in(moment, period, after).await?;
-                for claim in page.records.iter().map(|record| &record.receipt) {
-                    let is_grant = matches!(moment, Moment::Recorded) && !claim.is_partial_refund();
-                    let key = claim.source_key().filter(|key| key.starts_with(prefix));
-                    entries.extend(key.map(|key| (key.to_owned(), is_grant)));
+                for record in &page.records {
+                    recorded.add(ledger, prefix, moment, record).await?;
                 }
                 Ok(page.next)
             })
             .await?;
         }
-        let mut recorded = Self::default();
-        for (mut key, is_grant) in entries {
-            // A seller's own id may end like a numbered key.
-            let first = Purchase::unnumbered(&key);
-            if first != key && !report.contains_key(&key) {
-                let chain = ledger.purchase_chain(first).await?.purchases;
-                if chain.iter().any(|it| it.source_key.0 == key) {
-                    key = first.to_owned();
-                }
-            }
-            match is_grant {
-                true => recorded.granted.insert(key),
-                false => recorded.taken_back.insert(key),
-            };
-        }
         Ok(recorded)
+    }
+
+    async fn add(
+        &mut self,
+        ledger: &Backend,
+        prefix: &str,
+        moment: Moment,
+        record: &ClaimRecord,
+    ) -> Result<(), Failure> {
+        let Some(key) = record.receipt.source_key().filter(|key| key.starts_with(prefix)) else {
+            return Ok(());
+        };
+        if Purchase::unnumbered(key) != key {
+            let first = ledger.purchase_chain(key).await?.purchases.into_iter().next();
+            self.others.extend(first.map(|it| it.source_key.0));
+        } else if matches!(moment, Moment::Recorded)
+            && !record.receipt.is_partial_refund()
+            && record.progress.is_delivered()
+        {
+            self.granted.insert(key.to_owned());
+        } else {
+            self.others.insert(key.to_owned());
+        }
+        Ok(())
+    }
+
+    /// A report of another period, or keys in another form, would list every purchase as a difference.
+    fn check_overlap(&self, report: &BTreeMap<String, SellerRows>) {
+        let sales = Vec::from_iter(report.iter().filter(|(_, rows)| !rows.sold.is_empty()));
+        let is_found = |key: &String| self.granted.contains(key) || self.others.contains(key);
+        let (found, all) = (sales.iter().filter(|(key, _)| is_found(key)).count(), sales.len());
+        if 2 * found < all {
+            say_warning(&format!(
+                "only {found} of the report's {all} sales have an entry in this period; check the period, --key-column \
+                 and --key-prefix before you act on the differences"
+            ));
+        }
     }
 }
 

@@ -79,6 +79,7 @@ impl LayoutArgs {
         };
         let mut keys = BTreeMap::<String, SellerRows>::new();
         let (mut problems, mut meanings) = (Vec::new(), BTreeMap::new());
+        let is_cut = |at: usize| at + 1 < header.width() || at == key_at || at == type_at;
         for row in table.rows(&header)? {
             let row = row?;
             let name = row.cell(type_at).name().into_owned();
@@ -91,8 +92,8 @@ impl LayoutArgs {
                     "row {} has more cells than the header; quote the cells that contain the delimiter",
                     row.number
                 )),
-                _ if row.open_cell.is_some_and(|at| at + 1 < header.width()) => Err(format!(
-                    "the file ends inside row {}; it may be cut off, or have an unclosed quote",
+                _ if row.open_cell.is_some_and(is_cut) => Err(format!(
+                    "the file ends inside row {}, so it may be cut off; check the last line and its quotes, and add a line break",
                     row.number
                 )),
                 // A line of totals.

@@ -2,12 +2,12 @@
 
 use super::rows::Rows;
 use super::transaction::{
-    claim_of, is_applied, join_delivery, join_record, listed_outbox_row, listed_payment, read_reversal,
+    claim_of, join_delivery, join_record, listed_outbox_row, listed_payment, read_reversal,
 };
 use crate::error::StorageFailure;
 use crate::limits::QUERY_ROWS_MAX;
 use crate::store::outbox_records::SubjectRow;
-use crate::store::schema::{Index, Key, Range, Row};
+use crate::store::schema::{Index, Key, Range, Row, Tables as _};
 use crate::store::totals::Totals;
 use crate::store::{
     ClaimRecord, Cursor, Deliveries, HistoryLine, OutboxQuery, PaymentQuery, Payments, Query, Records,
@@ -93,7 +93,7 @@ pub(crate) fn history(
         let reversal = read_reversal(rows, &claim)?;
         entries.push(HistoryLine {
             entry: HistoryEntry::new(*id, &claim, reversal.as_ref()),
-            is_applied: is_applied(rows, &claim, *id)?,
+            unconfirmed: rows.outbox(*id)?.and_then(|row| row.progress().unconfirmed()),
             claim,
         });
     }

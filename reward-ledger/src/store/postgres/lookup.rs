@@ -239,7 +239,7 @@ pub(super) async fn history(
         };
         entries.push(HistoryLine {
             entry: HistoryEntry::new(id, &claim, found.reversal.as_ref()),
-            is_applied: progress.is_none_or(|it| it.is_delivered()),
+            unconfirmed: progress.and_then(|it| it.unconfirmed()),
             claim,
         });
     }

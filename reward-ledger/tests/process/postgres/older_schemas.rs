@@ -26,6 +26,7 @@ async fn reads_do_not_upgrade_a_ledger() {
         (&preview, "321"),
         ("get 42 pack", "gold"),
         ("find --player 42", "pack"),
+        ("history 42", "pack"),
         ("reverse --event pack --reason test --dry-run", "500"),
         ("settings", "player_id_type = auto"),
         ("payments", "pay-2"),
@@ -43,6 +44,7 @@ async fn reads_do_not_upgrade_a_ledger() {
         fails(run(&owner, "audit --wallet wallet"), &["reward-ledger migrate"]);
         super::apply_remedy(&owner, &fails(run(&reader, "audit"), &["GRANT SELECT"])).await;
         done(&run(&reader, "audit"), "no violation");
+        done(&run(&reader, "history 42"), "pack");
     }
 }
 

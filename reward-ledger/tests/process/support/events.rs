@@ -20,7 +20,8 @@ async fn get_and_find_show_every_item_of_a_bundle() {
         }
         let exit = run("find --event pack --item gold --from 2020-01 --to 2200-01");
         done(&exit, "500 gold");
-        assert_eq!(exit.stdout.lines().count(), 1, "{exit:?}");
+        done(&exit, "\n  with claim 1: 5 gems");
+        assert_eq!(run("find --item gold --json").stdout.lines().count(), 1);
         let record: Value = serde_json::from_str(&run("get 1 pack --json").stdout).unwrap();
         assert_eq!(record["related"][0]["receipt"]["item"], "gold", "{record}");
         fails(&run("find --from-ms 1764460800"), 2, "seconds");
@@ -59,7 +60,10 @@ async fn an_expected_reward_may_be_any_item_of_a_bundle() {
 async fn reverse_reports_the_rest_of_a_purchase_and_the_debt() {
     with_balances(|player, run| {
         done(
-            &run(&format!("{} --source-key pi_{player}", gold(player, "pack"))),
+            &run(&format!(
+                "{} --also gems=10 --source-key pi_{player}",
+                gold(player, "pack")
+            )),
             "applied",
         );
         let part = format!("void --source-key pi_{player} --refunded 3 --price 10 --reason goodwill");
@@ -75,8 +79,11 @@ async fn reverse_reports_the_rest_of_a_purchase_and_the_debt() {
             ("--reason fraud", "reversed", "in debt"),
             ("--reason fraud", "already-reversed", "in debt"),
         ] {
-            let exit = run(&format!("reverse --player {player} --event pack {option}"));
+            let exit = run(&format!(
+                "reverse --player {player} --event pack --item gold {option}"
+            ));
             done(&exit, "only the 350 that partial refunds had left");
+            fails(&exit, 0, "total left in bundle: 7 gems");
             fails(&exit, 0, &format!("total {outcome}: 350 gold in 1 claims"));
             fails(&exit, 0, &format!("\n{debt}: player {player} with -300 gold"));
         }

@@ -92,5 +92,7 @@ fn text_stays_text_in_a_terminal_and_in_a_spreadsheet() {
     for words in ["history 1", "get 1 =1+1", "find --player 1"] {
         done(&command(&store, words), r"a;=cmd\u{1b}[2J\nforged");
     }
+    done(&command(&store, &gold("2", "dec-25")), "applied");
+    done(&command(&store, "history 2 --csv"), ",grant,'dec-25,gold,500,");
     done(&command(&store, "totals 1"), r"5 @SUM(A1)\u{202e} (");
 }

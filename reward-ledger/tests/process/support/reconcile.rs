@@ -2,8 +2,12 @@
 
 use super::december::on_each_december;
 use super::{csv_rows, fails};
-use crate::program::{Exit, run};
-use crate::reversals::command;
+use crate::done;
+use crate::frameworks::Logged;
+use crate::outside::{Mood, Outside};
+use crate::program::{Exit, Serving, run};
+use crate::reversals::{command, gold};
+use crate::voids::with_balances;
 
 const STRIPE: &str = "--period 2025-12 --key-column payment_intent_id --key-prefix stripe: --type-column reporting_category \
      --sold charge --refunded refund,dispute --reinstated refund_failure,dispute_reversal --ignore fee";
@@ -63,11 +67,18 @@ async fn december_is_summed_and_compared_with_two_sellers() {
             "2 purchases compared, 2 of them in the report: 0 differences",
         );
 
+        let unprefixed = reconcile(store, &STRIPE.replace("stripe:", "s:"), STRIPE_FILE);
+        fails(&unprefixed, 4, "only 0 of the report's 7 sales");
+
         // The refund of December 12 was undone on the next day, and one of December 20 concerns the numbered key.
         let on = |day: &str, rows| {
             let options = format!("--period 2025-12-{day} --key-prefix stripe: --reinstated undone");
             differences(store, &options, rows)
         };
+        assert_eq!(
+            on("04", "pi_ok,refund\npi_ok,undone\n"),
+            ["taken_back_not_refunded stripe:pi_ok"]
+        );
         assert_eq!(on("12", "pi_again,refund\n"), [""; 0]);
         assert_eq!(on("13", "pi_again,undone\n"), [""; 0]);
         assert_eq!(on("13", ""), ["granted_not_sold stripe:pi_again:v2"]);
@@ -80,11 +91,16 @@ async fn december_is_summed_and_compared_with_two_sellers() {
                 "refunded_not_taken_back stripe:pi_again:v2",
                 "sold_not_granted stripe:pi_early",
                 "refunded_not_taken_back stripe:pi_none",
-                "sold_not_granted stripe:pi_taken",
+                "taken_back_not_refunded stripe:pi_taken",
             ]
         );
     };
-    on_each_december(|_| (), test).await;
+    let any_key_leads_to_the_chain = |service: &Serving| {
+        let chain = service.get("/v1/purchases/stripe:pi_again");
+        assert!(chain.1.contains("stripe:pi_again:v2"), "{chain:?}");
+        assert_eq!(service.get("/v1/purchases/stripe:pi_again:v2"), chain);
+    };
+    on_each_december(any_key_leads_to_the_chain, test).await;
 }
 
 #[test]
@@ -142,5 +158,54 @@ fn a_workbook_is_read_like_csv() {
             "sold_not_granted,'2000000123456789,3,,,,",
             "sold_not_granted,4711,2,,,,"
         ]
+    );
+}
+
+#[tokio::test]
+async fn an_earlier_partial_refund_does_not_hide_a_lost_one() {
+    with_balances(|player, run| {
+        done(
+            &run(&format!("{} --source-key pi_{player}", gold(player, "pack"))),
+            "applied",
+        );
+        done(
+            &run(&format!(
+                "void --source-key pi_{player} --refunded 1 --price 10 --reason goodwill"
+            )),
+            "took back",
+        );
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, format!("source_key,type\npi_{player},refund\n")).unwrap();
+        let exit = run(&format!("reconcile {} --period 2200-01", file.path().display()));
+        assert!(
+            exit.stdout
+                .contains("its last partial refund precedes the period"),
+            "{exit:#?}"
+        );
+    })
+    .await;
+}
+
+#[test]
+fn an_entry_that_was_discarded_has_neither_granted_nor_taken_back() {
+    let dir = tempfile::tempdir().unwrap();
+    let (store, target) = (crate::sled_ledger(dir.path()), Outside::start(Mood::Well));
+    let run = |words: &str| command(&store, words);
+    done(&run(&(gold("1", "pack") + " --source-key pi_1")), "applied");
+    let publisher = Logged::start(&store, &["--target", &format!("http://{}/items", target.address)]);
+    assert_eq!(publisher.settled(), ["delivered done"]);
+    publisher.stop();
+    done(&run("void --source-key pi_1 --reason refund"), "reversed");
+    done(&run(&(gold("2", "pack") + " --source-key pi_2")), "applied");
+    for id in [2, 3] {
+        done(&run(&format!("outbox discard {id} --reason test")), "discarded");
+    }
+    assert_eq!(
+        differences(
+            &store,
+            "--from 2020-01 --to 2200-01",
+            "pi_1,sale\npi_1,refund\npi_2,sale\n"
+        ),
+        ["refunded_not_taken_back pi_1", "sold_not_granted pi_2"]
     );
 }

@@ -36,6 +36,7 @@ const change = (entry, item, amount) =>
         "div",
         {},
         entry.unapplied.includes(item) && make("span", {}, badge("not applied", "waits"), " "),
+        entry.in_doubt.includes(item) && make("span", {}, badge("may be applied", "waits"), " "),
         make("span", { "data-state": amount.startsWith("-") ? "bad" : "good" }, signed(amount)),
         " ",
         itemName(item),

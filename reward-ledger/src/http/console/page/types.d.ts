@@ -18,6 +18,7 @@ export interface Entry {
     items: Amounts;
     balances: Amounts | null;
     unapplied: string[];
+    in_doubt: string[];
     source_key: string | null;
     reason: string | null;
     metadata: Record<string, string>;
