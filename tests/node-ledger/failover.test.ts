@@ -159,7 +159,7 @@ describe("a silent connection is closed", { concurrency: true }, () => {
         ["grant", /SELECT/],
         ["grant", /grant_many/],
         ["void", /refunded/],
-        ["read", /ledger_get/],
+        ["read", /ledger_call/],
         ["transaction", /BEGIN/],
         ["transaction", /quest-1/],
         ["transaction", /COMMIT\0/],

@@ -11,6 +11,7 @@ import {
     type PartialRefund,
     type Spend,
 } from "fence-client";
+import pg from "pg";
 
 import { client, inTransaction, newId } from "./fixture.js";
 import { createGame, goldOf, installedDatabase, newPlayers, quest, sword } from "./game.js";
@@ -56,6 +57,27 @@ for (const [name, transact] of Object.entries(TRANSACTIONS)) {
         await assert.rejects(early, NotGrantedError);
     });
 }
+
+test("a partial refund, a read and a void are one statement each", async (t) => {
+    const player = await buyer();
+    const query = t.mock.method(pg.Query.prototype, "submit");
+    assert.equal((await ledger.refundPart(part(player))).player, player);
+    assert.deepEqual((await ledger.get({ player, event: "quest-1" }))?.refunded, { gold: 150n });
+    assert.deepEqual((await ledger.voidSource({ sourceKey: player, reason: "refunded" })).events, ["quest-1"]);
+    assert.equal(query.mock.callCount(), 3);
+});
+
+test("a transaction reads its own refund in a balance, a history and a purchase", async () => {
+    const player = await buyer();
+    await ledger.withoutLease(async (tx) => {
+        await tx.refundPart(part(player));
+        await assert.rejects(tx.get({ sourceKey: "two words" }), RangeError);
+        assert.deepEqual([await tx.balance(player, "gold"), await tx.balance(player, "gems")], [350n, 0n]);
+        assert.equal((await tx.history(player, { limit: 1 })).entries[0].amount, -150n);
+        assert.deepEqual((await tx.get({ sourceKey: player }))?.refunded, { gold: 150n });
+        assert.equal(await ledger.balance(player, "gold"), 500n);
+    });
+});
 
 test("a missing or inexact number is refused, and takes nothing", async () => {
     const player = await buyer();

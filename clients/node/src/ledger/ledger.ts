@@ -201,9 +201,17 @@ export class Ledger<Db = LedgerConnection> implements AsyncDisposable {
         return this.#admission.write("retryOwed", () => this.#calls.retryOwed(key));
     }
 
-    /** Reads a reward or a spend. Returns `null` if the event was neither applied nor voided. */
-    get(key: RewardKey): Promise<RewardReport | null> {
+    /**
+     * Reads a reward or a spend. Returns `null` if it was neither applied nor voided. Of a source key that has paid for
+     * several events, it reads the first.
+     */
+    get(key: RewardKey | PurchaseKey): Promise<RewardReport | null> {
         return this.#admission.read(() => this.#calls.get(key));
+    }
+
+    /** Reads a balance, which is 0 for an unknown player or item. Rejects unless the ledger keeps the balances. */
+    balance(player: Id, item: string): Promise<bigint> {
+        return this.#admission.read(() => this.#calls.balance(player, item));
     }
 
     /** Reads the balance of each item that the player has ever had. Rejects unless the ledger keeps the balances. */

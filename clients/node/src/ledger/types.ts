@@ -5,6 +5,8 @@ import type {
     Amounts,
     EventRefund,
     GrantResult,
+    HistoryOptions,
+    HistoryPage,
     PartialRefund,
     PartialRefundResult,
     PurchaseKey,
@@ -142,9 +144,11 @@ export interface LedgerTransaction<Db = unknown> {
     voidSource(request: SourceRefund): Promise<VoidReport>;
     refundPart(request: PartialRefund): Promise<PartialRefundResult>;
     retryOwed(key: RewardKey | PurchaseKey): Promise<RetryResult>;
-    get(key: RewardKey): Promise<RewardReport | null>;
-    /** Like `ledger.balances`, including the changes of this transaction. */
+    /** This and the other reads include the changes of this transaction. */
+    get(key: RewardKey | PurchaseKey): Promise<RewardReport | null>;
+    balance(player: Id, item: string): Promise<bigint>;
     balances(player: Id): Promise<Amounts>;
+    history(player: Id, options?: HistoryOptions): Promise<HistoryPage>;
     /** Makes the player's grants, spends and voids wait for this transaction. Call it before you read their rows. */
     lockPlayer(player: Id): Promise<void>;
 }

@@ -22,7 +22,7 @@ const BYSTANDER_MS_MAX = 500;
 /** The requests that each job must have been paused at. */
 const REQUESTS = {
   reward: ["LEASE.ACQUIRE", "ledger_grant_many"],
-  refund: ["ledger_try_refund"],
+  refund: ["ledger_call"],
   payment: ["BEGIN", "SELECT amount", "ledger_payment_step", "POST charge", "UPDATE orders", "COMMIT"],
 };
 

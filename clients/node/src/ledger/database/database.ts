@@ -14,7 +14,7 @@ const INSTALL_SETTINGS =
     "SELECT set_config('reward.schema', $1, true), set_config('client_min_messages', 'warning', true)";
 const STATUS = `CASE split_part($1, ':', 1) WHEN ${SERVER_ID} THEN txid_status(split_part($1, ':', 2)::bigint) END`;
 /** These functions limit their own waits for locks. */
-const SELF_LIMITED = new Set<FunctionName>(["grant_many", "try_refund", "confirm"]);
+const SELF_LIMITED = new Set<FunctionName>(["grant_many", "confirm"]);
 
 async function autocommit(
     connection: Connection,

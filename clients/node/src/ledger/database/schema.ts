@@ -7,7 +7,7 @@ import { type Send, type Statement, Statements } from "./statements.js";
 
 export const DEFAULT_SCHEMA = "ledger";
 /** The version of the SQL functions that this client calls. */
-const INTERFACE_VERSION = "1";
+const INTERFACE_VERSION = "2";
 const FIND: Statement = {
     text: `SELECT schema, installed::text, to_json(others)::text AS others, ambiguous::text, warning
         FROM (${FIND_LEDGER}) AS found`,

@@ -25,27 +25,14 @@ export const TRANSACTION_ID = `concat(${SERVER_ID}, ':', txid_current())`;
 
 const REFUSAL = ["error_code", "error_message", "error_constraint"];
 const GRANT = ["outcome", "claim_id", "delivery", "balances", ...REFUSAL, "takeovers"];
-const REFUND = ["outcome", "entries", "delivery", "balances", "problem", "player_id", "event_id", "events", ...REFUSAL];
-const RECORD = ["status", "claim_id", "items", "source_key", "metadata", "granted_at_ms", "delivery", "reason"];
 
 /** For each function, the types of its arguments and the columns to read. */
 const FUNCTIONS = {
     grant_many: ["jsonb", GRANT],
     try_grant: ["jsonb", GRANT],
-    try_refund: ["text text text text text bigint bigint interval", REFUND],
-    refunded: ["text text", ["item", "amount"]],
-    owed: ["text text", ["item", "amount"]],
-    owed_by_source: ["text", ["item", "amount"]],
-    get: ["text text", RECORD],
-    try_get: ["text text", [...REFUSAL, ...RECORD]],
+    call: ["jsonb", ["ledger_call"]],
     keep_balances: ["text", ["changed"]],
     use_outbox: ["", ["changed"]],
-    kept_balances: ["text", ["item", "balance"]],
-    try_kept_balances: ["text", [...REFUSAL, "item", "balance"]],
-    internal_entries: [
-        "text bigint integer",
-        ["id", "kind", "event", "item", "amount", "recorded_at", "reverses", "reason"],
-    ],
     take_over: ["text bigint interval boolean", [TRANSACTION_ID, "current_setting('reward.takeovers', true)"]],
     lock_player: ["text", [TRANSACTION_ID]],
     payment_step: ["text bigint jsonb", ["step", "outcome", "payment"]],
@@ -97,9 +84,7 @@ export class Statements {
     }
 
     #call(name: FunctionName, parameters: string[]): string {
-        const list = parameters.join(", ");
-        const call = name === "owed_by_source" ? `owed(source_key => ${list})` : `${name}(${list})`;
-        return `${this.quotedSchema}.ledger_${call}`;
+        return `${this.quotedSchema}.ledger_${name}(${parameters.join(", ")})`;
     }
 
     #select(name: FunctionName, from: string, ...extras: string[]): Statement {

@@ -1,11 +1,10 @@
 // The reward calls, as both a ledger and a transaction offer them.
 
 import { LedgerError } from "../errors.js";
-import { serializable } from "../json.js";
 import { outcomeOf, type Telemetry } from "../telemetry.js";
 import type { Id } from "../types.js";
 import * as encoding from "./encoding.js";
-import { readHistory } from "./history.js";
+import * as results from "./results.js";
 import type { Target } from "./targets.js";
 import type {
     Amounts,
@@ -16,7 +15,6 @@ import type {
     PartialRefund,
     PartialRefundResult,
     PurchaseKey,
-    RefundResult,
     RetryResult,
     Reward,
     RewardKey,
@@ -27,13 +25,8 @@ import type {
     VoidReport,
 } from "./types.js";
 
-type Refund = RefundResult & { readonly outcome: string };
-type AmountRow = [item: string, digits: string];
-
-const refundOutcome = ({ outcome, delivery }: Refund): string => (delivery === "dead_letter" ? delivery : outcome);
-
-function voidFields([, entries, delivery]: encoding.RefundRow): Pick<VoidReport, "reversals" | "wasGranted"> {
-    return { reversals: Number(entries), wasGranted: delivery !== null };
+function refundOutcome({ outcome, delivery }: results.Refund): string {
+    return delivery === "dead_letter" ? delivery : outcome;
 }
 
 export class Calls {
@@ -53,11 +46,11 @@ export class Calls {
     }
 
     voidEvent(request: EventRefund): Promise<VoidReport> {
-        return this.#refund("voidEvent", () => encoding.eventVoidRequest(request), voidFields) as Promise<VoidReport>;
+        return this.#refund("voidEvent", () => encoding.eventVoidRequest(request)) as Promise<VoidReport>;
     }
 
     voidSource(request: SourceRefund): Promise<VoidReport> {
-        return this.#refund("voidSource", () => encoding.sourceVoidRequest(request), voidFields) as Promise<VoidReport>;
+        return this.#refund("voidSource", () => encoding.sourceVoidRequest(request)) as Promise<VoidReport>;
     }
 
     refundPart(request: PartialRefund): Promise<PartialRefundResult> {
@@ -68,56 +61,39 @@ export class Calls {
         return this.#refund("retryOwed", () => encoding.retryRequest(key)) as Promise<RetryResult>;
     }
 
-    async get(key: RewardKey): Promise<RewardReport | null> {
-        const subject = encoding.keyValues(key);
-        const [row] = await this.target.reads.call<encoding.RecordRow>("get", subject);
-        if (!row) return null;
-        const record = encoding.rewardRecord(row);
-        const owed = record.delivery === "dead_letter" ? await this.#owed(subject) : null;
-        // Only a purchase that is not voided can have partial refunds.
-        const isPurchase = record.status === "granted" && record.sourceKey !== null;
-        const parts = isPurchase ? await this.target.reads.call<AmountRow>("refunded", subject) : [];
-        const refunded = encoding.refundedAmounts(parts);
-        return serializable({ ...record, owed, ...(refunded && { refunded }) });
+    async get(key: RewardKey | PurchaseKey): Promise<RewardReport | null> {
+        const json = await this.target.read<results.RecordJson | null>(encoding.getRequest(key));
+        return json && results.rewardReport(json);
+    }
+
+    async balance(player: Id, item: string): Promise<bigint> {
+        const { balance } = await this.target.read<{ balance: string }>(encoding.balanceRequest(player, item));
+        return BigInt(balance);
     }
 
     async balances(player: Id): Promise<Amounts> {
-        encoding.player(player, "the player");
-        const rows = await this.target.reads.call<AmountRow>("kept_balances", [String(player)]);
-        return serializable(Object.fromEntries(rows.map(([item, digits]) => [item, BigInt(digits)])));
+        const request = encoding.playerRequest("balances", player);
+        return results.amountsOf((await this.target.read<{ balances: Record<string, string> }>(request)).balances);
     }
 
-    history(player: Id, options: HistoryOptions): Promise<HistoryPage> {
-        return readHistory(this.target.reads, player, options);
+    async history(player: Id, options: HistoryOptions): Promise<HistoryPage> {
+        return results.historyPage(await this.target.read(encoding.historyRequest(player, options)));
     }
 
     #write(name: string, encode: () => encoding.WriteRequest): Promise<GrantResult> {
         return this.telemetry.measure(this.prefix + name, outcomeOf, (trace) => this.target.write(encode(), trace));
     }
 
-    #refund(
-        name: string,
-        encode: () => encoding.RefundRequest,
-        moreFields?: (row: encoding.RefundRow) => object,
-    ): Promise<Refund> {
+    #refund(name: string, encode: () => encoding.CallRequest): Promise<results.Refund> {
         return this.telemetry.measure(this.prefix + name, refundOutcome, async (trace) => {
             const request = encode();
-            const row = await this.target.refund(request, trace);
-            const result = { ...encoding.refundResult(row), ...moreFields?.(row) };
-            if (result.delivery !== "dead_letter") return serializable({ ...result, owed: null });
-
-            const problem = `the call to ${request.action} did not take everything back: ${String(result.problem)}`;
-            this.telemetry.warn(new LedgerError(problem));
-            const { player, event, sourceKey } = request;
-            const owed = await this.#owed([player, event, sourceKey].filter((id) => id !== undefined));
-            if (owed) trace.owed = owed;
-            return serializable({ ...result, owed });
+            const result = results.refundResult(await this.target.refund(request, trace));
+            if (result.owed) trace.owed = result.owed;
+            if (result.delivery === "dead_letter") {
+                const problem = `the call to ${request.action} did not take everything back: ${String(result.problem)}`;
+                this.telemetry.warn(new LedgerError(problem));
+            }
+            return result;
         });
-    }
-
-    /** @param subject The player and the event, or the source key. */
-    async #owed(subject: string[]): Promise<Amounts | null> {
-        const name = subject.length === 1 ? "owed_by_source" : "owed";
-        return encoding.owedAmounts(await this.target.reads.call<AmountRow>(name, subject));
     }
 }

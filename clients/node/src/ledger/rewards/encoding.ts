@@ -1,40 +1,19 @@
-// Converts rewards to the arguments of the SQL functions, and their rows to results.
+// Converts calls to the arguments of the SQL functions.
 
-import { type Rule, type } from "../../options.js";
+import { range, type Rule, type } from "../../options.js";
 import { amount, amountOrZero, fields, flag, id, items, recordOf, sqlText } from "../arguments.js";
-import { serializable } from "../json.js";
 import type { Id } from "../types.js";
 import type {
-    Amounts,
     EventRefund,
-    GrantResult,
+    HistoryOptions,
     OrderedCost,
     PartialRefund,
     PurchaseKey,
-    RefundResult,
     Reward,
     RewardKey,
-    RewardReport,
     SourceRefund,
     Spend,
-    SpendResult,
 } from "./types.js";
-
-type Text = string | null;
-export type GrantRow = [outcome: string, claimId: Text, delivery: GrantResult["delivery"], balances: Text];
-export type RefundRow = [
-    outcome: string,
-    entries: string,
-    delivery: RefundResult["delivery"],
-    balances: Text,
-    problem: Text,
-    player: Text,
-    event: Text,
-    events: string,
-    ...RefusalColumns,
-];
-export type RefusalColumns = [code: string, message: string, constraint: Text];
-export type RecordRow = [RewardReport["status"], Text, Text, Text, Text, Text, RewardReport["delivery"], Text];
 
 /** A grant or a spend. */
 export interface WriteRequest {
@@ -47,16 +26,12 @@ export interface WriteRequest {
     readonly isOrdered?: boolean;
 }
 
-/** The arguments of `ledger_try_refund`. It has a player and an event, or a source key. */
-export interface RefundRequest {
-    readonly operation: "void" | "refund_part" | "retry_owed";
+/** A refund or a read. */
+export interface CallRequest {
+    /** Names the call in a message. */
     readonly action: string;
-    readonly player?: string;
-    readonly event?: string;
-    readonly sourceKey?: string;
-    readonly reason?: string;
-    readonly refunded?: string;
-    readonly price?: string;
+    /** The request to `ledger_call`. */
+    readonly fields: Readonly<Record<string, string | undefined>>;
 }
 
 /** These are far above the ledger's limits. They keep one call from breaking a shared statement or a lease's name. */
@@ -94,9 +69,11 @@ const checkPartialRefund = fields("cannot refund a part", {
     price: amount,
     reason: text,
 });
-const checkKey = fields("cannot get a reward", { player, event: text });
-const checkEventRetry = fields("cannot retry", { player, event: text });
-const checkSourceRetry = fields("cannot retry", { sourceKey: text });
+const checkHistoryOptions = fields(
+    "cannot read a history",
+    {},
+    { before: (value, what) => (value === null ? undefined : amount(value, what)), limit: range(1, 500) },
+);
 
 export function playerLease(player: Id): string {
     return `lock:player-${String(player)}`;
@@ -144,113 +121,57 @@ export function spendRequest(spend: Spend): WriteRequest {
     return { ...request, isOrdered: isOrdered(cost) };
 }
 
-export function eventVoidRequest(request: EventRefund): RefundRequest {
-    checkEventVoid(request);
-    const { event, reason } = request;
-    const player = String(request.player);
-    return { operation: "void", action: `void the event ${event} of player ${player}`, player, event, reason };
-}
-
-export function sourceVoidRequest(request: SourceRefund): RefundRequest {
-    checkSourceVoid(request);
-    const { sourceKey, reason } = request;
-    return { operation: "void", action: `void the source key ${sourceKey}`, sourceKey, reason };
-}
-
-export function partialRefundRequest(request: PartialRefund): RefundRequest {
-    checkPartialRefund(request);
-    const { sourceKey, refunded, price, reason } = request;
-    const action = `refund a part of the source key ${sourceKey}`;
-    return { operation: "refund_part", action, sourceKey, reason, refunded: String(refunded), price: String(price) };
-}
-
-export function retryRequest(key: RewardKey | PurchaseKey): RefundRequest {
-    type("object")(key, "cannot retry: the argument");
+function about(key: RewardKey | PurchaseKey, verb: string, more: CallRequest["fields"]): CallRequest {
     if ("sourceKey" in key) {
-        checkSourceRetry(key);
-        const { sourceKey } = key;
-        return { operation: "retry_owed", action: `collect for the source key ${sourceKey}`, sourceKey };
+        return { action: `${verb} the source key ${key.sourceKey}`, fields: { ...more, source_key: key.sourceKey } };
     }
-    checkEventRetry(key);
-    const { event } = key;
     const player = String(key.player);
-    return { operation: "retry_owed", action: `collect for the event ${event} of player ${player}`, player, event };
+    const action = `${verb} the event ${key.event} of player ${player}`;
+    return { action, fields: { ...more, player_id: player, reward_event_id: key.event } };
 }
 
-export function keyValues(key: RewardKey): string[] {
-    checkKey(key);
-    return [String(key.player), key.event];
+function checkKey(key: RewardKey | PurchaseKey, prefix: string): void {
+    type("object")(key, `${prefix}: the argument`);
+    fields(prefix, "sourceKey" in key ? { sourceKey: text } : { player, event: text })(key);
 }
 
-function objectOf<Member = string>(json: Text): Record<string, Member> | null {
-    return json === null ? null : (JSON.parse(json) as Record<string, Member>);
+export function eventVoidRequest(request: EventRefund): CallRequest {
+    checkEventVoid(request);
+    return about(request, "void", { call: "void", reason: request.reason });
 }
 
-function amountsOf(amounts: Record<string, string> | null): Amounts | null {
-    if (!amounts) return null;
-    return serializable(Object.fromEntries(Object.entries(amounts).map(([item, digits]) => [item, BigInt(digits)])));
+export function sourceVoidRequest(request: SourceRefund): CallRequest {
+    checkSourceVoid(request);
+    return about(request, "void", { call: "void", reason: request.reason });
 }
 
-export function grantResult(
-    [outcome, claimId, delivery, balances]: [...GrantRow, ...Text[]],
-    fenced: boolean,
-): GrantResult {
-    return serializable({
-        outcome: outcome as GrantResult["outcome"],
-        claimId,
-        delivery,
-        balances: amountsOf(objectOf(balances)),
-        fenced,
-    });
+export function partialRefundRequest(request: PartialRefund): CallRequest {
+    checkPartialRefund(request);
+    const [refunded, price] = [request.refunded, request.price].map(String);
+    return about(request, "refund a part of", { call: "refund_part", refunded, price, reason: request.reason });
 }
 
-/** `ledger_grant_many` cannot gain a column, so that of the balances also holds the split. */
-export function orderedSpendResult(
-    [outcome, claimId, delivery, both]: [...GrantRow, ...Text[]],
-    fenced: boolean,
-): GrantResult & Pick<SpendResult, "split"> {
-    const { balances = null, split = null } = objectOf<Record<string, string> | null>(both) ?? {};
-    const result = grantResult([outcome, claimId, delivery, null], fenced);
-    return serializable({ ...result, balances: amountsOf(balances), split: amountsOf(split) ?? {} });
+export function retryRequest(key: RewardKey | PurchaseKey): CallRequest {
+    checkKey(key, "cannot retry");
+    return about(key, "collect for", { call: "retry_owed" });
 }
 
-export function refundResult(row: RefundRow): Omit<RefundResult, "owed"> & { readonly outcome: string } {
-    const [outcome, , delivery, balances, problem, player, event, json] = row;
-    const events = JSON.parse(json) as string[];
-    return { outcome, player, event, events, delivery, balances: amountsOf(objectOf(balances)), problem };
+export function getRequest(key: RewardKey | PurchaseKey): CallRequest {
+    checkKey(key, "cannot get a reward");
+    return about(key, "read", { call: "get" });
 }
 
-/** Adds up the amounts that have this sign, as positive numbers. */
-function totals(entries: [item: string, amount: string][], sign: 1n | -1n): Amounts | null {
-    const sums = new Map<string, bigint>();
-    for (const [item, digits] of entries) {
-        const amount = BigInt(digits) * sign;
-        if (amount > 0n) sums.set(item, (sums.get(item) ?? 0n) + amount);
-    }
-    return sums.size > 0 ? serializable(Object.fromEntries(sums)) : null;
+export function playerRequest(call: string, id: Id, more: CallRequest["fields"] = {}): CallRequest {
+    player(id, "the player");
+    return { action: `read the ${call} of player ${id}`, fields: { ...more, call, player_id: String(id) } };
 }
 
-export function owedAmounts(deadLetters: [item: string, amount: string][]): Amounts | null {
-    return totals(deadLetters, -1n);
+export function balanceRequest(id: Id, item: string): CallRequest {
+    text(item, "the item");
+    return playerRequest("balance", id, { item });
 }
 
-export function refundedAmounts(parts: [item: string, amount: string][]): Amounts | null {
-    return totals(parts, 1n);
-}
-
-export function rewardRecord(row: RecordRow): Omit<RewardReport, "owed"> {
-    const [status, claimId, items, sourceKey, metadata, grantedAtMs, delivery, reason] = row;
-    const entries = Object.entries(objectOf(items) ?? {});
-    const grantedAt = grantedAtMs === null ? null : new Date(Number(grantedAtMs));
-    return {
-        status,
-        claimId,
-        items: items === null ? null : (totals(entries, 1n) ?? {}),
-        cost: totals(entries, -1n),
-        sourceKey,
-        metadata: objectOf(metadata),
-        grantedAt,
-        delivery,
-        reason,
-    };
+export function historyRequest(id: Id, options: HistoryOptions): CallRequest {
+    checkHistoryOptions(options);
+    return playerRequest("history", id, { before: options.before?.toString(), limit: options.limit?.toString() });
 }

@@ -109,13 +109,17 @@ export interface PartialRefundResult extends RefundResult {
     readonly outcome: "applied" | "replayed" | "voided";
 }
 
-export interface RetryResult extends RefundResult {
+/** `reversals` is the number of entries that this call passed to the wallet. */
+export interface RetryResult extends Omit<VoidReport, "outcome"> {
     readonly outcome: "retried";
 }
 
 /** The fields of the grant are `null` if the event was voided before any. */
 export interface RewardReport {
     readonly status: "granted" | "voided";
+    /** The player and the event, as the grant spelled them. */
+    readonly player: string | null;
+    readonly event: string | null;
     readonly claimId: string | null;
     readonly items: Amounts | null;
     /** `null` unless the event is a spend. */

@@ -4,10 +4,11 @@ import type { Fence } from "../../leases/lease.js";
 import type { Sql } from "../database/statements.js";
 import { refusal } from "../failures.js";
 import type { Trace } from "../telemetry.js";
-import { grantResult, type GrantRow, orderedSpendResult, type RefusalColumns, type WriteRequest } from "./encoding.js";
+import type { WriteRequest } from "./encoding.js";
+import { grantResult, type GrantRow, orderedSpendResult } from "./results.js";
 import type { GrantResult } from "./types.js";
 
-export type WriteRow = [...GrantRow, ...RefusalColumns, takeovers: string | null];
+export type WriteRow = [...GrantRow, code: string, message: string, constraint: string | null, takeovers: string | null];
 
 export interface Write {
     readonly request: WriteRequest;

@@ -9,6 +9,8 @@ import type {
     Amounts,
     EventRefund,
     GrantResult,
+    HistoryOptions,
+    HistoryPage,
     PartialRefund,
     PartialRefundResult,
     PurchaseKey,
@@ -112,12 +114,20 @@ export class Transaction<Db> implements LedgerTransaction<Db> {
         return this.#scope.requireAwait(() => this.#calls.retryOwed(key));
     }
 
-    get(key: RewardKey): Promise<RewardReport | null> {
+    get(key: RewardKey | PurchaseKey): Promise<RewardReport | null> {
         return this.#calls.get(key);
+    }
+
+    balance(player: Id, item: string): Promise<bigint> {
+        return this.#calls.balance(player, item);
     }
 
     balances(player: Id): Promise<Amounts> {
         return this.#calls.balances(player);
+    }
+
+    history(player: Id, options: HistoryOptions = {}): Promise<HistoryPage> {
+        return this.#calls.history(player, options);
     }
 
     async lockPlayer(player: Id): Promise<void> {
