@@ -118,7 +118,8 @@ public final class Checkout {
 
     /** Gives up recording a charge, as after its refund. Returns false unless the attempt was unrecorded. */
     public boolean closeUnrecorded(String attemptId, String reason) {
-        return ledger.withoutLease(tx -> tx.call("ledger_payment_close(?::text, ?)", row -> row.getLong(1) == 1, attemptId, reason).get(0));
+        var call = new Call<>("*", "ledger_payment_close(?::text, ?)", row -> row.getLong(1) == 1, attemptId, reason);
+        return ledger.withoutLease(tx -> tx.call(call).get(0));
     }
 
     /**

@@ -1,6 +1,7 @@
 package leasestore.ledger;
 
 import java.sql.Connection;
+import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.util.Objects;
 import java.util.Optional;
@@ -10,7 +11,14 @@ import leasestore.ledger.Driver.TransactionState;
 
 /** Checks one transaction's commit, and tells a rollback from an unknown outcome. */
 final class Commit implements Transactions.CommitWatch {
-    private static final String BEFORE_COMMIT = "SELECT txid_current(), pg_backend_pid(), " + Standby.SERVER_RUN + ", " + Standby.SHOW_WARNINGS;
+    /** What a commit needs to know of its transaction. The run is that of {@link Standby#SERVER_RUN}. */
+    record Facts(long id, int backend, Long serverRun) {
+        static final String COLUMNS = "txid_current() AS txid, pg_backend_pid() AS backend, " + Standby.SERVER_RUN + " AS server_run, " + Standby.SHOW_WARNINGS;
+
+        static Facts read(ResultSet row) throws SQLException {
+            return new Facts(row.getLong("txid"), row.getInt("backend"), row.getObject("server_run", Long.class));
+        }
+    }
 
     /** The connection was lost while a framework committed. */
     static final class LostReply extends SQLException {
@@ -49,9 +57,9 @@ final class Commit implements Transactions.CommitWatch {
         return id;
     }
 
-    /** Prepares a commit that the ledger starts itself, and whose wait it limits. */
-    void prepareOwn() {
-        prepare();
+    /** Prepares a commit that the ledger starts itself, and whose wait it limits. Without facts from the last statement, it selects them. */
+    void prepareOwn(Facts known) throws SQLException {
+        prepare(known == null ? selectFacts() : known);
         isOwn = true;
     }
 
@@ -60,7 +68,7 @@ final class Commit implements Transactions.CommitWatch {
         try {
             // A callback since prepareOwn can have caught the error of a statement.
             if (!isOwn || Driver.transactionState(connection) != TransactionState.OPEN) {
-                prepare();
+                prepare(selectFacts());
             }
             physical = Objects.requireNonNullElse(Driver.connection(connection), connection);
             if (isOwn) {
@@ -84,15 +92,17 @@ final class Commit implements Transactions.CommitWatch {
     }
 
     /** The driver reports success when PostgreSQL turns a COMMIT into a rollback. In such a transaction, this query fails. */
-    private void prepare() {
+    private Facts selectFacts() {
         var tx = new LedgerTransaction(connection, database, lease);
-        id = tx.withCallTimeout(() -> tx.query(BEFORE_COMMIT, row -> {
-            ServerPreparation.noteBackend(connection, row.getInt(2));
-            serverRun = row.getObject(3, Long.class);
-            // Not every pool clears the warnings of an earlier commit.
-            connection.clearWarnings();
-            return row.getLong(1);
-        })).get(0);
+        return tx.withCallTimeout(() -> tx.query("SELECT " + Facts.COLUMNS, Facts::read)).get(0);
+    }
+
+    private void prepare(Facts facts) throws SQLException {
+        ServerPreparation.noteBackend(connection, facts.backend);
+        // Not every pool clears the warnings of an earlier commit.
+        connection.clearWarnings();
+        serverRun = facts.serverRun;
+        id = facts.id;
     }
 
     private boolean isLost() {

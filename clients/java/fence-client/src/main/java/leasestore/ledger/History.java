@@ -1,9 +1,5 @@
 package leasestore.ledger;
 
-import java.sql.ResultSet;
-import java.sql.SQLException;
-import java.time.Instant;
-import java.util.List;
 import java.util.Objects;
 import java.util.UUID;
 
@@ -68,14 +64,7 @@ public final class History {
         return "up to " + limit + " entries of player " + player + (before == Long.MAX_VALUE ? "" : " before " + before);
     }
 
-    /** One more entry shows whether there is a next page. */
     <E extends Exception> HistoryPage read(Call.Runner<E> runner) throws E {
-        List<HistoryEntry> rows = runner.run(new Call<>("*", "ledger_internal_entries(?::text, ?, ?)", History::entry, player, before, limit + 1));
-        return rows.size() > limit ? new HistoryPage(rows.subList(0, limit), rows.get(limit - 1).id()) : new HistoryPage(rows, null);
-    }
-
-    private static HistoryEntry entry(ResultSet row) throws SQLException {
-        return new HistoryEntry(row.getLong("id"), Jdbc.constant(EntryKind.class, row, "kind"), row.getString("event"), row.getString("item"),
-            row.getLong("amount"), Instant.ofEpochMilli(row.getLong("recorded_at")), row.getObject("reverses", Long.class), row.getString("reason"));
+        return JsonCalls.history(runner, player, before, limit);
     }
 }

@@ -56,6 +56,8 @@ final class Jdbc {
         }
         try {
             return query.run("SAVEPOINT ledger_read; " + sql + "; RELEASE ledger_read");
+        } catch (SqlErrors.Refusal released) {
+            throw released;
         } catch (SQLException error) {
             try (var statement = connection.createStatement()) {
                 // The error can be the driver's own, or its autosave can have rolled back already.

@@ -15,6 +15,7 @@ import leasestore.client.Lease;
 import leasestore.client.LeaseHeldException;
 import leasestore.client.StoreUnavailableException;
 import leasestore.client.UnknownOutcomeException;
+import leasestore.ledger.JsonCalls.Subject;
 
 /** Rewards, payments and fenced transactions in PostgreSQL. It is immutable and thread-safe: each option returns a new ledger. */
 public final class Ledger {
@@ -240,7 +241,7 @@ public final class Ledger {
      * @throws WalletRejectedException if the wallet rejected the reversal of a spend; nothing is stored
      */
     public VoidResult voidEvent(String player, String event, String reason) {
-        return rewards.reverse(RewardCalls.voidEvent(player, event, reason));
+        return rewards.reverse(JsonCalls.voidOf(Subject.of(player, event), reason));
     }
 
     /** Like {@link #voidEvent(String, String, String)}. */
@@ -255,7 +256,7 @@ public final class Ledger {
 
     /** Like {@link #voidEvent(String, String, String)}, for every grant with the source key. */
     public VoidResult voidSource(String sourceKey, String reason) {
-        return rewards.reverse(RewardCalls.voidSource(sourceKey, reason));
+        return rewards.reverse(JsonCalls.voidOf(Subject.of(sourceKey), reason));
     }
 
     /**
@@ -269,12 +270,36 @@ public final class Ledger {
      * @throws SchemaException unless the ledger keeps the balances, or its wallet accepts spends
      */
     public PartialRefundResult refundPart(String sourceKey, long refunded, long price, String reason) {
-        return rewards.reverse(new PartialRefund(sourceKey, refunded, price, reason));
+        return rewards.reverse(JsonCalls.refundPart(sourceKey, refunded, price, reason));
+    }
+
+    /**
+     * Passes the refunds of a purchase that the wallet has rejected to it again. Its transaction and other exceptions are those of {@link #voidSource}.
+     *
+     * @throws SchemaException if the ledger uses the outbox, whose dead letters an operator retries
+     */
+    public RetryResult retryOwed(String sourceKey) {
+        return rewards.reverse(JsonCalls.retryOwed(Subject.of(sourceKey)));
+    }
+
+    /** Like {@link #retryOwed(String)}, for an event. */
+    public RetryResult retryOwed(String player, String event) {
+        return rewards.reverse(JsonCalls.retryOwed(Subject.of(player, event)));
+    }
+
+    /** Like {@link #retryOwed(String, String)}. */
+    public RetryResult retryOwed(long player, String event) {
+        return retryOwed(Long.toString(player), event);
+    }
+
+    /** Like {@link #retryOwed(String, String)}. */
+    public RetryResult retryOwed(UUID player, String event) {
+        return retryOwed(Objects.toString(player, null), event);
     }
 
     /** Returns the record of an event, or nothing if it was neither granted nor voided. It only reads. */
     public Optional<Reward> get(String player, String event) {
-        return rewards.get(player, event);
+        return rewards.get(Subject.of(player, event));
     }
 
     /** Like {@link #get(String, String)}. */
@@ -285,6 +310,26 @@ public final class Ledger {
     /** Like {@link #get(String, String)}. */
     public Optional<Reward> get(UUID player, String event) {
         return get(Objects.toString(player, null), event);
+    }
+
+    /** Like {@link #get(String, String)}, for the purchase with a source key. Of a key that has paid for several events, it returns the first. */
+    public Optional<Reward> getPurchase(String sourceKey) {
+        return rewards.get(Subject.of(sourceKey));
+    }
+
+    /** Like {@link #balances(String)}, for one item. It is 0 if the player has never had it. */
+    public long balance(String player, String item) {
+        return rewards.balance(player, item);
+    }
+
+    /** Like {@link #balance(String, String)}. */
+    public long balance(long player, String item) {
+        return balance(Long.toString(player), item);
+    }
+
+    /** Like {@link #balance(String, String)}. */
+    public long balance(UUID player, String item) {
+        return balance(Objects.toString(player, null), item);
     }
 
     /**
@@ -426,7 +471,8 @@ public final class Ledger {
     }
 
     List<PaymentAttempt> readAttempts(String function, Object... arguments) {
-        return database.metrics.measureTransaction(() -> run(null, tx -> tx.call(function + PaymentAttempt.COLUMNS, PaymentAttempt::read, arguments)));
+        var call = new Call<>("*", function + PaymentAttempt.COLUMNS, PaymentAttempt::read, arguments);
+        return database.metrics.measureTransaction(() -> run(null, tx -> tx.call(call)));
     }
 
     Database database() {

@@ -8,8 +8,8 @@ public interface LedgerListener {
     /**
      * Called when a call returns or throws. In a transaction, that is before the commit.
      *
-     * @param operation {@code grant}, {@code spend}, {@code void}, {@code refund_part}, {@code transaction}, or one
-     *     such as {@code payment.pay} or {@code gateway.charge}
+     * @param operation {@code grant}, {@code spend}, {@code void}, {@code refund_part}, {@code retry_owed}, {@code transaction},
+     *     or one such as {@code payment.pay} or {@code gateway.charge}
      * @param outcome the result's outcome in lower case, or the kind of error; there are few different values
      */
     default void onCall(String operation, String outcome, Duration latency) {}
@@ -20,6 +20,6 @@ public interface LedgerListener {
     /** Called when a call has ended the transactions of a lease's earlier holders. */
     default void onTakeover(int transactions) {}
 
-    /** Called when a void, or a refund of the whole price, returns with amounts that the wallet has not given back, also if it is a repeat. */
+    /** Called when a void, a partial refund or a retry returns with amounts that the wallet has not given back, also if it is a repeat. */
     default void onOwed(Map<String, Long> owed) {}
 }

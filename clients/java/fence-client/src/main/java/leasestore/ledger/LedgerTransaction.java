@@ -16,6 +16,7 @@ import java.util.function.Supplier;
 import java.util.stream.Stream;
 import leasestore.client.Lease;
 import leasestore.client.UnknownOutcomeException;
+import leasestore.ledger.JsonCalls.Subject;
 
 /**
  * The ledger's operations in one open transaction. It is not thread-safe. A refused read, grant, spend, void or partial refund stores nothing,
@@ -44,6 +45,8 @@ public final class LedgerTransaction {
     private LockWait.Limit lockLimit = LockWait.Limit.FULL;
     /** Null while the session's own setting applies. */
     private Duration lockTimeout;
+    /** Null unless the work has selected them with its last statement. */
+    Commit.Facts commitFacts;
     private boolean isCommittedByCaller;
     private volatile boolean ended;
 
@@ -93,7 +96,7 @@ public final class LedgerTransaction {
 
     /** Like {@link Ledger#voidEvent(String, String, String)}, in this transaction. */
     public VoidResult voidEvent(String player, String event, String reason) {
-        return reverse(RewardCalls.voidEvent(player, event, reason));
+        return reverse(JsonCalls.voidOf(Subject.of(player, event), reason));
     }
 
     /** Like {@link #voidEvent(String, String, String)}. */
@@ -108,17 +111,37 @@ public final class LedgerTransaction {
 
     /** Like {@link Ledger#voidSource}, in this transaction. */
     public VoidResult voidSource(String sourceKey, String reason) {
-        return reverse(RewardCalls.voidSource(sourceKey, reason));
+        return reverse(JsonCalls.voidOf(Subject.of(sourceKey), reason));
     }
 
     /** Like {@link Ledger#refundPart}, in this transaction. */
     public PartialRefundResult refundPart(String sourceKey, long refunded, long price, String reason) {
-        return reverse(new PartialRefund(sourceKey, refunded, price, reason));
+        return reverse(JsonCalls.refundPart(sourceKey, refunded, price, reason));
+    }
+
+    /** Like {@link Ledger#retryOwed(String)}, in this transaction. */
+    public RetryResult retryOwed(String sourceKey) {
+        return reverse(JsonCalls.retryOwed(Subject.of(sourceKey)));
+    }
+
+    /** Like {@link #retryOwed(String)}, for an event. */
+    public RetryResult retryOwed(String player, String event) {
+        return reverse(JsonCalls.retryOwed(Subject.of(player, event)));
+    }
+
+    /** Like {@link #retryOwed(String, String)}. */
+    public RetryResult retryOwed(long player, String event) {
+        return retryOwed(Long.toString(player), event);
+    }
+
+    /** Like {@link #retryOwed(String, String)}. */
+    public RetryResult retryOwed(UUID player, String event) {
+        return retryOwed(Objects.toString(player, null), event);
     }
 
     /** Like {@link Ledger#get(String, String)}, in this transaction. */
     public Optional<Reward> get(String player, String event) {
-        return callLedger(() -> RewardCalls.get(this::read, player, event));
+        return get(Subject.of(player, event));
     }
 
     /** Like {@link #get(String, String)}. */
@@ -131,9 +154,29 @@ public final class LedgerTransaction {
         return get(Objects.toString(player, null), event);
     }
 
+    /** Like {@link Ledger#getPurchase}, in this transaction. */
+    public Optional<Reward> getPurchase(String sourceKey) {
+        return get(Subject.of(sourceKey));
+    }
+
+    /** Like {@link Ledger#balance(String, String)}, including the changes of this transaction. */
+    public long balance(String player, String item) {
+        return callLedger(() -> JsonCalls.balance(this::read, player, item));
+    }
+
+    /** Like {@link #balance(String, String)}. */
+    public long balance(long player, String item) {
+        return balance(Long.toString(player), item);
+    }
+
+    /** Like {@link #balance(String, String)}. */
+    public long balance(UUID player, String item) {
+        return balance(Objects.toString(player, null), item);
+    }
+
     /** Like {@link Ledger#balances(String)}, including the changes of this transaction. */
     public Map<String, Long> balances(String player) {
-        return callLedger(() -> KeptBalances.read(this::read, player));
+        return callLedger(() -> JsonCalls.balances(this::read, player));
     }
 
     /** Like {@link #balances(String)}. */
@@ -255,8 +298,12 @@ public final class LedgerTransaction {
         return callWallet(request, () -> run(RewardCalls.apply(request, lease), database.maxBlocked()).get(0));
     }
 
-    <T> T runReversal(Reversal<T> call) {
-        return callWallet(call, () -> call.run(this::run, database.maxBlocked()));
+    Optional<Reward> get(Subject subject) {
+        return callLedger(() -> JsonCalls.get(this::read, subject));
+    }
+
+    <T> Reversal.Reply<T> runReversal(Reversal<T> call) {
+        return callWallet(call, () -> call.run(this::call, database.maxBlocked()));
     }
 
     /** The ledger may be missing or older than this client. */
@@ -344,12 +391,8 @@ public final class LedgerTransaction {
         }
     }
 
-    <T> List<T> call(String function, RowMapper<T> mapper, Object... arguments) {
-        Text.checkUnicode("an argument", Arrays.deepToString(arguments));
-        return run(new Call<>("*", function, mapper, arguments));
-    }
-
-    private <T> List<T> run(Call<T> call) {
+    <T> List<T> call(Call<T> call) {
+        Text.checkUnicode("an argument", Arrays.deepToString(call.arguments()));
         return run(call, null);
     }
 
@@ -361,7 +404,7 @@ public final class LedgerTransaction {
         }
     }
 
-    /** Unlike a write, a read raises its refusal. */
+    /** No error of a read fails the transaction. */
     private <T> List<T> read(Call<T> call) throws SQLException {
         return Jdbc.inSavepoint(connection(), call.sql(checkedSchema()), sql -> {
             try (var statement = connection.prepareStatement(sql)) {

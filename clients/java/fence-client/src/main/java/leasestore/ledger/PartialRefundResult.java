@@ -1,5 +1,6 @@
 package leasestore.ledger;
 
+import java.util.List;
 import java.util.Map;
 
 /**
@@ -7,14 +8,15 @@ import java.util.Map;
  *
  * @param player the player of the purchase, or null if it was never granted
  * @param event its event, or null if it was never granted
+ * @param events as {@link VoidResult#events}, after a refund of the whole price
  * @param delivery {@code DEAD_LETTER} if the wallet rejected any part, {@code WALLET} if this call took one, and otherwise null.
  *     For the whole price, it is that of {@link VoidResult}
  * @param balances what the wallet returned for each item that this call changed
  * @param owed as {@link VoidResult#owed}
  * @param problem the cause of a dead letter, or null
  */
-public record PartialRefundResult(Outcome outcome, String player, String event, Delivery delivery, Map<String, Long> balances,
-                                  Map<String, Long> owed, String problem) {
+public record PartialRefundResult(Outcome outcome, String player, String event, List<String> events, Delivery delivery,
+                                  Map<String, Long> balances, Map<String, Long> owed, String problem) {
     /** Whether this call took something back, nothing more was due, or the purchase is void. */
     public enum Outcome { APPLIED, REPLAYED, VOIDED }
 

@@ -24,7 +24,7 @@ final class PaymentRun {
         }
     }
 
-    private record Step(String name, String outcome, PaymentAttempt attempt, boolean blocked) {}
+    private record Step(String name, String outcome, PaymentAttempt attempt, boolean blocked, Commit.Facts facts) {}
 
     private final Ledger ledger;
     private final ThreadLeases.Use use;
@@ -123,7 +123,9 @@ final class PaymentRun {
     private Step step(LedgerTransaction tx, Request request, boolean recordFailed) throws SQLException {
         Step step = decide(tx, request, recordFailed);
         Checkout.Recorder recorder = recorderOf(step);
-        if (recorder != null) {
+        if (recorder == null) {
+            tx.commitFacts = step.facts;
+        } else {
             hasCalledRecord = step.outcome.equals("approved");
             boolean hasWholeNote = request.hasResult() && request.reply.note != null;
             recorder.record(tx, hasWholeNote ? step.attempt.withNote(request.reply.note) : step.attempt);
@@ -135,9 +137,9 @@ final class PaymentRun {
         if (request.after == null || isPriceOutdated(request) && !recordFailed) {
             price = callbacks.pricer().price(tx, request.order).orElse(null);
         }
-        return tx.call("ledger_payment_step(?, ?, ?::jsonb)" + PaymentAttempt.COLUMNS,
-            row -> new Step(row.getString("step"), row.getString("outcome"), PaymentAttempt.read(row), row.getBoolean("blocked")),
-            lease.name(), lease.token(), json(request, recordFailed).toString()).get(0);
+        return tx.call(new Call<>("*, " + Commit.Facts.COLUMNS, "ledger_payment_step(?, ?, ?::jsonb)" + PaymentAttempt.COLUMNS,
+            row -> new Step(row.getString("step"), row.getString("outcome"), PaymentAttempt.read(row), row.getBoolean("blocked"), Commit.Facts.read(row)),
+            lease.name(), lease.token(), json(request, recordFailed).toString())).get(0);
     }
 
     /** Without the lease, the order can have changed during the gateway's call. */

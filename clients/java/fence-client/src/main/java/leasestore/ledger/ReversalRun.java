@@ -4,7 +4,7 @@ import java.sql.SQLException;
 import java.time.Duration;
 import java.util.Optional;
 
-/** One void or partial refund outside a transaction. Each try waits briefly, so that blocked calls do not fill the pool. */
+/** One refund outside a transaction. Each try waits briefly, so that blocked calls do not fill the pool. */
 final class ReversalRun<T> {
     private static final Duration FIRST_WAIT = Duration.ofMillis(10);
     private static final Duration LATER_WAIT = Duration.ofMillis(100);
@@ -19,9 +19,9 @@ final class ReversalRun<T> {
         this.call = call;
     }
 
-    T run() {
+    Reversal.Reply<T> run() {
         try {
-            Optional<T> result = send(FIRST_WAIT);
+            Optional<Reversal.Reply<T>> result = send(FIRST_WAIT);
             long deadline = System.nanoTime() + database.maxBlocked().toNanos();
             while (result.isEmpty()) {
                 Thread.sleep(Lanes.RETRY_PAUSE_MS);
@@ -34,7 +34,7 @@ final class ReversalRun<T> {
     }
 
     /** Returns nothing if it was blocked. */
-    private Optional<T> send(Duration wait) {
+    private Optional<Reversal.Reply<T>> send(Duration wait) {
         try (var connection = new Autocommit(database)) {
             return Optional.of(call.run(connection, wait));
         } catch (SQLException error) {

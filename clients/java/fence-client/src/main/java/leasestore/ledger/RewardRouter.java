@@ -29,18 +29,22 @@ final class RewardRouter {
     }
 
     <T> T reverse(Reversal<T> call) {
-        return call.measure(database.metrics, () -> write(call.player(),
+        return call.measure(database.metrics, () -> write(call.subject().player(),
             tx -> tx.runReversal(call),
             open -> null,
             () -> database.callsNeedTransactions() ? inNewTransaction(tx -> tx.runReversal(call)) : new ReversalRun<>(database, lanes, call).run()));
     }
 
-    Optional<Reward> get(String player, String event) {
-        return read(tx -> tx.get(player, event), connection -> RewardCalls.get(connection, player, event));
+    Optional<Reward> get(JsonCalls.Subject subject) {
+        return read(tx -> tx.get(subject), connection -> JsonCalls.get(connection, subject));
+    }
+
+    long balance(String player, String item) {
+        return read(tx -> tx.balance(player, item), connection -> JsonCalls.balance(connection, player, item));
     }
 
     Map<String, Long> balances(String player) {
-        return read(tx -> tx.balances(player), connection -> KeptBalances.read(connection, player));
+        return read(tx -> tx.balances(player), connection -> JsonCalls.balances(connection, player));
     }
 
     HistoryPage history(History page) {

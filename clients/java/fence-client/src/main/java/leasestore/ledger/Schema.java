@@ -13,7 +13,7 @@ import leasestore.client.Lease;
 record Schema(String name) {
     private static final int MAX_NAME_BYTES = 63;
     /** The version of the SQL functions that this client needs. */
-    private static final int INTERFACE_VERSION = 1;
+    private static final int INTERFACE_VERSION = 2;
     /** Where a new ledger is created if the user names no schema. */
     static final Schema DEFAULT = new Schema("ledger");
 

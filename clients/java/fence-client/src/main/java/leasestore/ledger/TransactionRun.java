@@ -53,7 +53,7 @@ final class TransactionRun {
     void commit(Connection connection) {
         commit = new Commit(database, connection, lease);
         try {
-            commit.prepareOwn();
+            commit.prepareOwn(null);
             Jdbc.withTimeout(connection, database.callTimeout, () -> {
                 connection.commit();
                 return null;
@@ -233,7 +233,7 @@ final class TransactionRun {
         }
         transaction.flush();
         commit = new Commit(database, connection, lease);
-        commit.prepareOwn();
+        commit.prepareOwn(tx.commitFacts);
         transaction.commit(allowStale, commit);
         return result;
     }

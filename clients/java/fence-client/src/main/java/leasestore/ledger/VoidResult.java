@@ -24,8 +24,4 @@ public record VoidResult(Outcome outcome, String player, String event, List<Stri
     public boolean wasGranted() {
         return delivery != null;
     }
-
-    VoidResult owing(Map<String, Long> amounts) {
-        return new VoidResult(outcome, player, event, events, reversals, delivery, balances, amounts, problem);
-    }
 }

@@ -109,14 +109,14 @@ class CheckoutTest extends WalletFixture {
     }
 
     @Test
-    void anImmediateApprovalTakesTenRoundTrips() {
+    void anImmediateApprovalTakesNineRoundTrips() {
         var trips = new AtomicInteger();
         Ledger counted = Ledger.create(client, counting(DataSource.class, pool, trips)).schema(schema.name());
         // A ledger's first call also checks the server's settings.
         counted.get(1, "quest-1");
         trips.set(0);
         assertTrue(counted.checkout(new FixedGateway("a", APPROVED, null), (tx, order) -> PRICE, (tx, paid) -> {}).pay("2").recorded());
-        assertEquals(10, trips.get());
+        assertEquals(9, trips.get());
     }
 
     @Test
@@ -214,7 +214,7 @@ class CheckoutTest extends WalletFixture {
     }
 
     /** Counts statements and commits. */
-    private static <T> T counting(Class<T> type, Object target, AtomicInteger trips) {
+    static <T> T counting(Class<T> type, Object target, AtomicInteger trips) {
         return type.cast(Proxy.newProxyInstance(CheckoutTest.class.getClassLoader(), new Class<?>[] {type}, (proxy, method, arguments) -> {
             Object result = method.invoke(target, arguments);
             if (result instanceof Statement || method.getName().equals("commit")) {

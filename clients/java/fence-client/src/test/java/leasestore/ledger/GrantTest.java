@@ -37,8 +37,8 @@ class GrantTest extends WalletFixture {
         assertEquals(new GrantResult(GrantResult.Outcome.APPLIED, first.claimId(), Delivery.WALLET, items, true), first);
         assertEquals(new GrantResult(GrantResult.Outcome.REPLAYED, first.claimId(), null, Map.of(), true), ledger.grant(purchase));
         Reward stored = ledger.get(player, EVENT).orElseThrow();
-        assertEquals(new Reward(Reward.Status.GRANTED, first.claimId(), items, Map.of(), Map.of(), Map.of(), "store:1", metadata,
-            stored.grantedAt(), Delivery.WALLET, null), stored);
+        assertEquals(new Reward(Reward.Status.GRANTED, Long.toString(player), EVENT, first.claimId(), items, Map.of(), Map.of(), Map.of(),
+            "store:1", metadata, stored.grantedAt(), Delivery.WALLET, null), stored);
         assertEquals("source_key", assertThrows(ConflictException.class, () -> ledger.grant(gold(player, "pack-2").sourceKey("store:1"))).constraint());
 
         var emptied = Map.of("gold", 0L, "a \"b\", \\", 0L);
@@ -53,7 +53,7 @@ class GrantTest extends WalletFixture {
     void aVoidCanComeFirst() {
         assertEquals(new VoidResult(VoidResult.Outcome.VOIDED, null, null, List.of(), 0, null, Map.of(), Map.of(), null), ledger.voidEvent(player, EVENT, "cheat"));
         assertEquals(new GrantResult(GrantResult.Outcome.VOIDED, null, null, Map.of(), true), ledger.grant(gold(player, EVENT)));
-        assertEquals(Optional.of(new Reward(Reward.Status.VOIDED, null, Map.of(), Map.of(), Map.of(), Map.of(), null, Map.of(), null, null, "cheat")),
+        assertEquals(Optional.of(new Reward(Reward.Status.VOIDED, null, null, null, Map.of(), Map.of(), Map.of(), Map.of(), null, Map.of(), null, null, "cheat")),
             ledger.get(player, EVENT));
     }
 

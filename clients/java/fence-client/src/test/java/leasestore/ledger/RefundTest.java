@@ -8,6 +8,8 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.atomic.AtomicInteger;
+import javax.sql.DataSource;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
 
@@ -52,6 +54,26 @@ class RefundTest extends WalletFixture {
     }
 
     @Test
+    void aDebtIsReportedAndCollectedWithOneStatementEach() {
+        var trips = new AtomicInteger();
+        Ledger counted = Ledger.withoutStore(CheckoutTest.counting(DataSource.class, pool, trips)).schema(schema.name());
+        counted.grant(gold(player, "pack-1").sourceKey(key));
+        sql("UPDATE wallet SET balance = 100 WHERE player = ?", player);
+        var owed = Map.of("gold", 500L);
+        trips.set(0);
+        assertEquals(owed, counted.voidSource(key, "refund").owed());
+        assertEquals(owed, counted.get(player, "pack-1").orElseThrow().owed());
+        assertEquals(owed, counted.withoutLease(tx -> tx.getPurchase(key)).orElseThrow().owed());
+        assertEquals(owed, counted.retryOwed(player, "pack-1").owed());
+        // The transaction adds its first statement, its last one, and the commit.
+        assertEquals(4 + 3, trips.get());
+
+        ledger.grant(gold(player, "gift"));
+        assertEquals(new RetryResult(RetryResult.Outcome.RETRIED, Long.toString(player), "pack-1", List.of(), 1, Delivery.WALLET,
+            Map.of("gold", 100L), Map.of(), null), ledger.withoutLease(tx -> tx.retryOwed(key)));
+    }
+
+    @Test
     void aRefundNamesItsPlayerAndTheEventsThatItReversed() {
         ledger.grant(gold(player, "tier-1").item("gem", 3).sourceKey(key).sourceOnce(false));
         ledger.grant(gold(player, "tier-2").sourceKey(key).sourceOnce(false));
@@ -62,7 +84,7 @@ class RefundTest extends WalletFixture {
 
         ledger.grant(gold(player, "pack-1").sourceKey(key + ":pack"));
         PartialRefundResult whole = ledger.refundPart(key + ":pack", 100, 100, "refund");
-        assertEquals(List.of(Long.toString(player), "pack-1"), List.of(whole.player(), whole.event()));
+        assertEquals(List.of(Long.toString(player), "pack-1", List.of("pack-1")), List.of(whole.player(), whole.event(), whole.events()));
         assertEquals(0, totalGold());
     }
 

@@ -151,7 +151,7 @@ class RewardCasesTest {
         String sql = "SELECT coalesce(sum(balance), 0) FROM wallet WHERE player = '42' AND item = ?";
         tested.balances.forEach((item, expected) -> {
             Long found = balances == Balances.KEPT
-                ? ledger.balances(42).getOrDefault(item, 0L)
+                ? ledger.balance(42, item)
                 : ledger.withoutLease(tx -> tx.query(sql, row -> row.getLong(1), item)).get(0);
             assertEquals(expected, found, tested.name + ": " + item);
         });
@@ -196,6 +196,8 @@ class RewardCasesTest {
             case "void_event" -> describe(ledger.voidEvent(step.player, step.event, "refunded"));
             case "void_source" -> describe(ledger.voidSource(step.sourceKey, "refunded"));
             case "get" -> ledger.get(step.player, step.event).map(RewardCasesTest::describe).orElse(null);
+            case "get_purchase" -> ledger.getPurchase(step.sourceKey).map(RewardCasesTest::describe).orElse(null);
+            case "retry_owed" -> describe(step.sourceKey == null ? ledger.retryOwed(step.player, step.event) : ledger.retryOwed(step.sourceKey));
             default -> throw new AssertionError("unknown call " + step.call);
         };
     }
@@ -228,6 +230,10 @@ class RewardCasesTest {
 
     private static ObjectNode describe(VoidResult result) {
         return fields(result).put("was_granted", result.wasGranted()).putPOJO("owed", result.owed());
+    }
+
+    private static ObjectNode describe(RetryResult result) {
+        return fields(result).put("was_granted", result.wasGranted());
     }
 
     private static ObjectNode describe(Reward reward) {
