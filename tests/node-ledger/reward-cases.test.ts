@@ -24,7 +24,7 @@ type Fields = Record<string, unknown>;
 
 /** A step has only the arguments of its call. */
 interface Step {
-    call: "grant" | "spend" | "void_event" | "void_source" | "refund_part" | "get";
+    call: "grant" | "spend" | "void_event" | "void_source" | "refund_part" | "retry_owed" | "get" | "get_purchase";
     player: string;
     event: string;
     items: Amounts;
@@ -88,7 +88,9 @@ async function callClient(step: Step, { ledger }: Database): Promise<Fields | nu
         void_event: () => ledger.voidEvent({ player, event, reason }),
         void_source: () => ledger.voidSource({ sourceKey, reason }),
         refund_part: () => ledger.refundPart({ sourceKey, refunded: step.refunded, price: step.price, reason }),
+        retry_owed: () => ledger.retryOwed("source_key" in step ? { sourceKey } : { player, event }),
         get: () => ledger.get({ player, event }),
+        get_purchase: () => ledger.get({ sourceKey }),
     };
     const result = await calls[step.call]().catch(describeClientError);
     const snakeCase = (name: string): string => name.replace(/[A-Z]/g, "_$&").toLowerCase();
@@ -124,6 +126,13 @@ async function getBySql(pool: pg.Pool, key: Fields): Promise<Fields | null> {
     return { ...row, items, cost, owed, refunded };
 }
 
+async function callByJson(pool: pg.Pool, call: string, { player, event, source_key }: Fields): Promise<Fields | null> {
+    const request = { call, player_id: player, reward_event_id: event, source_key };
+    const result = (await select(pool, "call", { request }))[0].ledger_call as Fields | null;
+    const status = result?.voided ? "voided" : "granted";
+    return result && { ...result, status, player: result.player_id, event: result.reward_event_id };
+}
+
 function spendBySql(pool: pg.Pool, { cost, ...parameters }: Fields): Promise<Fields[]> {
     const { amount, from } = cost as Fields;
     if (!Array.isArray(from)) return select(pool, "spend", { ...parameters, cost });
@@ -136,6 +145,8 @@ async function callSql(step: Step, { pool }: Database): Promise<Fields | null> {
     const parameters = Object.fromEntries(Object.entries(step).filter(isParameter));
     try {
         if (call === "get") return await getBySql(pool, parameters);
+        if (call === "get_purchase") return await callByJson(pool, "get", parameters);
+        if (call === "retry_owed") return await callByJson(pool, call, parameters);
         if (call === "grant") return (await select(pool, call, { ...parameters, unfenced: true }))[0];
         if (call === "spend") return (await spendBySql(pool, { ...parameters, unfenced: true }))[0];
         const [row] = await select(pool, call === "void_source" ? "void_source_key" : call, { ...parameters, reason });

@@ -32,6 +32,10 @@ test_privileges() {
     for name in 0.4.0 0.5.0 0.6.0 0.7.0 0.8.0 0.9.0; do
         expect applied sql "granted-$name" --username service \
             --command "SELECT outcome FROM ledger_grant(101, 'gift', '{\"gold\": 5}', 'lock:101', 7)"
+        expect '"items": {"gold": "5"}' sql "granted-$name" --username service \
+            --command "SELECT ledger_call('{\"call\": \"get\", \"player_id\": 101, \"reward_event_id\": \"gift\"}')"
+        expect '"outcome": "reversed"' sql "granted-$name" --username service \
+            --command "SELECT ledger_call('{\"call\": \"void\", \"player_id\": 101, \"reward_event_id\": \"gift\", \"reason\": \"r\"}')"
     done
     # Version 0.3.0 has none of these functions.
     sql granted-0.3.0 --command "SELECT DISTINCT has_function_privilege('service', oid, 'EXECUTE') FROM pg_proc

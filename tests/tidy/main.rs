@@ -17,6 +17,7 @@ mod database_urls;
 mod exports;
 mod habits;
 mod imports;
+mod ledger_clients;
 mod manifests;
 mod mutants;
 mod named_tests;

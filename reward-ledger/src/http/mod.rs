@@ -50,6 +50,9 @@ mod rewards_tests;
 mod roles;
 mod search;
 mod settings;
+#[cfg(test)]
+#[cfg(all(feature = "postgres", feature = "sled"))]
+mod sql_tests;
 mod stalls;
 mod statements;
 #[cfg(test)]

@@ -30,7 +30,7 @@ fn with_numbers(value: Value) -> Value {
     number.map_or(value, Value::from)
 }
 
-async fn send(service: &Running, step: &Step) -> (u16, Value) {
+pub(super) async fn send(service: &Running, step: &Step) -> (u16, Value) {
     let event = format!("/v1/rewards/{}/{}", step.player, step.event.replace('#', "%23"));
     let cost = match &step.cost {
         Cost::Plain(cost) => as_text(cost),
@@ -57,6 +57,11 @@ async fn send(service: &Running, step: &Step) -> (u16, Value) {
             ("/v1/partial-refunds".to_owned(), merged(void, total))
         }
         "void_event" => (format!("{event}/void"), void),
+        "retry_owed" => ("/v1/refunds/retry".to_owned(), step.subject()),
+        "get_purchase" => {
+            let key = step.source_key.as_ref().unwrap();
+            return service.get(&format!("/v1/rewards?source_key={key}")).await;
+        }
         _ => return service.get(&event).await,
     };
     service.post(&path, &without_nulls(body)).await
@@ -80,7 +85,11 @@ async fn reply(service: &Running, step: &Step) -> Value {
         (404, _) => body = Value::Null,
         (400, _) => body["error"] = json!("invalid"),
         (_, Some(name)) => body["error"] = json!(name.replace('-', "_")),
-        (_, None) => body = merged(json!({ "refunded": {} }), body),
+        (_, None) => {
+            let renamed =
+                json!({ "refunded": {}, "player": body["player_id"], "event": body["reward_event_id"] });
+            body = merged(renamed, body);
+        }
     }
     with_numbers(body)
 }

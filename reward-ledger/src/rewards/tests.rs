@@ -129,6 +129,15 @@ impl Step {
         assert_eq!(json!(counts), self.expect, "{self:?}");
     }
 
+    /// The fields of `ledger_call` and of the HTTP API that name the step's source key, or else its event.
+    #[cfg(any(feature = "postgres", feature = "service"))]
+    pub(crate) fn subject(&self) -> Value {
+        match &self.source_key {
+            Some(key) => json!({ "source_key": key }),
+            None => json!({ "player_id": self.player, "reward_event_id": self.event }),
+        }
+    }
+
     /// The result or the error.
     pub(crate) async fn reply(&self, rewards: &Rewards<impl RewardBackend>) -> Value {
         self.send(rewards).await.unwrap_or_else(|error| describe(&error))
@@ -176,7 +185,12 @@ impl Step {
                     .void_source(self.source_key.as_ref().unwrap(), "refunded")
                     .await?
             ),
+            "retry_owed" => json!(match &self.source_key {
+                Some(key) => rewards.retry_owed_source(key).await?,
+                None => rewards.retry_owed_event(player, event).await?,
+            }),
             "get" => json!(rewards.get(player, event).await?),
+            "get_purchase" => json!(rewards.get_purchase(self.source_key.as_ref().unwrap()).await?),
             other => panic!("unknown call {other}"),
         })
     }

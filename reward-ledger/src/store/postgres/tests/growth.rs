@@ -17,10 +17,12 @@ const BLOCKS: &str = "SELECT sum(pg_stat_get_xact_blocks_fetched(oid)) FROM pg_c
 const HEAD_WRITES: &str =
     "SELECT n_tup_ins + n_tup_upd FROM pg_stat_xact_user_tables WHERE relname = 'reward_outbox_head'";
 /// `@` stands for the number of the round.
-const CALLS: [&str; 13] = [
+const CALLS: [&str; 15] = [
     r#"ledger_grant(7, 'buy:@', '{"gold": 10}', unfenced => true, source_key => 'pi_@')"#,
     r#"ledger_grant(7, 'Pack:@', '{"gold": 10, "gems": 2}', unfenced => true, source_key => 'ch_@')"#,
     "ledger_refund_part('pi_@', 1, 2, 'r')",
+    r#"ledger_call('{"call": "get", "source_key": "pi_@"}')"#,
+    r#"ledger_call('{"call": "get", "source_key": "never_@"}')"#,
     "ledger_void_source_key('pi_@', 'r')",
     "ledger_try_refund('void', source_key => 'ch_@', reason => 'r')",
     r#"ledger_grant(7, 'pass:@', '{"gold": 10}', unfenced => true, source_key => 'sub_@', source_once => false)"#,

@@ -16,6 +16,7 @@ mod guard;
 mod guard_key;
 mod hazard;
 mod job;
+mod json_calls;
 mod kept_guard;
 mod lock_order;
 mod migration;

@@ -16,7 +16,8 @@ use crate::testing::server::connect;
 /// Fewer than the callers of a concurrent step.
 const SESSIONS: usize = 8;
 const ARGUMENTS: &str = "jsonb_to_record($1::text::jsonb) AS step (player text, event text, items jsonb, cost jsonb, \
-     amount bigint, from_items text[], source_key text, source_once boolean, metadata jsonb, refunded bigint, price bigint)";
+     amount bigint, from_items text[], source_key text, source_once boolean, metadata jsonb, refunded bigint, price bigint, \
+     subject jsonb)";
 const GET: &str = "LATERAL (
     SELECT g.status = 'voided' AS voided, g.claim_id, g.source_key, g.metadata, g.delivery, g.reason,
         (SELECT jsonb_object_agg(key, value) FROM jsonb_each_text(g.items) WHERE value::bigint > 0) AS items,
@@ -37,6 +38,8 @@ fn function(step: &Step) -> &'static str {
         ("void_event", _) => "ledger_void_event(player, event, 'refunded')",
         ("void_source", _) => "ledger_void_source_key(source_key, 'refunded')",
         ("get", _) => GET,
+        ("get_purchase", _) => r#"ledger_call(subject || '{"call": "get"}')"#,
+        ("retry_owed", _) => r#"ledger_call(subject || '{"call": "retry_owed"}')"#,
         (other, _) => panic!("unknown call {other}"),
     }
 }
@@ -51,6 +54,7 @@ fn arguments(step: &Step) -> String {
         "metadata": step.metadata,
         "refunded": step.refunded,
         "price": step.price,
+        "subject": step.subject(),
     });
     match &step.cost {
         Cost::Plain(cost) => fields["cost"] = json!(cost),
@@ -83,13 +87,21 @@ async fn reply(session: &Client, step: &Step) -> Value {
         Ok(None) => return Value::Null,
         Err(error) => return describe(error.as_db_error().unwrap()),
     };
+    if result.is_null() {
+        return result;
+    }
     // The functions return amounts as strings, and null for none.
     for name in ["balances", "split", "items", "cost", "refunded", "owed"] {
         let amounts = result[name].as_object().into_iter().flatten();
         let number = |text: &Value| text.as_str().unwrap().parse::<i64>().unwrap();
         result[name] = amounts.map(|(item, text)| (item.clone(), number(text))).collect();
     }
-    result["was_granted"] = json!(!result["delivery"].is_null());
+    if let Some(reversals) = result["reversals"].as_str() {
+        result["reversals"] = reversals.parse().unwrap();
+    } else {
+        result["was_granted"] = json!(!result["delivery"].is_null());
+    }
+    (result["player"], result["event"]) = (result["player_id"].clone(), result["reward_event_id"].clone());
     result
 }
 

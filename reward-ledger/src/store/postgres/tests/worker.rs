@@ -17,7 +17,8 @@ const ENTER: &str = "SELECT set_config('role', rolname, false) FROM pg_roles \
 /// Opts a session out, so that it can end the other sessions, which are a superuser's.
 pub(super) const AS_SUPERUSER: &str = "SET ROLE postgres";
 /// The beginnings of the names of the workers' functions that run with their caller's privileges.
-const CALLS: [&str; 6] = [
+const CALLS: [&str; 7] = [
+    "ledger_call",
     "ledger_grant",
     "ledger_spend",
     "ledger_record_paid",

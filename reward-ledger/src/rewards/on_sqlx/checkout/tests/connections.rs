@@ -34,12 +34,17 @@ async fn count_replies(listener: UnixListener, mut server: UnixStream, replies: 
     }
 }
 
-/// Each of two transactions takes the pool's two pings, `BEGIN`, a fence, a step and `COMMIT`. After `record`, the second
-/// also checks that it can still commit.
-#[tokio::test]
-#[ignore = "needs PostgreSQL"]
-async fn an_immediate_approval_takes_13_round_trips() {
+/// Makes a call twice, on a pool of one connection, and counts the round trips of the second. The first also connects, finds
+/// the schema, and prepares the statements.
+async fn round_trips(call: impl AsyncFn(&Sale, i64)) -> usize {
     let (direct, dir) = (Sale::open().await, tempfile::tempdir().unwrap());
+    for number in [1, 2] {
+        let purchase = direct
+            .shop
+            .rewards
+            .grant(7, format!("pack:{number}"), [("gold", 500)]);
+        purchase.source_key(format!("pi_{number}")).await.unwrap();
+    }
     let options = PgConnectOptions::clone(&direct.pool.connect_options());
     let socket = format!(".s.PGSQL.{}", options.get_port());
     let listener = UnixListener::bind(dir.path().join(&socket)).unwrap();
@@ -48,21 +53,48 @@ async fn an_immediate_approval_takes_13_round_trips() {
         .max_connections(1)
         .connect_lazy_with(options.socket(dir.path()));
     let sale = Sale::on(direct.url, pool).await;
-    let tips = sale.shop.rewards.checkout(sale.bank.clone(), Tips).unwrap();
     let replies = Cell::new(0);
-    let pay_twice = async {
-        // The first call also connects, finds the schema, and prepares the statements.
-        for order in [1, 2] {
+    let call_twice = async {
+        for number in [1, 2] {
             replies.set(0);
-            assert!(tips.pay(order, "visa").await.unwrap().recorded);
+            call(&sale, number).await;
             let idle = || async { (sale.pool.num_idle() > 0).then_some(()) };
             eventually("the connection is back in the pool", idle).await;
         }
     };
     tokio::select! {
         _ = count_replies(listener, server.unwrap(), &replies) => panic!("the connection has ended"),
-        () = Box::pin(pay_twice) => assert_eq!(replies.get(), 13),
+        () = Box::pin(call_twice) => replies.get(),
     }
+}
+
+/// Each of two transactions takes the pool's two pings, `BEGIN`, a fence, a step and `COMMIT`. After `record`, the second
+/// also checks that it can still commit.
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn an_immediate_approval_takes_13_round_trips() {
+    let pay = async |sale: &Sale, order: i64| {
+        let tips = sale.shop.rewards.checkout(sale.bank.clone(), Tips).unwrap();
+        assert!(tips.pay(order, "visa").await.unwrap().recorded);
+    };
+    assert_eq!(Box::pin(round_trips(pay)).await, 13);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_refund_or_a_read_of_a_purchase_is_one_statement() {
+    let refund_read_and_void = async |sale: &Sale, number: i64| {
+        let (rewards, key) = (&sale.shop.rewards, format!("pi_{number}"));
+        let part = rewards.refund_part(&key, 1, 5, "refund").await.unwrap();
+        let record = rewards.get(7, format!("pack:{number}")).await.unwrap().unwrap();
+        let void = rewards.void_source(&key, "refund").await.unwrap();
+        assert_eq!(
+            (part.player, record.refunded["gold"], void.events.len()),
+            (Some("7".to_owned()), 100, 1)
+        );
+    };
+    // The pool adds two pings to each.
+    assert_eq!(Box::pin(round_trips(refund_read_and_void)).await, 3 * 3);
 }
 
 #[tokio::test]

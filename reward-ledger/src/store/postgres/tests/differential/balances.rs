@@ -68,6 +68,8 @@ fn step(dice: &mut Dice, seed: u64, turn: u64) -> Step {
         1 if call == "grant" => "void_source",
         2..=7 if call == "grant" => "refund_part",
         8 => "get",
+        9 if call == "grant" && turn.is_multiple_of(2) => "get_purchase",
+        9 if turn.is_multiple_of(3) => "retry_owed",
         _ => call,
     }
     .to_owned();
