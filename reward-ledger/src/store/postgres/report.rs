@@ -10,8 +10,10 @@ use crate::error::StoreError;
 use crate::store::{Sums, corrupt};
 use crate::types::{ClaimKind, UnixMillis};
 
-/// The best plan depends on the period's share of the ledger. The planner cannot know that the groups are few.
-const PLANNING: &str = "SET LOCAL plan_cache_mode = force_custom_plan; SET LOCAL enable_sort = off";
+/// The best plan depends on the period's share of the ledger. The planner cannot know that the groups are few, and would
+/// read all claims to join them with the reversals.
+const PLANNING: &str = "SET LOCAL plan_cache_mode = force_custom_plan; SET LOCAL enable_sort = off; \
+     SET LOCAL enable_hashjoin = off; SET LOCAL enable_mergejoin = off";
 
 pub(super) async fn sum(reads: Arc<Pool>, mut sums: Sums) -> Result<Sums, StoreError> {
     let session = Scan::begin(reads).await?.session;

@@ -6,6 +6,9 @@ SELECT ($3::bigint[])[span], replace(item, E'cost\t', ''), kind, (sign * amount)
 FROM (
     SELECT width_bucket(at_ms, $3) AS span, item, sign, sum(amount) AS amount,
         CASE WHEN get_byte(receipt, 0) = 1 THEN 'grant'
+        -- It ends with the player's text id, whose tag and length no text can contain. This only saves time.
+        WHEN get_byte(receipt, length(receipt) - octet_length(player_text) - 3) = 1
+            AND get_byte(receipt, length(receipt) - octet_length(player_text) - 2) = 0 THEN 'grant'
         ELSE CASE substr(receipt, length(receipt) - 3)
             WHEN decode('06000101', 'hex') THEN 'cost'
             WHEN decode('06000102', 'hex') THEN 'exchange'
