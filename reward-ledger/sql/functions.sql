@@ -1438,7 +1438,11 @@ LANGUAGE sql STABLE AS $$
 $$;
 
 CREATE OR REPLACE FUNCTION reward_outbox_state(id bigint) RETURNS text
-LANGUAGE sql STABLE AS $$ SELECT * FROM reward_outbox_state_row(id) $$;
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT * FROM reward_outbox_state_row(id));
+END
+$$;
 
 CREATE OR REPLACE FUNCTION reward_stored_entry(id bigint, c reward_claim) RETURNS ledger_entry
 LANGUAGE sql STABLE AS $$
@@ -3446,8 +3450,8 @@ BEGIN
         RAISE 'refunded must be from 0 to the price, not %; pass the total that has been refunded so far', refunded
             USING ERRCODE = '23514';
     END IF;
-    PERFORM reward_check_source_key(source_key), reward_receipt_text('reason', reason, 1, 256), reward_begin(true),
-        reward_check_numbering();
+    PERFORM reward_check_source_key(source_key), reward_receipt_text('reason', reason, 1, 256);
+    PERFORM reward_begin(true), reward_check_numbering();
     PERFORM reward_check_complete('source key', source_key, true, NULL)
     WHERE NOT EXISTS (SELECT FROM reward_claim WHERE redeemed_source = source_key);
     wallet := reward_wallet();

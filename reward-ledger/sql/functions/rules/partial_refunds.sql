@@ -77,8 +77,8 @@ BEGIN
         RAISE 'refunded must be from 0 to the price, not %; pass the total that has been refunded so far', refunded
             USING ERRCODE = '23514';
     END IF;
-    PERFORM reward_check_source_key(source_key), reward_receipt_text('reason', reason, 1, 256), reward_begin(true),
-        reward_check_numbering();
+    PERFORM reward_check_source_key(source_key), reward_receipt_text('reason', reason, 1, 256);
+    PERFORM reward_begin(true), reward_check_numbering();
     PERFORM reward_check_complete('source key', source_key, true, NULL)
     WHERE NOT EXISTS (SELECT FROM reward_claim WHERE redeemed_source = source_key);
     wallet := reward_wallet();
@@ -164,8 +164,7 @@ BEGIN
 END
 $$;
 
--- The clients call this after ledger_get, so it must need no other privilege. That function cannot gain a column, and leaves the
--- amounts in a setting.
+-- It needs only the privilege of ledger_get, which cannot gain a column and so leaves the amounts in a setting.
 CREATE OR REPLACE FUNCTION ledger_refunded(player @ANY_OF(text, bigint, uuid)@, event text)
 RETURNS TABLE (item text, amount ledger_number)
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$

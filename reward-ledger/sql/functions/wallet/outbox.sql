@@ -67,7 +67,11 @@ $$;
 
 -- The same as a value. PostgreSQL does not inline this one, so it costs more for each row.
 CREATE OR REPLACE FUNCTION reward_outbox_state(id bigint) RETURNS text
-LANGUAGE sql STABLE AS $$ SELECT * FROM reward_outbox_state_row(id) $$;
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT * FROM reward_outbox_state_row(id));
+END
+$$;
 
 -- A claim or its reversal as the wallet gets it. The amount is the change of the balance, so that of a reversal is the rest.
 CREATE OR REPLACE FUNCTION reward_stored_entry(id bigint, c reward_claim) RETURNS ledger_entry
