@@ -302,7 +302,7 @@ public final class LedgerTransaction {
         return callLedger(() -> JsonCalls.get(this::read, subject));
     }
 
-    <T> Reversal.Reply<T> runReversal(Reversal<T> call) {
+    Document runReversal(Reversal<?> call) {
         return callWallet(call, () -> call.run(this::call, database.maxBlocked()));
     }
 

@@ -5,23 +5,23 @@ import java.time.Duration;
 import java.util.Optional;
 
 /** One refund outside a transaction. Each try waits briefly, so that blocked calls do not fill the pool. */
-final class ReversalRun<T> {
+final class ReversalRun {
     private static final Duration FIRST_WAIT = Duration.ofMillis(10);
     private static final Duration LATER_WAIT = Duration.ofMillis(100);
 
     private final Database database;
     private final Lanes lanes;
-    private final Reversal<T> call;
+    private final Reversal<?> call;
 
-    ReversalRun(Database database, Lanes lanes, Reversal<T> call) {
+    ReversalRun(Database database, Lanes lanes, Reversal<?> call) {
         this.database = database;
         this.lanes = lanes;
         this.call = call;
     }
 
-    Reversal.Reply<T> run() {
+    Document run() {
         try {
-            Optional<Reversal.Reply<T>> result = send(FIRST_WAIT);
+            Optional<Document> result = send(FIRST_WAIT);
             long deadline = System.nanoTime() + database.maxBlocked().toNanos();
             while (result.isEmpty()) {
                 Thread.sleep(Lanes.RETRY_PAUSE_MS);
@@ -34,7 +34,7 @@ final class ReversalRun<T> {
     }
 
     /** Returns nothing if it was blocked. */
-    private Optional<Reversal.Reply<T>> send(Duration wait) {
+    private Optional<Document> send(Duration wait) {
         try (var connection = new Autocommit(database)) {
             return Optional.of(call.run(connection, wait));
         } catch (SQLException error) {

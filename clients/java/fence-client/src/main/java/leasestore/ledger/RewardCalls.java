@@ -57,12 +57,12 @@ final class RewardCalls {
             throw refusal(row);
         }
         var grant = new GrantResult(Jdbc.constant(GrantResult.Outcome.class, row, "outcome"), row.getObject("claim_id", Long.class),
-            Jdbc.constant(Delivery.class, row, "delivery"), map(row, "balances", Long::valueOf), request.fenced);
-        return new RequestResult(grant, request.hasOrderedCost ? map(row, "split", Long::valueOf) : Map.of());
+            Jdbc.constant(Delivery.class, row, "delivery"), amounts(row, "balances"), request.fenced);
+        return new RequestResult(grant, request.hasOrderedCost ? amounts(row, "split") : Map.of());
     }
 
     /** Selects a JSON object as an array of keys and values, which {@link #map} reads. */
-    static String pairs(String column) {
+    private static String pairs(String column) {
         return pairs(column, column);
     }
 
@@ -70,9 +70,13 @@ final class RewardCalls {
         return "ARRAY(SELECT ARRAY[key, value] FROM jsonb_each_text(" + object + ")) AS " + column;
     }
 
-    static <V> Map<String, V> map(ResultSet row, String column, Function<String, V> parse) throws SQLException {
+    private static Map<String, Long> amounts(ResultSet row, String column) throws SQLException {
+        return map((Object[]) row.getArray(column).getArray(), Long::valueOf);
+    }
+
+    static <V> Map<String, V> map(Object[] pairs, Function<String, V> parse) {
         var map = new TreeMap<String, V>();
-        for (Object element : (Object[]) row.getArray(column).getArray()) {
+        for (Object element : pairs) {
             var pair = (String[]) element;
             map.put(pair[0], parse.apply(pair[1]));
         }

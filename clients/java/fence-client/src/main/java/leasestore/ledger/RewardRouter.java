@@ -32,7 +32,7 @@ final class RewardRouter {
         return call.measure(database.metrics, () -> write(call.subject().player(),
             tx -> tx.runReversal(call),
             open -> null,
-            () -> database.callsNeedTransactions() ? inNewTransaction(tx -> tx.runReversal(call)) : new ReversalRun<>(database, lanes, call).run()));
+            () -> database.callsNeedTransactions() ? inNewTransaction(tx -> tx.runReversal(call)) : new ReversalRun(database, lanes, call).run()));
     }
 
     Optional<Reward> get(JsonCalls.Subject subject) {
