@@ -4118,7 +4118,7 @@ BEGIN
     IF reversals = 0 THEN
         events := '[]';
     ELSIF NOT by_source OR (reward_receipt_extras(first.receipt)).source_once THEN
-        events := jsonb_build_array(event_id);
+        events := jsonb_build_array(reward_bundle_event(event_id, (reward_receipt_extras(first.receipt)).bundle));
     ELSE
         claims := reward_claims_of_subject(by_source, subject, event);
         SELECT coalesce(jsonb_agg(reversed.event ORDER BY reversed.oldest), '[]') INTO events FROM (

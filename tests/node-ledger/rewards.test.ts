@@ -40,7 +40,7 @@ test("a ledger grants, reads and refunds a purchase", async () => {
         reason: null,
         cost: null,
         owed: null,
-        ...details,
+        ...purchase,
     });
     assert(Math.abs(Number(grantedAt) - Date.now()) < 600_000);
 

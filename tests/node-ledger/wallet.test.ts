@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { test } from "node:test";
+import { setImmediate } from "node:timers/promises";
 
 import { type CallMetric, FenceClient, Ledger } from "fence-client";
 
@@ -76,6 +77,8 @@ test("a rejected reversal is returned, logged and counted, also at a repeat", as
         const { outcome, delivery, owed, problem } = await observed.voidEvent({ player, event, reason });
         assert.deepEqual([outcome, delivery, owed], [expected, "dead_letter", { gold: 500n }]);
         assert.match(String(problem), /solvent/);
+        // A warning is delivered on the next tick.
+        await setImmediate();
         assert.match(String(warnings.pop()), new RegExp(`${player}.*500`));
         const metric = metrics.pop();
         assert.deepEqual([metric?.outcome, metric?.owed], ["dead_letter", owed]);

@@ -240,6 +240,8 @@ async fn without_balances_a_purchase_and_its_refund_are_deliveries_that_cancel_o
 
     let voided = rewards.void_event(42, "pack", "refunded").await.unwrap();
     assert_eq!(voided.delivery, Some(RewardDelivery::Outbox));
+    let retried = rewards.retry_owed_event(42, "pack").await;
+    assert!(matches!(retried, Err(RewardError::NoBalances { .. })));
     let page = ledger.deliveries(OutboxQuery::All, None, 9).await.unwrap();
     assert_eq!(
         Vec::from_iter(page.deliveries.iter().map(|it| it.signed_amount())),

@@ -196,7 +196,7 @@ impl Transaction<'_> {
         Ok(result)
     }
 
-    /// Kept balances reject no refund, so this only reports where the refunds of these claims are.
+    /// Only reports the refunds of these claims. Kept balances reject one only if it overflows, which is left to an operator.
     pub(crate) fn retry_owed(&self, claims: &[Receipt]) -> Answer<VoidResult> {
         if !self.keeps_balances {
             let problem =
@@ -208,12 +208,15 @@ impl Transaction<'_> {
             ids.extend(read_reversal(&self.rows, claim)?.map(|it| it.id));
             ids.extend(read_parts(&self.rows, claim)?.iter().map(Receipt::claim_id));
         }
+        let debts = self.debts(claims)?;
         Ok(Ok(VoidResult {
             outcome: RefundOutcome::Retried,
             was_granted: !claims.is_empty(),
             player: claims.first().map(|it| it.player().to_string()),
             event: claims.first().map(|it| it.event().to_string()),
             delivery: self.least_delivery(ids.into_iter())?.map(as_refund),
+            owed: owed(&debts),
+            problem: debts.values().next().map(|it| it.problem.to_string()),
             ..VoidResult::default()
         }))
     }

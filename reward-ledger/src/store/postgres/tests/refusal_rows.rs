@@ -5,6 +5,7 @@ use super::balances::{AS_GAME, KEPT, keeping};
 use super::is_sound;
 use super::job::{expect, race};
 use super::spend::{AUDIT, BALANCES, BUY, NEVER_NEGATIVE, shop};
+use crate::{RewardError, Rewards};
 
 const RETRY: &str =
     "SELECT entries, delivery, balances FROM ledger_try_refund('retry_owed', source_key => 'pi_1')";
@@ -148,6 +149,12 @@ async fn a_client_can_check_the_schema_and_the_guard_as_it_starts() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn only_a_wallet_retries_an_owed_refund() {
-    let (_, _ledger, session) = opened().await;
-    assert_eq!(run(&session, &refund("'retry_owed', '7', 'pack'")).await, "55000");
+    let (_, ledger, session) = opened().await;
+    let retry = "SELECT error_code, error_constraint FROM ledger_try_refund('retry_owed', '7', 'pack')";
+    assert_eq!(run(&session, retry).await, "55000 kept_balances");
+    let refused = Rewards::unfenced(ledger).retry_owed_event(7, "pack").await;
+    assert!(
+        matches!(refused, Err(RewardError::NoBalances { .. })),
+        "{refused:?}"
+    );
 }
