@@ -101,7 +101,7 @@ impl Zone {
     pub(crate) fn days(&self, period: Period) -> Result<Vec<Day>, InvalidTime> {
         let first = self.rules.to_datetime(timestamp(period.from)).date();
         let days = first.series(1.day()).map_while(|date| {
-            let start = self.midnight(date).ok()?.max(period.from);
+            let start = self.midnight(date).max(period.from);
             period.contains(start).then_some(Day { date, start })
         });
         let days = Vec::from_iter(days.take(REPORT_DAYS_MAX + 1));
@@ -123,9 +123,8 @@ impl Zone {
         };
         let pieces = Pieces::parse(&whole).map_err(invalid)?;
         let Some(time) = pieces.time() else {
-            let next = pieces.date().checked_add(length).map_err(invalid)?;
-            let start = self.midnight(pieces.date()).map_err(invalid)?;
-            return Ok((start, self.midnight(next).map_err(invalid)?));
+            let next = pieces.date().saturating_add(length);
+            return Ok((self.midnight(pieces.date()), self.midnight(next)));
         };
         let named = match pieces.to_numeric_offset() {
             Some(offset) => Some(TimeZone::fixed(offset)),
@@ -140,8 +139,10 @@ impl Zone {
         Ok((at, at))
     }
 
-    fn midnight(&self, date: Date) -> Result<UnixMillis, jiff::Error> {
-        Ok(millis(date.to_zoned_datetime(self.rules.clone())?.timestamp()))
+    /// People write 9999-12-31 for "no end", which is just beyond the library's times.
+    fn midnight(&self, date: Date) -> UnixMillis {
+        let start = date.to_zoned_datetime(self.rules.clone());
+        millis(start.map_or(Timestamp::MAX, |start| start.timestamp()))
     }
 }
 
@@ -248,7 +249,9 @@ mod tests {
     }
 
     #[test]
-    fn a_time_beyond_the_calendar_is_printed_as_its_end() {
+    fn a_time_beyond_the_calendar_is_its_end() {
+        let period = period("UTC", "2026-12", "9999-12-31").unwrap();
+        assert_eq!(period.end().iso(), Period::ALL.end().iso());
         assert!(Period::ALL.end().iso().starts_with("9999-12-"));
     }
 }
