@@ -39,7 +39,7 @@ async fn keeping_balances_sets_a_format_that_older_versions_refuse() {
     let dir = tempfile::tempdir().unwrap();
     open(dir.path()).await.ledger().close().await.unwrap();
     tamper(dir.path(), |rows| {
-        assert_eq!(rows[b"mformat".as_slice()], 12_u32.to_be_bytes())
+        assert_eq!(rows[b"mformat".as_slice()], 13_u32.to_be_bytes())
     });
 }
 

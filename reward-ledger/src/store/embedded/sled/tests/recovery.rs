@@ -191,7 +191,7 @@ async fn older_versions_are_shut_out_before_the_journal_has_a_commit() {
     let assert_upgraded = async || {
         let ledger = open(dir.path());
         let format = raw(killed(dir.path()).path()).get(FORMAT_KEY).unwrap();
-        assert_eq!(format.unwrap(), 12_u32.to_be_bytes());
+        assert_eq!(format.unwrap(), 13_u32.to_be_bytes());
         ledger.close().await.unwrap();
     };
     assert_upgraded().await;
