@@ -11,7 +11,7 @@ import urllib.parse
 
 from console_page import enter_token, paste, press, rows, search, sign_in, texts, visit, wait_for_view
 from driver import SCHEMES, WIDTHS, Browser, browser
-from ledgers import ROLES, TOKENS, Service, empty_ledger, ledger_with_debts, shop
+from ledgers import ROLES, TOKENS, Service, empty_ledger, ledger_with_debts, ledger_with_refusing_target, shop
 from page import is_visible, text_of, wait_for, wait_for_text
 
 MARKUP = "<img src=x onerror=alert(1)>"
@@ -25,6 +25,7 @@ def expect(found: object, expected: object) -> None:
 
 def where_did_my_gold_go(opened: Browser, service: Service) -> None:
     """Only the keyboard is used."""
+    visit(opened, service, "", "Overview")
     opened.enter("42")
     wait_for_view(opened, "Player 42")
     expect(texts(opened, ".figures a"), ["gems", "gold", "potion", "shield", "sword"])
@@ -34,18 +35,19 @@ def where_did_my_gold_go(opened: Browser, service: Service) -> None:
     press(opened, "gold")
     wait_for("only gold is shown", lambda: texts(opened, ".figures a") == ["gold"] and rows(opened))
     purchase = "purchase:pi_1 Source key: stripe:pi_1"
+    notice = "Reason: goodwill price: 10, refunded: 3"
     expect(
         rows(opened),
         [
             f"Refund | {purchase} Reason: chargeback | -35 gems -700 gold | 0 gems -650 gold",
             "Spend | shop:2 | -450 gold +1 shield | 50 gold 1 shield",
-            f"Partial refund | {purchase} Reason: goodwill | -15 gems -300 gold | 35 gems 500 gold",
+            f"Partial refund | {purchase} {notice} | -15 gems -300 gold | 35 gems 500 gold",
             "Spend | shop:1 | -700 gold +1 sword | 800 gold 1 sword",
             f"Purchase | {purchase} | +50 gems +1,000 gold | 50 gems 1,500 gold",
             "Grant | daily:1 | +500 gold +2 potion | 500 gold 2 potion",
         ],
     )
-    tips = opened.evaluate("[...document.querySelectorAll('.slot')].map(slot => slot.textContent)")
+    tips = texts(opened, ".slot")
     expect([tip.split()[-2] for tip in tips], ["500", "1,500", "800", "500", "50", "-650"])
 
     press(opened, "stripe:pi_1")
@@ -221,20 +223,44 @@ def a_purchase_shows_what_is_owed(opened: Browser, pictures: pathlib.Path) -> No
         look_at(opened, service, pictures, views)
         expect(
             texts(opened, ".case h3"),
-            ["Take back 150 gold not applied", "Take back 350 gold not applied"],
+            ["Take back 150 gold may be applied", "Take back 350 gold may be applied"],
         )
         visit(opened, service, "#player=1", "Player 1")
         wait_for_text(opened, "#view", "does not keep the balances")
         press(opened, "Sum the player's entries")
         wait_for("it shows the sums", lambda: texts(opened, ".figures a") == ["gold", "sword"])
-        assert "not applied -350 gold" in rows(opened)[0], rows(opened)
+        assert "may be applied -350 gold" in rows(opened)[0], rows(opened)
         press(opened, "pi_1")
         wait_for_view(opened, "Purchase pi_1")
-        expect(texts(opened, "h3"), ["150 gold not taken back", "350 gold not taken back"])
+        expect(texts(opened, "h3"), ["350 gold", "150 gold"])
+        assert "--reason=''" in texts(opened, "code")[0], (
+            "an imported debt is in doubt, so its retry needs a reason"
+        )
         done = paste(opened, service, "outbox discard", reason="forgiven")
         assert done.returncode == 0, done
         visit(opened, service, "#purchase=pi_1", "Purchase")
-        expect(texts(opened, "h3"), ["350 gold not taken back"])
+        expect(texts(opened, "h3"), ["150 gold"])
+
+
+def a_refused_grant_is_a_dead_letter(opened: Browser) -> None:
+    with ledger_with_refusing_target() as service:
+        for player in range(1, 8):
+            service.grant(player, "purchase:1", {"gold": 100}, source_key=f"pi_{player}")
+        wait_for("all are dead", lambda: "\nreward_ledger_outbox_dead 7\n" in service.metrics())
+        visit(opened, service, "", "Overview")
+        expect(len(texts(opened, ".case")), 5)
+        press(opened, "Show more")
+        wait_for("all are shown", lambda: texts(opened, ".case h3") == ["Give 100 gold not applied"] * 7)
+        press(opened, "Copy")
+        wait_for(
+            "it is copied",
+            lambda: len(texts(opened, ".command button")) > texts(opened, "button").count("Copy"),
+        )
+        retry = f"reward-ledger outbox retry 6 --store={service.url}"
+        expect(opened.evaluate("getSelection().toString().trim()"), retry)
+        expect(paste(opened, service, retry).returncode, 0)
+        search(opened, "pi_1", "Purchase pi_1")
+        expect(texts(opened, ".badge"), ["delivery not confirmed", "not applied"])
 
 
 def look_at(
@@ -279,7 +305,12 @@ def main() -> None:
         for problem in (the_shown_commands_resolve_payments, a_purchase_shows_what_is_owed):
             problem(opened, pictures)
             print(f"{problem.__name__}: ok")
-        for case in (tokens_are_checked_and_forgotten, it_works_without_tokens, text_stays_text):
+        for case in (
+            a_refused_grant_is_a_dead_letter,
+            tokens_are_checked_and_forgotten,
+            it_works_without_tokens,
+            text_stays_text,
+        ):
             case(opened)
             print(f"{case.__name__}: ok")
 

@@ -15,7 +15,9 @@ TAB_STOPS_MAX = 60
 
 def texts(opened: Browser, selector: str) -> list[str]:
     """The text of each match, with single spaces."""
-    script = f"[...document.querySelectorAll({json.dumps(selector)})].map(element => element.innerText)"
+    script = (
+        f"[...document.querySelectorAll({json.dumps(selector)})].map(it => it.innerText ?? it.textContent)"
+    )
     return [" ".join(text.split()) for text in opened.evaluate(script)]
 
 

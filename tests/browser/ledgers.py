@@ -1,11 +1,13 @@
 """Starts the ledger's service, and fills the ledgers that the console's tests look at."""
 
 import contextlib
+import http.server
 import json
 import os
 import pathlib
 import subprocess
 import tempfile
+import threading
 import urllib.error
 import urllib.parse
 import urllib.request
@@ -16,6 +18,7 @@ from client import WITHIN_S
 
 PROGRAM = pathlib.Path(os.environ["LEASE_TEST_PROGRAMS"], "reward-ledger").resolve()
 DATA = pathlib.Path(__file__).resolve().parents[2] / "reward-ledger/tests/data"
+QUIET = {**os.environ, "REWARD_LEDGER_LOG": "off"}
 TOKENS = {
     "token": "the-token-of-the-operator",
     "app-token": "the-token-of-the-game-servers",
@@ -41,7 +44,8 @@ class Service:
             assert reply.status in expected, (path, body, reply.read())
 
     def grant(self, player: int, event: str, items: dict[str, int], **more: object) -> None:
-        self.post("grants", player_id=player, reward_event_id=event, items=items, unfenced=True, **more)
+        amounts = {item: str(amount) for item, amount in items.items()}
+        self.post("grants", player_id=player, reward_event_id=event, items=amounts, unfenced=True, **more)
 
     def spend(self, player: int, event: str, gold: int, item: str) -> None:
         trade = {"cost": {"gold": gold}, "items": {item: 1}}
@@ -56,13 +60,17 @@ class Service:
         for report in reports:
             self.post(f"payments/-/-/report?{ids}", (200, 409), fence_token=1, **report)
 
+    def metrics(self) -> str:
+        with urllib.request.urlopen(f"{self.url}/metrics", timeout=WITHIN_S) as reply:
+            return str(reply.read().decode())
+
     def stop(self) -> None:
         self.process.terminate()
         self.process.wait(WITHIN_S)
 
 
 def run(home: pathlib.Path, *words: str) -> None:
-    subprocess.run([PROGRAM, *words], cwd=home, check=True, stdout=subprocess.DEVNULL)
+    subprocess.run([PROGRAM, *words], cwd=home, check=True, stdout=subprocess.DEVNULL, env=QUIET)
 
 
 @contextlib.contextmanager
@@ -78,9 +86,8 @@ def directory() -> Iterator[pathlib.Path]:
 @contextlib.contextmanager
 def serve(home: pathlib.Path, store: str, *options: str) -> Iterator[Service]:
     command = [str(PROGRAM), "serve", f"--store={store}", "--listen=127.0.0.1:0", "--allow-unfenced"]
-    environment = {**os.environ, "REWARD_LEDGER_LOG": "error"}
     with subprocess.Popen(
-        [*command, *options], cwd=home, env=environment, stdout=subprocess.PIPE, text=True
+        [*command, *options], cwd=home, env=QUIET, stdout=subprocess.PIPE, text=True
     ) as process:
         assert process.stdout
         service = Service(process.stdout.readline().strip().removeprefix("ready http="), home, process)
@@ -127,3 +134,22 @@ def ledger_with_debts() -> Iterator[Service]:
         run(home, "import", "--store=sled:ledger", f"--from={DATA / '0.9.0/owed-sled.jsonl'}")
         with serve(home, "sled:ledger", "--trust-local-users") as service:
             yield service
+
+
+class RefusingTarget(http.server.BaseHTTPRequestHandler):
+    def do_POST(self) -> None:
+        self.rfile.read(int(self.headers["content-length"]))
+        self.send_response_only(422)
+        self.end_headers()
+
+
+@contextlib.contextmanager
+def ledger_with_refusing_target() -> Iterator[Service]:
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), RefusingTarget) as target, directory() as home:
+        threading.Thread(target=target.serve_forever, daemon=True).start()
+        options = [f"--target=http://127.0.0.1:{target.server_port}/grants", "--target-remembers=86400"]
+        try:
+            with serve(home, "memory:", "--trust-local-users", *options) as service:
+                yield service
+        finally:
+            target.shutdown()

@@ -32,7 +32,7 @@ export const command = (purpose, words, options = {}) => {
     const store = new URL(".", location.href);
     const all = Object.entries({ ...options, store: store.origin + store.pathname.slice(0, -1) });
     const line = ["reward-ledger", ...words.map(quote), ...all.map(([key, it]) => `--${key}=${quote(it)}`)];
-    const code = make("code", {}, line.join(" "));
+    const code = make("code", {}, ...line.flatMap((word, at) => [at > 0 && " ", make("span", {}, word)]));
     const copy = button("Copy", async () => {
         getSelection()?.selectAllChildren(code);
         try {
@@ -46,13 +46,13 @@ export const command = (purpose, words, options = {}) => {
     return make("div", {}, note(purpose), make("div", { class: "command" }, code, copy));
 };
 
-/** @type {(id: string, letter: { isDebt: boolean, outcome?: string }) => Element[]} */
-export const deliveryCommands = (id, { isDebt, outcome }) => {
+/** @type {(id: string, letter: { isDebt: boolean, isInDoubt: boolean }) => Element[]} */
+export const deliveryCommands = (id, { isDebt, isInDoubt }) => {
     const [retry, discard] = [
         ["outbox", "retry", id],
         ["outbox", "discard", id],
     ];
-    if (outcome === "unknown") {
+    if (isInDoubt) {
         return [
             command("If the target did not apply it, send it again:", retry, { reason: "" }),
             command("If the target applied it, or never should, close it:", discard, { reason: "" }),

@@ -19,6 +19,11 @@ export const kindName = (/** @type {Entry} */ { kind, source_key }) => {
     return KINDS.get(kind) ?? kind;
 };
 
+/** @type {(pairs: [string, string][]) => Element | false} */
+const metadata = (pairs) =>
+    pairs.length > 0 &&
+    note(...pairs.flatMap(([key, value], at) => [at > 0 && ", ", name(key), ": ", name(value)]));
+
 /** @type {(entry: Entry) => Element} */
 const details = (entry) =>
     make(
@@ -27,7 +32,7 @@ const details = (entry) =>
         name(entry.reward_event_id),
         entry.source_key !== null && note("Source key: ", link("purchase", entry.source_key)),
         entry.reason !== null && note("Reason: ", name(entry.reason)),
-        ...Object.entries(entry.metadata).map(([key, value]) => note(name(key), ": ", name(value))),
+        metadata(Object.entries(entry.metadata)),
     );
 
 /** @type {(entry: Entry, item: string, amount: string) => Element} */

@@ -78,9 +78,9 @@ const activity = async (from, to) => {
 /** @type {(row: Delivery) => Element} */
 const deadLetterCard = ({ delivery_id, receipt, reversal, owed, delivery }) => {
     const isDebt = (reversal !== null) !== receipt.amount.startsWith("-");
+    const isInDoubt = delivery.outcome === "unknown";
     const amount = number(owed?.[0]?.amount ?? receipt.amount.replace("-", ""));
-    const outcome =
-        delivery.outcome === "unknown" ? badge("may be applied", "waits") : badge("not applied", "bad");
+    const outcome = isInDoubt ? badge("may be applied", "waits") : badge("not applied", "bad");
     const subject = [
         make("h3", {}, `${isDebt ? "Take back" : "Give"} ${amount} `, itemName(receipt.item), " ", outcome),
         facts({
@@ -91,7 +91,7 @@ const deadLetterCard = ({ delivery_id, receipt, reversal, owed, delivery }) => {
             Cause: name(delivery.note),
         }),
     ];
-    return caseCard(subject, deliveryCommands(delivery_id, { isDebt, outcome: delivery.outcome }));
+    return caseCard(subject, deliveryCommands(delivery_id, { isDebt, isInDoubt }));
 };
 
 /** @type {(after?: string) => Promise<Child[]>} */

@@ -6,26 +6,27 @@ import { badge, facts, itemName, link, make, name, note, number } from "./elemen
 import { entryTable } from "./entries.js";
 import { loading, section } from "./loading.js";
 
-/** @import { Owed, Purchase, View } from "./types.js" */
+/** @import { Entry, Owed, Purchase, View } from "./types.js" */
 
 /** @type {(purchase: Purchase) => Element} */
 const status = ({ voided, player_id, entries }) => {
     if (voided) return badge(player_id === null ? "voided before any grant" : "refunded", "bad");
-    const isUndelivered = entries.some((entry) => entry.kind === "grant" && entry.unapplied.length > 0);
+    const grants = entries.filter((entry) => entry.kind === "grant");
+    const isUndelivered = grants.some((grant) => grant.unapplied.length + grant.in_doubt.length > 0);
     if (isUndelivered) return badge("delivery not confirmed", "bad");
-    if (entries.some((entry) => entry.kind !== "grant")) return badge("has refunds", "waits");
+    if (grants.length < entries.length) return badge("has refunds", "waits");
     return badge("granted", "good");
 };
 
-/** @type {(owed: Owed) => Element} */
-const owedCard = ({ delivery_id, item, amount, problem }) =>
-    caseCard(
-        [
-            make("h3", {}, `${number(amount)} `, itemName(item), " not taken back"),
-            facts({ "Dead letter": delivery_id, Cause: name(problem) }),
-        ],
-        deliveryCommands(delivery_id, { isDebt: true }),
+/** @type {(owed: Owed, entries: Entry[]) => Element} */
+const owedCard = ({ delivery_id, item, amount, problem }, entries) => {
+    const isInDoubt = entries.some((entry) => entry.kind !== "grant" && entry.in_doubt.includes(item));
+    const heading = make("h3", {}, `${number(amount)} `, itemName(item));
+    return caseCard(
+        [heading, facts({ "Dead letter": delivery_id, Cause: name(problem) })],
+        deliveryCommands(delivery_id, { isDebt: true, isInDoubt }),
     );
+};
 
 /** @type {(purchase: Purchase) => Element} */
 const purchaseSection = (purchase) => {
@@ -40,7 +41,8 @@ const purchaseSection = (purchase) => {
         "article",
         {},
         caseCard([summary], []),
-        purchase.owed.length > 0 && section("Still owed", ...purchase.owed.map(owedCard)),
+        purchase.owed.length > 0 &&
+            section("Still owed", ...purchase.owed.map((it) => owedCard(it, purchase.entries))),
         purchase.entries.length > 0 && section("Grant and refunds", entryTable(purchase.entries)),
     );
 };
