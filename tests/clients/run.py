@@ -1,4 +1,4 @@
-"""Installs, lints and tests the clients of the languages given as arguments. scripts/suites/clients calls it."""
+"""Installs, lints and tests the clients of the given languages. scripts/suites/clients calls it."""
 
 import os
 import re
