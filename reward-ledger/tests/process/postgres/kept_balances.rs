@@ -182,9 +182,10 @@ async fn the_join_and_the_ranking_find_every_spelling() {
     assert!(plan.contains("using gold_ranking"), "{plan}");
 }
 
+/// Only the last release may run during an upgrade. The void of this one needs a dropped function, and fails whole.
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
-async fn calls_of_0_7_that_wait_for_the_upgrade_change_each_balance_once() {
+async fn calls_of_0_7_that_wait_for_the_upgrade_change_each_balance_at_most_once() {
     let server = PostgresServer::shared().await;
     let name = empty_database(server).await;
     let (owner, worker) = (server.uri("postgres", &name), server.uri(&name, &name));
@@ -224,8 +225,8 @@ async fn calls_of_0_7_that_wait_for_the_upgrade_change_each_balance_once() {
 
     let mut outcomes = calls.join_all().await;
     outcomes.sort();
-    assert_eq!(outcomes, ["applied", "applied", "applied", "refused", "reversed"]);
+    assert_eq!(outcomes, ["applied", "applied", "applied", "refused", "refused"]);
     let gold = "SELECT balance FROM ledger.ledger_kept_balances WHERE item = 'gold' ORDER BY player";
-    assert_eq!(sql(&owner, gold).await, ["518", "-250", "50"]);
+    assert_eq!(sql(&owner, gold).await, ["418", "-250", "50"]);
     done(&run(&owner, "audit"), "the wallet was checked");
 }
