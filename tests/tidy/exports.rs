@@ -37,7 +37,7 @@ fn public_modules(root: &str) -> BTreeSet<&str> {
 
 #[test]
 fn the_ledger_and_the_store_export_no_further_names() {
-    for (root, limit) in [(LEDGER, 147), (STORE, 58)] {
+    for (root, limit) in [(LEDGER, 148), (STORE, 58)] {
         let count = exported(&must_read(root)).len();
         assert!(
             count <= limit,

@@ -86,9 +86,9 @@ async fn reply(service: &Running, step: &Step) -> Value {
         (400, _) => body["error"] = json!("invalid"),
         (_, Some(name)) => body["error"] = json!(name.replace('-', "_")),
         (_, None) => {
-            let renamed =
-                json!({ "refunded": {}, "player": body["player_id"], "event": body["reward_event_id"] });
-            body = merged(renamed, body);
+            // The table has a player's id as text.
+            let ids = json!({ "player": body["player_id"], "event": body["reward_event_id"] });
+            return merged(ids, with_numbers(merged(json!({ "refunded": {} }), body)));
         }
     }
     with_numbers(body)

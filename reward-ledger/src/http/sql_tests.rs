@@ -2,14 +2,13 @@
 
 use serde_json::{Value, json};
 use test_servers::sweep::sample;
-use tokio_postgres::Client;
 
 use super::Access;
 use super::rewards_tests::send;
 use super::tests::serve;
 use crate::json::merged;
 use crate::rewards::tests::{Case, Step};
-use crate::testing::server::{PostgresServer, connect};
+use crate::testing::server::{PostgresServer, execute};
 use crate::{Ledger, Rewards};
 
 /// PostgreSQL skips the ids of refused calls, and has its own clock.
@@ -48,12 +47,9 @@ fn request(step: &Step) -> Option<Value> {
     Some(merged(fields, step.subject()))
 }
 
-async fn compare(session: &Client, request: Value, (status, body): (u16, Value)) {
-    let text = request.to_string();
-    let row = session
-        .query_one("SELECT ledger.ledger_call($1::text::jsonb)::text", &[&text])
-        .await;
-    let result: Value = row.unwrap().get::<_, &str>(0).parse().unwrap();
+async fn compare(url: &str, request: Value, (status, body): (u16, Value)) {
+    let query = format!("SELECT ledger.ledger_call($request${request}$request$)");
+    let result: Value = execute(url, &query).await.unwrap()[0].parse().unwrap();
     match status {
         200 => assert_eq!(masked(result), masked(body), "{request}"),
         404 => assert_eq!(result, Value::Null, "{request}"),
@@ -65,20 +61,17 @@ async fn compare(session: &Client, request: Value, (status, body): (u16, Value))
 #[ignore = "needs PostgreSQL"]
 async fn ledger_call_returns_the_json_of_the_service() {
     let url = PostgresServer::shared().await.database_with_ledger().await;
-    let (postgres, session) = (
-        Ledger::on_postgres(&url).await.unwrap(),
-        connect(&url).await.unwrap(),
-    );
+    let postgres = Ledger::on_postgres(&url).await.unwrap();
     postgres.keep_balances().await.unwrap();
     let rewards = Rewards::unfenced(postgres);
     for case in sample(6, Case::all()) {
         let clear = "SELECT ledger.ledger_clear_for_test(current_database())";
-        session.batch_execute(clear).await.unwrap();
+        execute(&url, clear).await.unwrap();
         let service = serve(Ledger::in_memory(), Access::LoopbackOnly).await;
         for step in &case.steps {
             let expected = send(&service, step).await;
             match request(step) {
-                Some(request) => compare(&session, request, expected).await,
+                Some(request) => compare(&url, request, expected).await,
                 None => drop(step.reply(&rewards).await),
             }
         }
@@ -89,7 +82,7 @@ async fn ledger_call_returns_the_json_of_the_service() {
             ("history?limit=1", json!({ "call": "history", "limit": 1 })),
         ] {
             let expected = service.get(&format!("/v1/players/42/{route}")).await;
-            compare(&session, merged(fields, json!({ "player_id": "42" })), expected).await;
+            compare(&url, merged(fields, json!({ "player_id": "42" })), expected).await;
         }
     }
 }

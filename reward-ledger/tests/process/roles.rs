@@ -98,6 +98,8 @@ async fn an_application_may_use_only_its_own_routes() {
                 "GET /v1/players/player_id/history",
                 "GET /v1/players/player_id/totals",
                 "POST /v1/refunds",
+                "POST /v1/refunds/retry",
+                "GET /v1/rewards",
                 "GET /v1/rewards/player_id/reward_event_id",
                 "POST /v1/rewards/player_id/reward_event_id/void",
                 "GET /v1/settings",

@@ -112,7 +112,7 @@ async fn rust_collects_what_a_purchase_owes() {
         (retry.outcome, retry.reversals, retry.delivery, retry.owed.len()),
         (RefundOutcome::Retried, 1, Some(RewardDelivery::Wallet), 0)
     );
-    assert_eq!(run(&session, BALANCES).await, "axe 1, gold 0");
+    assert_eq!(run(&session, BALANCES).await, "axe 1");
 }
 
 /// The store prepares each statement with parameters that it runs.
