@@ -83,7 +83,7 @@ fn the_reversals_of_an_older_sled_index_stay_listed_after_the_next_checkpoint() 
             &store,
             &["fence", "reset", "lock:51", "--to", "1", "--reason", "test"],
         ),
-        "lock:51",
+        "reset at",
     );
     assert_report_sums(&store, "0.9.0/shop-sled.jsonl");
 }
