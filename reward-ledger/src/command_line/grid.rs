@@ -4,6 +4,7 @@ use std::io::{self, Write as _};
 
 use clap::Args;
 use serde::Serialize;
+use unicode_width::UnicodeWidthStr as _;
 
 use super::Common;
 use super::output::printable;
@@ -100,13 +101,13 @@ impl Grid<'_> {
     fn aligned(&mut self, rows: &[Vec<String>]) -> String {
         for row in rows {
             for ((_, width), cell) in self.columns.iter_mut().zip(row) {
-                *width = cell.chars().count().max(*width);
+                *width = cell.width().max(*width);
             }
         }
         let mut text = String::new();
         for row in rows {
             let cells = self.columns.iter().zip(row).map(|((heading, width), cell)| {
-                let padding = " ".repeat(width - cell.chars().count());
+                let padding = " ".repeat(width - cell.width());
                 match heading {
                     Heading::Text(_) => format!("{cell}{padding}"),
                     Heading::Number(_) => format!("{padding}{cell}"),

@@ -77,7 +77,7 @@ fn charge_two(service: &Serving) {
 #[tokio::test]
 async fn a_charge_is_listed_until_it_is_recorded_or_closed() {
     const LINE: &str =
-        "1: 499 usd for order topup:1; unrecorded, gateway stripe, reference pi_1, charged 199\n";
+        "1: 499 usd for order topup:1; unrecorded, gateway stripe, reference pi_1, charged 199, started at ";
     const UNRECORDED: [&str; 3] = ["payments", "--status", "unrecorded"];
     on_each_store(|store| {
         let dir = tempfile::tempdir().unwrap();
@@ -88,10 +88,11 @@ async fn a_charge_is_listed_until_it_is_recorded_or_closed() {
         assert!(audit(&service).contains("charged but not recorded: 1 (1)"));
         assert!(service.metrics().contains("payments_unrecorded 1\n"));
         let url = format!("http://{}", service.address);
-        assert_eq!(run(&url, &UNRECORDED).stdout, LINE);
+        let line = run(&url, &UNRECORDED).stdout;
+        assert!(line.starts_with(LINE) && line.lines().count() == 1, "{line}");
         assert_eq!(
             run(&url, &["payments", "--kind", "topup", "--order", "1"]).stdout,
-            LINE
+            line
         );
         assert_eq!(run(&url, &["export", "--to", &file]).code, Some(0));
         for _ in 0..2 {
@@ -100,7 +101,7 @@ async fn a_charge_is_listed_until_it_is_recorded_or_closed() {
         assert_eq!(service.stop(), Some(0));
         assert_eq!(run(store, &UNRECORDED).stdout, "");
         assert_eq!(run(&copy, &["import", "--from", &file]).code, Some(0));
-        assert_eq!(run(&copy, &UNRECORDED).stdout, LINE);
+        assert_eq!(run(&copy, &UNRECORDED).stdout, line);
     })
     .await;
 }

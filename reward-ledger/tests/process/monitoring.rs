@@ -43,7 +43,8 @@ async fn abandoned_payments_are_listed_by_age_counted_and_audited() {
                 store,
                 &["payments", "--status", "unresolved", "--older-than", "30m"],
             );
-            done(&listed, "unknown, started 2h");
+            done(&listed, "unknown, started at 20");
+            done(&listed, "Z, 2h");
             assert_eq!(
                 Vec::from_iter(listed.stdout.lines().map(|line| &line[..5])),
                 ["pay-2", "pay-1"]

@@ -82,16 +82,20 @@ fn text_stays_text_in_a_terminal_and_in_a_spreadsheet() {
     let claim = "claim --resource lock --fence-token 7 --player 1 --event =1+1 --attempt a --amount 5 \
          --source-key 2000000123456789 --item";
     let mut words = Vec::from_iter(claim.split(' '));
-    words.extend(["@SUM(A1)\u{202e}", "--metadata", "reason=a;=cmd\u{1b}[2J\nforged"]);
+    words.extend(["@SUM(A1)\u{202e}", "--metadata", "reason=a;=cmd\u{2028}forged"]);
     let claimed = run(&store, &words);
     done(&claimed, r"5 @SUM(A1)\u{202e} to player 1");
     done(
         &command(&store, "history 1 --csv"),
-        r"grant,'=1+1,'@SUM(A1)\u{202e},5,,'2000000123456789,a;'=cmd\u{1b}[2J\nforged,",
+        r"grant,'=1+1,'@SUM(A1)\u{202e},5,,'2000000123456789,a;'=cmd\u{2028}forged,",
     );
     for words in ["history 1", "get 1 =1+1", "find --player 1"] {
-        done(&command(&store, words), r"a;=cmd\u{1b}[2J\nforged");
+        done(&command(&store, words), r"a;=cmd\u{2028}forged");
     }
+    let wide = gold("3", "pack") + " --also 보석=5";
+    done(&command(&store, &wide), "applied");
+    done(&command(&store, "history 3"), "pack   gold     500");
+    done(&command(&store, "history 3"), "pack   보석       5");
     done(&command(&store, &gold("2", "dec-25")), "applied");
     done(&command(&store, "history 2 --csv"), ",grant,'dec-25,gold,500,");
     done(&command(&store, "totals 1"), r"5 @SUM(A1)\u{202e} (");

@@ -123,6 +123,12 @@ fn a_bad_report_is_refused_with_its_cause() {
         );
     }
     for (options, file, code, cause) in [
+        (
+            "--period 2025-12",
+            "type,source_key\nsale,pi_",
+            1,
+            "may be cut off",
+        ),
         ("--period 2025-12", "", 1, "the file is empty"),
         (
             "--period 2025-12",
