@@ -4140,6 +4140,8 @@ DECLARE
     subject   pg_catalog.text := coalesce(source_key, player);
     reversals bigint := 0;
     named     pg_catalog.record;
+    -- As in ledger_internal_grant, for a session that makes no grants.
+    ballast   integer := octet_length(repeat(repeat(' ', 1024), 512));
 BEGIN
     IF NOT by_source AND (source_key IS NOT NULL OR operation = 'refund_part') THEN
         RAISE 'pass a player and an event, or a source key; a partial refund needs the source key' USING ERRCODE = '23514';

@@ -130,7 +130,7 @@ impl Step {
     }
 
     /// The fields of `ledger_call` and of the HTTP API that name the step's source key, or else its event.
-    #[cfg(any(feature = "postgres", feature = "service"))]
+    #[cfg(feature = "postgres")]
     pub(crate) fn subject(&self) -> Value {
         match &self.source_key {
             Some(key) => json!({ "source_key": key }),

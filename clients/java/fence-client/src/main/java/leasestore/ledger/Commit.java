@@ -13,7 +13,8 @@ import leasestore.ledger.Driver.TransactionState;
 final class Commit implements Transactions.CommitWatch {
     /** What a commit needs to know of its transaction. The run is that of {@link Standby#SERVER_RUN}. */
     record Facts(long id, int backend, Long serverRun) {
-        static final String COLUMNS = "txid_current() AS txid, pg_backend_pid() AS backend, " + Standby.SERVER_RUN + " AS server_run, " + Standby.SHOW_WARNINGS;
+        static final String COLUMNS = "txid_current() AS txid, pg_backend_pid() AS backend, " + Standby.SERVER_RUN + " AS server_run, "
+            + Standby.SHOW_WARNINGS;
 
         static Facts read(ResultSet row) throws SQLException {
             return new Facts(row.getLong("txid"), row.getInt("backend"), row.getObject("server_run", Long.class));

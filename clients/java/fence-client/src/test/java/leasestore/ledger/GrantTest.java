@@ -53,8 +53,8 @@ class GrantTest extends WalletFixture {
     void aVoidCanComeFirst() {
         assertEquals(new VoidResult(VoidResult.Outcome.VOIDED, null, null, List.of(), 0, null, Map.of(), Map.of(), null), ledger.voidEvent(player, EVENT, "cheat"));
         assertEquals(new GrantResult(GrantResult.Outcome.VOIDED, null, null, Map.of(), true), ledger.grant(gold(player, EVENT)));
-        assertEquals(Optional.of(new Reward(Reward.Status.VOIDED, null, null, null, Map.of(), Map.of(), Map.of(), Map.of(), null, Map.of(), null, null, "cheat")),
-            ledger.get(player, EVENT));
+        assertEquals(Optional.of(new Reward(Reward.Status.VOIDED, null, null, null, Map.of(), Map.of(), Map.of(), Map.of(), null, Map.of(),
+            null, null, "cheat")), ledger.get(player, EVENT));
     }
 
     @Test
