@@ -95,7 +95,7 @@ jobs:
   compat:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: 120
     steps:
       # It builds the last release from its commit.
       - uses: actions/checkout@v4

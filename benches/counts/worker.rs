@@ -1,4 +1,4 @@
-//! The Rust worker, on sled, on the ledger's own PostgreSQL connections or on sqlx. `workers.py` describes its protocol.
+//! The Rust worker, on sled, on the ledger's own PostgreSQL connections or on sqlx. `calls.py` describes its protocol.
 #![expect(clippy::print_stdout, reason = "the benchmark reads the replies there")]
 
 use std::os::fd::AsFd as _;
@@ -15,7 +15,8 @@ use tokio::net::unix::pipe;
 
 type Error = Box<dyn std::error::Error + Send + Sync>;
 
-const RELEASE_TIME_MAX: Duration = Duration::from_secs(30);
+/// Under Valgrind, a first call can take seconds.
+const TIMEOUT: Duration = Duration::from_mins(1);
 
 struct Approver;
 
@@ -69,6 +70,9 @@ async fn serve(rewards: Rewards<impl RewardBackend>, checkout: Option<Checkout>)
                 true
             }
             ("grant", _) => {
+                rewards.grant(id, "quest", [("gold", 100)]).await?.outcome == RewardOutcome::Applied
+            }
+            ("purchase", _) => {
                 let grant = rewards.grant(id, &purchase, [("gold", 100)]);
                 grant.source_key(&purchase).await?.outcome == RewardOutcome::Applied
             }
@@ -76,7 +80,7 @@ async fn serve(rewards: Rewards<impl RewardBackend>, checkout: Option<Checkout>)
             ("payment", Some(checkout)) => checkout.pay(id, "card").await?.recorded,
             _ => return Err(format!("this client has no call {call}").into()),
         };
-        client.settle(RELEASE_TIME_MAX).await;
+        client.settle(TIMEOUT).await;
         println!("{is_applied}");
     }
     Ok(())
@@ -88,7 +92,10 @@ async fn main() -> Result<(), Error> {
     let [kind, servers, location] = arguments.as_slice() else {
         return Err("usage: counts-worker sled|postgres|sqlx SERVERS DIRECTORY|URL".into());
     };
-    let client = FenceClient::connect(servers).await?;
+    let builder = FenceClient::builder()
+        .request_timeout(TIMEOUT)
+        .operation_timeout(TIMEOUT);
+    let client = builder.connect(servers).await?;
     let ledger = match kind.as_str() {
         "sled" => {
             SledStore::create(location)?;

@@ -19,9 +19,10 @@ run_tools() {
     need_node "it runs ESLint" && need_python "it runs mypy" || return 0
     benches/whole-job/build --lint
     tests/clients/lint
-    need_java "it compiles the workers of the failover and upgrade tests" || return 0
+    need_java "it compiles the workers of the tests and benchmarks" || return 0
     tests/failover/build --lint
     tests/compat/lint
+    benches/counts/lint
 }
 
 need_programs_of_rust_tests() {
