@@ -10,7 +10,7 @@
 //! The journal exists because a durable commit of sled ends four buffers and wakes all of its threads.
 
 use std::fs::{self, File};
-use std::io::{self, Seek as _, SeekFrom, Write as _};
+use std::io::{self, Write as _};
 use std::path::Path;
 
 use lease_process::directory::sync_directory;
@@ -20,6 +20,7 @@ use twox_hash::XxHash3_64;
 use super::damage::is_bad_block;
 use super::on_disk;
 use super::permissions::create_private_file;
+use super::positioned::write_at;
 
 pub(super) const JOURNAL_FILES: [&str; 2] = ["journal-0", "journal-1"];
 const ID_BYTES: u64 = 8;
@@ -92,11 +93,10 @@ impl Journal {
         let record = [[self.id, digest].map(u64::to_be_bytes).as_flattened(), &hashed].concat();
 
         let JournalFile { file, len, .. } = &mut self.current;
-        file.seek(SeekFrom::Start(self.offset))?;
-        file.write_all(&record)?;
+        write_at(file, &record, self.offset)?;
         self.offset += record.len() as u64;
         if self.offset > *len {
-            file.write_all(&vec![0; GROWTH_BYTES])?;
+            write_at(file, &vec![0; GROWTH_BYTES], self.offset)?;
             *len = self.offset + GROWTH_BYTES as u64;
         }
         self.commits.push(Commit {

@@ -33,6 +33,7 @@ mod log_scan;
 mod mailbox;
 mod on_disk;
 mod permissions;
+mod positioned;
 mod progress;
 mod recovery;
 mod repair;

@@ -5,10 +5,11 @@
 //! seconds behind. It is never ahead.
 
 use std::fs::File;
-use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::io::{self, Read, Write};
 use std::path::Path;
 
 use super::damage::is_bad_block;
+use super::positioned::write_at;
 
 const VERSION: u8 = 1;
 /// Bytes of one slot: version, commit, checksum, zeros. Two slots are written in turn, so that a torn write leaves one.
@@ -49,8 +50,7 @@ impl Witness {
 
     /// Notes that `commit`, and all before it, are durable.
     pub(super) fn note(&mut self, commit: u64) -> io::Result<()> {
-        self.file.seek(SeekFrom::Start(commit % 2 * SLOT_BYTES as u64))?;
-        self.file.write_all(&slot(commit))
+        write_at(&self.file, &slot(commit), commit % 2 * SLOT_BYTES as u64)
     }
 
     pub(super) fn sync(&self) -> io::Result<()> {

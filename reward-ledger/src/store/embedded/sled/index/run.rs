@@ -17,6 +17,7 @@ use crate::store::codec::{self, Record};
 use crate::store::embedded::sled::block::decompress;
 use crate::store::embedded::sled::descriptors::when_free;
 use crate::store::embedded::sled::on_disk;
+use crate::store::embedded::sled::positioned::read_at;
 
 /// An entry of the block list: the block's offset (8 bytes), and where its bound starts (4 bytes) and its length (2 bytes).
 pub(super) const LISTED_BYTES: usize = 14;
@@ -152,15 +153,4 @@ fn read_frame(file: &File, id: u64, place: Range<u64>) -> io::Result<Vec<u8>> {
     }
     frame.truncate(bytes.len());
     Ok(frame)
-}
-
-#[cfg(unix)]
-fn read_at(file: &File, bytes: &mut [u8], offset: u64) -> io::Result<()> {
-    std::os::unix::fs::FileExt::read_exact_at(file, bytes, offset)
-}
-
-/// A short read fails the checksum.
-#[cfg(windows)]
-fn read_at(file: &File, bytes: &mut [u8], offset: u64) -> io::Result<()> {
-    std::os::windows::fs::FileExt::seek_read(file, bytes, offset).map(drop)
 }
