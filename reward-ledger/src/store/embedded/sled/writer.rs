@@ -182,9 +182,11 @@ impl Writer {
         let answers = jobs.into_iter().map(|job| job(Ok(&mut group)));
         let answers = answers.collect::<Result<Vec<_>, _>>()?;
         let has_writes = group.has_writes;
+        let mut underived = None;
         if let Some((writes, commit)) = group.transaction.finish() {
             self.enter(Stage::Applying)?;
-            let body = self.rows.apply(writes)?;
+            let (body, grants) = self.rows.apply(writes)?;
+            underived = Some(grants);
             self.enter(Stage::Flushing)?;
             self.journal
                 .append(commit, body)
@@ -202,6 +204,10 @@ impl Writer {
             journal_lost(Certainty::Unknown)
         });
         answers.into_iter().for_each(|answer| answer(loss.as_ref()));
+        // The callers wake up meanwhile.
+        if let Some(grants) = underived {
+            self.rows.derive(grants);
+        }
         Ok(())
     }
 

@@ -15,9 +15,13 @@ use crate::store::schema::{Index, Key, Row};
 /// The size up to which a ledger on sled has been measured.
 const INTENDED_GRANTS: u64 = 10_000_000;
 
+/// The new grants of a transaction. Nothing may be read until [`SledRows::derive`] has added their entries.
+#[must_use]
+pub(crate) struct Underived(Vec<Arc<Grant>>);
+
 impl SledRows {
     /// Applies a transaction, and returns the body of its journal record. After an error, nothing may be read.
-    pub(crate) fn apply(&mut self, mut writes: Writes) -> Result<Vec<u8>, StorageFailure> {
+    pub(crate) fn apply(&mut self, mut writes: Writes) -> Result<(Vec<u8>, Underived), StorageFailure> {
         for (key, write) in writes.iter().filter(|(key, _)| Lists::covers(key)) {
             match write {
                 Write::Put(_) => self.lists.insert(key),
@@ -28,7 +32,7 @@ impl SledRows {
         let mut body = BlockWriter::default();
         let sum = self.index.get(SUM_KEY)?.and_then(|sum| Sum::decode(&sum));
         let mut sum = sum.ok_or_else(|| failed("read the index")("it has no sum"))?;
-        self.pack(&mut writes, &mut body, &mut sum)?;
+        let underived = self.pack(&mut writes, &mut body, &mut sum)?;
         for (key, write) in writes {
             let grant = match write.row() {
                 Some(Row::Outbox(id, _) | Row::Index(Index::Open(_, id))) => self.grant(*id)?,
@@ -57,7 +61,7 @@ impl SledRows {
         }
         body.push(SUM_KEY, Some(&sum.encode()));
         self.index.set(SUM_KEY, Some(&sum.encode()));
-        Ok(body.into_bytes())
+        Ok((body.into_bytes(), underived))
     }
 
     /// Replaces the rows of new claims with packed grants.
@@ -66,8 +70,8 @@ impl SledRows {
         writes: &mut Writes,
         body: &mut BlockWriter,
         sum: &mut Sum,
-    ) -> Result<(), StorageFailure> {
-        let newest = self.totals.newest;
+    ) -> Result<Underived, StorageFailure> {
+        let (newest, mut grants) = (self.totals.newest, Vec::new());
         let receipts = writes.values().filter_map(|write| {
             let Write::Put(Row::Claim(.., receipt)) = write else {
                 return None;
@@ -88,9 +92,17 @@ impl SledRows {
             let old = (id.get() <= newest).then(|| self.index.get(&key)).transpose()?;
             sum.replace(&key, old.flatten().as_deref(), Some(&encoded));
             body.push(&key, Some(&encoded));
-            self.add_grant(grant, &encoded);
+            grants.push(self.add_underived(grant, &encoded));
         }
-        Ok(())
+        Ok(Underived(grants))
+    }
+
+    /// Adds the derived entries of new grants. It cannot fail, so their callers need not wait for it.
+    pub(crate) fn derive(&mut self, Underived(grants): Underived) {
+        for (key, number) in grants.iter().flat_map(|grant| grant.entries()) {
+            self.index
+                .set(&derived(key.encode()), Some(&number_bytes(number)));
+        }
     }
 
     /// Applies the body of a journal record to the index.
@@ -125,10 +137,11 @@ impl SledRows {
     }
 
     fn add_grant(&mut self, grant: Grant, encoded: &[u8]) {
-        for (key, number) in grant.entries() {
-            self.index
-                .set(&derived(key.encode()), Some(&number_bytes(number)));
-        }
+        let grant = self.add_underived(grant, encoded);
+        self.derive(Underived(vec![grant]));
+    }
+
+    fn add_underived(&mut self, grant: Grant, encoded: &[u8]) -> Arc<Grant> {
         let totals = &mut self.totals;
         totals.newest = totals.newest.max(grant.receipt.claim_id().get());
         totals.derived_attempts += u64::from(grant.has_answer());
@@ -136,7 +149,7 @@ impl SledRows {
         if totals.grants == INTENDED_GRANTS + 1 {
             self.warn_if_too_large();
         }
-        self.set_grant(grant, encoded);
+        self.set_grant(grant, encoded)
     }
 
     /// Only the delivery has changed. The grant's balance and fence may be outdated by now.
@@ -147,10 +160,10 @@ impl SledRows {
         self.set_grant(grant, encoded);
     }
 
-    fn set_grant(&mut self, grant: Grant, encoded: &[u8]) {
+    fn set_grant(&mut self, grant: Grant, encoded: &[u8]) -> Arc<Grant> {
         self.index
             .set(&grant::key(grant.receipt.claim_id()), Some(encoded));
-        self.remember(grant);
+        self.remember(grant)
     }
 
     pub(super) fn warn_if_too_large(&self) {
