@@ -232,6 +232,9 @@ impl RewardEventId {
 
 /// U+FFFD is refused because it replaces undecodable bytes, which would make different ids equal.
 fn forbidden_character(text: &str) -> Option<char> {
+    if text.bytes().all(|byte| byte.is_ascii_graphic()) {
+        return None;
+    }
     let previous = std::iter::once(' ').chain(text.chars());
     let found = previous.zip(text.chars()).find(|&(previous, c)| {
         let joins = spelling::is_joiner(c) && !previous.is_ascii();

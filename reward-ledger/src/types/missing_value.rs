@@ -81,7 +81,11 @@ pub(crate) fn check_item_name(item: &str) -> Result<(), InvalidField> {
 
 /// The text before and after each occurrence of `word`.
 fn around<'a>(text: &'a str, word: &'a str) -> impl Iterator<Item = (&'a str, &'a str)> {
-    text.match_indices(word)
+    // `contains` is much faster than preparing a search, and few ids have such a word.
+    let found = text.contains(word).then(|| text.match_indices(word));
+    found
+        .into_iter()
+        .flatten()
         .map(|(at, word)| (text.split_at(at).0, text.split_at(at + word.len()).1))
 }
 
