@@ -118,6 +118,9 @@ pub(super) async fn copy(ledger: &Ledger, client: &Client) -> Result<(), Error> 
             .await?;
         after = page.next;
         if after.is_none() {
+            let last = ledger.standing().await?.last;
+            let number = format!("SELECT setval('reward_claim_number', {last})");
+            client.batch_execute(&number).await?;
             client.batch_execute("VACUUM ANALYZE").await?;
             return Ok(client.batch_execute("CHECKPOINT").await?);
         }
