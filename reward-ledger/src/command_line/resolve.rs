@@ -4,6 +4,7 @@ use clap::{Args, ValueEnum};
 use serde_json::json;
 
 use super::backend::{Backend, remote, request};
+use super::output::say_progress;
 use super::support::describe;
 use super::{BadArguments, Common, Ended, Failure, Intent};
 use crate::clock::{Clock as _, SystemClock};
@@ -53,7 +54,15 @@ pub(super) async fn resolve(args: ResolveArgs, common: &Common) -> Result<Ended,
             let words = describe(&attempt, SystemClock.now());
             common.end(Ended::Done, &words, json::PaymentAttempt::from(&attempt))
         }
-        Err(detail) => common.refuse(&detail),
+        Err(detail) => {
+            let attempts = ledger.order_payments(&order).await?;
+            if attempts.iter().any(PaymentAttempt::is_contradicted) {
+                say_progress(
+                    "to settle a contradiction, run resolve with the true result and a new --reason",
+                );
+            }
+            common.refuse(&detail)
+        }
     }
 }
 

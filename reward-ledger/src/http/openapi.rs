@@ -88,12 +88,18 @@ pub(super) fn document(guarded: OpenApi, application: &OpenApi, public: &OpenApi
 /// Lets each number in a request be a JSON integer as well as a string.
 fn accept_integers(value: &mut Value) {
     let max = crate::json::EXACT_INTEGER_MAX.cast_signed();
-    let numbers = [("PlayerId", -max), ("Unsigned", 0), ("Positive", 1)];
+    let rows_max = (crate::limits::QUERY_ROWS_MAX as u64).cast_signed();
+    let numbers = [
+        ("PlayerId", -max, max),
+        ("Unsigned", 0, max),
+        ("Positive", 1, max),
+        ("Limit", 1, rows_max),
+    ];
     match numbers
         .iter()
-        .find(|(name, _)| value.get("$ref") == schema(name).get("$ref"))
+        .find(|(name, ..)| value.get("$ref") == schema(name).get("$ref"))
     {
-        Some((_, min)) => {
+        Some((_, min, max)) => {
             *value = json!({ "anyOf": [value.take(), { "type": "integer", "minimum": min, "maximum": max }] })
         }
         None => match value.as_array_mut() {

@@ -158,7 +158,7 @@ impl Format {
     const fn accepts_integers(self) -> bool {
         matches!(
             self,
-            Self::PlayerId | Self::Unsigned | Self::Positive | Self::SignedAmount
+            Self::PlayerId | Self::Unsigned | Self::Positive | Self::SignedAmount | Self::Limit
         )
     }
 

@@ -17,6 +17,39 @@ use crate::{EVENT, body, done};
 const OPERATOR: &str = "the-token-of-the-operator";
 const APPLICATION: &str = "the-token-of-the-game-servers";
 const SUPPORT: &str = "the-token-of-the-support-staff";
+const APPLICATION_ROUTES: &[&str] = &[
+    "POST /v1/bundles",
+    "POST /v1/claims",
+    "POST /v1/claims/batch",
+    "GET /v1/claims/player_id/reward_event_id",
+    "POST /v1/claims/player_id/reward_event_id/void",
+    "GET /v1/fences/resource",
+    "POST /v1/grants",
+    "GET /v1/known/items",
+    "POST /v1/known/players",
+    "POST /v1/partial-refunds",
+    "GET /v1/payments",
+    "POST /v1/payments",
+    "GET /v1/payments/order_id",
+    "POST /v1/payments/order_id/attempt_id/report",
+    "GET /v1/players/player_id/balances",
+    "GET /v1/players/player_id/balances/item",
+    "GET /v1/players/player_id/history",
+    "GET /v1/players/player_id/totals",
+    "GET /v1/purchases/source_key",
+    "POST /v1/refunds",
+    "POST /v1/refunds/retry",
+    "GET /v1/rewards",
+    "GET /v1/rewards/player_id/reward_event_id",
+    "POST /v1/rewards/player_id/reward_event_id/void",
+    "GET /v1/settings",
+    "POST /v1/spends",
+    "POST /v1/statements",
+    "POST /v1/voids",
+    "GET /v1/voids/claims",
+    "POST /v1/wallet/check",
+    "POST /v1/wallet/players",
+];
 
 /// Writes both token files, and returns the options of `serve` that name them.
 fn token_files(dir: &tempfile::TempDir) -> [String; 2] {
@@ -76,42 +109,7 @@ async fn an_application_may_use_only_its_own_routes() {
                 allowed.extend(is_allowed.then_some(route));
             }
         }
-        assert_eq!(
-            allowed,
-            [
-                "POST /v1/bundles",
-                "POST /v1/claims",
-                "POST /v1/claims/batch",
-                "GET /v1/claims/player_id/reward_event_id",
-                "POST /v1/claims/player_id/reward_event_id/void",
-                "GET /v1/fences/resource",
-                "POST /v1/grants",
-                "GET /v1/known/items",
-                "POST /v1/known/players",
-                "POST /v1/partial-refunds",
-                "GET /v1/payments",
-                "POST /v1/payments",
-                "GET /v1/payments/order_id",
-                "POST /v1/payments/order_id/attempt_id/report",
-                "GET /v1/players/player_id/balances",
-                "GET /v1/players/player_id/balances/item",
-                "GET /v1/players/player_id/history",
-                "GET /v1/players/player_id/totals",
-                "GET /v1/purchases/source_key",
-                "POST /v1/refunds",
-                "POST /v1/refunds/retry",
-                "GET /v1/rewards",
-                "GET /v1/rewards/player_id/reward_event_id",
-                "POST /v1/rewards/player_id/reward_event_id/void",
-                "GET /v1/settings",
-                "POST /v1/spends",
-                "POST /v1/statements",
-                "POST /v1/voids",
-                "GET /v1/voids/claims",
-                "POST /v1/wallet/check",
-                "POST /v1/wallet/players",
-            ]
-        );
+        assert_eq!(allowed, APPLICATION_ROUTES);
         assert_eq!(status(&service, APPLICATION, "HEAD /v1/claims", ""), 403);
         assert_eq!(status(&service, APPLICATION, "POST /v1/claims", &body(7)), 201);
     })

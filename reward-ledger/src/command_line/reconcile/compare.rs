@@ -81,8 +81,8 @@ pub(super) fn compare<'a>(rows: &SellerRows, chain: &'a [Purchase], coverage: Co
             .filter(in_period)
             .filter(|_| !is_explained);
         findings.extend(grant.map(|entry| of_ledger(Difference::GrantedNotSold, entry)));
-        let refund = refunds(purchase).find(in_period).filter(|_| !has_refund);
-        findings.extend(refund.map(|entry| of_ledger(Difference::TakenBackNotRefunded, entry)));
+        let taken = refunds(purchase).filter(in_period).filter(|_| !has_refund);
+        findings.extend(taken.map(|entry| of_ledger(Difference::TakenBackNotRefunded, entry)));
     }
     findings
 }
@@ -142,6 +142,9 @@ fn not_taken_back(purchase: &Purchase, coverage: Coverage) -> Option<String> {
         Some(part) => coverage
             .is_earlier(part)
             .then(|| "its last partial refund precedes the period".to_owned()),
+        None if refunds(purchase).next().is_some() => {
+            Some("only some of its claims were reversed".to_owned())
+        }
         None => Some(String::new()),
     }
 }

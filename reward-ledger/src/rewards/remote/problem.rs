@@ -30,6 +30,8 @@ impl Problem {
         };
         if problem.is_missing("route") {
             problem.detail += "; check the URL, and upgrade the service if it is older than this client";
+        } else if problem.kind == "bad-field" && problem.detail.ends_with(": unknown field") {
+            problem.detail += "; upgrade the service, which is older than this client";
         }
         Some(problem)
     }

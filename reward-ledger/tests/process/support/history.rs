@@ -25,16 +25,16 @@ const HISTORY: [&str; 11] = [
 
 /// Pages of one entry, with a grant after each, give what one page gave before those grants.
 fn pages_continue_their_balances(service: &Serving) {
-    let page = |limit: &str, after: &Value| {
+    let page = |limit: u32, after: &Value| {
         let body = json!({ "player_id": "2", "limit": limit, "after": after });
         let (status, page) = post(service, "/v1/statements", &body);
         assert_eq!(status, 200, "{page}");
         page
     };
-    let whole = page("500", &Value::Null);
+    let whole = page(500, &Value::Null);
     let (mut entries, mut after) = (Vec::new(), Value::Null);
     while entries.is_empty() || !after.is_null() {
-        let mut next = page("1", &after);
+        let mut next = page(1, &after);
         entries.push(next["entries"][0].take());
         after = next["next"].take();
         let event = format!("meanwhile:{}", entries.len());

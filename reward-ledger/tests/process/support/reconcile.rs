@@ -70,6 +70,13 @@ async fn december_is_summed_and_compared_with_two_sellers() {
         let unprefixed = reconcile(store, &STRIPE.replace("stripe:", "s:"), STRIPE_FILE);
         fails(&unprefixed, 4, "only 0 of the report's 7 sales");
 
+        let both_refunds = differences(
+            store,
+            "--from 2025-12-04 --to 2026-01 --key-prefix stripe:pi_o",
+            "",
+        );
+        assert_eq!(both_refunds, ["taken_back_not_refunded stripe:pi_ok"; 2]);
+
         // The refund of December 12 was undone on the next day, and one of December 20 concerns the numbered key.
         let on = |day: &str, rows| {
             let options = format!("--period 2025-12-{day} --key-prefix stripe: --reinstated undone");

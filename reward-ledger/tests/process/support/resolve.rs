@@ -24,6 +24,14 @@ fn resolves(store: &str, name: &str) {
     );
     done(&resolve("a", "closed"), "closed");
     done(&resolve("b", "failed"), "failed");
+    super::fails(
+        &resolve("b", &format!("approved --reference other_{name}")),
+        3,
+        "a new --reason",
+    );
+    let settle =
+        format!("resolve --order order-{name}-b --attempt {name}-b --as failed --reason checked-again");
+    done(&command(store, &settle), "failed");
     done(
         &command(store, &format!("payments --order order-{name}-b")),
         "failed",
