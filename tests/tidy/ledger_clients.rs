@@ -65,10 +65,8 @@ fn read(folder: &str, files: &[&str]) -> String {
 }
 
 fn between<'a>(text: &'a str, start: &str, end: &str) -> &'a str {
-    let (_, rest) = text
-        .split_once(start)
-        .unwrap_or_else(|| panic!("found no {start}"));
-    rest.split_once(end).unwrap().0
+    let found = text.split_once(start).and_then(|(_, rest)| rest.split_once(end));
+    found.unwrap_or_else(|| panic!("found no {start}")).0
 }
 
 /// A field's name without the conventions of its language.
