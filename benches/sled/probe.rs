@@ -1,4 +1,10 @@
 //! Runs one workload on a sled ledger with balances, and prints its cost as JSON. `run.py` builds and runs it.
+#![expect(clippy::disallowed_methods, reason = "a benchmark measures real time")]
+#![expect(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "the script reads the results there"
+)]
 
 mod mix;
 #[expect(dead_code, reason = "the comparison uses the rest")]
@@ -31,14 +37,21 @@ async fn main() -> Result<(), Error> {
     let [_, command, dir, claims, callers, seconds] = arguments.as_slice() else {
         return Err(USAGE.into());
     };
-    let (claims, callers, length) = (claims.parse()?, callers.parse()?, Duration::from_secs(seconds.parse()?));
+    let (claims, callers, length) = (
+        claims.parse()?,
+        callers.parse()?,
+        Duration::from_secs(seconds.parse()?),
+    );
     let (elapsed, mut times) = match command.as_str() {
         "fill-sqlite" => {
             let start = Instant::now();
             mix::fill(Sqlite::open(dir.as_ref())?, claims, Entry::purchase).await?;
             (start.elapsed(), Vec::new())
         }
-        "mix-sqlite" => (length, mix::play(Sqlite::open(dir.as_ref())?, claims, callers, length).await?),
+        "mix-sqlite" => (
+            length,
+            mix::play(Sqlite::open(dir.as_ref())?, claims, callers, length).await?,
+        ),
         "mix" => {
             let rewards = Rewards::unfenced(Ledger::open(SledStore::open_existing(dir)?));
             std::mem::forget(rewards.clone());
@@ -50,7 +63,10 @@ async fn main() -> Result<(), Error> {
     times.sort_unstable();
     let seconds = elapsed.as_secs_f64();
     let rate = times.len() as f64 / seconds;
-    let p999 = times.get(times.len() * 999 / 1_000).map_or(0.0, Duration::as_secs_f64) * 1e3;
+    let p999 = times
+        .get(times.len() * 999 / 1_000)
+        .map_or(0.0, Duration::as_secs_f64)
+        * 1e3;
     let peak = peak_kibibytes()? / 1_024;
     println!(r#"{{"seconds": {seconds}, "peak_mib": {peak}, "rate": {rate}, "p999_ms": {p999}}}"#);
     // The ledger is not closed, as in a crash.
@@ -83,7 +99,11 @@ async fn beside_grants(
         returning: (command == "returning").then_some(claims),
         has_ended: AtomicBool::new(false),
     });
-    let start = if command == "open" { opened_at } else { Instant::now() };
+    let start = if command == "open" {
+        opened_at
+    } else {
+        Instant::now()
+    };
     let callers: JoinSet<_> = (0..callers).map(|_| Arc::clone(&traffic).call()).collect();
     match (command, snapshot) {
         (_, Some(snapshot)) => export(snapshot).await?,
@@ -100,7 +120,11 @@ async fn beside_grants(
     }
     let elapsed = start.elapsed();
     traffic.has_ended.store(true, Ordering::Relaxed);
-    let times = callers.join_all().await.into_iter().collect::<Result<Vec<_>, _>>()?;
+    let times = callers
+        .join_all()
+        .await
+        .into_iter()
+        .collect::<Result<Vec<_>, _>>()?;
     std::mem::forget(ledger);
     Ok((elapsed, times.concat()))
 }
@@ -120,14 +144,23 @@ impl Traffic {
         while !self.has_ended.load(Ordering::Relaxed) {
             let number = self.next.fetch_add(1, Ordering::Relaxed);
             let (player, event) = match self.returning {
-                Some(players) => (number.wrapping_mul(0x85eb_ca6b) % players, format!("quest-{number}")),
+                Some(players) => (
+                    number.wrapping_mul(0x85eb_ca6b) % players,
+                    format!("quest-{number}"),
+                ),
                 None => (number, FIRST_EVENT.to_owned()),
             };
             let start = Instant::now();
-            let result = self.rewards.grant(Reward::number(player).player, event, [("gold", GOLD)]).await?;
+            let result = self
+                .rewards
+                .grant(Reward::number(player).player, event, [("gold", GOLD)])
+                .await?;
             times.push(start.elapsed());
             assert_eq!(result.outcome, RewardOutcome::Applied);
-            assert_eq!(result.balances["gold"] > GOLD, self.returning.is_some());
+            assert_eq!(
+                result.balances.get("gold") > Some(&GOLD),
+                self.returning.is_some()
+            );
         }
         Ok(times)
     }
@@ -136,7 +169,9 @@ impl Traffic {
 /// Gives each player one unfenced claim.
 async fn fill(ledger: &Ledger, claims: u32) -> Result<(), Error> {
     for from in (0..claims).step_by(BATCH_CLAIMS as usize) {
-        let batch = (from..claims.min(from + BATCH_CLAIMS)).map(Reward::number).map(unfenced);
+        let batch = (from..claims.min(from + BATCH_CLAIMS))
+            .map(Reward::number)
+            .map(unfenced);
         for outcome in ledger.claim_each(batch.collect::<Result<_, _>>()?).await? {
             assert!(matches!(outcome, ClaimOutcome::Applied(_)), "{outcome:?}");
         }

@@ -27,7 +27,7 @@ name = "probe"
 path = "{tree}/benches/sled/probe.rs"
 
 [dependencies]
-rusqlite = {{ version = "0.37", features = ["bundled"] }}
+rusqlite = {{ version = "0.38", features = ["bundled"] }}
 tokio = "1"
 
 [dependencies.reward-ledger]
