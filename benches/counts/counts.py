@@ -17,12 +17,14 @@ WARM_UP_CALLS = 20
 MEASURED_CALLS = 21
 # A count may grow to the release's times the first number, plus the second.
 TOLERANCES = {
-    "instructions": (1.05, 0),
+    "instructions": (1.15, 0),
     "page faults": (1.1, 1),
     "system calls": (1.05, 1),
     "round trips to the store": (1, 0),
     "round trips to the database": (1, 0),
 }
+# A session has no timers or threads, so its instructions vary far less.
+POSTGRES_INSTRUCTIONS_TOLERANCE = (1.03, 0)
 
 # A call, a process and a kind of count.
 Figure = tuple[str, str, str]
@@ -57,6 +59,9 @@ def measure_client(meter: Meter, postgres: Postgres, client: str, tree: Path) ->
         running_store(meter, tree) as (store_pid, store_port),
         running_worker(meter, client, tree, store_port, postgres.port) as worker,
     ):
+        # After a session has checked the schema, glibc keeps more of its memory, which hides page faults.
+        worker.call("grant")
+        postgres.end_sessions()
         counts: Counts = {}
         for call in CALLS[client]:
             for _ in range(WARM_UP_CALLS):
@@ -74,7 +79,10 @@ def report(client: str, ours: Counts, theirs: Counts) -> bool:
     holds = True
     for call, process in dict.fromkeys(key[:2] for key in ours):
         cells = []
-        for kind, (factor, margin) in TOLERANCES.items():
+        tolerances = dict(TOLERANCES)
+        if process == "PostgreSQL":
+            tolerances["instructions"] = POSTGRES_INSTRUCTIONS_TOLERANCE
+        for kind, (factor, margin) in tolerances.items():
             count, reference = ours.get((call, process, kind)), theirs.get((call, process, kind), 0)
             cell = "" if count is None else f"{count:,.0f} / {reference:,.0f}"
             if count is not None and count > reference * factor + margin:

@@ -4,7 +4,7 @@ import re
 import subprocess
 from collections import Counter
 from pathlib import Path
-from statistics import median, quantiles
+from statistics import median
 from typing import Protocol
 
 # The number of these system calls depends on how threads are scheduled.
@@ -73,8 +73,8 @@ class Callgrind:
         return Counter({"instructions": sum(map(int, threads))})
 
     def typical(self, counts: list[int]) -> float:
-        """Calls are slow here, so that timers fall into more than half of them."""
-        return quantiles(counts, n=4)[0]
+        """Calls are slow here, so that timers fall into most of them."""
+        return min(counts)
 
     def request(self, pid: int, command: str) -> str:
         vgdb = ["vgdb", self.pipes, f"--pid={pid}", "--max-invoke-ms=10", command]

@@ -4,6 +4,7 @@ import os
 import shlex
 import subprocess
 import tempfile
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -46,6 +47,12 @@ class Postgres:
         """The process ids of a worker's sessions."""
         rows = self.run("SELECT pid FROM pg_stat_activity WHERE usename <> 'postgres' ORDER BY pid")
         return [int(pid) for (pid,) in rows]
+
+    def end_sessions(self) -> None:
+        for pid in self.sessions():
+            self.run(f"SELECT pg_terminate_backend({pid}, 60000)")
+        # HikariCP checks only a connection that has been idle for half a second.
+        time.sleep(1)
 
 
 @contextmanager
