@@ -77,8 +77,9 @@ pub(super) fn document(guarded: OpenApi, application: &OpenApi, public: &OpenApi
     }
     schemas["PaymentRequest"] = payment(&schemas["PaymentRequest"], &schemas["Name"]);
     schemas["AuditRequest"]["properties"]["books"]["items"] = book();
+    let in_requests = ["Claim", "Bundle", "ClaimFilter", "StatementCursor"];
     for (name, schema) in entries(schemas) {
-        if name.ends_with("Request") || ["Claim", "Bundle", "ClaimFilter"].contains(&name.as_str()) {
+        if name.ends_with("Request") || in_requests.contains(&name.as_str()) {
             accept_integers(schema);
         }
     }
@@ -93,6 +94,7 @@ fn accept_integers(value: &mut Value) {
         ("PlayerId", -max, max),
         ("Unsigned", 0, max),
         ("Positive", 1, max),
+        ("SignedAmount", -max, max),
         ("Limit", 1, rows_max),
     ];
     match numbers

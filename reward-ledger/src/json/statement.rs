@@ -51,7 +51,6 @@ impl StatementRequest {
 #[serde(deny_unknown_fields)]
 pub(crate) struct StatementCursor {
     before: Id,
-    #[schema(value_type = Option<BTreeMap<String, String>>)]
     balances: Option<BTreeMap<String, SignedAmount>>,
 }
 
