@@ -6,6 +6,7 @@
 #[cfg(test)]
 mod bent_tests;
 pub(crate) mod codec;
+mod cursor;
 #[cfg(any(feature = "postgres", feature = "remote", feature = "sqlx"))]
 #[cfg_attr(
     not(feature = "remote"),
@@ -44,6 +45,7 @@ use std::sync::Arc;
 
 use lease_core::LeaseName;
 
+pub use self::cursor::Cursor;
 pub use self::embedded::memory::MemoryStore;
 #[cfg(all(feature = "sled", any(test, feature = "test-util")))]
 pub use self::embedded::sled::Stage;
@@ -80,7 +82,6 @@ pub use self::requests::{
 };
 pub(crate) use self::requests::{ArchivePage, Archived, ImportStart, ImportState, Pruned};
 pub(crate) use self::rules::bundle_events;
-use self::schema::{Key, Range, Row};
 pub(crate) use self::sums::{Changes, Sums};
 pub(crate) use self::totals::ItemTotal;
 use crate::core::{
@@ -475,39 +476,4 @@ fn missing(record: &'static str, id: impl fmt::Display, what: &str) -> StorageFa
         "its {what} is missing, so the export would be incomplete; run an audit and restore the rows that it reports"
     );
     corrupt(record, id, cause)
-}
-
-/// An opaque position from which to read the next page.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Cursor(Vec<u8>);
-
-impl Cursor {
-    /// Restores a cursor from [`Cursor::as_bytes`]. Arbitrary bytes are safe, but select other rows.
-    #[must_use]
-    pub fn from_bytes(bytes: impl AsRef<[u8]>) -> Self {
-        Self(bytes.as_ref().to_vec())
-    }
-
-    /// Returns the cursor's bytes.
-    #[must_use]
-    pub fn as_bytes(&self) -> &[u8] {
-        &self.0
-    }
-
-    /// The position after an id in [`Query::Player`]. The bytes of a player's positions sort as their ids do.
-    pub(crate) fn of_player(player: PlayerId, after: ClaimId) -> Self {
-        Self(Key::Ledger(player.key(), after).encode())
-    }
-
-    /// The cursor after a page of at most `rows_max` rows; `None` if it was the last.
-    fn after(page: &[Row], rows_max: usize) -> Option<Self> {
-        let last = page.last().filter(|_| page.len() == rows_max);
-        last.map(|row| Self(row.key().encode()))
-    }
-
-    /// The key to continue after, unless the cursor is at the start of the range or belongs to another.
-    fn key_in(&self, range: &Range) -> Option<Key> {
-        let rest = self.0.strip_prefix(range.prefix().as_slice())?;
-        (!rest.is_empty()).then(|| Key::decode(&self.0))
-    }
 }
