@@ -1,4 +1,4 @@
-# All three programs: lease-store, fence, reward-ledger. From the root: docker build -f deploy/Dockerfile -t lease-store:0.9.0 .
+# All three programs: lease-store, fence, reward-ledger. From the root: docker build -f deploy/Dockerfile -t lease-store:0.10.0 .
 FROM rust:1.95-slim-bookworm AS build
 WORKDIR /source
 COPY . .

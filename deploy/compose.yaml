@@ -9,7 +9,7 @@
 
 # node-1 builds the image, and the other services use it. It is on no registry.
 x-program: &program
-  image: lease-store:0.9.0
+  image: lease-store:0.10.0
   pull_policy: never
   restart: unless-stopped
   stop_grace_period: 30s

@@ -104,7 +104,7 @@ spec:
                 matchLabels: {app: lease-store}
       containers:
         - name: lease-store
-          image: lease-store:0.9.0
+          image: lease-store:0.10.0
           args: ["--config", "/config/$(POD_NAME).toml"]
           env:
             - name: POD_NAME

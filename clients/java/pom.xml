@@ -40,7 +40,7 @@
   </profiles>
 
   <properties>
-    <revision>0.9.0</revision>
+    <revision>0.10.0</revision>
     <maven.compiler.release>17</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <junit.version>5.14.5</junit.version>

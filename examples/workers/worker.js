@@ -2,7 +2,7 @@
 // Without such work, `ledger.grant` takes the lease itself.
 //
 // Setup:
-//   npm ci && npm install --no-save PATH/fence-client-0.9.0.tgz
+//   npm ci && npm install --no-save PATH/fence-client-0.10.0.tgz
 //   reward-ledger migrate --store 'postgres://USER@HOST/DATABASE?sslmode=verify-full' --schema ledger
 //   psql 'postgres://USER@HOST/DATABASE?sslmode=verify-full' -f wallet.sql
 //

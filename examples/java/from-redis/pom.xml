@@ -47,7 +47,7 @@
     <dependency>
       <groupId>lease-store</groupId>
       <artifactId>fence-client-junit</artifactId>
-      <version>0.9.0</version>
+      <version>0.10.0</version>
       <scope>test</scope>
     </dependency>
   </dependencies>
