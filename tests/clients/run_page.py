@@ -1,10 +1,7 @@
 """Runs a page of the manual in the current directory, as one bash session, and checks what it prints.
 
-Usage: run_page.py PAGE      with the programs on the PATH
-
-A JavaScript block is saved under the name in its first line. The lines of the text blocks must be printed
-in their order, and `[..]` in them matches any text. The only change is the loopback address, so that fixed
-ports do not clash.
+The lines of the text blocks must be printed in their order, and `[..]` in them matches any text. The only
+change is the loopback address, so that fixed ports do not clash.
 """
 
 import contextlib
@@ -12,11 +9,8 @@ import os
 import re
 import signal
 import subprocess
-import sys
 import tempfile
 from pathlib import Path
-
-from cluster import clean_up_on_sigterm
 
 BLOCK = re.compile(r"^```(\w+)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 WITHIN_S = 180
@@ -44,21 +38,14 @@ def run(script: str) -> str:
 def main(page: Path) -> None:
     host = "127." + ".".join(map(str, os.getpid().to_bytes(3, "big")))
     # tutorial_page.py checks the Rust and TOML blocks.
-    blocks: dict[str, list[str]] = {"js": [], "rust": [], "sh": [], "text": [], "toml": []}
+    blocks: dict[str, list[str]] = {"rust": [], "sh": [], "text": [], "toml": []}
     for language, code in BLOCK.findall(page.read_text().replace("127.0.0.1", host)):
         blocks[language].append(code)
     if not blocks["text"]:
         raise SystemExit(f"{page} shows no output")
-    for code in blocks["js"]:
-        Path(code.split()[1]).write_text(code)
 
     printed = iter(run("".join(blocks["sh"])).splitlines())
     for expected in "".join(blocks["text"]).splitlines():
         pattern = ".*".join(map(re.escape, expected.split("[..]")))
         if not any(re.fullmatch(pattern, line) for line in printed):
             raise SystemExit(f"{page} shows a line that was not printed: {expected}")
-
-
-if __name__ == "__main__":
-    clean_up_on_sigterm()
-    main(Path(sys.argv[1]))

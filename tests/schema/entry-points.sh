@@ -5,9 +5,9 @@
 # The command line and the service open the ledger through the Rust library's default configuration.
 : "${work:?}" "${port:?}" "${program:?}" "${SCHEMA:?}"
 
-ENTRY_POINTS=(command_line node_tutorial java_guide service sql_file flyway)
-# The Node.js tutorial's program pays 500 gold for this event.
-PLAYER=42 EVENT=s34:rank-1
+ENTRY_POINTS=(command_line node java_guide service sql_file flyway)
+# clients/node/test/entry-point.mjs pays 500 gold for this event.
+PLAYER=42 EVENT=s34:rank-3
 
 # Builds in a copy, because another suite may be building the clients.
 build_clients() {
@@ -17,6 +17,7 @@ build_clients() {
         tar --extract --directory "$work"
     (cd "$work/clients/node" && "${npm[@]}" ci && "${npm[@]}" pack --pack-destination "$work") >/dev/null
     "${npm[@]}" install --prefix "$work" "$work"/fence-client-*.tgz "pg@$pg" >/dev/null
+    cp clients/node/test/entry-point.mjs "$work"
     maven -f "$work/clients/java/fence-client/pom.xml" package -Dmaven.{test,javadoc,source}.skip
     classpath+=$(printf ':%s' "$work"/clients/java/fence-client/target/fence-client-*.jar)
     compile tests/schema/EntryPoints.java examples/java/rewards/src/main/java/com/example/rewards/PlainRewards.java
@@ -74,18 +75,15 @@ pay_command_line() {
 
 # The other entry points need an own wallet, so the program registers one instead of keeping the balances.
 # It must not credit a backlog. The second run follows the advice of its error.
-pay_node_tutorial() {
+pay_node() {
+    local pay=(node "$work/entry-point.mjs" "$store" "$(url "$1")" "$work/wallet.sql")
     tests/clients/code-block docs/ledger/postgres.md sql wallet.sql >"$work/wallet.sql"
-    local sql='(await import("node:fs")).readFileSync("wallet.sql", "utf8")' schema='(await ledger.schema()) + "."'
-    local script="$sql.replaceAll(\"ledger.\", $schema)"
-    sed -i -e "s|ledger.keepBalances()|ledger.withoutLease(async (tx) => tx.db.query($script))|" \
-        -e 's|await ledger.balances(42)|{}|' "$work/pay.mjs"
     if has_backlog "$1"; then
-        DATABASE_URL=$(url "$1") expect "may have credited already" env -C "$work" node pay.mjs
+        expect "may have credited already" "${pay[@]}"
         # The guard comes first, because the registration credits entries.
         sed -i "/set_wallet/{s/'credit'/&, pending => 'credit'/;h;d};/guard_balance/G" "$work/wallet.sql"
     fi
-    DATABASE_URL=$(url "$1") env -C "$work" node pay.mjs
+    "${pay[@]}"
 }
 
 pay_java_guide() {
@@ -152,19 +150,17 @@ test_entry_points() {
     "$(dirname "$program")/lease-store" serve --memory --listen 127.0.0.1:0 --admin 127.0.0.1:0 >"$work/ready" 2>"$work/store.log" &
     read -r _ store _ <"$work/ready"
     store=127.0.0.1:${store##*:}
-    tests/clients/code-block docs/start/node-tutorial.md js pay.mjs | sed "s/127.0.0.1:7510[0-9.:,]*/$store/" >"$work/pay.mjs"
-    grep -qF "$store" "$work/pay.mjs"
     coproc JVM { exec java "${QUICK[@]}" -cp "$classpath" EntryPoints "$store" "$PLAYER" "$EVENT" 2>"$work/log"; }
 
     pay_once command_line empty ledger
     pay_once service empty ledger
     pay_once sql_file empty ledger
     pay_once flyway empty ledger
-    pay_once node_tutorial empty ledger
+    pay_once node empty ledger
     pay_once java_guide empty ledger
     pay_once java_guide 0.1.0 public
     pay_once service migration-5 public
-    pay_once node_tutorial 0.2.0 public
+    pay_once node 0.2.0 public
     pay_once java_guide 0.3.0 public
     pay_once command_line 0.3.0 ledger
 }
