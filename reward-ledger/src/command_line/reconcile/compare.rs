@@ -73,8 +73,11 @@ pub(super) fn compare<'a>(rows: &SellerRows, chain: &'a [Purchase], coverage: Co
             entry: Some(entry),
             detail: entry.reason.clone().unwrap_or_default(),
         };
-        // A later grant under a shared key is no sale, and a numbered key follows a refund.
-        let is_explained = !rows.sold.is_empty() || (number > 0 && has_refund);
+        // A later grant under a shared key is no sale. A numbered key replaces the key before it, after a refund.
+        let is_explained = match number.checked_sub(1).and_then(|before| chain.get(before)) {
+            Some(replaced) => replaced.voided && (has_refund || !rows.sold.is_empty()),
+            None => !rows.sold.is_empty(),
+        };
         let grant = purchase
             .entries
             .first()
@@ -149,14 +152,19 @@ fn not_taken_back(purchase: &Purchase, coverage: Coverage) -> Option<String> {
     }
 }
 
-/// The seller has undone a refund, and the ledger has not granted the purchase again.
+/// The seller has undone a refund, and the ledger has not granted the purchase again, or has taken it back once more.
 fn missing_return<'a>(rows: &SellerRows, chain: &'a [Purchase], coverage: Coverage) -> Option<Finding<'a>> {
     let row = rows.reinstated.last().filter(|_| !is_refunded(rows))?;
     let last = chain.last()?;
     let is_granted_again = chain.len() > 1 && last.entries.first().is_some_and(|it| !coverage.is_earlier(it));
+    // If the period began with a refund, a part of that may stand, or a refund of the report may follow its undoing.
+    let began_refunded = chain.iter().flat_map(refunds).any(|it| coverage.is_earlier(it));
+    let may_stand = |refund: &StatementEntry| {
+        began_refunded && (refund.kind == EntryKind::PartialRefund || !rows.refunded.is_empty())
+    };
     let refund = refunds(last)
         .rfind(|it| !coverage.is_later(it))
-        .filter(|_| !is_granted_again)?;
+        .filter(|it| !(is_granted_again && may_stand(it)))?;
     Some(Finding {
         difference: Difference::TakenBackNotRefunded,
         row: Some(*row),

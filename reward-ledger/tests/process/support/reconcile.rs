@@ -26,10 +26,14 @@ fn reconcile(store: &str, options: &str, file: impl AsRef<[u8]>) -> Exit {
     )
 }
 
+/// Each row's difference and source key.
+fn first_cells(exit: &Exit) -> Vec<String> {
+    let cells = |row: &&str| Vec::from_iter(row.split(',').take(2)).join(" ");
+    csv_rows(exit).iter().map(cells).collect()
+}
+
 fn differences(store: &str, options: &str, rows: &str) -> Vec<String> {
-    let exit = reconcile(store, options, format!("source_key,type\n{rows}"));
-    let first_cells = |row: &&str| Vec::from_iter(row.split(',').take(2)).join(" ");
-    csv_rows(&exit).iter().map(first_cells).collect()
+    first_cells(&reconcile(store, options, format!("source_key,type\n{rows}")))
 }
 
 #[tokio::test]
@@ -194,6 +198,47 @@ async fn an_earlier_partial_refund_does_not_hide_a_lost_one() {
             exit.stdout
                 .contains("its last partial refund precedes the period"),
             "{exit:#?}"
+        );
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_purchase_that_was_granted_again_must_have_paid_once() {
+    with_balances(|player, run| {
+        let grant = |key: &str| {
+            let words = format!("{} --source-key {player}:{key}", gold(player, key));
+            done(&run(&words), "applied");
+        };
+        let void = |key: &str, share: &str| {
+            let words = format!("void --source-key {player}:{key}{share} --reason refund");
+            done(&run(&words), "took back");
+        };
+        let mut rows = "source_key,type\ntwice,sale\n".to_owned();
+        for key in ["twice", "part", "lost", "right"] {
+            grant(key);
+            grant(&format!("{key}:v2"));
+        }
+        void("part", " --refunded 1 --price 2");
+        for key in ["lost", "lost:v2", "right"] {
+            void(key, "");
+        }
+        for key in ["part", "lost", "right"] {
+            rows.extend(["sale", "refund", "undone"].map(|kind| format!("{key},{kind}\n")));
+        }
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, rows).unwrap();
+        let exit = run(&format!(
+            "reconcile {} --csv --from 2020-01 --to 2200-01 --key-prefix {player}: --reinstated undone",
+            file.path().display()
+        ));
+        assert_eq!(
+            first_cells(&exit),
+            [
+                format!("taken_back_not_refunded {player}:lost:v2"),
+                format!("granted_not_sold {player}:part:v2"),
+                format!("granted_not_sold {player}:twice:v2"),
+            ]
         );
     })
     .await;
