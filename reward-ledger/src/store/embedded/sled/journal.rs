@@ -11,14 +11,14 @@
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use lease_process::directory::sync_directory;
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_64;
 
 use super::damage::is_bad_block;
-use super::on_disk;
+use super::on_disk::{self, Inode};
 use super::permissions::create_private_file;
 use super::positioned::write_at;
 
@@ -56,8 +56,9 @@ pub(super) struct Journal {
 
 #[derive(Debug)]
 struct JournalFile {
-    name: &'static str,
+    path: PathBuf,
     file: File,
+    inode: Inode,
     len: u64,
 }
 
@@ -65,11 +66,13 @@ impl Journal {
     /// Replaces the journal in `dir` with an empty one, which continues after `digest`.
     pub(super) fn create(dir: &Path, id: u64, digest: u64) -> io::Result<Self> {
         let [current, other] = JOURNAL_FILES.map(|name| -> io::Result<_> {
-            let mut file = create_private_file(&dir.join(name))?;
+            let path = dir.join(name);
+            let mut file = create_private_file(&path)?;
             file.write_all(&id.to_be_bytes())?;
             file.sync_all()?;
             Ok(JournalFile {
-                name,
+                path,
+                inode: Inode::of(&file)?,
                 file,
                 len: ID_BYTES,
             })
@@ -112,22 +115,24 @@ impl Journal {
         self.current.file.sync_data()
     }
 
-    /// Whether a start in `dir` would find the file that receives the commits. An error means no, because a directory that
-    /// another user has put in this one's place may be unreadable.
-    pub(super) fn is_in_place(&self, dir: &Path) -> bool {
-        on_disk::is_in_place(&self.current.file, &dir.join(self.current.name))
+    /// Whether a restart would find the file that receives the commits. An error means no, because a directory that another
+    /// user has put in this one's place may be unreadable.
+    pub(super) fn is_in_place(&self) -> bool {
+        let JournalFile { inode, path, .. } = &self.current;
+        inode
+            .is_at(path)
             .inspect_err(|error| tracing::error!(%error, "cannot look up the journal"))
             .unwrap_or(false)
     }
 
     /// Describes a file in which a start would not find the id, or a commit that no checkpoint has taken.
-    pub(super) fn find_lost_file(&self, dir: &Path) -> io::Result<Option<String>> {
+    pub(super) fn find_lost_file(&self) -> io::Result<Option<String>> {
         for (own, len, commits) in [
             (&self.current, self.offset, self.commits.as_slice()),
             (&self.other, ID_BYTES, &[]),
         ] {
-            let path = dir.join(own.name);
-            if !on_disk::is_in_place(&own.file, &path)? {
+            let path = &own.path;
+            if !own.inode.is_at(path)? {
                 return Ok(Some(format!("{} was deleted or replaced", path.display())));
             }
             match on_disk::read_start(&own.file, len) {

@@ -164,11 +164,7 @@ impl Writer {
     /// Decides, writes, syncs and answers a group. After an error the answers are dropped, so their outcome is unknown.
     fn commit(&mut self, jobs: Vec<Job>) -> Result<(), StorageFailure> {
         self.enter(Stage::Deciding)?;
-        let find_lost_file = || {
-            self.journal
-                .find_lost_file(&self.dir)
-                .map_err(failed("read the journal"))
-        };
+        let find_lost_file = || self.journal.find_lost_file().map_err(failed("read the journal"));
         let mut group = Group {
             transaction: Transaction::begin(&self.rows, self.protections)?,
             rows: &self.rows,
@@ -198,7 +194,7 @@ impl Writer {
             self.enter(Stage::Answering)?;
             self.witness.note(commit).map_err(failed("write the witness"))?;
         }
-        let is_lost = has_writes && !self.journal.is_in_place(&self.dir);
+        let is_lost = has_writes && !self.journal.is_in_place();
         let loss = is_lost.then(|| {
             set_read_only(&self.health.0, &self.dir);
             journal_lost(Certainty::Unknown)
