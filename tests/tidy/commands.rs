@@ -92,6 +92,23 @@ fn the_readme_shows_the_example_that_it_runs() {
 }
 
 #[test]
+fn the_readmes_grants_are_lines_of_tested_programs() {
+    let readme = must_read("README.md");
+    for (language, program) in [
+        ("rust", "examples/first_reward/src/main.rs"),
+        (
+            "java",
+            "examples/java/rewards/src/test/java/com/example/rewards/ShopTest.java",
+        ),
+        ("js", "clients/node/test/entry-point.mjs"),
+    ] {
+        let (_, block) = readme.split_once(&format!("```{language}\n")).unwrap();
+        let (grant, _) = block.split_once(" // ").unwrap();
+        assert!(must_read(program).contains(grant), "{program} has no `{grant}`");
+    }
+}
+
+#[test]
 fn the_rust_guide_shows_the_dependencies_of_the_readmes_program() {
     let features = |manifest: &str| {
         let manifest: toml::Table = manifest.parse().unwrap();

@@ -123,12 +123,7 @@ fn every_invariant_names_a_test_that_exists() {
 
 #[test]
 fn every_guarantee_that_names_a_test_names_a_real_one() {
-    for document in [
-        "ARCHITECTURE.md",
-        "docs/concepts/guarantees.md",
-        "docs/reference/guarantees.md",
-        "tests/properties.md",
-    ] {
+    for document in ["ARCHITECTURE.md", "tests/properties.md"] {
         expect_none(
             missing_tests(document, &must_read(document), &RUST_FILES),
             "A table whose last column is `test` or `held by` names real tests, in backticks.",

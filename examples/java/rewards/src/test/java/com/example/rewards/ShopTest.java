@@ -12,8 +12,10 @@ import leasestore.client.FenceClient;
 import leasestore.client.LeaseLostException;
 import leasestore.junit.LeaseStoreExtension;
 import leasestore.ledger.ClaimVoidedException;
+import leasestore.ledger.Grant;
 import leasestore.ledger.GrantResult;
 import leasestore.ledger.InsufficientBalanceException;
+import leasestore.ledger.Ledger;
 import leasestore.spring.Leases;
 import leasestore.spring.WithLease;
 import org.junit.jupiter.api.RepeatedTest;
@@ -83,6 +85,14 @@ class ShopTest {
     void aTransactionWhoseLeaseHasEndedRollsBack(@Autowired Unfenced unfenced, @Autowired JdbcClient jdbc) {
         assertThrows(LeaseLostException.class, () -> unfenced.writeAndEndTheLease(jdbc));
         assertEquals(0, jdbc.sql("SELECT count(*) FROM pg_tables WHERE tablename = 'unfenced'").query(Integer.class).single());
+    }
+
+    @Test
+    void theReadmesGrantPaysOnce(@Autowired Ledger ledger, @Autowired Wallets wallets) {
+        for (int delivery = 0; delivery < 2; delivery++) {
+            ledger.grant(Grant.of(42, "s34:rank-3").item("gold", 500));
+        }
+        assertEquals(Map.of("gold", 500L), balances(wallets));
     }
 
     @Test
