@@ -115,7 +115,7 @@ const fn row(group: Group, key: &'static str, what: &'static str, figure: Figure
         Figure::Ratio(..) | Figure::LatencyRatio(..) => (Unit::Ratio, Limit::Unchecked),
         Figure::Latency(_) => (Unit::Suffix(" us"), Limit::Unchecked),
         Figure::LeaseMemory => (Unit::Suffix(" bytes"), ceiling(151.0, SIZE)),
-        Figure::ReturnedMemory => (Unit::Suffix("%"), floor(69.0, SIZE)),
+        Figure::ReturnedMemory => (Unit::Suffix("%"), floor(93.0, SIZE)),
         // The slowest median on record with a client at each survivor. The limit detects a wait for the election
         // timeout, which no processor causes.
         Figure::Failover(ThreeNodes, _) => (Unit::Suffix(" ms"), ceiling(15.6, ABSOLUTE)),
