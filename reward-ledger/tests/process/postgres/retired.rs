@@ -36,7 +36,7 @@ async fn a_function_that_uses_a_deleted_name_is_found_and_then_writes_nothing() 
         CREATE FUNCTION refund() RETURNS void LANGUAGE sql AS $$ SELECT LEDGER_VOID(44, 'credited', 'refund', true) $$;
         CREATE FUNCTION current() RETURNS void LANGUAGE sql AS $$ SELECT ledger_void_event(7, 'quest', 'refund') $$"#;
     sql(&store, application).await;
-    let [find_callers] = blocks(PAGE, "Deleted names");
+    let [find_callers] = blocks(PAGE, "Calls of deleted functions");
     assert_eq!(sql(&store, find_callers).await, ["refund()", "reward_quest()"]);
     done(&run(&store, "migrate"), "up to date");
     assert_eq!(sql(&store, find_callers).await, ["refund()", "reward_quest()"]);
