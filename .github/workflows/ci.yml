@@ -23,7 +23,7 @@ jobs:
     outputs:
       names: ${{ steps.list.outputs.names }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - id: list
         shell: bash
         run: |
@@ -40,13 +40,13 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: rustup toolchain install
       # The suites that run tests share one build of the dependencies.
       - uses: Swatinem/rust-cache@v2
         with:
           shared-key: ${{ (matrix.suite == 'lint' || matrix.suite == 'verify') && matrix.suite || 'tests' }}
-      - uses: actions/cache@v4
+      - uses: actions/cache@v6
         with:
           path: |
             ~/.cache/lease-store
@@ -55,7 +55,7 @@ jobs:
           key: tools-${{ matrix.suite }}-${{ hashFiles('scripts/**', '**/pom.xml', '**/package-lock.json') }}
           restore-keys: tools-${{ matrix.suite }}-
       # scripts/test gets cargo-nextest, Redis 8, PostgreSQL 18 and MySQL with it.
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
       # As root, to install packages and to mount a small disk. Maven ignores HOME, so it is told where its cache is.
       - run: >-
           sudo env "PATH=$PATH" "HOME=$HOME" "MAVEN_OPTS=-Dmaven.repo.local=$HOME/.m2/repository" CI=true
@@ -69,8 +69,8 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 120
     steps:
-      - uses: actions/checkout@v4
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: actions/checkout@v7
+      - uses: mamba-org/setup-micromamba@v3
       - run: >-
           sudo env "PATH=$PATH" "HOME=$HOME" CI=true LEASE_TEST_SAMPLE=all
           scripts/test rust clients examples timed simulation postgres-18 seeds
@@ -80,8 +80,8 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v4
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: actions/checkout@v7
+      - uses: mamba-org/setup-micromamba@v3
       - run: sudo env "PATH=$PATH" "HOME=$HOME" CI=true scripts/test --stalls
 
   soak:
@@ -89,7 +89,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 180
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: sudo env "PATH=$PATH" "HOME=$HOME" CI=true scripts/soak
 
   compat:
@@ -98,7 +98,7 @@ jobs:
     timeout-minutes: 120
     steps:
       # It builds the last release from its commit.
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0
       - run: sudo env "PATH=$PATH" "HOME=$HOME" CI=true scripts/compat
@@ -109,7 +109,7 @@ jobs:
     timeout-minutes: 180
     steps:
       # Its patch is applied as a three-way merge, which needs the files that it was made from.
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0
       - run: sudo scripts/install-packages postgresql
@@ -124,7 +124,7 @@ jobs:
       options: --init
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: rustup toolchain install && useradd --create-home tester && chown -R tester .
       - run: runuser --user tester -- env -u CI -u CARGO_HOME HOME=~tester scripts/test
         shell: bash
@@ -136,7 +136,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 20
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: cargo install --locked mdbook && mdbook build
 
   # An advisory appears without any change of ours: asked every day, and it never blocks a pull request.
@@ -145,5 +145,5 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 15
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: scripts/deny check advisories

@@ -13,16 +13,16 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - name: Check that the tag names the version
         run: test "$GITHUB_REF_NAME" = "v$(scripts/release --version)"
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v7
         with: {node-version: 20}
-      - uses: actions/setup-java@v4
+      - uses: actions/setup-java@v6
         with: {distribution: temurin, java-version: 17}
       - run: scripts/release --only clients --out files
       - run: scripts/check-release --only clients files
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with: {name: clients, path: files}
 
   linux:
@@ -33,14 +33,14 @@ jobs:
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       # On Debian 12, so that the programs need no newer glibc than the manual says.
       - name: Build the archive and the package
         run: >-
           docker run --rm --volume "$PWD:/source" --workdir /source --env CARGO_TARGET_DIR=/tmp/target
           --env RELEASE_IS_PUBLISHED=yes rust:1.95-bookworm scripts/release --only programs --out files
       - run: sudo env CI=true scripts/check-release --only programs files
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with: {name: "programs-${{ matrix.runner }}", path: files}
 
   macos:
@@ -48,10 +48,10 @@ jobs:
     runs-on: macos-15
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: rustup toolchain install
       - run: scripts/release --only programs --out files
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with: {name: programs-macos, path: files}
 
   image:
@@ -62,7 +62,7 @@ jobs:
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - name: Build the image, and use it through compose.yaml
         run: |
           docker compose -f deploy/compose.yaml up --detach
@@ -80,7 +80,7 @@ jobs:
           version=${GITHUB_REF_NAME#v}
           mkdir files
           docker save "lease-store:$version" | gzip >"files/lease-store-$version-image-$(dpkg --print-architecture).tar.gz"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with: {name: "image-${{ matrix.runner }}", path: files}
 
   draft:
@@ -90,7 +90,7 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with: {path: parts}
       - name: Merge the files and their checksums
         run: |
