@@ -139,6 +139,16 @@ jobs:
       - uses: actions/checkout@v7
       - run: cargo install --locked mdbook && mdbook build
 
+  # sqlx-core is exempt from semantic versioning, so a release of sqlx can break the client without any change of ours.
+  newest-sqlx:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-latest
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v7
+      - uses: mamba-org/setup-micromamba@v3
+      - run: sudo env "PATH=$PATH" "HOME=$HOME" CI=true scripts/check-newest-sqlx
+
   # An advisory appears without any change of ours: asked every day, and it never blocks a pull request.
   advisories:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
