@@ -38,7 +38,7 @@ jobs:
       matrix:
         suite: ${{ fromJSON(needs.suites.outputs.names) }}
     runs-on: ubuntu-latest
-    timeout-minutes: 45
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v7
       - run: rustup toolchain install
@@ -87,7 +87,7 @@ jobs:
   soak:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-latest
-    timeout-minutes: 180
+    timeout-minutes: 240
     steps:
       - uses: actions/checkout@v7
       - run: sudo env "PATH=$PATH" "HOME=$HOME" CI=true scripts/soak
@@ -122,7 +122,7 @@ jobs:
     container:
       image: rust:1.95-bookworm
       options: --init
-    timeout-minutes: 90
+    timeout-minutes: 150
     steps:
       - uses: actions/checkout@v7
       - run: rustup toolchain install && useradd --create-home tester && chown -R tester .
