@@ -21,7 +21,7 @@ PYTHON = WORK / "python/bin/python"
 JAVA = HERE / "java/run"
 COMMAND_TIMEOUT_S = 900
 
-REDIS_PY = "redis==8.1.0"
+REDIS_PY = "redis==8.2.1"
 PYTHON_PACKAGES = [
     REDIS_PY,
     "python-redis-lock==4.0.1",
@@ -31,12 +31,12 @@ PYTHON_PACKAGES = [
     "hatchling==1.33.0",
     "pytest==9.2.0",
     "pytest-asyncio==1.5.0",
-    "PyJWT==2.15.1",
+    "PyJWT==2.16.0",
 ]
 NODE_PACKAGES = [
-    "ioredis@npm:ioredis@5.11.0",
-    "ioredis6@npm:ioredis@6.0.0",
-    "redis@6.3.1",
+    "ioredis@npm:ioredis@5.11.1",
+    "ioredis6@npm:ioredis@6.2.0",
+    "redis@6.4.0",
     "redlock4@npm:redlock@4.2.0",
     "redlock5@npm:redlock@5.0.0-beta.2",
     "redis-semaphore@5.8.0",

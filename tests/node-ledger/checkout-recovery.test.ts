@@ -25,7 +25,7 @@ const failed = (): Reply => ({ result: "failed" });
 const unknown = (): Reply => ({ result: "unknown" });
 
 /** A gateway call that the test has not supplied makes the outcome unknown. */
-function checkout(callbacks: Callbacks, on: Ledger = ledger): CheckoutCalls {
+function checkout(callbacks: Callbacks, on = ledger): CheckoutCalls {
     const {
         charge = (): never => assert.fail("charge was called"),
         status = (): never => assert.fail("status was called"),
@@ -82,7 +82,7 @@ test("an exception or an invalid reply is unknown, and the attempt keeps its id"
     const first = await checkout({ charge: () => Promise.reject(cause) }).pay({ order });
     assert.deepEqual([first.outcome, first.cause], ["unknown", cause]);
     const charge = t.mock.fn<CheckoutGateway["charge"]>(approved);
-    for (const reply of [undefined, false, true, "declined", {}] as never[]) {
+    for (const reply of [undefined, false, true, "declined", {}] as Reply[]) {
         assert.equal(await pay(order, { status: () => reply, charge }), "unknown");
         assert.equal(await pay(order, { status: () => null, charge: () => reply }), "unknown");
     }

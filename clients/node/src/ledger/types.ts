@@ -59,7 +59,7 @@ export interface ConnectionConfig {
 
 /** The `query` of a pg client. */
 export interface LedgerConnection {
-    // eslint-disable-next-line @typescript-eslint/no-explicit-any, @typescript-eslint/no-unnecessary-type-parameters -- as in pg
+    // eslint-disable-next-line @typescript-eslint/no-explicit-any -- as in pg
     query<Row = any>(
         query: string | { text: string; values?: unknown[]; name?: string },
         values?: unknown[],
