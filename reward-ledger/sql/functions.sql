@@ -72,7 +72,8 @@ $$;
 CREATE OR REPLACE FUNCTION reward_check_import() RETURNS void
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    IF EXISTS (SELECT FROM reward_import WHERE one AND NOT is_finished) THEN
+    PERFORM FROM reward_import WHERE one AND NOT is_finished;
+    IF FOUND THEN
         RAISE 'an import into this ledger was not finished' USING ERRCODE = '55000', CONSTRAINT = 'import';
     END IF;
 END
@@ -173,8 +174,11 @@ $$;
 
 CREATE OR REPLACE FUNCTION reward_player_id_type() RETURNS text
 LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    stored pg_catalog.text;
 BEGIN
-    RETURN coalesce((SELECT value FROM reward_setting WHERE name = 'player_id_type'), 'auto');
+    SELECT value INTO stored FROM reward_setting WHERE name = 'player_id_type';
+    RETURN coalesce(stored, 'auto');
 END
 $$;
 
@@ -1583,8 +1587,11 @@ $$;
 
 CREATE OR REPLACE FUNCTION reward_wallet_setting(setting text) RETURNS text
 LANGUAGE plpgsql AS $$
+DECLARE
+    stored pg_catalog.text;
 BEGIN
-    RETURN coalesce((SELECT value FROM reward_setting WHERE name = setting), reward_bound_settings() ->> setting);
+    SELECT value INTO stored FROM reward_setting WHERE name = setting;
+    RETURN coalesce(stored, reward_bound_settings() ->> setting);
 END
 $$;
 
@@ -3795,7 +3802,9 @@ DECLARE
 BEGIN
     SELECT claim_id, coalesce(player_text, player_id::text) AS player, receipt INTO first
     FROM reward_claim_spelled(player_key, event, canonical);
-    IF NOT FOUND OR (first.player <> player AND reward_player_canonical(first.player) <> reward_player_canonical(player)) THEN
+    IF NOT FOUND THEN
+        RETURN NULL;
+    ELSIF first.player <> player AND reward_player_canonical(first.player) <> reward_player_canonical(player) THEN
         RETURN NULL;
     ELSIF (reward_receipt_extras(first.receipt)).bundle IS NULL THEN
         RETURN ARRAY[first.claim_id];
@@ -6373,17 +6382,21 @@ $$;
 
 CREATE OR REPLACE FUNCTION reward_history_json(player text, before_id bigint, size integer) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    page pg_catalog.jsonb;
 BEGIN
     IF size NOT BETWEEN 1 AND 500 THEN
         RAISE 'the limit must be from 1 to 500, not %', size USING ERRCODE = '23514';
     END IF;
     -- One more entry shows whether there is a next page.
-    RETURN (
-        SELECT jsonb_build_object('next', CASE WHEN count(*) > size THEN min(id) FILTER (WHERE ordinality <= size)::text END,
-            'entries', coalesce(jsonb_agg(jsonb_build_object('id', id::text, 'kind', kind, 'reward_event_id', event, 'item', item,
-                'amount', amount::text, 'recorded_at_ms', recorded_at::text, 'reverses', reverses::text, 'reason', reason))
-                FILTER (WHERE ordinality <= size), '[]'))
-        FROM ledger_internal_entries(player, before_id, size + 1) WITH ORDINALITY);
+    SELECT jsonb_build_object('next', NULL, 'entries', ARRAY(SELECT entry FROM (
+        SELECT id::text, kind, event AS reward_event_id, item, amount::text, recorded_at::text AS recorded_at_ms, reverses::text, reason
+        FROM ledger_internal_entries(player, before_id, size + 1)) entry))
+    INTO page;
+    IF page -> 'entries' -> size IS NULL THEN
+        RETURN page;
+    END IF;
+    RETURN jsonb_build_object('next', page -> 'entries' -> (size - 1) -> 'id', 'entries', (page -> 'entries') - size);
 END
 $$;
 

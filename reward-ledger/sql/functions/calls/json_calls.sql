@@ -39,17 +39,21 @@ $$;
 
 CREATE OR REPLACE FUNCTION reward_history_json(player text, before_id bigint, size integer) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    page pg_catalog.jsonb;
 BEGIN
     IF size NOT BETWEEN 1 AND 500 THEN
         RAISE 'the limit must be from 1 to 500, not %', size USING ERRCODE = '23514';
     END IF;
     -- One more entry shows whether there is a next page.
-    RETURN (
-        SELECT jsonb_build_object('next', CASE WHEN count(*) > size THEN min(id) FILTER (WHERE ordinality <= size)::text END,
-            'entries', coalesce(jsonb_agg(jsonb_build_object('id', id::text, 'kind', kind, 'reward_event_id', event, 'item', item,
-                'amount', amount::text, 'recorded_at_ms', recorded_at::text, 'reverses', reverses::text, 'reason', reason))
-                FILTER (WHERE ordinality <= size), '[]'))
-        FROM ledger_internal_entries(player, before_id, size + 1) WITH ORDINALITY);
+    SELECT jsonb_build_object('next', NULL, 'entries', ARRAY(SELECT entry FROM (
+        SELECT id::text, kind, event AS reward_event_id, item, amount::text, recorded_at::text AS recorded_at_ms, reverses::text, reason
+        FROM ledger_internal_entries(player, before_id, size + 1)) entry))
+    INTO page;
+    IF page -> 'entries' -> size IS NULL THEN
+        RETURN page;
+    END IF;
+    RETURN jsonb_build_object('next', page -> 'entries' -> (size - 1) -> 'id', 'entries', (page -> 'entries') - size);
 END
 $$;
 

@@ -36,7 +36,9 @@ DECLARE
 BEGIN
     SELECT claim_id, coalesce(player_text, player_id::text) AS player, receipt INTO first
     FROM reward_claim_spelled(player_key, event, canonical);
-    IF NOT FOUND OR (first.player <> player AND reward_player_canonical(first.player) <> reward_player_canonical(player)) THEN
+    IF NOT FOUND THEN
+        RETURN NULL;
+    ELSIF first.player <> player AND reward_player_canonical(first.player) <> reward_player_canonical(player) THEN
         RETURN NULL;
     ELSIF (reward_receipt_extras(first.receipt)).bundle IS NULL THEN
         RETURN ARRAY[first.claim_id];

@@ -46,7 +46,8 @@ $$;
 CREATE OR REPLACE FUNCTION reward_check_import() RETURNS void
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    IF EXISTS (SELECT FROM reward_import WHERE one AND NOT is_finished) THEN
+    PERFORM FROM reward_import WHERE one AND NOT is_finished;
+    IF FOUND THEN
         RAISE 'an import into this ledger was not finished' USING ERRCODE = '55000', CONSTRAINT = 'import';
     END IF;
 END

@@ -60,8 +60,11 @@ $$;
 -- A writer calls this in a statement after reward_begin, whose lock keeps the type from changing.
 CREATE OR REPLACE FUNCTION reward_player_id_type() RETURNS text
 LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    stored pg_catalog.text;
 BEGIN
-    RETURN coalesce((SELECT value FROM reward_setting WHERE name = 'player_id_type'), 'auto');
+    SELECT value INTO stored FROM reward_setting WHERE name = 'player_id_type';
+    RETURN coalesce(stored, 'auto');
 END
 $$;
 

@@ -74,8 +74,11 @@ $$;
 
 CREATE OR REPLACE FUNCTION reward_wallet_setting(setting text) RETURNS text
 LANGUAGE plpgsql AS $$
+DECLARE
+    stored pg_catalog.text;
 BEGIN
-    RETURN coalesce((SELECT value FROM reward_setting WHERE name = setting), reward_bound_settings() ->> setting);
+    SELECT value INTO stored FROM reward_setting WHERE name = setting;
+    RETURN coalesce(stored, reward_bound_settings() ->> setting);
 END
 $$;
 
