@@ -8,7 +8,14 @@ import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.Set;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Future;
+import java.util.function.Consumer;
+import java.util.function.Function;
+import java.util.function.Supplier;
 import java.util.function.UnaryOperator;
 import leasestore.client.LeaseHeldException;
 import leasestore.client.LeaseLostException;
@@ -93,7 +100,7 @@ public final class Checkout {
      * @throws UnknownOutcomeException if the gateway replied after its {@linkplain Gateway#replyTimeout timeout}, and that did not end the payment
      */
     public CheckoutResult pay(String order, String data) {
-        return run(ledger, new PaymentRun.Request("pay", order, data, null, null, null));
+        return run(new PaymentRun.Request("pay", order, data, null, null, null));
     }
 
     /** Handles a webhook by looking its attempt up. It never charges. The attempt id and the reference may be null. */
@@ -103,12 +110,12 @@ public final class Checkout {
 
     /** Stores the result in a verified webhook, for a gateway that has no look-up. It never charges. */
     public CheckoutResult notifyResult(String order, String attemptId, GatewayReply reply) {
-        return run(ledger, new PaymentRun.Request("notify", order, null, attemptId, null, Objects.requireNonNull(reply, "reply")));
+        return run(new PaymentRun.Request("notify", order, null, attemptId, null, Objects.requireNonNull(reply, "reply")));
     }
 
     /** Cancels the order's pending attempt at the gateway. It never charges. */
     public CheckoutResult cancel(String order) {
-        return run(ledger, PaymentRun.Request.of("cancel", order, null));
+        return run(PaymentRun.Request.of("cancel", order, null));
     }
 
     /** Reads an order's attempts, oldest first. */
@@ -126,8 +133,26 @@ public final class Checkout {
      * Continues the open attempts of at least this age, and returns a result for each. It neither starts an attempt
      * nor waits for a lease. A failure is logged, and does not stop the other attempts; an interrupt does.
      * After its first hour, an unresolved attempt is left out until its next look-up is due.
+     *
+     * <p>It runs in the caller's thread, and so reaches the caller's tenant. A gateway call that never returns therefore stops it.
      */
     public List<CheckoutResult> finishAbandoned(Duration olderThan) {
+        return sweep(olderThan, attempt -> finish(attempt, timeout -> {}));
+    }
+
+    /**
+     * Like {@link #finishAbandoned(Duration)}, but no gateway call can stop it. It continues one attempt at a time in the executor. At the
+     * {@linkplain Gateway#replyTimeout reply timeout}, it reports that attempt as {@link PaymentOutcome#ERROR}, and goes on to the next.
+     *
+     * @param executor must start another thread while one is stuck, as {@code Executors.newCachedThreadPool()} does. If the data source
+     *     or the gateway needs a thread-local value, such as a tenant, the executor must pass it on
+     */
+    public List<CheckoutResult> finishAbandoned(Duration olderThan, ExecutorService executor) {
+        Objects.requireNonNull(executor, "executor");
+        return sweep(olderThan, attempt -> finishIn(executor, attempt));
+    }
+
+    private List<CheckoutResult> sweep(Duration olderThan, Function<PaymentAttempt, CheckoutResult> finish) {
         refuseInTransaction();
         long millis = Arguments.notNegative("the age", olderThan).toMillis();
         var results = new ArrayList<CheckoutResult>();
@@ -135,19 +160,23 @@ public final class Checkout {
             if (Thread.currentThread().isInterrupted()) {
                 break;
             }
-            CheckoutResult result = finish(attempt);
+            CheckoutResult result = finish.apply(attempt);
             results.add(result.attempt() == null ? new CheckoutResult(result.outcome(), attempt, false, result.cause()) : result);
         }
         return results;
     }
 
-    private CheckoutResult run(Ledger leasing, PaymentRun.Request request) {
+    private CheckoutResult run(PaymentRun.Request request) {
+        return run(ledger, request, timeout -> {});
+    }
+
+    private CheckoutResult run(Ledger leasing, PaymentRun.Request request, Consumer<Exception> onTimeout) {
         refuseInTransaction();
         warnOfSharedIds();
         return ledger.metrics().measure("payment." + request.intent(), CheckoutResult::outcome, () -> {
             String own = orderLease(OrderIds.complete(request.order()));
             try (ThreadLeases.Use use = leasing.take(List.of(own))) {
-                return ledger.database().transactions.runCheckout(() -> new PaymentRun(leasing, use, callbacks, kind).run(request));
+                return ledger.database().transactions.runCheckout(() -> new PaymentRun(leasing, use, callbacks, kind, onTimeout).run(request));
             }
         });
     }
@@ -160,19 +189,49 @@ public final class Checkout {
         return (kind == null ? "" : kind + ":") + OrderIds.canonical(order);
     }
 
-    private CheckoutResult finish(PaymentAttempt attempt) {
+    private CheckoutResult finishIn(ExecutorService executor, PaymentAttempt attempt) {
+        var result = new CompletableFuture<CheckoutResult>();
+        Supplier<CheckoutResult> work = () -> finish(attempt, timeout -> result.complete(failure(attempt, timeout)));
+        Future<?> task = executor.submit(() -> result.completeAsync(work, Runnable::run));
+        try {
+            return result.get();
+        } catch (InterruptedException interrupt) {
+            task.cancel(true);
+            Thread.currentThread().interrupt();
+            return failure(attempt, interrupt);
+        } catch (ExecutionException error) {
+            throw new LedgerException("cannot finish the payment of order " + attempt.order(), error.getCause());
+        }
+    }
+
+    private CheckoutResult finish(PaymentAttempt attempt, Consumer<Exception> onTimeout) {
         try {
             if (!Objects.equals(kind, attempt.kind()) || !orderLease(attempt.order()).equals(attempt.leaseName())) {
                 return new CheckoutResult(PaymentOutcome.FOREIGN, attempt, false, null);
             }
-            var request = PaymentRun.Request.of("finish", attempt.order(), attempt.attemptId());
-            return run(ledger.waitUpTo(Duration.ZERO), request);
+            return finishUnlessSwept(attempt, onTimeout);
         } catch (LeaseHeldException held) {
             return new CheckoutResult(PaymentOutcome.HELD, attempt, false, null);
         } catch (RuntimeException error) {
             LOG.warn("cannot finish the payment of order {}", attempt.order(), error);
-            return new CheckoutResult(PaymentOutcome.ERROR, attempt, false, error);
+            return failure(attempt, error);
         }
+    }
+
+    private CheckoutResult finishUnlessSwept(PaymentAttempt attempt, Consumer<Exception> onTimeout) {
+        Set<String> swept = ledger.database().sweptAttempts;
+        if (!swept.add(attempt.attemptId())) {
+            return new CheckoutResult(PaymentOutcome.HELD, attempt, false, null);
+        }
+        try {
+            return run(ledger.waitUpTo(Duration.ZERO), PaymentRun.Request.of("finish", attempt.order(), attempt.attemptId()), onTimeout);
+        } finally {
+            swept.remove(attempt.attemptId());
+        }
+    }
+
+    private static CheckoutResult failure(PaymentAttempt attempt, Exception cause) {
+        return new CheckoutResult(PaymentOutcome.ERROR, attempt, false, cause);
     }
 
     /** A lambda's class stands for its place in the source, so a checkout that is created for each request counts once. */

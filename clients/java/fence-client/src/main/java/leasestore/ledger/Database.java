@@ -39,6 +39,8 @@ final class Database {
     final LockWait.Permits lockWaits = new LockWait.Permits();
     /** The classes of the pricers that have been used with each gateway name and kind. */
     final Map<List<String>, Set<Class<?>>> pricers = new ConcurrentHashMap<>();
+    /** The ids of the attempts that sweeps are continuing. Other sweeps skip them, so that a stuck order keeps only one thread. */
+    final Set<String> sweptAttempts = ConcurrentHashMap.newKeySet();
     /** Null unless the user has opted in or out. */
     private final Boolean sharing;
     /** The ledger of each database and search path, because a data source can select either by tenant. */

@@ -28,8 +28,8 @@ public enum PaymentOutcome {
     FOREIGN,
     /** The order has 100 failed attempts. */
     TOO_MANY,
-    /** In {@link Checkout#finishAbandoned}, another worker holds the order's lease. */
+    /** In {@link Checkout#finishAbandoned}, another worker holds the order's lease, or another sweep is still in its gateway call. */
     HELD,
-    /** In {@link Checkout#finishAbandoned}, the attempt threw an exception. */
+    /** In {@link Checkout#finishAbandoned}, the attempt threw an exception, or its gateway call timed out. */
     ERROR
 }

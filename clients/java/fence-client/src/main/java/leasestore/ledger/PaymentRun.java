@@ -4,6 +4,7 @@ import java.sql.SQLException;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
+import java.util.function.Consumer;
 import leasestore.client.Lease;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -31,18 +32,21 @@ final class PaymentRun {
     private final Lease lease;
     private final Checkout.Callbacks callbacks;
     private final String kind;
+    /** Runs in another thread, while the gateway's call still blocks this one. */
+    private final Consumer<Exception> onTimeout;
     private Price price;
     private boolean hasCalledRecord;
     private Exception gatewayError;
     /** That of the last gateway call, if there was one. */
     private ReplyTimeout timeout;
 
-    PaymentRun(Ledger ledger, ThreadLeases.Use use, Checkout.Callbacks callbacks, String kind) {
+    PaymentRun(Ledger ledger, ThreadLeases.Use use, Checkout.Callbacks callbacks, String kind, Consumer<Exception> onTimeout) {
         this.ledger = ledger;
         this.use = use;
         lease = use.lease();
         this.callbacks = callbacks;
         this.kind = kind;
+        this.onTimeout = onTimeout;
     }
 
     CheckoutResult run(Request first) {
@@ -174,7 +178,7 @@ final class PaymentRun {
             lease.check();
         }
         gatewayError = null;
-        timeout = new ReplyTimeout(callbacks.gateway().replyTimeout(), method, attempt.order(), use::close);
+        timeout = new ReplyTimeout(callbacks.gateway().replyTimeout(), method, attempt.order(), use::close, onTimeout);
         try {
             return ledger.metrics().measure("gateway." + method, reply -> reply.result,
                 () -> ledger.database().transactions.callGateway(() -> call(method, attempt)));

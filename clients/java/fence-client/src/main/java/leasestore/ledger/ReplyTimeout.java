@@ -3,6 +3,7 @@ package leasestore.ledger;
 import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
+import java.util.function.Consumer;
 import leasestore.client.UnknownOutcomeException;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -23,7 +24,7 @@ final class ReplyTimeout {
     private final String problem;
     private volatile boolean hasInterrupted;
 
-    ReplyTimeout(Duration limit, String method, String order, Runnable release) {
+    ReplyTimeout(Duration limit, String method, String order, Runnable release, Consumer<Exception> onTimeout) {
         long millis = TimeUnit.MILLISECONDS.convert(limit);
         problem = "the gateway did not reply for order " + order + " within " + millis + " ms, and the buyer may have been charged; "
             + "Gateway.replyTimeout sets this limit";
@@ -34,6 +35,7 @@ final class ReplyTimeout {
                 hasInterrupted = true;
                 caller.interrupt();
             }
+            onTimeout.accept(error(null));
             return null;
         }, LedgerThreads.POOL);
     }

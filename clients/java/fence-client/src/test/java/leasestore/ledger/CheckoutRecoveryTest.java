@@ -14,6 +14,8 @@ import java.util.Optional;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
@@ -187,6 +189,35 @@ class CheckoutRecoveryTest extends LedgerFixture implements Gateway {
             numeric.finishAbandoned(Duration.ZERO).stream().collect(Collectors.toMap(result -> result.attempt().order(), CheckoutResult::outcome)));
         held.release();
         assertEquals(1, writes("paid-2"));
+    }
+
+    @Test
+    void aSweepCallsTheGatewayInItsCallersThread() {
+        abandon(checkout, "1");
+        var thread = new AtomicReference<Thread>();
+        status = () -> {
+            thread.set(Thread.currentThread());
+            return Optional.of(APPROVED);
+        };
+        assertTrue(checkout.finishAbandoned(Duration.ZERO).get(0).recorded());
+        assertEquals(Thread.currentThread(), thread.get());
+    }
+
+    @Test
+    void anInterruptEndsASweepAndItsCallInTheExecutor() {
+        Stream.of("1", "2").forEach(order -> abandon(checkout, order));
+        Thread caller = Thread.currentThread();
+        status = () -> {
+            caller.interrupt();
+            return new CompletableFuture<Optional<GatewayReply>>().get();
+        };
+        ExecutorService executor = Executors.newCachedThreadPool();
+        List<CheckoutResult> results = checkout.finishAbandoned(Duration.ZERO, executor);
+        assertTrue(Thread.interrupted());
+        assertEquals(List.of(PaymentOutcome.ERROR), results.stream().map(CheckoutResult::outcome).toList());
+        executor.shutdown();
+        await(executor::isTerminated);
+        assertEquals(List.of("status"), calls);
     }
 
     @Test

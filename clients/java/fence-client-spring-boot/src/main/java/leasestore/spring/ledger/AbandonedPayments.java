@@ -1,6 +1,7 @@
 package leasestore.spring.ledger;
 
 import java.time.Duration;
+import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.ScheduledExecutorService;
 import java.util.concurrent.TimeUnit;
@@ -19,6 +20,8 @@ final class AbandonedPayments implements SmartLifecycle {
     private final ObjectProvider<Checkout> checkouts;
     private final long periodNanos;
     private volatile ScheduledExecutorService executor;
+    /** Runs the attempts, so that a stuck gateway call does not stop the schedule. */
+    private volatile ExecutorService attempts;
 
     AbandonedPayments(ObjectProvider<Checkout> checkouts, Duration period) {
         if (period.isNegative()) {
@@ -32,6 +35,7 @@ final class AbandonedPayments implements SmartLifecycle {
     public void start() {
         var threads = new CustomizableThreadFactory("ledger-payments-");
         threads.setDaemon(true);
+        attempts = Executors.newCachedThreadPool(threads);
         executor = Executors.newSingleThreadScheduledExecutor(threads);
         if (periodNanos > 0) {
             checkouts.forEach(checkout -> executor.scheduleWithFixedDelay(() -> finish(checkout), periodNanos, periodNanos, TimeUnit.NANOSECONDS));
@@ -42,6 +46,7 @@ final class AbandonedPayments implements SmartLifecycle {
     @Override
     public void stop() {
         executor.shutdownNow();
+        attempts.shutdownNow();
     }
 
     @Override
@@ -49,9 +54,9 @@ final class AbandonedPayments implements SmartLifecycle {
         return executor != null && !executor.isShutdown();
     }
 
-    private static void finish(Checkout checkout) {
+    private void finish(Checkout checkout) {
         try {
-            checkout.finishAbandoned(AGE);
+            checkout.finishAbandoned(AGE, attempts);
         } catch (RuntimeException | Error error) {
             // The executor would silently cancel all later runs.
             LOG.warn("cannot finish abandoned payments", error);
