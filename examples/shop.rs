@@ -27,7 +27,7 @@ type Shop<L> = State<Rewards<L>>;
 type PlayerPath = Path<(u64, String)>;
 
 const USAGE: &str = "usage: shop create-ledger DIRECTORY_OR_URL
-       shop LEASE_SERVERS DIRECTORY_OR_URL LISTEN_ADDRESS [SERVICE_ADDRESS]";
+       shop FENCE_SERVERS DIRECTORY_OR_URL LISTEN_ADDRESS [SERVICE_ADDRESS]";
 
 #[tokio::main]
 async fn main() -> ExitCode {

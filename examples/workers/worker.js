@@ -7,7 +7,7 @@
 //   psql 'postgres://USER@HOST/DATABASE?sslmode=verify-full' -f wallet.sql
 //
 // node worker.js PLAYER EVENT AMOUNT TTL_MS WORK_MS
-//   LEASE_SERVERS    the nodes, such as 10.0.0.1:7420,10.0.0.2:7420,10.0.0.3:7420
+//   FENCE_SERVERS    the nodes, such as 10.0.0.1:7420,10.0.0.2:7420,10.0.0.3:7420
 //   LEASE_PASSWORD   their password, if they have one
 //   PGHOST, PGUSER, PGDATABASE   as libpq reads them
 // WORK_MS stands in for the work. Prints one line:
@@ -45,9 +45,9 @@ async function work(ledger, lease, { player, event, amount }, workMs) {
 /** @returns {Promise<string>} */
 async function main() {
   const [player, event, amount, ttlMs, workMs] = process.argv.slice(2);
-  const { LEASE_SERVERS: servers, LEASE_PASSWORD: password } = process.env;
+  const { FENCE_SERVERS: servers, LEASE_PASSWORD: password } = process.env;
   if (!(servers && Number(ttlMs) > 0 && Number(workMs) >= 0)) {
-    throw new Error("usage: LEASE_SERVERS=HOST:PORT,.. node worker.js PLAYER EVENT AMOUNT TTL_MS WORK_MS");
+    throw new Error("usage: FENCE_SERVERS=HOST:PORT,.. node worker.js PLAYER EVENT AMOUNT TTL_MS WORK_MS");
   }
   const client = await FenceClient.connect(servers, { password });
   // With an empty configuration, pg reads its variables.

@@ -13,7 +13,7 @@ test.each(["before", "after"])("calls work if the timers are faked %s the import
     const { FenceClient, Ledger } = jest.requireActual<typeof Api>("fence-client");
     jest.useFakeTimers();
 
-    await using client = await FenceClient.connect(String(process.env.LEASE_SERVERS), { operationTimeoutMs: 60_000 });
+    await using client = await FenceClient.connect(String(process.env.FENCE_SERVERS), { operationTimeoutMs: 60_000 });
     const player = `jest-${process.pid}-${when}`;
     await client.withLease(player, { ttlMs: 6000 }, async (lease) => {
         jest.advanceTimersByTime(LONG);

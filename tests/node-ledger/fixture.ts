@@ -16,11 +16,11 @@ import {
 } from "fence-client";
 import pg from "pg";
 
-const { DATABASE_URL, LEASE_SERVERS } = process.env;
-assert(DATABASE_URL && LEASE_SERVERS, "start these tests with tests/node-ledger/launch");
+const { DATABASE_URL, FENCE_SERVERS } = process.env;
+assert(DATABASE_URL && FENCE_SERVERS, "start these tests with tests/node-ledger/launch");
 
 export const url = DATABASE_URL;
-export const servers = LEASE_SERVERS;
+export const servers = FENCE_SERVERS;
 /** A stall of the host and the election after it can outlast the default timeout. */
 export const PATIENT = { operationTimeoutMs: 60_000 };
 export const client = await FenceClient.connect(servers, PATIENT);

@@ -143,7 +143,7 @@ test("a SERIALIZABLE default is not lowered silently", async (t) => {
 
 const PROGRAM = `
     import { FenceClient, Ledger } from "fence-client";
-    const client = FenceClient.create(process.env.LEASE_SERVERS);
+    const client = FenceClient.create(process.env.FENCE_SERVERS);
     const ledger = new Ledger(client, process.argv[2]);
     ledger.installSchema()
         .then(() => ledger.useOutbox())
