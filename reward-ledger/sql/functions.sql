@@ -5861,14 +5861,19 @@ END
 $$;
 
 CREATE OR REPLACE FUNCTION reward_key_names() RETURNS jsonb
-LANGUAGE sql STABLE AS $$
-    SELECT jsonb_build_array(current_database(), current_schema(), (SELECT value FROM reward_setting WHERE name = 'name'))
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN jsonb_build_array(current_database(), current_schema(), (SELECT value FROM reward_setting WHERE name = 'name'));
+END
 $$;
 
 CREATE OR REPLACE FUNCTION reward_is_loaded_dump() RETURNS boolean
-LANGUAGE sql STABLE AS $$
-    SELECT coalesce(origin -> 'names' = reward_key_names() AND (origin ->> 'table')::oid <> 'payment_attempt'::regclass::oid, false)
-    FROM (SELECT (SELECT value FROM reward_setting WHERE name = 'key_origin')::jsonb) AS stored (origin)
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    origin pg_catalog.jsonb := (SELECT value FROM reward_setting WHERE name = 'key_origin')::jsonb;
+BEGIN
+    RETURN coalesce(origin -> 'names' = reward_key_names() AND (origin ->> 'table')::oid <> 'payment_attempt'::regclass::oid, false);
+END
 $$;
 
 CREATE OR REPLACE FUNCTION reward_dump_problem() RETURNS text
@@ -5958,16 +5963,22 @@ END
 $$;
 
 CREATE OR REPLACE FUNCTION reward_next_attempt_id(key text) RETURNS text
-LANGUAGE sql STABLE AS $$
-    SELECT encode(substr(sha256(timestamptz_send(installed) || int8send(attempts) || convert_to(key, 'UTF8')), 1, 16), 'hex')::uuid::text
-    FROM (SELECT min(applied_at) FROM reward_migration) AS ledger (installed),
-        (SELECT count(*) FROM payment_attempt WHERE order_key = key) AS earlier (attempts)
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    installed pg_catalog.timestamptz := (SELECT min(applied_at) FROM reward_migration);
+    attempts  bigint := (SELECT count(*) FROM payment_attempt WHERE order_key = key);
+BEGIN
+    RETURN encode(substr(sha256(timestamptz_send(installed) || int8send(attempts) || convert_to(key, 'UTF8')), 1, 16), 'hex')::uuid::text;
+END
 $$;
 
 CREATE OR REPLACE FUNCTION reward_idempotency_key(key text, currency text, amount bigint) RETURNS text
-LANGUAGE sql AS $$
-    SELECT encode(substr(sha256(convert_to(parts::text, 'UTF8')), 1, 16), 'hex')::uuid::text
-    FROM (SELECT reward_own_key_names() || jsonb_build_array(reward_next_attempt_id(key), currency, amount)) AS attempt (parts)
+LANGUAGE plpgsql AS $$
+DECLARE
+    parts pg_catalog.jsonb := reward_own_key_names() || jsonb_build_array(reward_next_attempt_id(key), currency, amount);
+BEGIN
+    RETURN encode(substr(sha256(convert_to(parts::text, 'UTF8')), 1, 16), 'hex')::uuid::text;
+END
 $$;
 
 CREATE OR REPLACE FUNCTION reward_check_payment(e reward_payment_event) RETURNS void
@@ -6234,6 +6245,8 @@ LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
     limited boolean := reward_limit_lock_waits();
+    -- As in ledger_internal_grant, for a session that makes no grants.
+    ballast integer := octet_length(repeat(repeat(' ', 1024), 512));
 BEGIN
     SELECT s.step, s.outcome, (p).started_at_ms,
         CASE WHEN is_blocked THEN reward_payment_json(p) || '{"blocked": true}' WHEN (p).attempt_id IS NOT NULL THEN reward_payment_json(p) END

@@ -12,6 +12,8 @@
 --
 -- On the path of a claim, `unused := f()` replaces `PERFORM f()`, which would start the executor. PL/pgSQL also prepares the
 -- whole of each expression that a transaction reaches, so a condition that rarely matters has an IF of its own.
+-- Before PostgreSQL 18, a function in the SQL language is planned again in each transaction unless it is inlined. So one
+-- that a frequent call uses is in PL/pgSQL if it has a subquery or a FROM clause.
 --
 -- The functions pass these settings to each other. Each lasts at most until the end of the transaction.
 --

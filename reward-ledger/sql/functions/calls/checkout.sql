@@ -127,6 +127,8 @@ LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     unused  text := @ENTER_SCHEMA_OF(started_at_ms)@;
     limited boolean := reward_limit_lock_waits();
+    -- As in ledger_internal_grant, for a session that makes no grants.
+    ballast integer := octet_length(repeat(repeat(' ', 1024), 512));
 BEGIN
     SELECT s.step, s.outcome, (p).started_at_ms,
         CASE WHEN is_blocked THEN reward_payment_json(p) || '{"blocked": true}' WHEN (p).attempt_id IS NOT NULL THEN reward_payment_json(p) END

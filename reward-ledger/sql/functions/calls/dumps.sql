@@ -5,14 +5,19 @@
 -- whereas a failover, pg_upgrade and a rewrite of the table keep it.
 
 CREATE OR REPLACE FUNCTION reward_key_names() RETURNS jsonb
-LANGUAGE sql STABLE AS $$
-    SELECT jsonb_build_array(current_database(), current_schema(), (SELECT value FROM reward_setting WHERE name = 'name'))
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN jsonb_build_array(current_database(), current_schema(), (SELECT value FROM reward_setting WHERE name = 'name'));
+END
 $$;
 
 CREATE OR REPLACE FUNCTION reward_is_loaded_dump() RETURNS boolean
-LANGUAGE sql STABLE AS $$
-    SELECT coalesce(origin -> 'names' = reward_key_names() AND (origin ->> 'table')::oid <> 'payment_attempt'::regclass::oid, false)
-    FROM (SELECT (SELECT value FROM reward_setting WHERE name = 'key_origin')::jsonb) AS stored (origin)
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    origin pg_catalog.jsonb := (SELECT value FROM reward_setting WHERE name = 'key_origin')::jsonb;
+BEGIN
+    RETURN coalesce(origin -> 'names' = reward_key_names() AND (origin ->> 'table')::oid <> 'payment_attempt'::regclass::oid, false);
+END
 $$;
 
 CREATE OR REPLACE FUNCTION reward_dump_problem() RETURNS text

@@ -50,18 +50,24 @@ $$;
 
 -- Identifies an order's next attempt within a ledger and its copies.
 CREATE OR REPLACE FUNCTION reward_next_attempt_id(key text) RETURNS text
-LANGUAGE sql STABLE AS $$
-    SELECT encode(substr(sha256(timestamptz_send(installed) || int8send(attempts) || convert_to(key, 'UTF8')), 1, 16), 'hex')::uuid::text
-    FROM (SELECT min(applied_at) FROM reward_migration) AS ledger (installed),
-        (SELECT count(*) FROM payment_attempt WHERE order_key = key) AS earlier (attempts)
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    installed pg_catalog.timestamptz := (SELECT min(applied_at) FROM reward_migration);
+    attempts  bigint := (SELECT count(*) FROM payment_attempt WHERE order_key = key);
+BEGIN
+    RETURN encode(substr(sha256(timestamptz_send(installed) || int8send(attempts) || convert_to(key, 'UTF8')), 1, 16), 'hex')::uuid::text;
+END
 $$;
 
 -- The id is a gateway's idempotency key. An attempt that a failover or a restore has erased gets the same id again, so it
 -- depends on names, and not on the server. A copy of the ledger differs in one of the names.
 CREATE OR REPLACE FUNCTION reward_idempotency_key(key text, currency text, amount bigint) RETURNS text
-LANGUAGE sql AS $$
-    SELECT encode(substr(sha256(convert_to(parts::text, 'UTF8')), 1, 16), 'hex')::uuid::text
-    FROM (SELECT reward_own_key_names() || jsonb_build_array(reward_next_attempt_id(key), currency, amount)) AS attempt (parts)
+LANGUAGE plpgsql AS $$
+DECLARE
+    parts pg_catalog.jsonb := reward_own_key_names() || jsonb_build_array(reward_next_attempt_id(key), currency, amount);
+BEGIN
+    RETURN encode(substr(sha256(convert_to(parts::text, 'UTF8')), 1, 16), 'hex')::uuid::text;
+END
 $$;
 
 CREATE OR REPLACE FUNCTION reward_check_payment(e reward_payment_event) RETURNS void
