@@ -130,8 +130,7 @@ final class Jdbc {
         return rows;
     }
 
-    static <C extends Enum<C>> C constant(Class<C> type, ResultSet row, String column) throws SQLException {
-        String name = row.getString(column);
+    static <C extends Enum<C>> C constant(Class<C> type, String name) {
         return name == null ? null : Enum.valueOf(type, name.toUpperCase(Locale.ROOT));
     }
 }

@@ -55,13 +55,14 @@ final class JsonObject {
 
     private void appendString(String text) {
         members.append('"');
-        for (char character : text.toCharArray()) {
-            if (character < ' ' || character == '"' || character == '\\') {
-                members.append("\\u%04x".formatted((int) character));
-            } else {
-                members.append(character);
+        char[] characters = text.toCharArray();
+        int copied = 0;
+        for (int i = 0; i < characters.length; i++) {
+            if (characters[i] < ' ' || characters[i] == '"' || characters[i] == '\\') {
+                members.append(text.substring(copied, i)).append("\\u%04x".formatted((int) characters[i]));
+                copied = i + 1;
             }
         }
-        members.append('"');
+        members.append(text.substring(copied)).append('"');
     }
 }

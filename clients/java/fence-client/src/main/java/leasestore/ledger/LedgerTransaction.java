@@ -302,7 +302,7 @@ public final class LedgerTransaction {
         return callLedger(() -> JsonCalls.get(this::read, subject));
     }
 
-    Document runReversal(Reversal<?> call) {
+    Refund runReversal(Reversal<?> call) {
         return callWallet(call, () -> call.run(this::call, database.maxBlocked()));
     }
 

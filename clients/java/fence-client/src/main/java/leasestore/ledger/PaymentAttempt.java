@@ -34,7 +34,7 @@ public record PaymentAttempt(String attemptId, String order, String kind, String
             return null;
         }
         return new PaymentAttempt(row.getString("attempt_id"), row.getString("order_id"), row.getString("kind"),
-            row.getString("currency"), row.getLong("amount"), Jdbc.constant(PaymentOutcome.class, row, "state"),
+            row.getString("currency"), row.getLong("amount"), Jdbc.constant(PaymentOutcome.class, row.getString("state")),
             row.getString("gateway"), row.getString("reference"), row.getString("data"), row.getString("note"),
             Duration.ofMillis(row.getLong("age_ms")), row.getString("resource"));
     }

@@ -6,18 +6,18 @@ import java.util.function.Function;
 import java.util.function.Supplier;
 
 /** A void, a partial refund or a retry: a call that takes something back, needs no lease, and is safe to repeat. Its text names it in errors. */
-record Reversal<T>(String call, JsonCalls.Subject subject, Map<String, String> fields, Function<Document, T> convert) {
-    <E extends Exception> Document run(Call.Runner<E> runner, Duration lockWait) throws E {
+record Reversal<T>(String call, JsonCalls.Subject subject, Map<String, String> fields, Function<Refund, T> convert) {
+    <E extends Exception> Refund run(Call.Runner<E> runner, Duration lockWait) throws E {
         JsonObject request = subject.request(call).put("wait", lockWait.toMillis() + " ms");
         fields.forEach(request::put);
-        return runner.run(Document.ofRefund(request)).get(0);
+        return JsonCalls.refund(runner, request);
     }
 
     /** Makes the call, and reports it. */
-    T measure(Metrics metrics, Supplier<Document> send) {
-        Document result = metrics.measure(call, json -> json.text("outcome"), send::get);
+    T measure(Metrics metrics, Supplier<Refund> send) {
+        Refund result = metrics.measure(call, Refund::outcome, send::get);
         if (result.delivery() == Delivery.DEAD_LETTER) {
-            metrics.leftOwed(this, result.amounts("owed"), result.text("problem"));
+            metrics.leftOwed(this, result.owed(), result.problem());
         }
         return convert.apply(result);
     }

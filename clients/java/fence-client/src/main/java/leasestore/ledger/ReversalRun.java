@@ -19,9 +19,9 @@ final class ReversalRun {
         this.call = call;
     }
 
-    Document run() {
+    Refund run() {
         try {
-            Optional<Document> result = send(FIRST_WAIT);
+            Optional<Refund> result = send(FIRST_WAIT);
             long deadline = System.nanoTime() + database.maxBlocked().toNanos();
             while (result.isEmpty()) {
                 Thread.sleep(Lanes.RETRY_PAUSE_MS);
@@ -34,7 +34,7 @@ final class ReversalRun {
     }
 
     /** Returns nothing if it was blocked. */
-    private Optional<Document> send(Duration wait) {
+    private Optional<Refund> send(Duration wait) {
         try (var connection = new Autocommit(database)) {
             return Optional.of(call.run(connection, wait));
         } catch (SQLException error) {

@@ -1,5 +1,6 @@
 package leasestore.ledger;
 
+import java.sql.Array;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.util.Collections;
@@ -56,27 +57,30 @@ final class RewardCalls {
         if (row.getString("outcome").equals("refused")) {
             throw refusal(row);
         }
-        var grant = new GrantResult(Jdbc.constant(GrantResult.Outcome.class, row, "outcome"), row.getObject("claim_id", Long.class),
-            Jdbc.constant(Delivery.class, row, "delivery"), amounts(row, "balances"), request.fenced);
-        return new RequestResult(grant, request.hasOrderedCost ? amounts(row, "split") : Map.of());
+        var grant = new GrantResult(Jdbc.constant(GrantResult.Outcome.class, row.getString("outcome")), row.getObject("claim_id", Long.class),
+            Jdbc.constant(Delivery.class, row.getString("delivery")), amounts(row.getArray("balances")), request.fenced);
+        return new RequestResult(grant, request.hasOrderedCost ? amounts(row.getArray("split")) : Map.of());
     }
 
-    /** Selects a JSON object as an array of keys and values, which {@link #map} reads. */
-    private static String pairs(String column) {
+    /** Selects a JSON object as an array of keys and values, which {@link #map} reads. An empty one is null, which the driver reads faster. */
+    static String pairs(String column) {
         return pairs(column, column);
     }
 
     private static String pairs(String object, String column) {
-        return "ARRAY(SELECT ARRAY[key, value] FROM jsonb_each_text(" + object + ")) AS " + column;
+        return "nullif(ARRAY(SELECT ARRAY[key, value] FROM jsonb_each_text(" + object + ")), '{}') AS " + column;
     }
 
-    private static Map<String, Long> amounts(ResultSet row, String column) throws SQLException {
-        return map((Object[]) row.getArray(column).getArray(), Long::valueOf);
+    static Map<String, Long> amounts(Array pairs) throws SQLException {
+        return map(pairs, Long::valueOf);
     }
 
-    static <V> Map<String, V> map(Object[] pairs, Function<String, V> parse) {
+    static <V> Map<String, V> map(Array pairs, Function<String, V> parse) throws SQLException {
+        if (pairs == null) {
+            return Collections.emptyMap();
+        }
         var map = new TreeMap<String, V>();
-        for (Object element : pairs) {
+        for (Object element : (Object[]) pairs.getArray()) {
             var pair = (String[]) element;
             map.put(pair[0], parse.apply(pair[1]));
         }
