@@ -27,7 +27,8 @@ ALL_CALLS = ["acquire", *LEDGER_CALLS, "payment"]
 # The first three clients share Rust's lease client, and only sqlx has a checkout.
 CALLS = {"sled": LEDGER_CALLS, "postgres": LEDGER_CALLS} | dict.fromkeys(["sqlx", "node", "java"], ALL_CALLS)
 # These only interpret, because a compiler works at arbitrary times. Their heaps are touched at the start.
-NODE_OPTIONS = ["--max-opt=0", "--single-threaded", "--max-semi-space-size=1"]
+# V8 would otherwise move whole pages of its young heap to the old one, and replace them with untouched pages.
+NODE_OPTIONS = ["--max-opt=0", "--single-threaded", "--max-semi-space-size=1", "--no-page-promotion"]
 JAVA_OPTIONS = ["-Xint", "-XX:+UseSerialGC", "-Xms64m", "-Xmx64m", "-XX:+AlwaysPreTouch"]
 PAUSE_S = 0.005
 
