@@ -28,8 +28,8 @@ test_privileges() {
     diff <(dump new --schema-only) <(dump migrated --schema-only)
     expect "permission denied" sql new --username service --command "TABLE ledger_history"
 
-    for name in 0.2.0 0.3.0 0.4.0 0.5.0 0.6.0 0.7.0 0.8.0 0.9.0; do upgrade_with_grants "$name"; done
-    for name in 0.4.0 0.5.0 0.6.0 0.7.0 0.8.0 0.9.0; do
+    for name in 0.2.0 0.3.0 0.4.0 0.5.0 0.6.0 0.7.0 0.8.0 0.9.0 0.10.0; do upgrade_with_grants "$name"; done
+    for name in 0.4.0 0.5.0 0.6.0 0.7.0 0.8.0 0.9.0 0.10.0; do
         expect applied sql "granted-$name" --username service \
             --command "SELECT outcome FROM ledger_grant(101, 'gift', '{\"gold\": 5}', 'lock:101', 7)"
         expect '"items": {"gold": "5"}' sql "granted-$name" --username service \
@@ -55,7 +55,7 @@ upgrade_with_grants() {
     sql "$database" --single-transaction --file "$DATA/$1/postgres.sql" \
         --command "REVOKE ALL ON ALL FUNCTIONS IN SCHEMA public FROM PUBLIC" \
         --command "GRANT ALL ON ALL FUNCTIONS IN SCHEMA public TO service" >/dev/null
-    [[ $1 < 0.4.0 ]] || sql "$database" --command "GRANT ALL ON wallet TO service"
+    [[ $1 == 0.[23].0 ]] || sql "$database" --command "GRANT ALL ON wallet TO service"
     before=$(dump "$database" --schema-only | grep '^GRANT' | sort)
     expect "is at migration" sql "$database" --file "$SCHEMA"
     after=$(pg_dump --schema-only "$database" | sort)

@@ -34,7 +34,7 @@ test_versions() {
     echo "a changed function reaches a ledger that was up to date, and an older installer leaves it"
 
     sed 's/^ *is_new := installed = 0 .*/RAISE '"'dated at %;'"', installed;/' "$SCHEMA" >"$work/dating.sql"
-    for start in 0.2.0:7 0.3.0:9 0.4.0:12 0.5.0:14 0.6.0:15 0.7.0:18 0.8.0:19 0.9.0:23; do
+    for start in 0.2.0:7 0.3.0:9 0.4.0:12 0.5.0:14 0.6.0:15 0.7.0:18 0.8.0:19 0.9.0:23 0.10.0:29; do
         version=${start#*:} start=${start%:*}
         createdb "release-$start"
         sql "release-$start" --single-transaction --file "$DATA/$start/postgres.sql" >/dev/null

@@ -1,5 +1,5 @@
 //! Data written by releases 0.2.0 (`564680c`), 0.3.0 (`6750c7f8`), 0.4.0 (`17620861`), 0.5.0 (`71ea69cd`),
-//! 0.6.0 (`5ef9e05f`), 0.7.0 (`234d8572`), 0.8.0 (`5a9de869`) and 0.9.0 opens whole.
+//! 0.6.0 (`5ef9e05f`), 0.7.0 (`234d8572`), 0.8.0 (`5a9de869`), 0.9.0 (`b67d7022`) and 0.10.0 opens whole.
 //!
 //! `tests/data/generate` wrote the same keys under the prefix `snapshot:` before the node's snapshot, and under
 //! `log:` after it. It then took the backup and killed the node.
@@ -18,7 +18,7 @@ struct Release {
     formatted: u64,
 }
 
-const RELEASES: [Release; 8] = [
+const RELEASES: [Release; 9] = [
     Release {
         version: "0.2.0",
         prefixes: [("snapshot", 128_428_640_301_065), ("log", 128_428_640_301_119)],
@@ -73,6 +73,13 @@ const RELEASES: [Release; 8] = [
         prefixes: [("snapshot", 131_015_562_727_433), ("log", 131_015_562_727_481)],
         last_token: 131_015_562_727_489,
         cluster_id: Some("427133afa15ec249"),
+        formatted: 123_456_789_012_345,
+    },
+    Release {
+        version: "0.10.0",
+        prefixes: [("snapshot", 132_231_291_097_097), ("log", 132_231_291_097_152)],
+        last_token: 132_231_291_097_160,
+        cluster_id: Some("3eceab275d46ad6b"),
         formatted: 123_456_789_012_345,
     },
 ];

@@ -62,14 +62,14 @@ fn assert_names_the_choices(error: &str) {
 }
 
 #[track_caller]
-fn assert_refuses_entries(store: &str) {
+pub(crate) fn assert_refuses_entries(store: &str) {
     let exit = claim(store, "200", "gift", "5");
     fails(&exit, 1, NOBODY);
     assert_names_the_choices(&exit.stderr);
 }
 
 #[track_caller]
-fn assert_uses_outbox(store: &str) {
+pub(crate) fn assert_uses_outbox(store: &str) {
     done(&run(store, &["settings"]), "outbox = on");
     done(&claim(store, "200", "gift", "5"), "applied");
     done(&run(store, &["get", "42", "gift"]), "pending");

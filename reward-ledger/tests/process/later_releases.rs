@@ -1,5 +1,5 @@
 //! Ledgers, exports and a PostgreSQL kit written by releases 0.2.0 (`564680c`), 0.3.0 (`6750c7f8`), 0.4.0 (`17620861`),
-//! 0.5.0 (`71ea69cd`), 0.6.0 (`5ef9e05f`), 0.7.0 (`234d8572`), 0.8.0 (`5a9de869`) and 0.9.0 open whole.
+//! 0.5.0 (`71ea69cd`), 0.6.0 (`5ef9e05f`), 0.7.0 (`234d8572`), 0.8.0 (`5a9de869`), 0.9.0 (`b67d7022`) and 0.10.0 open whole.
 //!
 //! The `generate` scripts in `tests/data` list their contents. `scripts/compat data` opens the MariaDB kit's dump.
 
@@ -17,8 +17,8 @@ use crate::spellings::{claim, is_refused_for, pay, post};
 use crate::stores::import_each;
 use crate::{database, done, refused};
 
-pub(crate) const RELEASES: [&str; 8] = [
-    "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0",
+pub(crate) const RELEASES: [&str; 9] = [
+    "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0",
 ];
 /// The export of the ledger that also has the rows of `calls.sql`.
 const WITH_SQL_CALLS: &str = "0.3.0/postgres.jsonl";
@@ -26,9 +26,9 @@ const WITH_SQL_CALLS: &str = "0.3.0/postgres.jsonl";
 const WITH_WALLET: &str = "0.4.0/postgres.jsonl";
 /// The releases whose PostgreSQL ledger also has spends, an opening balance and a guard, and that have a sled ledger with
 /// balances.
-const SINCE_SPENDS: [&str; 5] = ["0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0"];
+const SINCE_SPENDS: [&str; 6] = ["0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0"];
 /// The releases whose wallet function also took a partial refund.
-const SINCE_PARTS: [&str; 2] = ["0.8.0", "0.9.0"];
+const SINCE_PARTS: [&str; 3] = ["0.8.0", "0.9.0", "0.10.0"];
 /// The PostgreSQL ledger from `generate-kept-balances`, without the file extension.
 const WITH_KEPT_BALANCES: &str = "0.7.0/kept-balances";
 
@@ -225,7 +225,7 @@ fn recover_killed(release: &str, name: &str, audit: &str) -> (TempDir, Serving) 
 
 #[test]
 fn a_killed_sled_ledger_opens_with_the_commits_of_its_journal() {
-    for release in ["0.6.0", "0.7.0", "0.8.0", "0.9.0"] {
+    for release in ["0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0"] {
         assert_journal_is_replayed(release);
     }
 }

@@ -35,6 +35,7 @@ mod program;
 mod proxies;
 mod publishing;
 mod reconciling;
+mod released_settings;
 mod released_shop;
 mod remote;
 mod repair;

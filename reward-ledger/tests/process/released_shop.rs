@@ -10,7 +10,8 @@ use crate::program::{Serving, run};
 use crate::spellings::post;
 use crate::stores::import_each;
 
-const RELEASES: [&str; 2] = ["0.8.0", "0.9.0"];
+const RELEASES: [&str; 3] = ["0.8.0", "0.9.0", "0.10.0"];
+const SINCE_OWED_PARTS: [&str; 2] = ["0.9.0", "0.10.0"];
 
 fn assert_refunds_continue(service: &Serving) {
     let refund = |key: &str, refunded: u32| {
@@ -90,27 +91,30 @@ async fn a_shop_on_postgres_opens_whole() {
     }
 }
 
+/// The exports that each release wrote of the ledger `name` on each store.
+fn exports_of(name: &str, releases: &[&str]) -> Vec<String> {
+    let of_release = |release| ["sled", "postgres"].map(|source| format!("{release}/{name}-{source}.jsonl"));
+    releases.iter().flat_map(of_release).collect()
+}
+
 #[tokio::test]
 async fn the_exports_of_a_shop_import_into_each_store() {
-    let exports = [
-        "0.8.0/shop-sled.jsonl",
-        "0.8.0/shop-postgres.jsonl",
-        "0.9.0/shop-sled.jsonl",
-        "0.9.0/shop-postgres.jsonl",
-    ];
+    let exports = exports_of("shop", &RELEASES);
     import_each(&exports, |store, _| assert_shop_continues(store)).await;
 }
 
 #[test]
 fn owed_refunds_on_sled_open_whole() {
-    let (_dir, store) = unpack("0.9.0/owed-sled.tar.gz");
-    assert_same_export(&store, "0.9.0/owed-sled.jsonl");
-    done(&run(&store, &["audit"]), "500 still owed");
+    for release in SINCE_OWED_PARTS {
+        let (_dir, store) = unpack(&format!("{release}/owed-sled.tar.gz"));
+        assert_same_export(&store, &format!("{release}/owed-sled.jsonl"));
+        done(&run(&store, &["audit"]), "500 still owed");
+    }
 }
 
 #[tokio::test]
 async fn the_exports_of_owed_refunds_import_into_each_store() {
-    let exports = ["0.9.0/owed-sled.jsonl", "0.9.0/owed-postgres.jsonl"];
+    let exports = exports_of("owed", &SINCE_OWED_PARTS);
     import_each(&exports, |store, _| {
         done(&run(store, &["audit"]), "500 still owed")
     })
@@ -120,12 +124,14 @@ async fn the_exports_of_owed_refunds_import_into_each_store() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn owed_refunds_on_postgres_are_collected() {
-    let store = upgraded_dump("0.9.0/owed-postgres").await;
-    let owed = execute(&store, "SELECT amount FROM ledger.ledger_owed()").await;
-    assert_eq!(owed.unwrap(), ["-150", "-350"]);
-    let grant = r#"SELECT ledger.ledger_grant(1, 'quest', '{"gold": 1000}', 'lock:1', 7)"#;
-    execute(&store, grant).await.unwrap();
-    done(&run(&store, &["outbox", "retry", "--all"]), "credited");
-    let gold = execute(&store, "SELECT balance FROM wallet WHERE item = 'gold'").await;
-    assert_eq!(gold.unwrap(), ["600"]);
+    for release in SINCE_OWED_PARTS {
+        let store = upgraded_dump(&format!("{release}/owed-postgres")).await;
+        let owed = execute(&store, "SELECT amount FROM ledger.ledger_owed()").await;
+        assert_eq!(owed.unwrap(), ["-150", "-350"], "{release}");
+        let grant = r#"SELECT ledger.ledger_grant(1, 'quest', '{"gold": 1000}', 'lock:1', 7)"#;
+        execute(&store, grant).await.unwrap();
+        done(&run(&store, &["outbox", "retry", "--all"]), "credited");
+        let gold = execute(&store, "SELECT balance FROM wallet WHERE item = 'gold'").await;
+        assert_eq!(gold.unwrap(), ["600"], "{release}");
+    }
 }
