@@ -77,9 +77,9 @@ const RELEASES: [Release; 9] = [
     },
     Release {
         version: "0.10.0",
-        prefixes: [("snapshot", 132_231_291_097_097), ("log", 132_231_291_097_152)],
-        last_token: 132_231_291_097_160,
-        cluster_id: Some("3eceab275d46ad6b"),
+        prefixes: [("snapshot", 132_246_225_272_841), ("log", 132_246_225_272_889)],
+        last_token: 132_246_225_272_897,
+        cluster_id: Some("724b763f06c31e99"),
         formatted: 123_456_789_012_345,
     },
 ];
