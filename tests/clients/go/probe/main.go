@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"fmt"
-	"log"
 	"net"
 	"os"
 	"strings"
@@ -37,10 +36,7 @@ func main() {
 		DialerRetries:    1,
 		MaxRetries:       -1,
 	})
-	lock, err := redislock.Obtain(ctx, client, "probe:"+rand.Text(), ttl, nil)
-	if err != nil {
-		log.Fatal(err)
-	}
+	lock := obtain(ctx, client)
 	for ; ; time.Sleep(100 * time.Millisecond) {
 		if err := lock.Refresh(ctx, ttl, nil); err != nil {
 			fmt.Println("error", err)
@@ -49,5 +45,16 @@ func main() {
 		} else {
 			fmt.Println("ok", token)
 		}
+	}
+}
+
+// obtain repeats, because all probes start at once, and a dial can then exceed its timeout.
+func obtain(ctx context.Context, client *redis.Client) *redislock.Lock {
+	for ; ; time.Sleep(100 * time.Millisecond) {
+		lock, err := redislock.Obtain(ctx, client, "probe:"+rand.Text(), ttl, nil)
+		if err == nil {
+			return lock
+		}
+		fmt.Println("error", err)
 	}
 }
