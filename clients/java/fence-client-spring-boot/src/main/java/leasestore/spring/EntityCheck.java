@@ -72,7 +72,8 @@ public final class EntityCheck implements Integrator {
 
     static IllegalStateException refusal(EntityEntry entry, Lease lease) {
         return new IllegalStateException(("an entity of type %s was not read under the lease %s, so saving it could overwrite the previous holder's update."
-            + " Read it inside the leased method or the fenced transaction, on the same thread, or give it a @Version. If the lease does not protect it, %s")
+            + " Read it inside the leased method or the fenced transaction, on the same thread, and change the object that you have read."
+            + " If you save an earlier copy, give it a @Version. If the lease does not protect it, %s")
             .formatted(entry.getEntityName(), String.join(", ", lease.names()), EntityReads.WAIVER));
     }
 
