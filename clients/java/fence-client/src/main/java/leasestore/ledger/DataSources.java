@@ -1,5 +1,6 @@
 package leasestore.ledger;
 
+import java.lang.reflect.Method;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.Map;
@@ -15,6 +16,9 @@ final class DataSources {
     private static final Class<?> DELEGATING = load("org.springframework.jdbc.datasource.DelegatingDataSource");
     private static final Class<?> LENDING = load("org.springframework.jdbc.datasource.TransactionAwareDataSourceProxy");
     private static final Class<?> LAZY = load("org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy");
+    /** The getters of HikariCP that every call uses. A search for one compares the names of over a hundred methods. */
+    private static final Method HIKARI_AUTOCOMMIT = hikariGetter("isAutoCommit");
+    private static final Method HIKARI_SCHEMA = hikariGetter("getSchema");
 
     private DataSources() {}
 
@@ -53,8 +57,8 @@ final class DataSources {
     /** With autocommit off, HikariCP sets a connection's schema in a transaction that it leaves open. The first rollback undoes that. */
     static boolean canLoseSchema(DataSource source) {
         try {
-            Object pool = HIKARI_CLASS != null && source.isWrapperFor(HIKARI_CLASS) ? source.unwrap(HIKARI_CLASS) : null;
-            return pool != null && !(boolean) get(pool, "isAutoCommit") && get(pool, "getSchema") != null;
+            Object pool = HIKARI_SCHEMA != null && source.isWrapperFor(HIKARI_CLASS) ? source.unwrap(HIKARI_CLASS) : null;
+            return pool != null && !(boolean) HIKARI_AUTOCOMMIT.invoke(pool) && HIKARI_SCHEMA.invoke(pool) != null;
         } catch (ReflectiveOperationException | SQLException | RuntimeException unknownWrapper) {
             return false;
         }
@@ -108,6 +112,15 @@ final class DataSources {
         try {
             return Class.forName(name, false, DataSources.class.getClassLoader());
         } catch (ClassNotFoundException absent) {
+            return null;
+        }
+    }
+
+    /** Returns null without HikariCP, or if its version lacks the getter. */
+    private static Method hikariGetter(String name) {
+        try {
+            return HIKARI_CLASS == null ? null : HIKARI_CLASS.getMethod(name);
+        } catch (NoSuchMethodException | LinkageError unknownVersion) {
             return null;
         }
     }
