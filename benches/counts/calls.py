@@ -30,6 +30,12 @@ CALLS = {"sled": LEDGER_CALLS, "postgres": LEDGER_CALLS} | dict.fromkeys(["sqlx"
 # V8 would otherwise move whole pages of its young heap to the old one, and replace them with untouched pages.
 NODE_OPTIONS = ["--max-opt=0", "--single-threaded", "--max-semi-space-size=1", "--no-page-promotion"]
 JAVA_OPTIONS = ["-Xint", "-XX:+UseSerialGC", "-Xms64m", "-Xmx64m", "-XX:+AlwaysPreTouch"]
+# HikariCP checks a connection that has been idle for this long. Callgrind's readings can exceed its default.
+HIKARI_IDLE_TIME_S = 5
+JAVA_PROPERTIES = [
+    f"-Dcom.zaxxer.hikari.aliveBypassWindowMs={HIKARI_IDLE_TIME_S * 1000}",
+    "-Dorg.slf4j.simpleLogger.defaultLogLevel=error",
+]
 PAUSE_S = 0.005
 
 
@@ -37,7 +43,7 @@ def command(client: str, tree: Path, store_port: int, postgres_port: int, direct
     store, database = f"127.0.0.1:{store_port}", f"127.0.0.1:{postgres_port}/rewards"
     rust = [str(tree / "target/counts/counts-worker"), client, store]
     node = ["node", *NODE_OPTIONS, str(ROOT / "target/counts/worker.cjs")]
-    java = ["java", *JAVA_OPTIONS, "-Dorg.slf4j.simpleLogger.defaultLogLevel=error"]
+    java = ["java", *JAVA_OPTIONS, *JAVA_PROPERTIES]
     classpath = (tree / "target/failover/classpath").read_text()
     return {
         "sled": [*rust, directory],

@@ -3,11 +3,12 @@
 import argparse
 import sys
 import tempfile
+import time
 from collections import Counter
 from itertools import pairwise
 from pathlib import Path
 
-from calls import CALLS, Worker, running_worker
+from calls import CALLS, HIKARI_IDLE_TIME_S, Worker, running_worker
 from database import ROOT
 from meters import Callgrind, Meter, Strace
 from servers import Postgres, running_postgres, running_store
@@ -62,6 +63,8 @@ def measure_client(meter: Meter, postgres: Postgres, client: str, tree: Path) ->
         # After a session has checked the schema, glibc keeps more of its memory, which hides page faults.
         worker.call("grant")
         postgres.end_sessions()
+        # A pool must notice that its connections have ended.
+        time.sleep(HIKARI_IDLE_TIME_S + 1 if client == "java" else 1)
         counts: Counts = {}
         for call in CALLS[client]:
             for _ in range(WARM_UP_CALLS):
@@ -69,7 +72,10 @@ def measure_client(meter: Meter, postgres: Postgres, client: str, tree: Path) ->
             sessions = postgres.sessions()
             # During a longer call, the store would mostly run its timers.
             server = {"store": [store_pid]} if call == "acquire" else {"PostgreSQL": sessions}
-            counts |= measure_call(meter, worker, call, {"client": [worker.process.pid]} | server)
+            caller = {"client": [worker.process.pid]}
+            # Callgrind is slow to read. While it reads one process, the timers of another would fire.
+            for pids in [server, caller] if isinstance(meter, Callgrind) else [caller | server]:
+                counts |= measure_call(meter, worker, call, pids)
             assert postgres.sessions() == sessions, "a new session was not counted"
         return counts
 

@@ -73,7 +73,7 @@ class Callgrind:
         return Counter({"instructions": sum(map(int, threads))})
 
     def typical(self, counts: list[int]) -> float:
-        """Calls are slow here, so that timers fall into most of them."""
+        """Calls are slow here, so that timers fall into many of them."""
         return min(counts)
 
     def request(self, pid: int, command: str) -> str:

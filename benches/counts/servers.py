@@ -4,7 +4,6 @@ import os
 import shlex
 import subprocess
 import tempfile
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -51,8 +50,6 @@ class Postgres:
     def end_sessions(self) -> None:
         for pid in self.sessions():
             self.run(f"SELECT pg_terminate_backend({pid}, 60000)")
-        # HikariCP checks only a connection that has been idle for half a second.
-        time.sleep(1)
 
 
 @contextmanager
