@@ -166,7 +166,8 @@ async fn dial(place: &str) -> Result<(TcpStream, SocketAddr)> {
 
 fn authorization(password_file: &Path) -> Result<HeaderValue> {
     let header = format!("Bearer {}", text::read_secret(password_file)?);
-    HeaderValue::try_from(header).context("the password has control characters, which HTTP cannot carry")
+    HeaderValue::from_bytes(header.as_bytes())
+        .context("the password has control characters, which HTTP cannot carry")
 }
 
 impl Answer {
@@ -190,4 +191,17 @@ pub(crate) fn unexpected_response(at: &str) -> Error {
     anyhow!(
         "unexpected response from {at}; check that it is the admin port of a compatible lease-store, and whether it needs https://"
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_password_beyond_ascii_is_sent_as_utf8() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "비밀번호\n").unwrap();
+        let header = authorization(file.path()).unwrap();
+        assert_eq!(header.as_bytes(), "Bearer 비밀번호".as_bytes());
+    }
 }

@@ -31,7 +31,8 @@ pub(super) async fn connect(
         builder = builder.ca_pem(file.value);
     }
     let mut headers = HeaderMap::new();
-    headers.insert(OPERATOR_HEADER, HeaderValue::try_from(super::operator::name())?);
+    let operator = super::operator::name();
+    headers.insert(OPERATOR_HEADER, HeaderValue::from_bytes(operator.as_bytes())?);
     headers.insert(
         ACCEPT,
         HeaderValue::from_static("application/jsonl, application/json"),

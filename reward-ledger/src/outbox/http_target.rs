@@ -175,7 +175,20 @@ pub(crate) fn parse_header(name: &str, value: &str) -> Result<(HeaderName, Heade
     if RESERVED_HEADERS.contains(&name.as_str()) {
         return Err(format!("the publisher sets {name} itself; remove it"));
     }
-    let mut value = HeaderValue::try_from(value).map_err(|_| "the value contains control characters")?;
+    let mut value =
+        HeaderValue::from_bytes(value.as_bytes()).map_err(|_| "the value contains control characters")?;
     value.set_sensitive(true);
     Ok((name, value))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_header_beyond_ascii_is_sent_as_utf8() {
+        let (_, value) = parse_header("x-shop", "상점").unwrap();
+        assert_eq!(value.as_bytes(), "상점".as_bytes());
+        assert!(parse_header("x-shop", "a\nb").is_err());
+    }
 }

@@ -215,7 +215,7 @@ impl RemoteLedgerBuilder {
 
         let mut headers = HeaderMap::new();
         if let Some(token) = &self.token {
-            let value = HeaderValue::try_from(format!("Bearer {token}"));
+            let value = HeaderValue::from_bytes(format!("Bearer {token}").as_bytes());
             let mut value = value.map_err(|_| invalid("the bearer token contains a control character"))?;
             value.set_sensitive(true);
             headers.insert(AUTHORIZATION, value);
