@@ -286,13 +286,13 @@ async fn it_needs_the_token_and_checks_the_certificate() {
     let tokens = |token: &str| crate::BearerTokens::new(vec![token.to_owned()]);
     let access = Access::Roles {
         operator: tokens("the operator's"),
-        application: tokens("secret"),
+        application: tokens("secret-비밀"),
     };
     let tls = lease_tls::Server::open(&identity.unwrap()).unwrap();
     let service = Service::bind_tls(open(), ([127, 0, 0, 1], 0).into(), access, tls);
     let address = service.await.unwrap().spawn();
 
-    let builder = || RemoteLedger::builder(format!("https://{address}")).bearer_token("secret\r\n");
+    let builder = || RemoteLedger::builder(format!("https://{address}")).bearer_token("secret-비밀\r\n");
     let trusting = || builder().ca_pem(issuer.certificate());
     for (wrong, cause) in [
         (builder(), "certificate"),

@@ -1,5 +1,8 @@
 //! "What did we sell, refund and give away in December, and does it match the store's report?"
 
+use reward_ledger::storage::Clock as _;
+use reward_ledger::testing::SystemClock;
+
 use super::december::on_each_december;
 use super::{csv_rows, fails};
 use crate::done;
@@ -203,41 +206,88 @@ async fn an_earlier_partial_refund_does_not_hide_a_lost_one() {
     .await;
 }
 
+/// Sells to one player, under source keys that start with the player's id.
+struct Shop<'a> {
+    player: &'a str,
+    run: &'a dyn Fn(&str) -> Exit,
+}
+
+impl Shop<'_> {
+    fn grant(&self, key: &str) {
+        let words = format!("{} --source-key {}:{key}", gold(self.player, key), self.player);
+        done(&(self.run)(&words), "applied");
+    }
+
+    fn void(&self, key: &str, share: &str) {
+        let words = format!("void --source-key {}:{key}{share} --reason refund", self.player);
+        done(&(self.run)(&words), "took back");
+    }
+
+    fn differences(&self, period: &str, rows: &str) -> Vec<String> {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, format!("source_key,type\n{rows}")).unwrap();
+        first_cells(&(self.run)(&format!(
+            "reconcile {} --csv {period} --key-prefix {}: --reinstated undone",
+            file.path().display(),
+            self.player
+        )))
+    }
+}
+
 #[tokio::test]
 async fn a_purchase_that_was_granted_again_must_have_paid_once() {
     with_balances(|player, run| {
-        let grant = |key: &str| {
-            let words = format!("{} --source-key {player}:{key}", gold(player, key));
-            done(&run(&words), "applied");
-        };
-        let void = |key: &str, share: &str| {
-            let words = format!("void --source-key {player}:{key}{share} --reason refund");
-            done(&run(&words), "took back");
-        };
-        let mut rows = "source_key,type\ntwice,sale\n".to_owned();
+        let shop = Shop { player, run };
+        let mut rows = "twice,sale\n".to_owned();
         for key in ["twice", "part", "lost", "right"] {
-            grant(key);
-            grant(&format!("{key}:v2"));
+            shop.grant(key);
+            shop.grant(&format!("{key}:v2"));
         }
-        void("part", " --refunded 1 --price 2");
+        shop.void("part", " --refunded 1 --price 2");
         for key in ["lost", "lost:v2", "right"] {
-            void(key, "");
+            shop.void(key, "");
         }
         for key in ["part", "lost", "right"] {
             rows.extend(["sale", "refund", "undone"].map(|kind| format!("{key},{kind}\n")));
         }
-        let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(&file, rows).unwrap();
-        let exit = run(&format!(
-            "reconcile {} --csv --from 2020-01 --to 2200-01 --key-prefix {player}: --reinstated undone",
-            file.path().display()
-        ));
         assert_eq!(
-            first_cells(&exit),
+            shop.differences("--from 2020-01 --to 2200-01", &rows),
             [
                 format!("taken_back_not_refunded {player}:lost:v2"),
                 format!("granted_not_sold {player}:part:v2"),
                 format!("granted_not_sold {player}:twice:v2"),
+            ]
+        );
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_refund_may_follow_the_undoing_of_an_earlier_periods_refund() {
+    with_balances(|player, run| {
+        let shop = Shop { player, run };
+        let mut rows = "again,refund\n".to_owned();
+        for key in ["again", "part", "lost", "missed"] {
+            shop.grant(key);
+            shop.void(key, "");
+            rows.extend([key, ",undone\n"]);
+        }
+        let start = SystemClock.now().get() + 1;
+        while SystemClock.now().get() < start {}
+        for (key, share) in [
+            ("again:v2", ""),
+            ("part:v2", " --refunded 1 --price 2"),
+            ("lost:v2", ""),
+        ] {
+            shop.grant(key);
+            shop.void(key, share);
+        }
+        let period = format!("--from-ms {start} --to-ms {} --tolerance 0s", start + 86_400_000);
+        assert_eq!(
+            shop.differences(&period, &rows),
+            [
+                format!("taken_back_not_refunded {player}:lost:v2"),
+                format!("taken_back_not_refunded {player}:missed"),
             ]
         );
     })
