@@ -6,7 +6,7 @@ use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
 use super::backend::Backend;
-use super::output::{printable, say_progress};
+use super::output::{counted, printable, say_progress};
 use super::settings::PlayerArg;
 use super::{BadArguments, Common, Ended, Failure, Intent, Invocation, each_page};
 use crate::json;
@@ -228,11 +228,11 @@ fn answer(common: &Common, amended: &Amended) -> Result<Ended, Failure> {
 fn in_words(delivery: &Delivery) -> String {
     let progress = &delivery.progress;
     let words = format!(
-        "{} {} {} after {} tries, {}",
+        "{} {} {} after {}, {}",
         delivery.id,
         delivery.idempotency_key(),
         progress.state().name(),
-        progress.tries(),
+        counted(&progress.tries().to_string(), "try", "tries"),
         progress.outcome(),
     );
     match progress.note().as_str() {

@@ -11,7 +11,7 @@ use lease_core::{Fence, FenceToken, LeaseName};
 use serde_json::{Value, json};
 
 use super::other_ledgers::OtherLedgerArgs;
-use super::output::{list, printable, progress_every, say_progress, say_warning, text};
+use super::output::{counted, list, printable, progress_every, say_progress, say_warning, text};
 use super::sheet::SheetArgs;
 use super::{BadArguments, Common, Ended, Failure, Intent, of_file};
 use crate::json::PayoutSummary;
@@ -196,7 +196,8 @@ fn report(payout: &Payout, args: &PayoutArgs, common: &Common) -> Result<Ended, 
     let line = |total: &Value| {
         let [result, amount, item, rows] =
             ["result", "amount", "item", "rows"].map(|field| text(total, field));
-        format!("\n{result}: {amount} {} in {rows} rows", printable(item))
+        let rows = counted(rows, "row", "rows");
+        format!("\n{result}: {amount} {} in {rows}", printable(item))
     };
     let new = payout.new_players();
     let heading = match args.dry_run {
@@ -208,9 +209,9 @@ fn report(payout: &Payout, args: &PayoutArgs, common: &Common) -> Result<Ended, 
         count => format!(", {count} of them new"),
     };
     let words = format!(
-        "{heading}{} rows for {} players{of_them}{}",
-        text(&summary, "rows"),
-        text(&summary, "players"),
+        "{heading}{} for {}{of_them}{}",
+        counted(text(&summary, "rows"), "row", "rows"),
+        counted(text(&summary, "players"), "player", "players"),
         String::from_iter(list(&summary, "totals").map(line)),
     );
     common.say(&words, summary)?;

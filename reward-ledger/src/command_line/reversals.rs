@@ -7,7 +7,7 @@ use futures_util::{StreamExt as _, stream};
 use serde_json::Value;
 
 use super::backend::Backend;
-use super::output::{printable, say_progress, say_warning, text};
+use super::output::{counted, printable, say_progress, say_warning, text};
 use super::support::Filter;
 use super::{BadArguments, Common, Ended, Failure, Intent, each_page};
 use crate::clock::{Clock as _, SystemClock};
@@ -181,7 +181,8 @@ impl Listing {
 
     async fn finish(self, ledger: &Backend) -> Ended {
         for ((outcome, item), (claims, amount)) in &self.totals {
-            say_progress(&format!("total {outcome}: {amount} {item} in {claims} claims"));
+            let claims = counted(&claims.to_string(), "claim", "claims");
+            say_progress(&format!("total {outcome}: {amount} {item} in {claims}"));
         }
         // The reversals are done, so this must not change the exit code.
         if let Err(error) = self.say_debts(ledger).await {

@@ -96,7 +96,7 @@ async fn an_item_that_the_ledger_has_never_had_needs_its_name() {
             "--expect-total 10 --new-item GOLD",
         ] {
             let exit = target.pay(options, rows);
-            refused(&exit, "new-item: 5 Gold in 1 rows\nunpaid: 5 gold");
+            refused(&exit, "new-item: 5 Gold in 1 row\nunpaid: 5 gold");
             fails(
                 &exit,
                 3,
@@ -169,7 +169,7 @@ async fn a_workbook_with_a_column_for_each_item_is_paid_in_one_run() {
         fails(&pay("--sheet Accounts"), 1, "cell B3: player_id 1001: is a number");
         for (options, result) in [("--dry-run", "unpaid"), ("", "applied"), ("", "replayed")] {
             let totals = format!(
-                "{result}: 20 gems in 1 rows\n{result}: 13500 gold in 2 rows\nzero: 0 gems in 2 rows\nzero: 0 gold in 1 rows"
+                "{result}: 20 gems in 1 row\n{result}: 13500 gold in 2 rows\nzero: 0 gems in 2 rows\nzero: 0 gold in 1 row"
             );
             done(&pay(&format!("--sheet Steam {options}")), &totals);
         }
@@ -244,10 +244,10 @@ async fn a_paid_row_that_is_corrected_to_zero_is_a_conflict_until_it_is_voided()
     on_each_target(|target| {
         target.seed("1,welcome,gold,1\n2,s34,gold,200");
         let corrected = || target.pay("--expect-total 200", "1,s34,gold,200\n2,s34,gold,0");
-        refused(&corrected(), "conflict: 0 gold in 1 rows\nunpaid: 200 gold");
+        refused(&corrected(), "conflict: 0 gold in 1 row\nunpaid: 200 gold");
         done(&target.run("totals 1"), "1 gold (1 granted");
         done(&target.run("void 2 s34 --reason mistake"), "reversed");
-        done(&corrected(), "applied: 200 gold in 1 rows\nzero: 0 gold");
+        done(&corrected(), "applied: 200 gold in 1 row\nzero: 0 gold");
     })
     .await;
 }

@@ -106,7 +106,7 @@ async fn a_bulk_reversal_passes_over_a_player_who_cannot_pay_the_rest() {
     let exit = run(&store, "reverse --event pack --reason mistake");
     refused(&exit, "still owed: claim 1");
     assert!(
-        exit.stderr.contains("total still owed: 495 gold in 1 claims"),
+        exit.stderr.contains("total still owed: 495 gold in 1 claim"),
         "{exit:#?}"
     );
     assert_gold(&store, "195", "495").await;

@@ -188,7 +188,7 @@ async fn a_bundle_is_paid_whole_or_not_at_all() {
     for options in ["--dry-run", ""] {
         for store in &stores {
             let exit = with_file(store, &format!("{words} {options}"), ranking);
-            refused(&exit, "rejected: 20 gems in 1 rows\nrejected: 990 gold in 1 rows");
+            refused(&exit, "rejected: 20 gems in 1 row\nrejected: 990 gold in 1 row");
         }
     }
     assert_eq!(sql(&store, BALANCES).await, ["1 520", "3 5"]);

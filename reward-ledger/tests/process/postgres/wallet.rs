@@ -33,7 +33,7 @@ async fn a_payout_passes_over_a_rejected_player_and_a_rerun_completes_it() {
     let service = Service::start(&store, "");
     for store in [&format!("http://{}", service.http.address), &store] {
         let exit = pay_all(store);
-        refused(&exit, "rejected: 1 gold in 1 rows");
+        refused(&exit, "rejected: 1 gold in 1 row");
         assert!(
             exit.stderr.contains("of player 1: the wallet function") && exit.stderr.contains("banned"),
             "{exit:#?}"

@@ -84,7 +84,7 @@ async fn reverse_reports_the_rest_of_a_purchase_and_the_debt() {
             ));
             done(&exit, "only the 350 that partial refunds had left");
             fails(&exit, 0, "total left in bundle: 7 gems");
-            fails(&exit, 0, &format!("total {outcome}: 350 gold in 1 claims"));
+            fails(&exit, 0, &format!("total {outcome}: 350 gold in 1 claim"));
             fails(&exit, 0, &format!("\n{debt}: player {player} with -300 gold"));
         }
     })
