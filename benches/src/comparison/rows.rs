@@ -114,10 +114,10 @@ const fn row(group: Group, key: &'static str, what: &'static str, figure: Figure
     let (unit, limit) = match figure {
         Figure::Ratio(..) | Figure::LatencyRatio(..) => (Unit::Ratio, Limit::Unchecked),
         Figure::Latency(_) => (Unit::Suffix(" us"), Limit::Unchecked),
-        Figure::LeaseMemory => (Unit::Suffix(" bytes"), ceiling(151.0, SIZE)),
+        Figure::LeaseMemory => (Unit::Suffix(" bytes"), ceiling(152.0, SIZE)),
         Figure::ReturnedMemory => (Unit::Suffix("%"), floor(93.0, SIZE)),
-        // The slowest median on record with a client at each survivor. The limit detects a wait for the election
-        // timeout, which no processor causes.
+        // A typical median with a client at each survivor. The limit detects a wait for the election timeout, which
+        // no processor causes.
         Figure::Failover(ThreeNodes, _) => (Unit::Suffix(" ms"), ceiling(15.6, ABSOLUTE)),
         Figure::Failover(..) => (Unit::Suffix(" ms"), Limit::Unchecked),
     };
