@@ -114,7 +114,7 @@ const fn row(group: Group, key: &'static str, what: &'static str, figure: Figure
     let (unit, limit) = match figure {
         Figure::Ratio(..) | Figure::LatencyRatio(..) => (Unit::Ratio, Limit::Unchecked),
         Figure::Latency(_) => (Unit::Suffix(" us"), Limit::Unchecked),
-        Figure::LeaseMemory => (Unit::Suffix(" bytes"), ceiling(152.0, SIZE)),
+        Figure::LeaseMemory => (Unit::Suffix(" bytes"), ceiling(151.0, SIZE)),
         Figure::ReturnedMemory => (Unit::Suffix("%"), floor(93.0, SIZE)),
         // A typical median with a client at each survivor. The limit detects a wait for the election timeout, which
         // no processor causes.
