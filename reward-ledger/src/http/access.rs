@@ -21,7 +21,8 @@ pub enum Access {
     /// Every user and program of this host, as an operator, but no web page except the console. The service listens
     /// only on a loopback address.
     LoopbackOnly,
-    /// All clients, without authentication, except for requests with an `Origin` header from a page other than the console.
+    /// All clients, without authentication, but no web page except the console. A request's `Host` must be an IP address
+    /// or a name without a dot, such as `ledger`.
     Everybody,
     /// Clients that send a token as `Authorization: Bearer TOKEN`. A token that is in both sets is an application's.
     #[debug("Roles {{ .. }}")]
@@ -96,11 +97,12 @@ fn are_equal(shown: &[u8], token: &[u8]) -> bool {
     shown.len() == token.len() && pairs.fold(0, |differing, (a, b)| differing | (a ^ b)) == 0
 }
 
-/// Whether the host is named so that a page could have made its own name resolve to this machine (DNS rebinding).
-fn names_another_host(headers: &HeaderMap) -> bool {
+/// Whether the host is neither an IP address nor a name that `is_private` accepts. A page could have made such a name
+/// resolve to this machine (DNS rebinding).
+fn names_another_host(headers: &HeaderMap, is_private: fn(&str) -> bool) -> bool {
     let is_local = |named: Authority| {
         let host = named.host().trim_matches(['[', ']']);
-        host.eq_ignore_ascii_case("localhost") || host.parse::<IpAddr>().is_ok()
+        is_private(host) || host.parse::<IpAddr>().is_ok()
     };
     let host = headers.get(HOST).map(|host| Authority::try_from(host.as_bytes()));
     host.is_some_and(|host| !host.is_ok_and(is_local))
@@ -125,10 +127,19 @@ pub(super) async fn check(state: State, mut request: Request, next: Next) -> Rep
     if !matches!(*state.access, Access::Roles { .. }) && is_from_another_page(&request) {
         return Err(needs_tokens("origin", "requests from web pages"));
     }
-    if *state.access == Access::LoopbackOnly && names_another_host(request.headers()) {
+    let is_localhost = |name: &str| name.eq_ignore_ascii_case("localhost");
+    if *state.access == Access::LoopbackOnly && names_another_host(request.headers(), is_localhost) {
         return Err(needs_tokens(
             "host",
             "requests for a host name other than localhost",
+        ));
+    }
+    // Public DNS has no name without a dot for a page's author to register.
+    if *state.access == Access::Everybody && names_another_host(request.headers(), |name| !name.contains('.'))
+    {
+        return Err(needs_tokens(
+            "host",
+            "requests for a host name that contains a dot",
         ));
     }
     let shown = request.headers().get(AUTHORIZATION).map(HeaderValue::as_bytes);

@@ -351,15 +351,20 @@ fn the_applications_token_is_reloaded_and_never_equals_the_operators() {
 fn an_insecure_service_without_tokens_refuses_web_pages() {
     let words = ["serve", "--listen", "127.0.0.1:0", "--insecure"];
     let service = Serving::spawn(crate::program::exact_program("memory:", &words));
-    for (header, status) in [("", " 200 "), ("origin: http://localhost:3000\r\n", " 401 ")] {
+    for (headers, status) in [
+        ("host: ledger", " 200 "),
+        ("host: ledger:7430", " 200 "),
+        ("host: 127.0.0.1:7430", " 200 "),
+        ("host: [::1]:7430", " 200 "),
+        ("host: ledger\r\norigin: http://localhost:3000", " 401 "),
+        ("host: page.example:7430", " 401 "),
+        ("host: 127.0.0.1.page.example", " 401 "),
+        ("host: ledger.", " 401 "),
+    ] {
         let mut connection = service.connect();
-        write!(
-            connection,
-            "GET /v1/export HTTP/1.1\r\nhost: ledger\r\n{header}\r\n"
-        )
-        .unwrap();
+        write!(connection, "GET /v1/export HTTP/1.1\r\n{headers}\r\n\r\n").unwrap();
         let reply = BufReader::new(connection).lines().next().unwrap().unwrap();
-        assert!(reply.contains(status), "{reply}");
+        assert!(reply.contains(status), "{headers}: {reply}");
     }
 }
 
