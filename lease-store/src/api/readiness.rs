@@ -56,7 +56,7 @@ impl<R: Rt> Store<R> {
         })
     }
 
-    /// Estimates the remaining hold-off. An idle log has no entry that would advance the state machine's time.
+    /// Estimates the remaining hold-off. The state machine's time advances only with an entry.
     pub(crate) fn hold_off_left_ms(&self) -> u64 {
         let now = self.estimated_time();
         self.read_local(|machine| {

@@ -34,10 +34,10 @@ pub(crate) struct Replica {
 /// What the timers need to know about the state machine, as of the last applied entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct Schedule {
-    /// The next deadline of a lease or a wait, or the time to prune a backlog of ended leases.
+    /// The next deadline of a lease, a wait or the hold-off, or the time to prune a backlog of ended leases.
     pub(crate) next_due: Option<Timestamp>,
-    /// Whether any lease is held, with or without a deadline. A count would wake the timers at every entry.
-    pub(crate) has_leases: bool,
+    /// Whether any lease is held, with or without a deadline, or the store is in its hold-off.
+    pub(crate) needs_ticks: bool,
 }
 
 /// Applies Raft's committed entries and snapshots to the replica.
@@ -121,9 +121,14 @@ impl LeaseApplier {
         let prune = machine
             .next_prune()
             .map(|at| at.after_millis(999 - at.as_millis() % 1_000));
+        let held_off_ms = machine.held_off_ms();
+        let hold_off_end = (held_off_ms > 0).then(|| machine.now().after_millis(held_off_ms));
         let schedule = Schedule {
-            next_due: machine.next_due().into_iter().chain(prune).min(),
-            has_leases: machine.stats().leases > 0,
+            next_due: [machine.next_due(), prune, hold_off_end]
+                .into_iter()
+                .flatten()
+                .min(),
+            needs_ticks: machine.stats().leases > 0 || held_off_ms > 0,
         };
         self.schedule.send_if_modified(|current| {
             let changed = *current != schedule;

@@ -1,8 +1,8 @@
 //! Commits a tick at each deadline. Leases expire only through committed entries, so the leader must propose one.
 //!
-//! While any lease is held, the leader also commits a tick at least once a second. The last timestamp in the log is
-//! then at most a second old at a restart or a leader change. If overdue work remains after a tick, the next tick
-//! follows at once.
+//! While any lease is held, and during a hold-off, the leader also commits a tick at least once a second. The last
+//! timestamp in the log is then at most a second old at a restart or a leader change. If overdue work remains after a
+//! tick, the next tick follows at once.
 //!
 //! The task stops when the role or the state machine's schedule is no longer published.
 
@@ -17,7 +17,7 @@ use crate::node::replica::Schedule;
 use crate::node::role::Role;
 use crate::runtime::Rt;
 
-/// The longest time between ticks while any lease is held.
+/// The longest time between ticks while any lease is held, and during a hold-off.
 const TICK_AT_LEAST_EVERY: Duration = Duration::from_secs(1);
 /// The delay after a failed tick, which usually means that the leadership has ended.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(50);
@@ -59,7 +59,7 @@ impl<R: Rt> Timers<R> {
         let leading = *self.role.borrow_and_update().leading()?;
         let schedule = *self.schedule.borrow_and_update();
         let due = schedule.next_due.map(|due| leading.clock.until(due, R::now()));
-        let regular = schedule.has_leases.then_some(TICK_AT_LEAST_EVERY);
+        let regular = schedule.needs_ticks.then_some(TICK_AT_LEAST_EVERY);
         due.into_iter().chain(regular).min()
     }
 

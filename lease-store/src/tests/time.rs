@@ -1,5 +1,6 @@
 //! Expiry of leases and waits, in paused time.
 
+use lease_core::machine::{Command, LeaseMachine};
 use lease_core::wire::GetReply;
 
 use super::*;
@@ -23,6 +24,27 @@ async fn a_lease_ends_at_its_deadline_by_a_committed_tick_and_its_waiter_is_gran
     assert!((5_300..=5_500).contains(&waited.as_millis()), "{waited:?}");
     let history = store.history(DB, name("a"), None);
     assert_eq!(history.unwrap().events[1].reason, Some(LossReason::Expired));
+    store.shutdown().await.unwrap();
+}
+
+/// A restart continues from the last entry, and so repeats whatever time the log has not recorded.
+#[tokio::test(start_paused = true)]
+async fn an_idle_log_records_each_second_of_a_hold_off_and_its_end() {
+    let store = in_memory().await;
+    store.commit(Command::HoldOff { for_ms: 5_300 }).await.unwrap();
+    tokio::time::sleep(Duration::from_millis(2_500)).await;
+    let left_ms = store.read_local(LeaseMachine::held_off_ms);
+    assert!((2_800..=3_300).contains(&left_ms), "{left_ms}");
+    tokio::time::sleep(Duration::from_millis(2_900)).await;
+    assert_eq!(store.read_local(LeaseMachine::held_off_ms), 0);
+
+    let ended_at = store.read_local(LeaseMachine::now);
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    assert_eq!(
+        store.read_local(LeaseMachine::now),
+        ended_at,
+        "the log is idle again"
+    );
     store.shutdown().await.unwrap();
 }
 
