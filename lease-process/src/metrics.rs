@@ -112,6 +112,20 @@ impl Exposition {
         self.family(MetricType::HISTOGRAM, name, help, vec![durations.0.metric()]);
     }
 
+    /// Adds the program's version as the label of the gauge `build_info`, and on Linux the standard `process_*` metrics.
+    pub fn process(&mut self, build_info: &str, version: &str) {
+        let labels = [("version", version.to_owned())];
+        self.labeled(Kind::Gauge, build_info, "The program's version.", [(labels, 1)]);
+        #[cfg(target_os = "linux")]
+        {
+            use prometheus::core::Collector as _;
+            use prometheus::process_collector::ProcessCollector;
+
+            // The encoder refuses only a metric without a name or samples, and the collector returns none.
+            let _ = TextEncoder.encode_utf8(&ProcessCollector::for_self().collect(), &mut self.0);
+        }
+    }
+
     /// Returns the response body.
     #[must_use]
     pub fn into_text(self) -> String {

@@ -16,6 +16,7 @@ from collections.abc import Iterator
 
 from client import Client
 from driver import SCHEMES, WIDTHS, Browser, browser
+from figures import FIGURES
 from forces import FORCES
 from incidents import INCIDENTS
 from page import addresses, open_lease, press_force, text_of, wait_for, wait_for_text
@@ -206,7 +207,7 @@ def main():
             use_the_keyboard(opened, admin)
         show_a_password(opened, directory)
         look_at_a_cluster(opened, directory)
-        for incident in (*INCIDENTS, *FORCES, *VISITS):
+        for incident in (*INCIDENTS, *FIGURES, *FORCES, *VISITS):
             incident(opened)
             print(f"{incident.__name__}: ok")
         wrong += degrade_a_cluster(opened, directory)

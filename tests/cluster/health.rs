@@ -73,6 +73,24 @@ fn every_survivor_reports_a_dead_member_until_it_returns() {
 }
 
 #[test]
+fn a_new_leader_does_not_know_the_lag_of_a_dead_member() {
+    let mut trio = Trio::form(NODES);
+    let dead = trio.leader();
+    trio.kill(dead);
+    let table = wait_until("the leader shows its table", || {
+        let leader = trio.leader_among(&others(dead));
+        let table = trio.cluster_command_once(leader, &["status"]).stdout;
+        let is_own = table.starts_with(&format!("leader: node {leader},")) && !table.contains("reported by");
+        is_own.then_some(table)
+    });
+    let row = table
+        .lines()
+        .find(|row| row.starts_with(&format!("{dead} ")))
+        .unwrap();
+    assert_eq!(row.split_whitespace().nth(3), Some("unknown"), "{table}");
+}
+
+#[test]
 fn every_peer_reports_a_member_with_a_stalled_disk() {
     let disks = Disks::new();
     let trio = disks.form();

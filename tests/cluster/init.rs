@@ -213,7 +213,8 @@ fn health_shows_what_is_left_of_a_hold_off_and_its_remedy_works() {
     let report = health();
     assert!(report.contains("nothing is granted for another"), "{report}");
     assert!(report.contains("repeat `cluster init`"), "{report}");
-    // The time passes although the log is idle.
+    let seconds = http::metric(admin, "lease_hold_off_remaining_seconds").unwrap();
+    assert!((32_400.0..=36_000.0).contains(&seconds), "{seconds}");
     wait_until("less time is left", || {
         health().contains("another 9h 59m").then_some(())
     });

@@ -1,10 +1,11 @@
 //! The admin address: health, readiness, metrics and the state of the cluster.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use serde_json::Value;
 use tests::clock::{Deadline, SOON, wait_until};
+use tests::service::Service;
 use tests::{Launch, Node, http};
 
 pub(crate) fn metrics(node: &Node) -> BTreeMap<String, f64> {
@@ -107,6 +108,41 @@ fn counters_move_with_what_is_asked() {
     );
     assert_eq!(grew("lease_request_errors_total"), 1.0);
     node.stop();
+}
+
+#[test]
+fn both_servers_report_their_version_and_their_process() {
+    let now = || SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs_f64();
+    let before = now();
+    let (node, ledger) = (Launch::in_memory().start(), Service::start("memory:", &[]));
+    for (address, program) in [(node.admin(), "lease"), (ledger.address(), "reward_ledger")] {
+        let metric = |name: &str| http::metric(address, name).unwrap_or_else(|| panic!("no {name}"));
+        let version = env!("CARGO_PKG_VERSION");
+        assert!(metric(&format!("{program}_build_info{{version=\"{version}\"}}")) > 0.0);
+        if cfg!(target_os = "linux") {
+            // The boot time and the start after it are each rounded down to a second.
+            assert!((before - 2.0..=now()).contains(&metric("process_start_time_seconds")));
+            assert!(metric("process_cpu_seconds_total") >= 0.0);
+            assert!(metric("process_resident_memory_bytes") > 1e6);
+            assert!((4.0..metric("process_max_fds")).contains(&metric("process_open_fds")));
+        }
+    }
+    assert_eq!(http::metric(node.admin(), "lease_data_dir_bytes"), None);
+}
+
+#[test]
+fn the_size_of_the_data_directory_is_that_of_its_files() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = Launch::in_directory(directory.path()).start();
+    assert_eq!(node.client().say("SET a b"), "+OK");
+    wait_until("the sizes agree", || {
+        let folders = ["log", "snapshots"].map(|name| std::fs::read_dir(directory.path().join(name)));
+        let files = folders.into_iter().flat_map(Result::unwrap);
+        let bytes: u64 = files
+            .filter_map(|file| Some(file.ok()?.metadata().ok()?.len()))
+            .sum();
+        (bytes > 0 && http::metric(node.admin(), "lease_data_dir_bytes") == Some(bytes as f64)).then_some(())
+    });
 }
 
 #[test]

@@ -144,6 +144,39 @@ fn a_history_has_what_a_force_would_end() {
     );
 }
 
+/// The dashboard reads the store 10,000 records at a time.
+#[test]
+fn a_list_is_complete_behind_any_number_of_other_leases() {
+    let node = Launch::in_memory().start();
+    let (mut client, mut batches) = (node.client(), 0);
+    for (members, thousands) in (1..).zip([0, 12, 120, 410]) {
+        for batch in batches..thousands {
+            let pairs = Vec::from_iter((0..1_000).map(|number| format!("other:{batch}:{number} x")));
+            assert_eq!(client.say(&format!("MSET {}", pairs.join(" "))), "+OK");
+        }
+        batches = thousands;
+        assert_eq!(client.say(&format!("SET member:{members} x")), "+OK");
+        let mut events = Events::listen(node.admin(), "/v1/live?prefix=member:").unwrap();
+        let live: Value = serde_json::from_str(&events.next_data().unwrap()).unwrap();
+        assert_eq!(live["leases"].as_array().unwrap().len(), members, "{live}");
+        assert_eq!(live["more"], false, "{live}");
+    }
+}
+
+#[test]
+fn a_field_that_has_left_a_hash_is_not_held() {
+    let node = Launch::in_memory().start();
+    let mut client = node.client();
+    client.say("HSET lock alice 1 bob 1");
+    client.say("HDEL lock bob");
+    let request =
+        http::Request::new("GET", "/v1/history?name=lock").header("content-type", "application/json");
+    let history: Value = serde_json::from_str(&request.send(node.admin()).unwrap().body).unwrap();
+    let events = history["events"].as_array().unwrap().iter();
+    let held = events.filter(|event| event["held"] == true);
+    assert_eq!(Vec::from_iter(held.map(|event| &event["owner"])), ["alice"]);
+}
+
 #[test]
 fn what_tells_of_leases_asks_as_a_change_does() {
     let node = Launch::in_memory().start();

@@ -197,16 +197,7 @@ impl LeaseMachine {
     /// Returns the first waiter of a name that is free, but kept for it because it needs other names too.
     #[must_use]
     pub fn reserved(&self, key: &LeaseKey) -> Option<Holder> {
-        self.reserved_at(self.state.leases.find(key)?)
-    }
-
-    /// Returns the reserved names among the first [`LIST_RECORDS_MAX`] that have waiters, in no particular order.
-    pub fn reservations(&self) -> impl Iterator<Item = (&LeaseKey, Holder)> {
-        let awaited = self.state.leases.awaited().take(LIST_RECORDS_MAX as usize);
-        awaited.filter_map(|slot| Some((&self.state.leases.get(slot)?.key, self.reserved_at(slot)?)))
-    }
-
-    fn reserved_at(&self, slot: Slot) -> Option<Holder> {
+        let slot = self.state.leases.find(key)?;
         self.state
             .waits
             .head(slot)

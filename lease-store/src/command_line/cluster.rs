@@ -376,12 +376,15 @@ impl Cluster {
         row(["node", "role", "address", "lag", "last contact"]);
         for member in &self.members {
             let lacks = member.lacks.map(|entries| entries.to_string());
+            let is_follower = self.leader == Some(self.node) && member.node != self.node;
             let heard = member.heard_ms_ago.map(|ms| format!("{ms} ms ago"));
             row([
                 &member.node.to_string(),
                 &member.role,
                 member.address.as_deref().unwrap_or("-"),
-                lacks.as_deref().unwrap_or("-"),
+                lacks
+                    .as_deref()
+                    .unwrap_or(if is_follower { "unknown" } else { "-" }),
                 heard.as_deref().unwrap_or("-"),
             ]);
         }

@@ -319,6 +319,7 @@ impl Server {
             connections: Arc::clone(&connections),
             connections_max,
             expiries_replayed: store.parts().replica.expiries(),
+            measuring: Arc::default(),
             permission,
             tls,
         };

@@ -112,6 +112,7 @@ pub(super) async fn metrics(state: State) -> Response {
     let standing = tokio::time::timeout(STANDING_WITHIN, state.ledger.standing()).await;
     let standing = standing.ok().and_then(Result::ok);
     let mut out = Exposition::default();
+    out.process("reward_ledger_build_info", env!("CARGO_PKG_VERSION"));
     state.ledger.metrics.expose(&mut out);
     state.metrics.expose(&mut out);
     let is_serving = matches!(state.ledger.health(), Health::Serving) && standing.is_some();

@@ -283,6 +283,20 @@ impl DataDir {
         }
     }
 
+    /// Returns the total size of the log and the snapshots. It blocks.
+    pub(crate) fn bytes(&self) -> io::Result<u64> {
+        let mut bytes = 0_u64;
+        for entry in fs::read_dir(self.log())?.chain(fs::read_dir(self.path().join(SNAPSHOTS))?) {
+            match entry?.metadata() {
+                Ok(file) => bytes = bytes.saturating_add(file.len()),
+                // The node has removed or renamed it meanwhile.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(bytes)
+    }
+
     /// Unlocks the directory for another process. This process must not use it afterward.
     pub(super) fn release(&self) {
         let unlocked = match &self.held.place {

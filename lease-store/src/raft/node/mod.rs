@@ -305,6 +305,14 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
         Ok(bodies.collect())
     }
 
+    /// Returns `None` if the node keeps its data in memory.
+    pub(crate) fn data_dir(&self) -> Option<DataDir> {
+        match &self.shared.storage {
+            Storage::Directory(dir) => Some(dir.clone()),
+            Storage::Memory => None,
+        }
+    }
+
     /// Runs a blocking probe of the data directory, without occupying the log's writer.
     pub(crate) async fn probe_disk(&self, probe: fn(&DataDir) -> std::io::Result<()>) -> std::io::Result<()> {
         match self.shared.storage.clone() {

@@ -35,7 +35,8 @@ struct Member {
     node: u64,
     address: Option<String>,
     role: &'static str,
-    /// The number of entries that the member lacks. Only the leader knows this for other nodes.
+    /// The number of entries that the member lacks. Only the leader knows this, once the member has acknowledged one of
+    /// its entries.
     lacks: Option<u64>,
     /// The time since the leader sent the last message that the member acknowledged.
     heard_ms_ago: Option<u64>,
@@ -134,6 +135,9 @@ impl Cluster {
             help,
             (self.health == Verdict::Healthy).into(),
         );
+        let help = "Time until a new or restored store begins to grant, or 0.";
+        let seconds = self.hold_off_ms as f64 / 1_000.0;
+        out.float_gauge("lease_hold_off_remaining_seconds", help, seconds);
 
         let peers = || self.members.iter().filter(|member| member.node != self.node);
         let label = |peer: &Member| [("peer", peer.node.to_string())];
@@ -153,7 +157,7 @@ impl Cluster {
 fn member(status: &MemberStatus, own: &NodeStatus, store: &LeaseStore) -> Member {
     let (address, progress) = (status.address.clone(), status.progress);
     let health = store.parts().health.borrow();
-    let next = |index: Option<u64>| index.map_or(0, |index| index.saturating_add(1));
+    let matched = progress.and_then(|progress| progress.matched_index);
     let heard_ago = progress.and_then(|progress| progress.heard_ago);
     Member {
         node: status.node,
@@ -163,7 +167,10 @@ fn member(status: &MemberStatus, own: &NodeStatus, store: &LeaseStore) -> Member
             Standing::Learner => "learner",
             Standing::Leaving => "leaving",
         },
-        lacks: progress.map(|progress| next(own.last_index).saturating_sub(next(progress.matched_index))),
+        lacks: own
+            .last_index
+            .zip(matched)
+            .map(|(last, matched)| last.saturating_sub(matched)),
         heard_ms_ago: heard_ago.map(|ago| u64::try_from(ago.as_millis()).unwrap_or(u64::MAX)),
         condition: match status.node == own.node {
             true if health.is_sick() => Condition::Slow,

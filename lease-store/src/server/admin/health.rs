@@ -1,16 +1,49 @@
-//! Metrics for alerts: readiness, peers, syncs, expiries, lost log lines and the use of each limit.
+//! Metrics for alerts: the process, its data directory, readiness, peers, syncs, expiries, lost log lines and the use of
+//! each limit.
+
+use std::sync::Arc;
+use std::time::Duration;
 
 use lease_core::machine::{LeaseMachine, QuotaUsage};
 use lease_process::metrics::{Exposition, Kind};
 
 use super::AdminState;
 use super::cluster::Cluster;
+use crate::runtime::{AsyncRuntime as _, Rt as _, Tokio};
 
 pub(super) const READY_HELP: &str = "1 if /readyz reports ready.";
 
-pub(super) fn render(state: &AdminState) -> String {
-    let (store, connections_max) = (&state.store, state.connections_max);
+/// How long a scrape waits for the size of the data directory. The other metrics matter most when the disk hangs.
+const SIZE_WITHIN: Duration = Duration::from_secs(1);
+
+/// Returns the metrics that a node has even before it starts to serve.
+pub(super) fn of_process() -> Exposition {
     let mut out = Exposition::default();
+    out.process("lease_build_info", env!("CARGO_PKG_VERSION"));
+    out
+}
+
+/// Returns `None` for a store in memory, or if the directory cannot be read.
+async fn data_dir_bytes(state: &AdminState) -> Option<u64> {
+    let directory = state.store.parts().node.data_dir()?;
+    let turn = Arc::clone(&state.measuring).lock_owned().await;
+    let measure = move || {
+        let _turn = turn;
+        directory.bytes()
+    };
+    Tokio::run_blocking(measure).await.flatten().ok()
+}
+
+pub(super) async fn render(state: &AdminState) -> String {
+    let (store, connections_max) = (&state.store, state.connections_max);
+    let mut out = of_process();
+    if let Ok(Some(bytes)) = Tokio::timeout(SIZE_WITHIN, data_dir_bytes(state)).await {
+        out.gauge(
+            "lease_data_dir_bytes",
+            "Size of the log and the snapshots.",
+            bytes,
+        );
+    }
     Cluster::of(store).expose(&mut out);
     let help = "Time to write and sync one group of log records.";
     store

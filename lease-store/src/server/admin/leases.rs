@@ -1,33 +1,28 @@
-//! Routes with which operators list leases, read a lease's history and force-release it.
+//! Routes with which operators list leases and force-release them.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use axum::extract::State;
 use axum::extract::rejection::{JsonRejection, QueryRejection};
-use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::{Extension, Json};
-use lease_core::machine::{EndReason, HolderInfo, LeaseInfo, LeaseKey, LeaseMachine};
-use lease_core::wire::{ForceReply, HistoryEntry, LossReason};
-use lease_core::{Database, FenceToken, InvalidValue, LeaseName, SharedBytes, Sharing, Timestamp, limits};
+use lease_core::machine::{EndReason, HolderInfo, LeaseKey, LeaseMachine};
+use lease_core::wire::ForceReply;
+use lease_core::{Database, FenceToken, InvalidValue, LeaseName, SharedBytes, Timestamp, limits};
 use serde::{Deserialize, Serialize};
 
 use super::AdminState;
-use super::live::cluster_time;
 use super::permission::Asker;
 use super::problem::Problem;
+use super::read_write_lock;
 use super::text::{abridged, hex_unless_text, read_name};
 use crate::api::service::CallError;
 use crate::api::store::LeaseStore;
 use crate::server::access::audit;
 
 /// The maximum number of leases, or of a collection's members, in one response.
-const LEASES_MAX: usize = 200;
-/// The maximum number of reads per listing, each of [`limits::LIST_RECORDS_MAX`] records. Together they take a few
-/// milliseconds of CPU time.
-const LOOKS_MAX: usize = 40;
-/// The number of a lease's events in a response.
-const EVENTS: usize = 50;
+pub(super) const LEASES_MAX: usize = 200;
 
 /// A lease in a response.
 #[derive(Debug, Serialize)]
@@ -41,6 +36,7 @@ pub(super) struct Lease {
     held_for_ms: u64,
     /// `None` without a deadline.
     remaining_ms: Option<u64>,
+    /// The requests in the store's queue. A Redis library waits in the client instead.
     waiters: u64,
     metadata: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -59,16 +55,19 @@ struct Share {
 
 /// Some of the leases of a database.
 #[derive(Debug, Default, Serialize)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent flags")]
 pub(super) struct Leases {
     pub(super) leases: Vec<Lease>,
-    /// Whether there may be more leases.
+    /// Whether more leases match.
     pub(super) more: bool,
     reserved: Vec<Reserved>,
+    /// Whether more reserved names match.
+    more_reserved: bool,
 }
 
 /// A free name that is kept for a waiter.
 #[derive(Debug, Serialize)]
-struct Reserved {
+pub(super) struct Reserved {
     name: String,
     owner: String,
     waiters: u64,
@@ -76,7 +75,8 @@ struct Reserved {
 
 impl Leases {
     /// Lists the leases on this replica that start with `prefix`, and that the user may see. A lease with exactly that
-    /// name and those with the most waiters are always included.
+    /// name and those with the most waiters are always included. The list is shorter than [`LEASES_MAX`] only if it is
+    /// complete.
     pub(super) async fn look(
         store: &LeaseStore,
         database: Database,
@@ -95,7 +95,7 @@ impl Leases {
         let exactly = exactly.filter(is_wanted);
         let mut found = store.read_local(|machine| foremost(machine, exactly.as_ref(), is_wanted));
         let mut cursor = 0;
-        for _ in 0..LOOKS_MAX {
+        loop {
             let page = store.read_local(|machine| machine.find_holders(cursor, LEASES_MAX, is_wanted));
             found.extend(page.holders);
             cursor = page.next_cursor;
@@ -107,14 +107,19 @@ impl Leases {
             // Yield between pages, so that clients' requests are not delayed.
             tokio::task::yield_now().await;
         }
-        let leases = found.iter().take(LEASES_MAX);
-        Self {
-            leases: leases
-                .map(|(lease, share)| Lease::new(database, lease, *share, at))
-                .collect(),
-            more: cursor != 0 || found.len() > LEASES_MAX,
-            reserved: store.read_local(|machine| reserved(machine, is_wanted)),
-        }
+        store.read_local(|machine| {
+            let leases = found.iter().take(LEASES_MAX);
+            let queues = machine.queues().filter(|(key, _)| is_wanted(key));
+            let mut reserved = queues.filter_map(|(key, _)| Reserved::of(machine, key));
+            Self {
+                leases: leases
+                    .map(|holder| Lease::new(machine, database, holder, at))
+                    .collect(),
+                more: found.len() > LEASES_MAX,
+                reserved: reserved.by_ref().take(LEASES_MAX).collect(),
+                more_reserved: reserved.next().is_some(),
+            }
+        })
     }
 }
 
@@ -132,28 +137,30 @@ fn foremost(
     holders.take(2 * LEASES_MAX).collect()
 }
 
-fn reserved(machine: &LeaseMachine, is_wanted: impl Fn(&LeaseKey) -> bool) -> Vec<Reserved> {
-    let shown = machine.reservations().filter(|(key, _)| is_wanted(key));
-    let shown = shown.take(LEASES_MAX).map(|(key, reservation)| Reserved {
-        name: key.name.to_string(),
-        owner: reservation.owner.to_string(),
-        waiters: reservation.waiters,
-    });
-    shown.collect()
+impl Reserved {
+    pub(super) fn of(machine: &LeaseMachine, key: &LeaseKey) -> Option<Self> {
+        let waiter = machine.reserved(key)?;
+        Some(Self {
+            name: key.name.to_string(),
+            owner: waiter.owner.to_string(),
+            waiters: waiter.waiters,
+        })
+    }
 }
 
 impl Lease {
-    fn new(
+    pub(super) fn new(
+        machine: &LeaseMachine,
         database: Database,
-        lease: &LeaseInfo,
-        share: Option<(Sharing, FenceToken)>,
+        (lease, share): &HolderInfo,
         at: Timestamp,
     ) -> Self {
+        let key = LeaseKey::new(database, lease.name.clone());
         Self {
             database: database.get(),
             name: lease.name.to_string(),
             name_hex: hex_unless_text(lease.name.as_bytes()),
-            owner: abridged(&lease.owner),
+            owner: read_write_lock::holders(machine, &key).unwrap_or_else(|| abridged(&lease.owner)),
             token: lease.token,
             held_for_ms: at.millis_since(lease.granted_at),
             remaining_ms: (lease.deadline != Timestamp::NEVER).then(|| lease.deadline.millis_since(at)),
@@ -166,124 +173,6 @@ impl Lease {
             }),
         }
     }
-}
-
-/// Which lease a request is about.
-#[derive(Debug, Deserialize)]
-pub(super) struct Which {
-    #[serde(default)]
-    database: u64,
-    name: Option<String>,
-    name_hex: Option<String>,
-    /// One of the name's holders.
-    token: Option<u64>,
-}
-
-/// A name's present state, and its events that this node retains.
-#[derive(Debug, Serialize)]
-#[expect(clippy::struct_excessive_bools, reason = "they are independent flags")]
-pub(super) struct History {
-    /// The cluster time, for comparison with the events' times.
-    cluster_ms: u64,
-    /// Whether a quorum has just confirmed this state.
-    proven: bool,
-    /// The holder with the requested token, or else the current holder.
-    lease: Option<Lease>,
-    /// The key's type, as `TYPE` reports it.
-    r#type: Option<&'static str>,
-    /// The oldest holders of a shared lease or a semaphore.
-    co_holders: Vec<Lease>,
-    /// The first members of a collection.
-    members: Vec<Member>,
-    /// The number of all its members.
-    member_count: usize,
-    /// Newest first.
-    events: Vec<Event>,
-    /// Whether this node retains older events.
-    more: bool,
-}
-
-#[derive(Debug, Serialize)]
-struct Member {
-    name: String,
-    /// A field's value, or a sorted set's score.
-    value: Option<String>,
-}
-
-#[derive(Debug, Serialize)]
-struct Event {
-    event: &'static str,
-    token: FenceToken,
-    owner: String,
-    cluster_ms: u64,
-    reason: Option<String>,
-    /// The reason that an operator gave.
-    words: Option<String>,
-    /// Whether the grant has not ended. A missing event does not prove that, because a snapshot may have replaced it.
-    held: bool,
-}
-
-impl Event {
-    fn new(entry: &HistoryEntry, machine: &LeaseMachine, key: &LeaseKey) -> Self {
-        let (reason, words) = match &entry.reason {
-            Some(LossReason::Forced { reason }) => (
-                Some("forced".to_owned()),
-                (!reason.is_empty()).then(|| reason.to_string()),
-            ),
-            other => (other.as_ref().map(ToString::to_string), None),
-        };
-        Self {
-            event: entry.event.word(),
-            token: entry.token,
-            owner: abridged(&entry.owner),
-            cluster_ms: entry.at.as_millis(),
-            reason,
-            words,
-            held: machine.holder(key, entry.token).is_some()
-                || machine.token_of(key, &entry.owner) == Some(entry.token),
-        }
-    }
-}
-
-/// `GET /v1/history?name=N&token=T`
-pub(super) async fn history(
-    State(state): State<AdminState>,
-    Extension(asker): Extension<Asker>,
-    which: Result<Query<Which>, QueryRejection>,
-) -> Result<Json<History>, Problem> {
-    let Query(which) = which?;
-    let name = read_name(which.name.as_deref(), which.name_hex.as_deref())?;
-    asker.must_reach(&name)?;
-    let (store, database) = (&state.store, Database::new(which.database)?);
-    let token = which.token.map(FenceToken::new).transpose()?;
-    let (at, proven) = cluster_time(store).await;
-    let key = LeaseKey::new(database, name.clone());
-    let events = store.history(database, name, Some(EVENTS as u64 + 1))?.events;
-    Ok(Json(store.read_local(|machine| {
-        let holder = token.and_then(|token| machine.holder(&key, token));
-        let holder = holder.or_else(|| Some((machine.get(&key)?, None)));
-        let holders = machine.holders(&key, LEASES_MAX).into_iter();
-        let co_holders = holders.filter(|(lease, share)| share.is_some() && lease.deadline > at);
-        let contents = machine.contents(&key, LEASES_MAX).unwrap_or_default();
-        let members = contents.members.iter().map(|(name, value)| Member {
-            name: abridged(name),
-            value: value.as_ref().map(abridged),
-        });
-        let shown = events.iter().take(EVENTS);
-        History {
-            cluster_ms: at.as_millis(),
-            proven,
-            lease: holder.map(|(lease, share)| Lease::new(database, &lease, share, at)),
-            r#type: machine.type_name(&key),
-            co_holders: co_holders
-                .map(|(lease, share)| Lease::new(database, &lease, share, at))
-                .collect(),
-            members: members.collect(),
-            member_count: contents.count,
-            events: shown.map(|entry| Event::new(entry, machine, &key)).collect(),
-            more: events.len() > EVENTS,
-        }
-    })))
 }
 
 /// The lease to force-release, and the reason.

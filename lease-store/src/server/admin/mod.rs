@@ -7,12 +7,14 @@ mod backup;
 mod cluster;
 mod dashboard;
 mod health;
+mod history;
 mod init;
 mod leases;
 mod live;
 mod members;
 mod permission;
 mod problem;
+mod read_write_lock;
 mod routes;
 mod starting;
 #[cfg(test)]
@@ -36,7 +38,7 @@ use lease_process::connections::{self, Slot, Slots};
 use lease_process::{descriptors, panics};
 use lease_tls::{Server, Stream};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::watch;
+use tokio::sync::{Mutex, watch};
 
 pub(crate) use self::permission::Permission;
 pub(crate) use self::starting::serve_during;
@@ -69,6 +71,8 @@ pub(crate) struct AdminState {
     pub(crate) connections_max: usize,
     /// The expiries that startup replayed from the log, which the metric leaves out.
     pub(crate) expiries_replayed: u64,
+    /// Held while the data directory is measured, so that a hung disk occupies only one thread.
+    pub(crate) measuring: Arc<Mutex<()>>,
     /// Authorizes requests.
     pub(crate) permission: Permission,
     /// `None` serves plain HTTP.

@@ -10,7 +10,9 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 
 use super::permission::required;
-use super::{AdminState, backup, cluster, dashboard, health, init, leases, live, members, token_floor};
+use super::{
+    AdminState, backup, cluster, dashboard, health, history, init, leases, live, members, token_floor,
+};
 use crate::node::metrics::Gauges;
 use crate::server::access::Group;
 
@@ -21,7 +23,7 @@ pub(super) fn routes(state: AdminState) -> Router {
     let requires = |group| from_fn_with_state((state.permission.clone(), group), required);
     let read = Router::new()
         .route("/v1/live", get(live::live))
-        .route("/v1/history", get(leases::history));
+        .route("/v1/history", get(history::history));
     let force = Router::new().route("/v1/force", post(leases::force));
     let admin = Router::new()
         .route("/v1/backup", post(backup::backup))
@@ -77,7 +79,7 @@ async fn metrics(State(state): State<AdminState>) -> Response {
     };
     (
         [(header::CONTENT_TYPE, lease_process::metrics::CONTENT_TYPE)],
-        store.metrics().render(&gauges) + &health::render(&state) + &expiry,
+        store.metrics().render(&gauges) + &health::render(&state).await + &expiry,
     )
         .into_response()
 }

@@ -6,13 +6,13 @@ use axum::http::{Method, StatusCode, Uri, header};
 use axum::middleware::from_fn_with_state;
 use axum::response::{Html, IntoResponse};
 use axum::routing::{get, post};
-use lease_process::metrics::{CONTENT_TYPE, Exposition};
+use lease_process::metrics::CONTENT_TYPE;
 use lease_tls::Server;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
 use super::backup::WITHOUT_QUORUM;
-use super::health::READY_HELP;
+use super::health::{READY_HELP, of_process};
 use super::permission::{Permission, required};
 use super::problem::Problem;
 use super::{accept, init};
@@ -104,7 +104,7 @@ async fn unavailable(State(startup): State<Startup>, method: Method, uri: Uri) -
 }
 
 async fn metrics() -> impl IntoResponse {
-    let mut out = Exposition::default();
+    let mut out = of_process();
     out.gauge("lease_ready", READY_HELP, 0);
     out.gauge(
         "lease_cluster_healthy",

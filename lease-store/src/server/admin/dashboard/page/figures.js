@@ -51,7 +51,7 @@ const showFigures = (live) => {
   remember(live);
   const figures = [
     ["Leases held", count.format(live.held), line(samples.map((sample) => sample.held))],
-    ["Waiters", count.format(live.waiting)],
+    ["Queued in the store", count.format(live.waiting)],
     ["Requests/s", rounded(rateNow("requests")), line(rates("requests"))],
     ["Errors/s", rounded(rateNow("request_errors")), line(rates("request_errors"))],
     ["p50 commit latency", atMost(0.5)],
@@ -122,6 +122,7 @@ const showNodes = (live, staleFor = null) => {
     facts.push(make("dt", {}, "Condition"), make("dd", { "data-state": state }, label));
     if (member.round_trip_ms != null) facts.push(...fact("Round trip", `${rounded(member.round_trip_ms)} ms`));
     if (member.lacks != null) facts.push(...fact("Replication lag", `${count.format(member.lacks)} entries`));
+    else if (cluster.leader === cluster.node && !here) facts.push(...fact("Replication lag", "unknown"));
     if (member.heard_ms_ago != null) {
       const heard = member.heard_ms_ago + (staleFor ?? 0);
       facts.push(...fact("Last contact", heard < 1000 && staleFor === null ? "< 1 s ago" : `${span(heard)} ago`));

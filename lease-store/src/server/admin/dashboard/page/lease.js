@@ -1,6 +1,6 @@
 // The dialog of one name, which follows its holder and its history.
 
-/** @typedef {{database: number | string, name: string, name_hex?: string, owner?: string, token?: number}} Grant */
+/** @typedef {{database: number, name: string, name_hex?: string, owner?: string, token?: number}} Grant */
 
 /** @typedef {{grant: Grant, updatedAt: number, deletesKey?: boolean}} View */
 
@@ -31,7 +31,7 @@ const holdsOf = (events) => {
     }
     // Fields that are set together share a token, and a set's owner changes as members leave.
     const open = holds.filter((hold) => hold.token === token && hold.to === undefined);
-    const hold = open.find((hold) => hold.owner === owner) ?? open[0];
+    const hold = open.find((hold) => hold.owner === owner) ?? open.find((hold) => !hold.held);
     if (hold) Object.assign(hold, { to: at, reason, words, held: false });
     else holds.push({ token, owner, to: at, reason, words });
   }
@@ -45,7 +45,16 @@ const describeEnd = ({ held, to, reason, words }, now) => {
   return `${causes[reason]}${words ? `: ${words}` : ""}, ${span(now - to)} ago`;
 };
 
-const drawHistory = ({ events, cluster_ms: now }) => {
+// Members leave a set, a sorted set or a list without an event, so its grant may name some that are gone.
+/** @type {(hold: {owner: string, held?: boolean}, state: {type?: string, lease: object | null, cluster_ms: number}) => string} */
+const describeHold = (hold, { type, lease, cluster_ms: now }) => {
+  const hasChanged = hold.held && ["set", "zset", "list"].includes(type) && hold.owner !== lease.owner;
+  if (hasChanged) return `${clipped(lease.owner)}: still held (granted to ${clipped(hold.owner)})`;
+  return `${clipped(hold.owner)}: ${describeEnd(hold, now)}`;
+};
+
+const drawHistory = (state) => {
+  const { events, cluster_ms: now } = state;
   if (events.length === 0) return make("p", { class: "note" }, "No events recorded.");
   const first = Math.min(...events.map((event) => event.cluster_ms));
   const length = Math.max(now - first, 1);
@@ -59,7 +68,7 @@ const drawHistory = ({ events, cluster_ms: now }) => {
     drawn.append(make("rect", { class: "track", x: 0, y: 5.5, width: 100, height: 1 }), bar);
     const held = hold.from === undefined || until === undefined ? "" : `, ${span(until - hold.from)}`;
     return make("li", {}, make("p", {}, `Token ${hold.token}${held}`), drawn,
-      make("p", { class: `end ${kind === "lost" ? "lost" : ""}` }, `${clipped(hold.owner)}: ${describeEnd(hold, now)}`));
+      make("p", { class: `end ${kind === "lost" ? "lost" : ""}` }, describeHold(hold, state)));
   });
   return make("ol", {}, ...lines);
 };
@@ -68,14 +77,16 @@ const drawHistory = ({ events, cluster_ms: now }) => {
 /** @type {(state: {type?: string, lease: object | null}) => boolean} */
 const isTotal = ({ type, lease }) => type === "shared" && !lease.share;
 
-/** @type {(state: {type?: string, lease: object | null}) => Element[]} */
+/** @type {(state: {type?: string, lease: object | null, reserved?: object | null}) => Element[]} */
 const factsOf = (state) => {
-  const { lease } = state;
+  const { lease, reserved } = state;
+  const queued = fact("Queued", `${(lease ?? reserved)?.waiters} in the store`);
+  if (reserved) return [...fact("Holder", "none"), ...fact("Reserved for", `${reserved.owner}, which also waits for other names`), ...queued];
   if (!lease) return fact("Holder", "none");
-  if (isTotal(state)) return [...fact("Holder", lease.owner), ...fact("Fencing token", lease.token), ...fact("Waiters", lease.waiters)];
+  if (isTotal(state)) return [...fact("Holder", lease.owner), ...fact("Fencing token", lease.token), ...queued];
   return [
     ...fact("Holder", lease.owner), ...fact("Token", lease.token), ...fact("Held for", span(lease.held_for_ms)),
-    ...fact("TTL", span(lease.remaining_ms)), ...fact("Waiters", lease.waiters),
+    ...fact("TTL", span(lease.remaining_ms)), ...queued,
     ...(lease.share ? [...fact("Mode", modeOf(lease)), ...fact("Fencing token", lease.share.fence)] : []),
     ...(lease.metadata ? fact("Metadata", lease.metadata) : []),
   ];
@@ -117,6 +128,7 @@ const showState = (view, state) => {
   write(find("lease-changed"), hasChanged ? `You opened token ${token}, of ${clipped(owner)}. ${change}` : "");
   writeAll(find("lease-facts"), factsOf(state));
   showCoHolders(state.co_holders);
+  write(find("co-holders-note"), state.more_co_holders ? `Only the ${state.co_holders.length} oldest holders are shown.` : "");
   find("history").replaceChildren(drawHistory(state));
   if (state.more) find("history").append(make("p", { class: "note" }, `Only the last ${state.events.length} events are shown.`));
   find("lease-unconfirmed").hidden = state.proven;
@@ -133,12 +145,12 @@ const follow = async (view) => {
       const answer = await ask(`/v1/history?${query}`, { signal: AbortSignal.timeout(SILENT_AFTER_MS) });
       const body = await (answer.ok ? answer.json() : problem(answer));
       if (opened !== view) return;
-      if (answer.ok) {
-        view.updatedAt = Date.now();
-        showState(view, body);
-      } else {
-        write(find("history"), body.detail);
-      }
+      // A refusal is a current reply, whereas the data before a node's failure is stale.
+      const isRefused = answer.status >= 400 && answer.status < 500;
+      if (answer.ok || isRefused) view.updatedAt = Date.now();
+      if (isRefused) wipeState();
+      write(find("lease-refused"), answer.ok ? "" : `Cannot show this name: ${body.detail}.`);
+      if (answer.ok) showState(view, body);
     } catch {
       // The dialog keeps its contents, and shows their age.
     }
@@ -147,11 +159,17 @@ const follow = async (view) => {
   }
 };
 
-const wipeLease = () => {
-  opened = null;
-  const parts = ["lease-name", "lease-facts", "lease-changed", "co-holder-list", "history", "effect", "contents", "force-button"];
+/** @type {() => void} */
+const wipeState = () => {
+  const parts = ["lease-facts", "lease-changed", "co-holder-list", "history", "effect", "contents", "force-button"];
   for (const id of parts) find(id).replaceChildren();
   for (const id of ["lease-unconfirmed", "co-holders", "force"]) find(id).hidden = true;
+};
+
+const wipeLease = () => {
+  opened = null;
+  wipeState();
+  for (const id of ["lease-name", "lease-refused"]) find(id).replaceChildren();
   find("reason").value = "";
 };
 

@@ -29,7 +29,7 @@ const rowOf = (lease) => {
     make("td", { "data-says": "Holder" }),
     make("td", { class: "number", "data-says": "Token" }, String(lease.token)),
     make("td", { class: "number", "data-says": "TTL" }),
-    make("td", { class: "number", "data-says": "Waiters" }),
+    make("td", { class: "number", "data-says": "Queued" }),
   ];
   const row = { element: make("tr", {}, ...cells), holder: cells[1], left: cells[3], waiting: cells[4], lease };
   open.onclick = () => openLease(row.lease);
@@ -37,7 +37,9 @@ const rowOf = (lease) => {
 };
 
 const showLeases = (live) => {
-  const sorted = live.leases.toSorted((a, b) => b.waiters - a.waiters || a.name.localeCompare(b.name));
+  const database = find("database");
+  const { leases, reserved, more_reserved: moreReserved } = database.validity.valid ? live : { leases: [], reserved: [] };
+  const sorted = leases.toSorted((a, b) => b.waiters - a.waiters || a.name.localeCompare(b.name));
   const seen = new Set(sorted.map((lease) => lease.token));
   for (const [token, row] of rows) {
     if (seen.has(token)) continue;
@@ -54,17 +56,22 @@ const showLeases = (live) => {
     row.waiting.textContent = lease.waiters;
     if (body.rows[place] !== row.element) body.insertBefore(row.element, body.rows[place] ?? null);
   });
-  find("reserved").replaceChildren(...live.reserved.map(({ name, owner, waiters }) =>
-    make("p", { class: "note" }, `${name} is not held, but reserved for ${owner}; ${waiters} waiting`)));
+  find("reserved").replaceChildren(...reserved.map(({ name, owner, waiters }) =>
+    make("p", { class: "note" }, `${name} is not held, but reserved for ${owner}; ${waiters} queued`)));
+  if (moreReserved) find("reserved").append(make("p", { class: "note" }, "More names are reserved. Enter a longer prefix."));
   const filtered = find("filter").value !== "";
   const note = find("leases-note");
-  if (live.more) note.textContent = `Showing ${sorted.length} leases; there may be more. Enter a longer prefix or a whole name.`;
-  else if (sorted.length === 0) note.textContent = filtered ? "No leases match this prefix." : "No leases in this database.";
+  if (!database.validity.valid) note.textContent = `The database must be a whole number from ${database.min} to ${database.max}.`;
+  else if (live.more) note.textContent = `Showing ${sorted.length} leases; there are more. Enter a longer prefix or a whole name.`;
+  else if (sorted.length + reserved.length === 0) note.textContent = filtered ? "No leases match this prefix." : "No leases in this database.";
   else note.textContent = "";
   find("unconfirmed").hidden = live.proven;
 };
 
-const filterQuery = () => new URLSearchParams({ database: find("database").value || "0", prefix: find("filter").value });
+// The node's health is shown even while the database is invalid.
+/** @type {() => number} */
+const chosenDatabase = () => (find("database").validity.valid ? Number(find("database").value) : 0);
+const filterQuery = () => new URLSearchParams({ database: chosenDatabase(), prefix: find("filter").value });
 const livePath = () => `/v1/live?${filterQuery()}`;
 
 // The page's address holds the filter, so that a reload keeps it.
@@ -82,5 +89,5 @@ find("filter-form").addEventListener("input", () => {
 });
 find("filter-form").addEventListener("submit", (event) => {
   event.preventDefault();
-  openLease({ database: find("database").value || "0", name: find("filter").value });
+  openLease({ database: chosenDatabase(), name: find("filter").value });
 });
