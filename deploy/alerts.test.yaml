@@ -107,6 +107,61 @@ tests:
         exp_samples:
           - {labels: '{alertname="LeaseStoreDegraded"}', value: 1}
 
+  - name: a hold-off of ten minutes, and one of a minute
+    interval: 1m
+    input_series:
+      - {series: 'lease_hold_off_remaining_seconds{job="a"}', values: _x5 590-60x9 0x9}
+      - {series: 'lease_hold_off_remaining_seconds{job="b"}', values: _x5 60 0x20}
+    promql_expr_test:
+      - *healthy
+      - expr: *firing
+        eval_time: 5m
+        exp_samples: &hold-off
+          - {labels: '{alertname="LeaseStoreLongHoldOff"}', value: 1}
+      - {expr: *firing, eval_time: 14m, exp_samples: *hold-off}
+      - {expr: *firing, eval_time: 15m, exp_samples: []}
+
+  - name: the leader is killed 12 times in five minutes
+    interval: 1m
+    input_series:
+      - {series: 'up{instance="1"}', values: 1x4 0 1 1 0 1x30}
+      - {series: 'up{instance="2"}', values: 1x34}
+      - {series: 'up{instance="3"}', values: 1x4 1 1 0 1 1x30}
+      - {series: 'lease_raft_term{instance="1"}', values: 40x4 stale 45 47 stale 52x30}
+      - {series: 'lease_raft_term{instance="2"}', values: 40x4 42 45 47 50 52x30}
+      - {series: 'lease_raft_term{instance="3"}', values: 40x4 42 45 stale 50 52x30}
+    promql_expr_test:
+      - *healthy
+      - expr: *firing
+        eval_time: 7m
+        exp_samples:
+          - {labels: '{alertname="LeaseStoreFrequentElections"}', value: 1}
+      - {expr: *firing, eval_time: 25m, exp_samples: []}
+
+  - name: a rolling restart of five nodes hits the leader each time, and has two split votes
+    interval: 1m
+    input_series:
+      - {series: 'up{instance="1"}', values: 1x4 0 1x20}
+      - {series: 'up{instance="2"}', values: 1x6 0 1x18}
+      - {series: 'up{instance="3"}', values: 1x8 0 1x16}
+      - {series: 'up{instance="4"}', values: 1x10 0 1x14}
+      - {series: 'up{instance="5"}', values: 1x12 0 1x12}
+      - {series: 'lease_raft_term{instance="1"}', values: 40x4 stale 41 43 43 44 44 46 46 47x12}
+      - {series: 'lease_raft_term{instance="5"}', values: 40x4 41 41 43 43 44 44 46 46 stale 47x11}
+    promql_expr_test:
+      - &never {expr: 'count_over_time(ALERTS{alertstate="firing"}[1h])', eval_time: 25m, exp_samples: []}
+
+  - name: a restore resets the term, and a node that was cut off learns of old elections
+    interval: 1m
+    input_series:
+      - {series: 'up{job="a"}', values: 1x25}
+      - {series: 'lease_raft_term{job="a"}', values: 40x4 2x20}
+      - {series: 'up{job="b", instance="1"}', values: 1x25}
+      - {series: 'lease_raft_term{job="b", instance="1"}', values: 40x25}
+      - {series: 'lease_raft_term{job="b", instance="2"}', values: 20x4 40x20}
+    promql_expr_test:
+      - *never
+
   - name: expiries rise while one node is partitioned
     interval: 1m
     input_series:

@@ -26,6 +26,22 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The nodes of {{ $labels.job }} form {{ $value }} clusters, which can grant the same lease. Compare lease_cluster_info and stop the stray nodes."
+      # This fires at once, and lasts until the hold-off ends.
+      - alert: LeaseStoreLongHoldOff
+        expr: |
+          max by (job) (lease_hold_off_remaining_seconds > 0)
+          and max by (job) (max_over_time(lease_hold_off_remaining_seconds[5m])) > 60
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }} is new or restored, and grants nothing for another {{ $value | humanizeDuration }}. If that is a mistake, see: lease-store cluster health"
+      # The term counts elections. A rolling restart needs at most one for each node, and two more allow for split votes.
+      - alert: LeaseStoreFrequentElections
+        expr: |
+          max by (job) (lease_raft_term) - min_over_time(max by (job) (lease_raft_term)[15m:])
+          > count by (job) (up) + 2
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} has held {{ $value }} elections in 15 minutes. Check for restarts (process_start_time_seconds), pauses and network faults."
       - alert: LeaseStoreDegraded
         expr: min by (job) (lease_cluster_healthy) == 0
         for: 2m
