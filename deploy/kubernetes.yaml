@@ -1,4 +1,5 @@
 # Three nodes. deploy/README.md has the steps: create the secrets, apply this file, and run `cluster init` once, by hand.
+# It meets the `restricted` Pod Security Standard and Kubernetes' schemas, but no Kubernetes cluster has run it.
 #
 # One settings file per pod, because a node id belongs to its data. After a lost volume, the pod rejoins under a new id;
 # see deploy/README.md.
@@ -41,7 +42,7 @@ data:
     peer-listen = "0.0.0.0:7422"
     members = { 1 = "lease-store-0.lease-store-nodes:7422", 2 = "lease-store-1.lease-store-nodes:7422", 3 = "lease-store-2.lease-store-nodes:7422" }
 ---
-# The client service. Any node serves any command.
+# The ready pods, for clients and backups. Any node serves any command.
 apiVersion: v1
 kind: Service
 metadata:
@@ -50,6 +51,7 @@ spec:
   selector: {app: lease-store}
   ports:
     - {name: resp, port: 7420}
+    - {name: admin, port: 7421}
 ---
 # A DNS name for each pod, even before it is ready, because the cluster forms only when all are reachable.
 apiVersion: v1
@@ -95,7 +97,12 @@ spec:
     spec:
       # Time for the preStop hook, and then to transfer leadership and finish the requests in flight.
       terminationGracePeriodSeconds: 75
-      securityContext: {runAsNonRoot: true, runAsUser: 7420, fsGroup: 7420}
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 7420
+        fsGroup: 7420
+        seccompProfile: {type: RuntimeDefault}
+      automountServiceAccountToken: false
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -127,6 +134,10 @@ spec:
             preStop:
               exec:
                 command: [sh, -c, '"$@"; test $? = 1 || "$@" --wait=45s', hook, lease-store, cluster, health, "--admin=https://localhost:7421", --tls-ca=/certificates/ca.pem]
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities: {drop: [ALL]}
+            readOnlyRootFilesystem: true
           resources:
             requests: {cpu: "1", memory: 512Mi}
           volumeMounts:
@@ -145,3 +156,75 @@ spec:
         accessModes: [ReadWriteOnce]
         resources:
           requests: {storage: 10Gi}
+---
+# Prometheus's scrape job; see deploy/README.md. The alerts need a job that has only this cluster's pods.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: lease-store-scrape
+data:
+  lease-store.yaml: |
+    scrape_configs:
+      - job_name: lease-store
+        scrape_interval: 15s
+        scheme: https
+        tls_config: {ca_file: /etc/prometheus/lease-store/ca.pem, server_name: lease-store}
+        static_configs:
+          - targets:
+              - lease-store-0.lease-store-nodes.default.svc:7421
+              - lease-store-1.lease-store-nodes.default.svc:7421
+              - lease-store-2.lease-store-nodes.default.svc:7421
+---
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: lease-store-backups
+spec:
+  accessModes: [ReadWriteOnce]
+  resources:
+    requests: {storage: 10Gi}
+---
+# One backup for each day of the week. A file is replaced only after its successor has been verified.
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: lease-store-backup
+spec:
+  schedule: "17 3 * * *"
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      activeDeadlineSeconds: 3600
+      template:
+        metadata:
+          labels: {app: lease-store-backup}
+        spec:
+          restartPolicy: Never
+          securityContext:
+            runAsNonRoot: true
+            runAsUser: 7420
+            fsGroup: 7420
+            seccompProfile: {type: RuntimeDefault}
+          automountServiceAccountToken: false
+          containers:
+            - name: backup
+              image: lease-store:0.10.0
+              command: [sh, -c]
+              args:
+                - >-
+                  exec lease-store backup "/backups/$(date +%a).backup" --admin https://lease-store:7421
+                  --tls-ca /certificates/ca.pem --password-file /secrets/password
+              securityContext:
+                allowPrivilegeEscalation: false
+                capabilities: {drop: [ALL]}
+                readOnlyRootFilesystem: true
+              resources:
+                requests: {cpu: 100m, memory: 512Mi}
+              volumeMounts:
+                - {name: backups, mountPath: /backups}
+                - {name: secrets, mountPath: /secrets}
+                - {name: certificates, mountPath: /certificates}
+          volumes:
+            - {name: backups, persistentVolumeClaim: {claimName: lease-store-backups}}
+            - {name: secrets, secret: {secretName: lease-store}}
+            - {name: certificates, secret: {secretName: lease-store-certificates, items: [{key: ca.pem, path: ca.pem}]}}

@@ -362,6 +362,14 @@ fn the_kubernetes_lost_volume_recipe_works_as_written() {
     let pre_stop = pre_stop.split_once(']').unwrap().0.replace(',', "");
     book.settle(&pre_stop).expect_clean();
 
+    let (_, cron_job) = manifest.split_once("- >-\n").unwrap();
+    let backup = Vec::from_iter(cron_job.lines().take(2)).concat();
+    let backup = backup
+        .replace("/backups/", "")
+        .replace("lease-store:", "localhost:");
+    book.settle(&backup).expect_clean();
+    book.settle("lease-store verify ???.backup").expect_clean();
+
     book.take(1).kill();
     fs::remove_dir_all(book.path("volume-1")).unwrap();
     book.pod(1).wait().expect_failure(&["cluster remove"]);

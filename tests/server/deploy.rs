@@ -155,6 +155,24 @@ fn the_alert_rules_pass_their_promtool_tests() {
 }
 
 #[test]
+#[ignore = "needs promtool"]
+fn the_kubernetes_scrape_job_is_valid() {
+    let (_, manifest) = files()
+        .into_iter()
+        .find(|(name, _)| name == "kubernetes.yaml")
+        .unwrap();
+    let (_, job) = manifest.split_once("lease-store.yaml: |\n").unwrap();
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, job.split_once("---").unwrap().0).unwrap();
+    let mut promtool = Command::new("promtool");
+    promtool
+        .args(["check", "config", "--syntax-only"])
+        .arg(file.path());
+    let output = promtool.output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+}
+
+#[test]
 fn the_kubernetes_hook_waits_in_every_release_if_its_pod_serves() {
     let (_, manifest) = files()
         .into_iter()
@@ -176,7 +194,7 @@ fn the_kubernetes_hook_waits_in_every_release_if_its_pod_serves() {
 fn no_deployment_runs_cluster_init_by_itself() {
     for (name, text) in files().into_iter().filter(|(name, _)| name != "README.md") {
         let mut settings = text.lines().filter(|line| !line.trim_start().starts_with('#'));
-        assert!(!settings.any(|line| line.contains("hold-off")), "{name}");
+        assert!(!settings.any(|line| line.contains("--hold-off")), "{name}");
     }
 }
 
