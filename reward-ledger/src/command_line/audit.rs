@@ -59,6 +59,7 @@ pub(super) async fn audit(args: AuditArgs, common: &Common) -> Result<Ended, Fai
     let options = PayoutOptions {
         player_id_type: id_type,
         allow_random_event_id: true,
+        allow_hidden_rows: true,
         ..args.sheet.options()?
     };
     let files = [

@@ -8,8 +8,7 @@ use unicode_width::UnicodeWidthStr as _;
 
 use super::Common;
 use super::output::printable;
-use crate::payout::is_changed;
-use crate::table::cells::inert;
+use crate::table::cells::{inert, needs_mark};
 
 /// Rows that are held back to find the widths of a table's columns.
 const ROWS_HELD_MAX: usize = 1_000;
@@ -90,7 +89,7 @@ impl Grid<'_> {
                 .iter()
                 .zip(row)
                 .map(|((heading, _), cell)| match heading {
-                    Heading::Text(_) if is_changed(&cell) => inert(format!("'{cell}")),
+                    Heading::Text(_) if needs_mark(&cell) => inert(format!("'{cell}")),
                     Heading::Text(_) | Heading::Number(_) => inert(cell),
                 });
             writer.write_record(cells)?;

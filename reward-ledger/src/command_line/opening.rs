@@ -98,7 +98,8 @@ impl StoreArgs {
             let remote = remote::connect(url, self.store_token_file.as_deref(), self.store_ca.as_deref());
             return remote.await.map(Backend::Remote);
         }
-        let ledger = self.open(intent).await?.open();
+        // Each command decides whether it needs a lease.
+        let ledger = self.open(intent).await?.allow_unfenced().open();
         if intent != Intent::Read {
             super::operator::log_direct_write();
         }

@@ -15,12 +15,17 @@ use super::output::{counted, list, printable, progress_every, say_progress, say_
 use super::sheet::SheetArgs;
 use super::{BadArguments, Common, Ended, Failure, Intent, of_file};
 use crate::json::PayoutSummary;
-use crate::payout::{Payout, PayoutOptions};
+use crate::payout::{Payout, PayoutOptions, Unstated};
+use crate::rewards::Problem;
 
 /// Rows between two lines of progress where there is no terminal for a bar.
 const PROGRESS_ROWS: u64 = 25_600;
 /// Refused rows that are printed. The results file has all.
 const REFUSED_SHOWN_MAX: usize = 20;
+const NEEDS_LEASE: &str = "a payout needs a lease; run the command under `fence lock`, pass --resource and --fence-token, \
+     or pass --unfenced to pay without one";
+const UNFENCED_REFUSED: &str = "the service accepts no payout without a lease; run the command under `fence lock` and \
+     without --unfenced, or start the service with --allow-unfenced";
 
 #[derive(Args)]
 #[expect(clippy::struct_excessive_bools, reason = "they are independent flags")]
@@ -28,11 +33,14 @@ pub(super) struct PayoutArgs {
     /// CSV file or .xlsx workbook with the columns player_id, reward_event_id, item and amount
     file: PathBuf,
     /// Name of the lease that fences the payout
-    #[arg(long, env = "LEASE_NAME", required_unless_present = "dry_run")]
+    #[arg(long, env = "LEASE_NAME")]
     resource: Option<String>,
     /// Fencing token of the lease
-    #[arg(long, env = "FENCE_TOKEN", required_unless_present = "dry_run")]
+    #[arg(long, env = "FENCE_TOKEN")]
     fence_token: Option<u64>,
+    /// Pay without a lease; each row is still paid at most once. A service must run with --allow-unfenced
+    #[arg(long, conflicts_with_all = ["resource", "fence_token"])]
+    unfenced: bool,
     /// Check the file against the ledger and its wallet function, show the totals, and pay nothing
     #[arg(long)]
     dry_run: bool,
@@ -60,7 +68,8 @@ pub(super) struct PayoutArgs {
 pub(super) async fn payout(args: PayoutArgs, common: &Common) -> Result<Ended, Failure> {
     let fence = match args.resource.as_ref().zip(args.fence_token) {
         Some((resource, token)) => Some(Fence::new(LeaseName::new(resource)?, FenceToken::new(token)?)),
-        None => None,
+        None if args.dry_run || args.unfenced => None,
+        None => return Err(BadArguments(NEEDS_LEASE).into()),
     };
     let intent = if args.dry_run { Intent::Read } else { Intent::Write };
     let mut payout = read(&args, common, intent).await?;
@@ -75,7 +84,7 @@ pub(super) async fn payout(args: PayoutArgs, common: &Common) -> Result<Ended, F
     payout.warnings().iter().for_each(|warning| say_warning(warning));
     let said = payout.warnings().len();
     // Created before anything is paid, and written only if every outcome is known.
-    let results = path.as_deref().map(|path| create(path, &args.file)).transpose()?;
+    let results = path.as_deref().map(|path| create(path, &args)).transpose()?;
     payout
         .check_with(backend, fence.as_ref(), progress("checking", &payout))
         .await?;
@@ -91,9 +100,12 @@ pub(super) async fn payout(args: PayoutArgs, common: &Common) -> Result<Ended, F
         let progress = progress("asking the wallet", &payout);
         let asked = payout.check_wallet_with(backend, progress).await;
         asked.inspect_err(|_| say_progress("the wallet could not be asked; retry, or pass --skip-wallet"))?;
-    } else if let Some(fence) = &fence {
+    } else {
         let progress = progress("paying", &payout);
-        let paid = payout.pay_with(backend, fence, progress).await;
+        let paid = payout.pay_with(backend, fence.as_ref(), progress).await;
+        if paid.as_ref().is_err_and(needs_lease) {
+            return Err(BadArguments(UNFENCED_REFUSED).into());
+        }
         paid.inspect_err(|_| report_incomplete(&payout))?;
     }
     let ended = report(&payout, &args, common)?;
@@ -120,20 +132,41 @@ async fn read(args: &PayoutArgs, common: &Common, intent: Intent) -> Result<Payo
             args.file.display()
         )
     })?;
-    if !args.dry_run && !options.has_totals() {
-        return Err(BadArguments(
-            "nothing was paid, because an expected total is missing; give the sum that the file's author states as \
-             --expect-total N, or as --expect-total ITEM=N for each item. --bundle-column requires the latter",
-        )
-        .into());
+    match payout.unstated().filter(|_| !args.dry_run) {
+        Some(unstated) => Err(required(unstated).into()),
+        None => Ok(payout),
     }
-    Ok(payout)
 }
 
-fn create(path: &Path, input: &Path) -> Result<File, Failure> {
-    let identity = |path| fs::metadata(path).ok().map(|file| (file.dev(), file.ino()));
-    if identity(path).is_some_and(|file| Some(file) == identity(input)) {
-        return Err(BadArguments("--results would overwrite the payout file; choose another name").into());
+/// No remedy has a value from the file. A value that is copied from it checks nothing.
+const fn required(unstated: Unstated) -> BadArguments {
+    BadArguments(match unstated {
+        Unstated::Events => {
+            "nothing was paid, because the command names no event id; give the ids that the file's author states with \
+             --event ID or --event-file FILE, or their common start with --event-prefix PREFIX"
+        }
+        Unstated::Total => {
+            "nothing was paid, because an expected total is missing; give the sum that the file's author states as \
+             --expect-total N"
+        }
+        Unstated::ItemTotals => {
+            "nothing was paid, because each of the file's items needs an expected total; give the sums that the file's \
+             author states as --expect-total ITEM=N, once for each item"
+        }
+    })
+}
+
+fn needs_lease(error: &Failure) -> bool {
+    let problem = error.downcast_ref::<Problem>();
+    problem.is_some_and(|problem| problem.kind == "unfenced-not-allowed")
+}
+
+fn create(path: &Path, args: &PayoutArgs) -> Result<File, Failure> {
+    let identity = |path: &Path| fs::metadata(path).ok().map(|file| (file.dev(), file.ino()));
+    let inputs = [Some(&args.file), args.sheet.event_file.as_ref()];
+    let mut inputs = inputs.into_iter().flatten().filter_map(|input| identity(input));
+    if inputs.any(|input| Some(input) == identity(path)) {
+        return Err(BadArguments("--results would overwrite an input file; choose another name").into());
     }
     let file = File::options()
         .write(true)
@@ -176,7 +209,25 @@ fn report_incomplete(payout: &Payout) {
             row.number, row.event, row.player
         ));
     }
+    for line in event_lines(&json!(PayoutSummary::from(payout))) {
+        say_progress(&line);
+    }
     say_progress("the payout is incomplete; run it again to pay the remaining rows");
+}
+
+fn event_lines(summary: &Value) -> Vec<String> {
+    let line = |event: &Value| {
+        let [id, paid, unpaid] =
+            ["reward_event_id", "paid_rows", "unpaid_rows"].map(|field| text(event, field));
+        let paid = counted(paid, "row", "rows");
+        format!("event {}: {paid} paid, {unpaid} unpaid", printable(id))
+    };
+    let mut lines = Vec::from_iter(list(summary, "events").map(line));
+    let (shown, count) = (lines.len().to_string(), text(summary, "event_count"));
+    if shown != count {
+        lines.push(format!("these are the first {shown} of {count} event ids"));
+    }
+    lines
 }
 
 fn report(payout: &Payout, args: &PayoutArgs, common: &Common) -> Result<Ended, Failure> {
@@ -209,10 +260,11 @@ fn report(payout: &Payout, args: &PayoutArgs, common: &Common) -> Result<Ended, 
         count => format!(", {count} of them new"),
     };
     let words = format!(
-        "{heading}{} for {}{of_them}{}",
+        "{heading}{} for {}{of_them}{}\n{}",
         counted(text(&summary, "rows"), "row", "rows"),
         counted(text(&summary, "players"), "player", "players"),
         String::from_iter(list(&summary, "totals").map(line)),
+        event_lines(&summary).join("\n"),
     );
     common.say(&words, summary)?;
     Ok(payout.refused().next().map_or(Ended::Done, |_| Ended::Refused))

@@ -12,18 +12,22 @@ use super::bulk::Bulk;
 use super::problem::Problem;
 use super::request::{Flag, ok, read_body};
 use super::{Reply, State, roles};
+use crate::event_id::RewardEventId;
 use crate::json::{self, BadField, Fields};
 use crate::limits::BOOKS_BYTES_MAX;
-use crate::payout::{Payout, PayoutOptions, PayoutRow};
-use crate::types::PlayerIdType;
+use crate::payout::{Payout, PayoutOptions, PayoutRow, Unstated, check_prefix};
+use crate::types::{Authority, PlayerIdType};
 
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 struct PayoutParams {
-    /// Fenced resource
-    resource: json::Resource,
-    /// Fencing token
-    fence_token: json::Token,
+    /// Fenced resource; required unless it is a dry run or unfenced
+    resource: Option<json::Resource>,
+    /// Fencing token; required with the resource
+    fence_token: Option<json::Token>,
+    /// Pay without a lease; the service must allow this
+    #[param(value_type = Option<bool>)]
+    unfenced: Option<Flag>,
     /// Check the file against the ledger and its wallet function, and pay nothing
     #[param(value_type = Option<bool>)]
     dry_run: Option<Flag>,
@@ -33,11 +37,11 @@ struct PayoutParams {
     /// Accept event ids that look random
     #[param(value_type = Option<bool>)]
     allow_random_event_id: Option<Flag>,
-    /// Sheet to read, if the workbook has several
+    /// Sheet to read, if the workbook has several that are visible
     sheet: Option<String>,
     /// Encoding of a CSV file without a byte-order mark, such as cp949; UTF-8 by default
     encoding: Option<String>,
-    /// Accept ids that look damaged by a spreadsheet, with a warning
+    /// Accept player ids that look rounded and event ids that look respelled, with a warning
     #[param(value_type = Option<bool>)]
     allow_suspect_cells: Option<Flag>,
     /// Mark that separates thousands in amounts: a comma, a period, a space or an apostrophe
@@ -50,8 +54,6 @@ struct PayoutParams {
     item_column: Option<String>,
     /// Name of the `amount` column in the file's header
     amount_column: Option<String>,
-    /// Event id of every row, for a file without that column
-    event: Option<json::Event>,
     /// Item of every row, for a file without that column
     item: Option<json::Item>,
     /// Refuse the file unless it has this many rows, including those that grant nothing
@@ -64,7 +66,13 @@ struct PayoutParams {
 #[derive(Default, IntoParams)]
 #[into_params(parameter_in = Query)]
 struct Lists {
-    /// The sum that the amounts must have, as N, or as ITEM=N for each item; required unless it is a dry run
+    /// An event id that rows may have. A real run requires this or `event_prefix`, and a file without that column exactly one
+    #[param(required = false)]
+    event: Vec<String>,
+    /// The start of event ids that differ by row; it starts with a letter and ends in a colon
+    #[param(required = false)]
+    event_prefix: Vec<String>,
+    /// The sum that the amounts must have, as N, or as ITEM=N for each of several items; required unless it is a dry run
     #[param(required = false)]
     expect_total: Vec<String>,
     /// An item and the column with its amounts, as ITEM=NAME; each row is then granted as one bundle
@@ -81,6 +89,15 @@ fn parameters(uri: &Uri) -> Result<(PayoutParams, Lists), BadField> {
     let (mut single, mut lists) = (Vec::new(), Lists::default());
     for (name, value) in pairs {
         match name.as_str() {
+            "event" => {
+                RewardEventId::parse_untyped(&value)
+                    .map_err(|why| BadField::new("event", why.to_string()))?;
+                lists.event.push(value);
+            }
+            "event_prefix" => {
+                check_prefix(&value).map_err(|why| BadField::new("event_prefix", why))?;
+                lists.event_prefix.push(value);
+            }
             "expect_total" => lists.expect_total.push(value),
             "bundle_column" => lists.bundle_column.push(value),
             "new_item" => lists.new_item.push(value),
@@ -91,6 +108,20 @@ fn parameters(uri: &Uri) -> Result<(PayoutParams, Lists), BadField> {
 }
 
 impl PayoutParams {
+    fn fence(&self) -> Result<Option<Fence>, BadField> {
+        let is_unfenced = self.unfenced == Some(Flag::True);
+        match (&self.resource, &self.fence_token) {
+            (None, None) if is_unfenced || self.dry_run == Some(Flag::True) => Ok(None),
+            _ if is_unfenced => Err(BadField::new(
+                "unfenced",
+                "replaces resource and fence_token; omit them",
+            )),
+            (Some(resource), Some(token)) => Ok(Some(Fence::new(resource.0.clone(), token.0))),
+            (Some(_), None) => Err(BadField::new("fence_token", "is required with resource")),
+            (None, _) => Err(BadField::new("resource", "is required unless unfenced is true")),
+        }
+    }
+
     fn options(&self, lists: Lists, player_id_type: PlayerIdType) -> Result<PayoutOptions, BadField> {
         let names = [
             ("player_id", &self.player_id_column),
@@ -115,7 +146,8 @@ impl PayoutParams {
             thousands_separator: separator
                 .map_err(|_| BadField::new("thousands_separator", "must be one character"))?,
             columns: columns.into_iter().flatten().collect(),
-            event: self.event.as_ref().map(|event| event.0.to_string()),
+            events: lists.event,
+            event_prefixes: lists.event_prefix,
             item: self.item.as_ref().map(|item| item.0.to_string()),
             expect_rows: self.expect_rows.as_ref().map(|rows| rows.0),
             new_items: lists.new_item,
@@ -136,6 +168,21 @@ impl PayoutParams {
 
 fn bad_body(error: impl std::error::Error) -> BadField {
     BadField::new("body", error.to_string())
+}
+
+fn required(unstated: Unstated) -> BadField {
+    let (field, remedy) = match unstated {
+        Unstated::Events => (
+            "event",
+            "repeat it for each event id that the file's author states, or give event_prefix",
+        ),
+        Unstated::Total => ("expect_total", "give the sum that the file's author states"),
+        Unstated::ItemTotals => (
+            "expect_total",
+            "give each item's sum that the file's author states, as ITEM=N",
+        ),
+    };
+    BadField::new(field, format!("is required unless dry_run is true; {remedy}"))
 }
 
 fn read(file: &[u8], options: &PayoutOptions, bulk: &Bulk) -> Result<Payout, Problem> {
@@ -162,30 +209,33 @@ pub(super) async fn pay(state: State, uri: Uri, body: Body) -> Reply {
     if params.skip_wallet == Some(Flag::True) && params.dry_run != Some(Flag::True) {
         return Err(BadField::new("skip_wallet", "requires dry_run").into());
     }
+    let fence = params.fence()?;
+    if params.unfenced == Some(Flag::True) {
+        state.ledger.check_authority(&Authority::Unfenced)?;
+    }
     let reservation = state.bulk.writes.reserve_for(&body).await;
     let file = read_body(body, BOOKS_BYTES_MAX).await?;
     let options = params.options(lists, state.ledger.player_id_type().await?)?;
-    let (bulk, has_totals) = (state.bulk.clone(), options.has_totals());
+    let bulk = state.bulk.clone();
     // The task holds the reservation, because it continues if the client disconnects.
     let task = tokio::task::spawn_blocking(move || (reservation, read(&file, &options, &bulk)));
     let (_reservation, payout) = task.await.map_err(bad_body)?;
     let mut payout = payout?;
-    let fence = Fence::new(params.resource.0, params.fence_token.0);
     match params.dry_run {
         Some(Flag::True) => {
-            payout.check(&state.ledger, Some(&fence), |_| {}).await?;
+            payout.check(&state.ledger, fence.as_ref(), |_| {}).await?;
             match params.skip_wallet {
                 Some(Flag::True) => payout.skip_wallet(),
                 Some(Flag::False) | None => payout.check_wallet(&state.ledger, |_| {}).await?,
             }
         }
-        Some(Flag::False) | None if !has_totals => {
-            let why = "is required unless dry_run is true; give the sum that the file's author states, as N or as ITEM=N \
-                       for each item. bundle_column needs the latter";
-            return Err(BadField::new("expect_total", why).into());
-        }
         Some(Flag::False) | None => {
-            payout.pay(&state.ledger, &fence, |_| {}).await?;
+            if let Some(unstated) = payout.unstated() {
+                return Err(required(unstated).into());
+            }
+            payout
+                .check_and_pay(&state.ledger, fence.as_ref(), |_| {})
+                .await?;
             roles::record_grants(payout.rows().iter().flat_map(PayoutRow::outcomes));
         }
     }

@@ -6,6 +6,9 @@ use super::objects::{all, objects};
 use super::{Count, Id};
 use crate::payout::{Payout, PayoutRow};
 
+/// Event ids that a summary lists.
+const EVENTS_SHOWN_MAX: usize = 20;
+
 objects! {
     struct PayoutReport from payout: &Payout {
         summary: PayoutSummary = payout.into(),
@@ -17,6 +20,10 @@ objects! {
         players: Count = Count(BTreeSet::from_iter(payout.rows().iter().map(|row| row.player.key())).len() as u64),
         /// By result, then by item
         totals: Vec<PayoutTotal> = totals(payout.rows()),
+        /// The number of different event ids
+        event_count: Count = Count(BTreeSet::from_iter(payout.rows().iter().map(|row| &row.event)).len() as u64),
+        /// The first 20 event ids, in the file's order
+        events: Vec<PayoutEvent> = events(payout.rows()),
         /// The players of rows to pay whom the ledger had never had before this run
         new_players: Vec<String> = payout.new_players().iter().map(ToString::to_string).collect(),
         warnings: Vec<String> = payout.warnings().to_vec(),
@@ -30,6 +37,14 @@ objects! {
         rows: Count = Count(rows),
         /// The sum, which may exceed 64 bits
         amount: String = amount.to_string(),
+    }
+
+    struct PayoutEvent from (event, paid, unpaid): (&str, u64, u64) {
+        reward_event_id: String = event.to_owned(),
+        /// Rows that this run or an earlier one has paid
+        paid_rows: Count = Count(paid),
+        /// The other rows that grant something
+        unpaid_rows: Count = Count(unpaid),
     }
 
     struct PayoutResult from row: &PayoutRow {
@@ -52,4 +67,19 @@ fn totals(rows: &[PayoutRow]) -> Vec<PayoutTotal> {
         *amount += i128::from(line.amount);
     }
     totals.into_iter().map(Into::into).collect()
+}
+
+fn events(rows: &[PayoutRow]) -> Vec<PayoutEvent> {
+    let mut events = Vec::<(&str, u64, u64)>::new();
+    for row in rows {
+        let id = row.event.as_str();
+        let (paid, unpaid) = (row.is_paid(), !row.is_paid() && !row.is_zero());
+        if let Some((_, paid_rows, unpaid_rows)) = events.iter_mut().find(|(other, ..)| *other == id) {
+            *paid_rows += u64::from(paid);
+            *unpaid_rows += u64::from(unpaid);
+        } else if events.len() < EVENTS_SHOWN_MAX {
+            events.push((id, paid.into(), unpaid.into()));
+        }
+    }
+    events.into_iter().map(Into::into).collect()
 }

@@ -15,7 +15,7 @@ fn ranking(totals: [u128; 2]) -> PayoutOptions {
             .into_iter()
             .zip(totals)
             .collect();
-        it.event = Some("s34".into());
+        it.events = vec!["s34".into()];
         (it.new_items, it.max_new_players) = (vec!["gold".into(), "gems".into()], 100);
     })
 }
@@ -72,7 +72,7 @@ async fn an_interrupted_run_leaves_whole_bundles_and_the_next_pays_the_rest() {
     };
     let (mut first, mut overtaken) = (read(), Observed::new(&ledger));
     overtaken.successor = Some(fence(2));
-    first.pay_with(&overtaken, &fence(1), |_| {}).await.unwrap();
+    first.pay_with(&overtaken, Some(&fence(1)), |_| {}).await.unwrap();
     let paid = results(&first).into_iter().filter(|it| *it == "applied").count();
     assert!((1..100).contains(&paid), "{paid}");
     assert_eq!(ledger.audit().await.unwrap().granted, 6 * paid as i128);
@@ -122,7 +122,7 @@ fn a_wrong_column_is_refused() {
             "at most 32 items",
         ),
         (
-            with(|it| it.event = Some("e".repeat(256))),
+            with(|it| it.events = vec!["e".repeat(256)]),
             "row 2: reward event id",
         ),
         (

@@ -39,54 +39,48 @@ fn an_error_value_is_no_event_id() {
     }
 }
 
-fn assert_suspect(rows: &str, expected: &str) {
-    let file = format!("{HEADER},note\n{rows}\n");
+#[test]
+fn rounded_players_are_refused_unless_they_are_allowed() {
+    let rows = String::from_iter((1..4).map(|n| format!("76561198000000{n}00,e,gold,5\n")));
+    let (file, expected) = (
+        format!("{HEADER}\n{rows}"),
+        "row 2: player_id \"76561198000000100\" and most",
+    );
     assert!(read(&file).starts_with(expected), "{}", read(&file));
     let allowed = Payout::read(file.as_bytes(), &options(|it| it.allow_suspect_cells = true)).unwrap();
-    assert!(
-        allowed
-            .warnings
-            .iter()
-            .any(|warning| warning.starts_with(expected))
-    );
+    assert!(allowed.warnings[0].starts_with(expected));
 }
 
 #[test]
-fn a_suspect_cell_is_refused_unless_it_is_allowed() {
-    let rounded = String::from_iter((1..7).map(|n| format!("{n},20000008123456{n}0,gold,5,\n")));
-    for (rows, expected) in [
-        (
-            "1,2.02612E+16,gold,5",
-            "row 2: reward_event_id \"2.02612E+16\": was rounded",
-        ),
-        (
-            "1,1E+016,gold,5",
-            "row 2: reward_event_id \"1E+016\": was rounded",
-        ),
-        (&rounded, "row 2: reward_event_id \"2000000812345610\" and most"),
-        (
-            "1,fÃªte,gold,5",
-            "row 2: reward_event_id \"fÃªte\": is \"fête\" read in the wrong",
-        ),
-        (
-            "1,??-2026,gold,5",
-            "row 2: reward_event_id \"??-2026\": has lost characters",
-        ),
-        (
-            "1,caf?,gold,5",
-            "row 2: reward_event_id \"caf?\": has lost characters",
-        ),
-        (
-            "1,'e,gold,5",
-            "row 2: reward_event_id \"'e\": starts with an apostrophe",
-        ),
-        (
-            "1,NULL,gold,5",
-            "row 2: reward_event_id \"NULL\": looks like a missing",
-        ),
-        ("20,=A1,gold,5", "row 2: reward_event_id \"=A1\": is a formula"),
+fn only_text_that_a_spreadsheet_may_change_needs_a_mark() {
+    let needs_mark = crate::table::cells::needs_mark;
+    for text in [
+        "007",
+        "1.10",
+        "-5",
+        "(5)",
+        "50%",
+        "12E3",
+        "3-4",
+        "DEC1",
+        "2026-12-25T10:00",
+        "true",
+        "2000000123456789",
     ] {
-        assert_suspect(rows, expected);
+        assert!(needs_mark(text), "{text}");
+    }
+    for text in [
+        "",
+        "42",
+        "gold",
+        "may",
+        "e1",
+        "season-34",
+        "pi_1",
+        "s34:player-1:rank-1",
+        "D5A3F0C19B7E2468",
+    ] {
+        assert!(!needs_mark(text), "{text}");
     }
 }
 
@@ -158,7 +152,7 @@ fn options_name_the_columns_and_check_the_totals() {
                 ("player_id".into(), "유저ID".into()),
                 ("amount".into(), "수량".into()),
             ];
-            (it.event, it.item, it.thousands_separator) = (Some("e".into()), Some("a".into()), Some(','));
+            (it.events, it.item, it.thousands_separator) = (vec!["e".into()], Some("a".into()), Some(','));
             (it.expect_rows, it.expect_total) = (Some(3), Some(12_510));
         });
         change(&mut options);
@@ -176,17 +170,18 @@ fn options_name_the_columns_and_check_the_totals() {
     assert!(with(|it| it.thousands_separator = Some('0')).starts_with("--thousands-separator"));
     let other = read_with(
         format!("{HEADER}\n1,e,a,5"),
-        &options(|it| it.event = Some("f".into())),
+        &options(|it| it.item = Some("b".into())),
     );
-    assert!(other.starts_with("row 2: reward_event_id \"e\": differs from \"f\""));
+    assert!(other.starts_with("row 2: item \"a\": differs from \"b\""));
 }
 
 #[test]
-fn a_utf8_file_is_not_read_in_another_encoding() {
+fn a_wrong_encoding_changes_no_named_event_id() {
     for encoding in ["windows-1252", "windows-1251", "cp949", "shift_jis"] {
-        let options = options(|it| it.encoding = Some(encoding.into()));
+        let options =
+            options(|it| (it.encoding, it.events) = (Some(encoding.into()), vec!["fête-été".into()]));
         let problem = read_with(format!("{HEADER}\n1,fête-été,gold,500\n"), &options);
-        assert!(problem.contains("omit --encoding"), "{problem}");
+        assert!(problem.contains("is not among the named event ids"), "{problem}");
     }
     let options = options(|it| it.encoding = Some("windows-1252".into()));
     assert_eq!(

@@ -1,5 +1,6 @@
 //! What the tests of payouts share.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use lease_core::{Fence, FenceToken, LeaseName};
@@ -42,11 +43,16 @@ pub(super) fn read(file: impl AsRef<[u8]>) -> String {
     read_with(file, &PayoutOptions::default())
 }
 
-/// Reads rows whose author has stated their total, and has announced all items and players as new.
+/// Reads rows whose author has stated their event ids and totals, and has announced all items and players as new.
 pub(super) fn stated(rows: &str, options: &PayoutOptions) -> Payout {
     let mut payout = Payout::read(format!("{HEADER}\n{rows}\n").as_bytes(), options).unwrap();
     let items = || payout.rows.iter().flat_map(PayoutRow::items);
-    payout.options.expect_total = Some(items().map(|(_, amount)| u128::from(*amount)).sum());
+    let mut totals = BTreeMap::new();
+    for (item, amount) in items() {
+        *totals.entry(item.to_string()).or_default() += u128::from(*amount);
+    }
+    payout.options.expect_item_totals = totals.into_iter().collect();
+    payout.options.events = payout.rows.iter().map(|row| row.event.to_string()).collect();
     payout.options.new_items = items().map(|(item, _)| item.to_string()).collect();
     payout.options.max_new_players = u64::MAX;
     payout

@@ -7,7 +7,7 @@ use crate::event_id::RewardEventId;
 use crate::limits::QUERY_ROWS_MAX;
 use crate::types::{ClaimId, EntryKind, PlayerId};
 
-/// The entries of [`Depth::Newest`]. A changed event id comes from a recent run.
+/// The entries of [`Depth::Newest`]. A respelled event id comes from a recent run.
 const NEWEST_ENTRIES: usize = 40;
 
 /// How much of a player's history is read.

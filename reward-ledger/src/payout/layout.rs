@@ -1,6 +1,7 @@
 //! Finds a payout's columns in its table.
 
 use super::PayoutOptions;
+use super::events::NamedEvents;
 use crate::limits::BUNDLE_ITEMS_MAX;
 use crate::table::{Column, Header, NoHeader, Table, is_named, trimmed};
 use crate::types::Item;
@@ -26,10 +27,16 @@ pub(super) enum Amounts {
 }
 
 impl Layout {
-    pub(super) fn find(table: &mut Table<'_>, options: &PayoutOptions) -> Result<Self, String> {
+    pub(super) fn find(
+        table: &mut Table<'_>,
+        options: &PayoutOptions,
+        events: &NamedEvents<'_>,
+    ) -> Result<Self, String> {
         let [player, event, item, amount] = names(options)?;
         let bundle = bundle_columns(options)?;
-        let mut wanted = vec![(player, true), (event, options.event.is_none())];
+        // If a mistyped name went unnoticed, the column's cells would not be checked.
+        let needs_event = events.only().is_none() || event != "reward_event_id";
+        let mut wanted = vec![(player, true), (event, needs_event)];
         match bundle.is_empty() {
             true => wanted.extend([(item, options.item.is_none()), (amount, true)]),
             false => wanted.extend(bundle.iter().map(|(_, name)| (*name, true))),
@@ -48,7 +55,7 @@ impl Layout {
             NoHeader::Unreadable(problem) => problem,
             NoHeader::Lacks(names) => format!(
                 "no header row has the column {}; name the file's columns as in --column player_id=NAME or \
-                 --bundle-column ITEM=NAME, or give --event or --item for all rows",
+                 --bundle-column ITEM=NAME, or give exactly one --event or --item for all rows",
                 names.join(" or "),
             ),
         })?;

@@ -7,26 +7,25 @@ mod bundle_tests;
 #[cfg(test)]
 mod damage_tests;
 #[cfg(test)]
+mod event_tests;
+mod events;
+#[cfg(test)]
 mod fixtures;
 mod grants;
-mod history;
 #[cfg(test)]
 mod id_type_tests;
 mod layout;
-mod likeness;
 mod novelty;
 mod options;
-#[cfg(test)]
-mod paid_damage_tests;
 mod parse;
 mod payer;
 mod read;
 mod respellings;
 mod results;
+mod rounding;
 mod row;
 #[cfg(test)]
 mod stated_tests;
-mod suspects;
 #[cfg(test)]
 mod tests;
 mod wallet;
@@ -37,8 +36,9 @@ mod zeros;
 use futures_util::future::join_all;
 use lease_core::Fence;
 
-pub(crate) use likeness::is_changed;
+pub(crate) use events::check_prefix;
 pub use options::PayoutOptions;
+pub(crate) use options::Unstated;
 pub(crate) use payer::Payer;
 pub use read::InvalidPayout;
 pub use row::PayoutRow;
@@ -63,6 +63,7 @@ const CALLS_MAX: usize = 32;
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// let file = b"player_id,reward_event_id,item,amount\n42,season-34-rank,gold,500\n";
 /// let mut options = PayoutOptions::default();
+/// options.events = vec!["season-34-rank".to_owned()];
 /// options.expect_total = Some(500);
 /// // This ledger has had neither the item nor the player.
 /// options.new_items = vec!["gold".to_owned()];
@@ -152,8 +153,8 @@ impl Payout {
     /// `progress` receives the number of rows checked plus the number paid.
     ///
     /// # Errors
-    /// [`ClaimError`]. Some rows may have been paid; call it again to pay the rest. Nothing is paid if the options had no
-    /// [expected total](PayoutOptions::expect_total).
+    /// [`ClaimError`]. Some rows may have been paid; call it again to pay the rest. Nothing is paid if the options lack
+    /// the [event ids](PayoutOptions::events) or the [expected totals](PayoutOptions::expect_total).
     ///
     /// # Cancel safety
     /// A dropped call may have paid some rows; call it again.
@@ -161,17 +162,54 @@ impl Payout {
         &mut self,
         ledger: &Ledger,
         fence: &Fence,
+        progress: impl FnMut(u64),
+    ) -> Result<(), ClaimError> {
+        self.check_and_pay(ledger, Some(fence), progress).await
+    }
+
+    /// As [`Payout::pay`], but without a lease. Each row is still paid at most once.
+    ///
+    /// # Errors
+    /// As [`Payout::pay`]. Nothing is paid unless the ledger [allows unfenced claims](crate::LedgerBuilder::allow_unfenced).
+    ///
+    /// # Cancel safety
+    /// As [`Payout::pay`].
+    pub async fn pay_unfenced(
+        &mut self,
+        ledger: &Ledger,
+        progress: impl FnMut(u64),
+    ) -> Result<(), ClaimError> {
+        self.check_and_pay(ledger, None, progress).await
+    }
+
+    pub(crate) fn unstated(&self) -> Option<Unstated> {
+        self.options.unstated(&self.rows)
+    }
+
+    pub(crate) async fn check_and_pay(
+        &mut self,
+        ledger: &Ledger,
+        fence: Option<&Fence>,
         mut progress: impl FnMut(u64),
     ) -> Result<(), ClaimError> {
-        if !self.options.has_totals() {
-            let (what, problem) = (
-                "expect_total",
-                "is required to pay; set it to the sum that the file's author states, or set expect_item_totals, \
-                 which bundle columns need",
-            );
+        if let Some(unstated) = self.unstated() {
+            let (what, problem) = match unstated {
+                Unstated::Events => (
+                    "events",
+                    "is required to pay; set it to the event ids that the file's author states, or set event_prefixes",
+                ),
+                Unstated::Total => (
+                    "expect_total",
+                    "is required to pay; set it to the sum that the file's author states",
+                ),
+                Unstated::ItemTotals => (
+                    "expect_item_totals",
+                    "is required to pay several items; set it to the sums that the file's author states",
+                ),
+            };
             return Err(StoreError::Field(InvalidField::Format { what, problem }).into());
         }
-        self.check(ledger, Some(fence), &mut progress).await?;
+        self.check(ledger, fence, &mut progress).await?;
         let checked = self.rows.len() as u64;
         self.pay_with(ledger, fence, |paid| progress(checked + paid))
             .await
@@ -198,16 +236,34 @@ impl Payout {
         self.note_reversed();
         self.refuse_paid_zeros(payer).await?;
         self.find_new_players(payer).await?;
-        self.find_changed_events(payer).await?;
+        self.refuse_respelled(payer).await?;
         self.refuse_new_items(payer).await?;
         self.refuse_new_players();
         Ok(())
     }
 
+    /// Notes the replayed rows whose claims have been reversed.
+    fn note_reversed(&mut self) {
+        let (mut count, mut first) = (0, None);
+        for row in &mut self.rows {
+            if let Some(reversal) = row.outcomes.iter().find_map(ClaimOutcome::reversal) {
+                row.note = Some(format!("reversed since it was paid: {}", reversal.reason));
+                count += 1;
+                first.get_or_insert(row.number);
+            }
+        }
+        self.warnings.extend(first.map(|first| {
+            format!(
+                "rows that were paid and then reversed: {count}, the first is row {first}; they are not paid again, \
+                 so use a new event id to reissue them"
+            )
+        }));
+    }
+
     pub(crate) async fn pay_with<P: Payer>(
         &mut self,
         payer: &P,
-        fence: &Fence,
+        fence: Option<&Fence>,
         mut progress: impl FnMut(u64),
     ) -> Result<(), P::Error> {
         if self.refused().next().is_some() {
@@ -230,7 +286,7 @@ impl Payout {
             // A batch with a locked player fails after the others are paid.
             if let Err(error) = paid {
                 unpaid.retain(|row| row.is_unpaid());
-                let is_answered = preview(payer, Some(fence), &mut unpaid).await.is_ok();
+                let is_answered = preview(payer, fence, &mut unpaid).await.is_ok();
                 if !is_answered || unpaid.iter().filter(|row| row.is_unpaid()).count() == size {
                     return Err(error);
                 }
@@ -266,8 +322,12 @@ async fn preview<P: Payer>(
 }
 
 /// Pays rows that have one item, in one commit.
-async fn pay_claims<P: Payer>(payer: &P, fence: &Fence, rows: &mut [&mut PayoutRow]) -> Result<(), P::Error> {
-    let claims = Vec::from_iter(rows.iter().flat_map(|row| row.claims(Some(fence))));
+async fn pay_claims<P: Payer>(
+    payer: &P,
+    fence: Option<&Fence>,
+    rows: &mut [&mut PayoutRow],
+) -> Result<(), P::Error> {
+    let claims = Vec::from_iter(rows.iter().flat_map(|row| row.claims(fence)));
     if !claims.is_empty() {
         let mut outcomes = payer.claim_each(claims).await?.into_iter().map(Some);
         rows.iter_mut().for_each(|row| row.take_outcomes(&mut outcomes));
@@ -278,10 +338,10 @@ async fn pay_claims<P: Payer>(payer: &P, fence: &Fence, rows: &mut [&mut PayoutR
 /// Pays each row whole or not at all. The calls run at once, so that they share commits.
 async fn pay_bundles<P: Payer>(
     payer: &P,
-    fence: &Fence,
+    fence: Option<&Fence>,
     rows: &mut [&mut PayoutRow],
 ) -> Result<(), P::Error> {
-    let bundles = Vec::from_iter(rows.iter().filter_map(|row| row.bundle(Some(fence))));
+    let bundles = Vec::from_iter(rows.iter().filter_map(|row| row.bundle(fence)));
     let calls = Vec::from_iter(bundles.iter().map(|bundle| payer.claim_bundle(bundle)));
     let (replies, mut result) = (join_all(calls).await, Ok(()));
     for (row, reply) in rows.iter_mut().zip(replies) {

@@ -1,5 +1,6 @@
 //! What the author of a payout file states about it.
 
+use super::PayoutRow;
 use crate::types::PlayerIdType;
 
 /// How a payout file is read, and what it must contain.
@@ -11,11 +12,11 @@ pub struct PayoutOptions {
     pub player_id_type: PlayerIdType,
     /// The encoding of a CSV file without a byte-order mark, such as `cp949`. Default: UTF-8.
     pub encoding: Option<String>,
-    /// The sheet to read, if the file is a workbook with several.
+    /// The sheet to read, if the file is a workbook with several that are visible.
     pub sheet: Option<String>,
     /// Accepts event ids that look random. Every run must use the same ids.
     pub allow_random_event_id: bool,
-    /// Accepts ids that look damaged by a spreadsheet but may be correct, with a warning.
+    /// Accepts player ids that look rounded and event ids that look respelled, with a warning.
     pub allow_suspect_cells: bool,
     /// The mark that separates thousands in amounts: a comma, a period, a space or an apostrophe.
     pub thousands_separator: Option<char>,
@@ -24,8 +25,12 @@ pub struct PayoutOptions {
     /// Pairs of an item and the name of the column with its amounts. They replace the columns `item` and `amount`, and
     /// each row is granted as one bundle.
     pub bundle_columns: Vec<(String, String)>,
-    /// The event id of every row. The file then needs no `reward_event_id` column.
-    pub event: Option<String>,
+    /// The event ids that rows may have. [`Payout::pay`](super::Payout::pay) requires these or `event_prefixes`. Take them
+    /// from the file's author, never from its cells. A file without a `reward_event_id` column needs exactly one.
+    pub events: Vec<String>,
+    /// The starts of event ids that differ by row, such as `season-34:`. Each starts with a letter and ends in `:`. The rest
+    /// of an id must be ASCII without `?`.
+    pub event_prefixes: Vec<String>,
     /// The item of every row. The file then needs no `item` column.
     pub item: Option<String>,
     /// The number of rows that the file must have, including those that grant nothing.
@@ -33,18 +38,43 @@ pub struct PayoutOptions {
     /// The sum that the amounts must have, over all items. [`Payout::pay`](super::Payout::pay) requires this or
     /// `expect_item_totals`.
     pub expect_total: Option<u128>,
-    /// The sum that each item's amounts must have. If there is any, every item needs one. `bundle_columns` require them.
+    /// The sum that each item's amounts must have. If there is any, every item needs one. A file with several items or
+    /// with `bundle_columns` is not paid without them.
     pub expect_item_totals: Vec<(String, u128)>,
     /// Items that may be paid although the ledger has never had them.
     pub new_items: Vec<String>,
     /// How many players may be paid although the ledger has never had them. Default: 0.
     pub max_new_players: u64,
+    /// An audit compares a sheet's hidden rows too. A payout refuses them.
+    pub(crate) allow_hidden_rows: bool,
+}
+
+/// What a real run requires, and its options lack.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Unstated {
+    Events,
+    Total,
+    ItemTotals,
 }
 
 impl PayoutOptions {
-    /// Whether the totals that a real run requires are stated.
     pub(crate) const fn has_totals(&self) -> bool {
-        !self.expect_item_totals.is_empty() || (self.expect_total.is_some() && self.bundle_columns.is_empty())
+        self.expect_total.is_some() || !self.expect_item_totals.is_empty()
+    }
+
+    pub(super) fn unstated(&self, rows: &[PayoutRow]) -> Option<Unstated> {
+        let mut items = rows.iter().flat_map(PayoutRow::granted).map(|(item, _)| item);
+        let first = items.next();
+        let needs_item_totals = !self.bundle_columns.is_empty() || items.any(|item| Some(item) != first);
+        if needs_item_totals && self.expect_item_totals.is_empty() {
+            Some(Unstated::ItemTotals)
+        } else if !self.has_totals() {
+            Some(Unstated::Total)
+        } else if self.events.is_empty() && self.event_prefixes.is_empty() {
+            Some(Unstated::Events)
+        } else {
+            None
+        }
     }
 
     /// Adds an expected total that is written as `N` or `ITEM=N`.

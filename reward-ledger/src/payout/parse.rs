@@ -3,8 +3,9 @@
 use std::borrow::Cow;
 use std::fmt::Display;
 
+use super::events::NamedEvents;
 use super::layout::{Amounts, Layout};
-use super::{PayoutOptions, PayoutRow, likeness};
+use super::{PayoutOptions, PayoutRow};
 use crate::event_id::RewardEventId;
 use crate::table::cells::{self, AS_TEXT, problem};
 use crate::table::{Cell, Row, trimmed};
@@ -17,6 +18,7 @@ pub(super) struct Parser<'a> {
     pub(super) row: &'a Row<'a>,
     pub(super) layout: &'a Layout,
     pub(super) options: &'a PayoutOptions,
+    pub(super) events: &'a NamedEvents<'a>,
     pub(super) is_workbook: bool,
 }
 
@@ -36,7 +38,7 @@ impl<'a> Parser<'a> {
         }
         self.check_end()?;
         let player = self.player()?;
-        let (event, has_marked_event) = self.event(player)?;
+        let event = self.event(player)?;
         let items = match &self.layout.amounts {
             Amounts::Single { item, amount } => {
                 vec![(self.item(*item)?, self.amount(field("amount", *amount))?)]
@@ -57,7 +59,6 @@ impl<'a> Parser<'a> {
             outcomes: Vec::new(),
             novelty: None,
             note: None,
-            has_marked_event,
             allows_random_look: self.options.allow_random_event_id,
         };
         row.try_bundle(None)
@@ -118,10 +119,13 @@ impl<'a> Parser<'a> {
         id_type.parse(text).map_err(|why| self.refuse(field, why))
     }
 
-    /// Also returns whether the id is marked as text.
-    fn event(&self, player: PlayerId) -> Result<(RewardEventId, bool), String> {
+    fn event(&self, player: PlayerId) -> Result<RewardEventId, String> {
         let field = field("reward_event_id", self.layout.event);
-        let (written, text) = self.name(field, self.options.event.as_deref())?;
+        let written = match field.at {
+            Some(_) => self.text(field)?,
+            None => self.events.only().unwrap_or_default(),
+        };
+        let text = self.without_mark(written);
         let refuse = |why: &dyn Display| self.refuse_text(field, written, why);
         if text.is_empty() {
             return Err(refuse(&EMPTY));
@@ -134,6 +138,9 @@ impl<'a> Parser<'a> {
                 &"has an apostrophe that marks text in a spreadsheet; remove it, or pay the original file",
             ));
         }
+        if field.at.is_some() {
+            self.events.check(&text).map_err(|why| refuse(&why))?;
+        }
         let parsed = match self.options.allow_random_event_id {
             true => RewardEventId::parse_of(player, &text),
             false => RewardEventId::parse_for(player, &text),
@@ -144,13 +151,22 @@ impl<'a> Parser<'a> {
                 named,
                 claimed: player,
             })),
-            None => Ok((id, written != text)),
+            None => Ok(id),
         }
     }
 
     fn item(&self, at: Option<usize>) -> Result<Item, String> {
         let field = field("item", at);
-        let (written, text) = self.name(field, self.options.item.as_deref())?;
+        let constant = self.options.item.as_deref().map(trimmed);
+        let written = match self.text(field)? {
+            "" => constant.unwrap_or_default(),
+            written => written,
+        };
+        let text = self.without_mark(written);
+        if let Some(constant) = constant.filter(|constant| *constant != written && *constant != text) {
+            let why = format!("differs from {constant:?}, which was given for every row");
+            return Err(self.refuse(field, why));
+        }
         Item::new(text).map_err(|why| self.refuse_text(field, written, why))
     }
 
@@ -171,25 +187,14 @@ impl<'a> Parser<'a> {
         amount.map_err(|why| self.refuse(field, why))
     }
 
-    /// An event id or an item, as it is written and without what marks it as text. `constant` is given for every row.
-    fn name(&self, field: Field<'_>, constant: Option<&'a str>) -> Result<(&'a str, Cow<'a, str>), String> {
-        let constant = constant.map(trimmed);
-        let written = match self.text(field)? {
-            "" => constant.unwrap_or_default(),
-            written => written,
-        };
-        let mut text = cells::unmarked(written);
+    /// An event id or an item without what marks it as text.
+    fn without_mark(&self, written: &'a str) -> Cow<'a, str> {
+        let text = cells::unmarked(written);
         // A name may start with an apostrophe. That is a mark only before a number or date, or in a marked row.
         let is_marked_row = self.written(self.layout.player).starts_with('\'');
-        if written.starts_with('\'') && !is_marked_row && !likeness::is_converted(&text) {
-            text = written.into();
-        }
-        match constant.filter(|constant| *constant != written && *constant != text) {
-            Some(constant) => Err(self.refuse(
-                field,
-                format!("differs from {constant:?}, which was given for every row"),
-            )),
-            None => Ok((written, text)),
+        match written.starts_with('\'') && !is_marked_row && !cells::looks_like_value(&text) {
+            true => written.into(),
+            false => text,
         }
     }
 

@@ -3,14 +3,17 @@
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 
+use super::events::NamedEvents;
 use super::layout::Layout;
 use super::parse::Parser;
-use super::suspects::Suspects;
+use super::rounding::Rounding;
 use super::{Payout, PayoutOptions, PayoutRow, respellings};
 use crate::table::Table;
 
 /// Problems that an error lists. The rest are counted.
 const PROBLEMS_SHOWN_MAX: usize = 20;
+/// The sheet's own sum counts a hidden row, so the expected total does not reveal it.
+const HIDDEN: &str = "is hidden or filtered out; delete the row if it must not be paid, or else show it";
 
 /// A payout file that cannot be used. Nothing was paid.
 #[derive(Debug, Clone, Default, PartialEq, Eq, thiserror::Error)]
@@ -55,21 +58,32 @@ impl Payout {
     /// Reads and checks a CSV file or an `.xlsx` workbook. `docs/reference/payout-formats.md` lists what is accepted.
     ///
     /// # Errors
-    /// [`InvalidPayout`] if any row is invalid or ambiguous, or if the file does not have the expected totals.
+    /// [`InvalidPayout`] if any row is invalid, ambiguous or hidden, or if the file does not have the named event ids
+    /// or the expected totals.
     pub fn read(file: &[u8], options: &PayoutOptions) -> Result<Self, InvalidPayout> {
-        let (mut table, layout) = open(file, options).map_err(InvalidPayout::of)?;
-        let (delimiter, mut suspects) = (table.delimiter(), Suspects::new(table.misread_as()));
+        let (mut table, layout, events) = open(file, options).map_err(InvalidPayout::of)?;
+        let hidden = match options.allow_hidden_rows {
+            true => Vec::new(),
+            false => table.hidden_rows().map_err(InvalidPayout::of)?,
+        };
+        let (delimiter, mut rounding) = (table.delimiter(), Rounding::default());
         let (mut rows, mut invalid) = (Vec::new(), InvalidPayout::default());
         for row in table.rows(&layout.header).map_err(InvalidPayout::of)? {
             let parser = Parser {
                 row: &row.map_err(InvalidPayout::of)?,
                 layout: &layout,
                 options,
+                events: &events,
                 is_workbook: delimiter.is_none(),
             };
+            let number = parser.row.number;
+            if hidden.binary_search(&number).is_ok() {
+                invalid.note(format!("row {number} {HIDDEN}"));
+                continue;
+            }
             match parser.parse() {
                 Ok(row) => {
-                    suspects.note(&row, parser.written(layout.player), parser.written(layout.event));
+                    rounding.note(number, parser.written(layout.player));
                     rows.push(row);
                 }
                 Err(problem) => invalid.note(problem),
@@ -77,7 +91,7 @@ impl Payout {
         }
         let ignored = layout.header.ignored();
         let mut warnings = Vec::from_iter(ignored.map(|name| format!("the column {name:?} is ignored")));
-        let mut suspect = suspects.finish();
+        let mut suspect = rounding.problem().map(InvalidPayout::of).unwrap_or_default();
         suspect.append(respellings::within(&rows));
         if options.allow_suspect_cells {
             warnings.extend(suspect.lines());
@@ -111,21 +125,25 @@ impl Payout {
         file: &[u8],
         options: &PayoutOptions,
     ) -> Result<bool, InvalidPayout> {
-        let (mut table, layout) = open(file, options).map_err(InvalidPayout::of)?;
+        let (mut table, layout, _) = open(file, options).map_err(InvalidPayout::of)?;
         let below = table.rows(&layout.header).map_err(InvalidPayout::of)?;
         Ok(below.map_while(Result::ok).nth(rows).is_some())
     }
 }
 
-fn open<'a>(file: &'a [u8], options: &PayoutOptions) -> Result<(Table<'a>, Layout), String> {
+fn open<'a>(
+    file: &'a [u8],
+    options: &'a PayoutOptions,
+) -> Result<(Table<'a>, Layout, NamedEvents<'a>), String> {
     if let Some(mark) = options.thousands_separator.filter(|mark| !",.' ".contains(*mark)) {
         return Err(format!(
             "--thousands-separator {mark:?}: must be a comma, a period, a space or an apostrophe"
         ));
     }
+    let events = NamedEvents::of(options)?;
     let mut table = Table::open(file, options.encoding.as_deref(), options.sheet.as_deref())?;
-    let layout = Layout::find(&mut table, options)?;
-    Ok((table, layout))
+    let layout = Layout::find(&mut table, options, &events)?;
+    Ok((table, layout, events))
 }
 
 /// Refuses a row that repeats another's player and event, and one that lacks the item that the others have.

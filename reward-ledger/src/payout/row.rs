@@ -16,7 +16,6 @@ const ZERO: &str = "zero";
 /// A row of a [`Payout`](super::Payout).
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
-#[expect(clippy::struct_excessive_bools, reason = "they are independent flags")]
 pub struct PayoutRow {
     /// The row's number, as a spreadsheet shows it.
     pub number: u64,
@@ -30,7 +29,6 @@ pub struct PayoutRow {
     pub(super) novelty: Option<Novelty>,
     /// What the ledger's earlier claims say about the row.
     pub(super) note: Option<String>,
-    pub(super) has_marked_event: bool,
     pub(super) allows_random_look: bool,
 }
 
@@ -77,6 +75,10 @@ impl PayoutRow {
 
     pub(crate) fn is_unpaid(&self) -> bool {
         self.outcomes.is_empty() && self.novelty.is_none() && !self.is_zero()
+    }
+
+    pub(crate) fn is_paid(&self) -> bool {
+        self.outcome().is_some_and(ClaimOutcome::is_accepted)
     }
 
     pub(super) fn is_refused(&self) -> bool {

@@ -7,7 +7,9 @@ use super::*;
 use crate::types::PlayerIdType;
 
 fn payout(rows: &str, set: impl FnOnce(&mut PayoutOptions)) -> Payout {
-    Payout::read(format!("{HEADER}\n{rows}").as_bytes(), &options(set)).unwrap()
+    let mut options = options(set);
+    options.events = ["a", "e", "f"].map(String::from).into();
+    Payout::read(format!("{HEADER}\n{rows}").as_bytes(), &options).unwrap()
 }
 
 #[tokio::test]
@@ -22,6 +24,24 @@ async fn nothing_is_paid_without_an_expected_total() {
         "{error}"
     );
     assert_eq!(ledger.audit().await.unwrap().granted, 5);
+}
+
+#[tokio::test]
+async fn several_items_are_not_paid_with_one_total() {
+    let ledger = Ledger::in_memory();
+    pay(&ledger, "1,welcome,gold,1\n2,welcome,gems,1").await;
+    let total = |it: &mut PayoutOptions| it.expect_total = Some(13_500);
+    let mut mistaken = payout("1,e,gems,12500\n2,e,gold,1000", total);
+    let error = mistaken.pay(&ledger, &fence(1), |_| {}).await.unwrap_err();
+    assert!(
+        error.to_string().starts_with("expect_item_totals is required"),
+        "{error}"
+    );
+    assert_eq!(ledger.audit().await.unwrap().granted, 2);
+
+    let mut single = payout("1,e,gold,13500\n2,e,gems,0", total);
+    single.pay(&ledger, &fence(1), |_| {}).await.unwrap();
+    assert_eq!(results(&single), ["applied", "zero"]);
 }
 
 #[test]

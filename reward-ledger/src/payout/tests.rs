@@ -131,13 +131,13 @@ async fn a_run_that_loses_its_lease_stops_and_the_next_pays_the_rest() {
     let options = options(|it| (it.new_items, it.max_new_players) = (vec!["gold".into()], 600));
     let read = || {
         let mut payout = Payout::read(format!("{HEADER}\n{rows}").as_bytes(), &options).unwrap();
-        payout.options.expect_total = Some(3_000);
+        (payout.options.events, payout.options.expect_total) = (vec!["e".into()], Some(3_000));
         payout
     };
     let count = |payout: &Payout, result| results(payout).into_iter().filter(|it| *it == result).count();
     let (mut first, mut overtaken) = (read(), Observed::new(&ledger));
     overtaken.successor = Some(fence(2));
-    first.pay_with(&overtaken, &fence(1), |_| {}).await.unwrap();
+    first.pay_with(&overtaken, Some(&fence(1)), |_| {}).await.unwrap();
     assert_eq!(
         ["applied", "stale-token", "unpaid"].map(|it| count(&first, it)),
         [256, 256, 88]

@@ -25,19 +25,28 @@ fn cell(cell: &str) -> String {
     }
 }
 
-/// A workbook whose sheets are named `Sheet1` and so on. Each is written as CSV.
+/// A workbook whose sheets are named `Sheet1` and so on. Each is written as CSV. A sheet that starts with `hidden;` is
+/// hidden, and a line may start with its row's attributes and `|`.
 fn workbook(sheets: &[&str]) -> Vec<u8> {
     let (mut parts, mut names, mut links) = (Vec::new(), String::new(), String::new());
     let link = |id: &str, kind: &str, target: &str| {
         format!(r#"<Relationship Id="{id}" Type="{RELATIONSHIPS}/{kind}" Target="{target}"/>"#)
     };
     for (number, sheet) in (1..).zip(sheets) {
-        let row = |line: &str| format!("<row>{}</row>", String::from_iter(line.split(',').map(cell)));
+        let (state, sheet) = sheet.split_once(';').unwrap_or(("visible", sheet));
+        let row = |line: &str| {
+            let (attributes, line) = line.split_once('|').unwrap_or(("", line));
+            format!(
+                "<row {attributes}>{}</row>",
+                String::from_iter(line.split(',').map(cell))
+            )
+        };
         let (rows, path) = (
             String::from_iter(sheet.lines().map(row)),
             format!("worksheets/sheet{number}.xml"),
         );
-        names += &format!(r#"<sheet name="Sheet{number}" sheetId="{number}" r:id="r{number}"/>"#);
+        names +=
+            &format!(r#"<sheet name="Sheet{number}" sheetId="{number}" state="{state}" r:id="r{number}"/>"#);
         links += &link(&format!("r{number}"), "worksheet", &path);
         parts.push((
             format!("xl/{path}"),
@@ -151,6 +160,50 @@ fn several_sheets_need_a_name() {
     assert_eq!(read_with(&file, &named("Sheet3")), problem);
     assert_eq!(read_with(&file, &named("Sheet2")), "1 new gold 5");
     assert!(read_with(HEADER, &named("Sheet1")).contains("omit --sheet"));
+}
+
+#[test]
+fn a_hidden_sheet_is_read_only_by_its_name() {
+    let file = workbook(&[
+        &format!("hidden;{HEADER}\n1,old,gold,5"),
+        &format!("{HEADER}\n1,new,gold,5"),
+        "veryHidden;lookups",
+    ]);
+    assert_eq!(read(&file), "1 new gold 5");
+    assert_eq!(
+        read_with(&file, &options(|it| it.sheet = Some("Sheet1".into()))),
+        "1 old gold 5"
+    );
+}
+
+#[test]
+fn a_hidden_row_with_a_value_is_refused() {
+    let audit = options(|it| it.allow_hidden_rows = true);
+    for (attributes, number) in [
+        (r#"hidden="1""#, 3),
+        (r#"r="7" hidden="true""#, 7),
+        (r#"ht="0" customHeight="1""#, 3),
+    ] {
+        let file = with_row(&format!("1,e,gold,5\n{attributes}|2,e,gold,5\n3,e,gold,5"));
+        let expected = format!(
+            "row {number} is hidden or filtered out; delete the row if it must not be paid, or else show it"
+        );
+        assert_eq!(read(&file), expected);
+        assert_eq!(read_with(&file, &audit), "1 e gold 5 / 2 e gold 5 / 3 e gold 5");
+    }
+}
+
+#[test]
+fn other_hidden_rows_do_not_matter() {
+    let hidden = r#"hidden="1"|"#;
+    let file = workbook(&[
+        &format!("{hidden}a\n{hidden}b\n{hidden}c\n{hidden}d"),
+        &format!("{hidden}Title\n{hidden}{HEADER}\nhidden=\"false\"|1,e,gold,5\n{hidden},,,"),
+    ]);
+    assert_eq!(
+        read_with(&file, &options(|it| it.sheet = Some("Sheet2".into()))),
+        "1 e gold 5"
+    );
 }
 
 #[test]

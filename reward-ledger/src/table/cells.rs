@@ -8,7 +8,10 @@ use crate::types::spelling;
 const VALUE_SHOWN_MAX: usize = 100;
 /// Error values of Excel and LibreOffice, in several languages, that have no `/`, `!` or `?`.
 const ERRORS: [&str; 6] = ["NV", "YOK", "HIÁNYZIK", "NENÍ_K_DISPOZICI", "GETTING_DATA", "FMT"];
+const MONTHS: &str = "january february march april may june july august september october november december";
 
+/// The significant digits that spreadsheets keep of a number.
+pub(crate) const EXACT_DIGITS: usize = 15;
 pub(crate) const AS_TEXT: &str = "format the column as text and copy the values again from their source";
 
 pub(crate) fn problem(column: &str, cell: &str, problem: impl std::fmt::Display) -> String {
@@ -23,6 +26,25 @@ pub(crate) fn unmarked(cell: &str) -> Cow<'_, str> {
         Some(text) => text.replace("\"\"", "\"").into(),
         None => cell.strip_prefix('\'').unwrap_or(cell).into(),
     }
+}
+
+/// Whether a spreadsheet may take the text for a value, as it does `42`, `dec-25` and `true`. An apostrophe before such text
+/// is a mark.
+pub(crate) fn looks_like_value(text: &str) -> bool {
+    let text = text.to_ascii_lowercase();
+    let is_month = |word: &str| word.len() >= 3 && MONTHS.split(' ').any(|month| month.starts_with(word));
+    let is_digit = |c: char| c.is_ascii_digit();
+    // As in `5e3` and `2026-12-25t10:00`.
+    let is_infix = |word: &str| matches!(word, "e" | "t") && text.starts_with(is_digit);
+    let mut words = text.split(|c: char| is_digit(c) || "+-/.,:$%() ".contains(c));
+    let has_no_other_word = words.all(|word| word.is_empty() || is_month(word) || is_infix(word));
+    matches!(text.as_str(), "true" | "false") || (text.contains(is_digit) && has_no_other_word)
+}
+
+/// Whether a spreadsheet may save the text as something else: `007`, `dec-25` or 16 digits, but not `42`.
+pub(crate) fn needs_mark(text: &str) -> bool {
+    let is_plain = text.parse::<u64>().is_ok_and(|number| number.to_string() == text);
+    looks_like_value(text) && (!is_plain || text.len() > EXACT_DIGITS)
 }
 
 /// Whether the text is a number with an exponent.
@@ -95,7 +117,7 @@ fn without_exponent(text: &str) -> Option<String> {
 }
 
 /// The digits before the decimal mark and the fraction without trailing zeros, for each mark that may be the decimal one.
-pub(crate) fn readings(text: &str, separator: Option<char>) -> impl Iterator<Item = (String, &str)> {
+fn readings(text: &str, separator: Option<char>) -> impl Iterator<Item = (String, &str)> {
     let decimals = ['.', ',']
         .into_iter()
         .filter(move |mark| Some(*mark) != separator);

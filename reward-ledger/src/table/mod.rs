@@ -4,6 +4,7 @@
 
 pub(crate) mod cells;
 mod header;
+mod hidden_rows;
 mod text;
 mod workbook;
 
@@ -20,11 +21,7 @@ const COLUMNS_MAX: usize = 16_384;
 pub(crate) struct Table<'a>(Source<'a>);
 
 enum Source<'a> {
-    Text {
-        text: String,
-        delimiter: u8,
-        misread_as: Option<&'static str>,
-    },
+    Text { text: String, delimiter: u8 },
     Workbook(Box<Workbook<'a>>),
 }
 
@@ -59,11 +56,9 @@ impl<'a> Table<'a> {
         if sheet.is_some() {
             return Err("the file is not a workbook; omit --sheet".to_owned());
         }
-        let (text, misread_as) = text::decode(file, encoding)?;
         Ok(Self(Source::Text {
-            text,
+            text: text::decode(file, encoding)?,
             delimiter: b',',
-            misread_as,
         }))
     }
 
@@ -71,7 +66,7 @@ impl<'a> Table<'a> {
     pub(crate) fn header(&mut self, columns: &[Column<'_>]) -> Result<Header, NoHeader> {
         let mut search = header::Search::new(columns);
         match &mut self.0 {
-            Source::Text { text, delimiter, .. } => {
+            Source::Text { text, delimiter } => {
                 for tried in text::DELIMITERS {
                     if let Some(header) = search.among(text::rows(text, tried))? {
                         *delimiter = tried;
@@ -94,7 +89,7 @@ impl<'a> Table<'a> {
         header: &'b Header,
     ) -> Result<impl Iterator<Item = Result<Row<'b>, String>>, String> {
         let rows: Rows<'b> = match &mut self.0 {
-            Source::Text { text, delimiter, .. } => Box::new(text::rows(text, *delimiter)),
+            Source::Text { text, delimiter } => Box::new(text::rows(text, *delimiter)),
             Source::Workbook(workbook) => workbook.rows()?,
         };
         let is_skipped = move |row: &Row<'_>| {
@@ -111,11 +106,11 @@ impl<'a> Table<'a> {
         }
     }
 
-    /// The encoding in which the file was read, if it is valid UTF-8 that this encoding reads differently.
-    pub(crate) const fn misread_as(&self) -> Option<&'static str> {
-        match self.0 {
-            Source::Text { misread_as, .. } => misread_as,
-            Source::Workbook(_) => None,
+    /// The numbers of the rows that a spreadsheet does not show, sorted. [`Table::rows`] includes them.
+    pub(crate) fn hidden_rows(&self) -> Result<Vec<u64>, String> {
+        match &self.0 {
+            Source::Text { .. } => Ok(Vec::new()),
+            Source::Workbook(workbook) => workbook.hidden_rows(),
         }
     }
 }

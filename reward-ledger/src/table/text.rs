@@ -9,9 +9,8 @@ pub(super) const DELIMITERS: [u8; 4] = *b",;\t|";
 const NUL: &str =
     "the file has NUL characters; save it as CSV UTF-8, or name its encoding, as in --encoding utf-16le";
 
-/// Decodes a file, and ends its lines with LF. A byte-order mark overrides `label`. Also returns the encoding's name if
-/// the file is valid UTF-8 that the encoding reads differently.
-pub(super) fn decode(bytes: &[u8], label: Option<&str>) -> Result<(String, Option<&'static str>), String> {
+/// Decodes a file, and ends its lines with LF. A byte-order mark overrides `label`.
+pub(super) fn decode(bytes: &[u8], label: Option<&str>) -> Result<String, String> {
     let label = label.unwrap_or("utf-8");
     let encoding = encoding(label).ok_or_else(|| {
         format!("unknown encoding {label:?}; use a name such as cp949, shift_jis or windows-1252")
@@ -31,7 +30,7 @@ pub(super) fn decode(bytes: &[u8], label: Option<&str>) -> Result<(String, Optio
     let is_misread = used.output_encoding() != UTF_8 && !bytes.is_ascii() && str::from_utf8(bytes).is_ok();
     match result {
         _ if text.contains('\0') => Err(NUL.to_owned()),
-        DecoderResult::InputEmpty => Ok((text, is_misread.then(|| used.name()))),
+        DecoderResult::InputEmpty => Ok(text),
         _ if is_misread => Err(format!("the file is UTF-8, not {}; omit --encoding", used.name())),
         DecoderResult::OutputFull | DecoderResult::Malformed(..) => Err(format!(
             "line {} is not {}; save the file as CSV UTF-8, or name its encoding, as in --encoding cp949",

@@ -4,10 +4,10 @@ use std::borrow::Cow;
 use std::fmt::Display;
 use std::io::{self, Cursor, Read as _};
 
-use calamine::{DataRef, Reader as _, SheetType, Xlsx};
+use calamine::{DataRef, Reader as _, SheetType, SheetVisible, Xlsx};
 use zip::ZipArchive;
 
-use super::{COLUMNS_MAX, Cell, Row, Rows, too_wide, trimmed};
+use super::{COLUMNS_MAX, Cell, Row, Rows, hidden_rows, too_wide, trimmed};
 
 /// About half a million rows of four columns. The workbook's texts are held in memory.
 const UNPACKED_MIB_MAX: u64 = 128;
@@ -21,6 +21,7 @@ pub(crate) fn is_workbook(start: &[u8]) -> bool {
 }
 
 pub(super) struct Workbook<'a> {
+    file: &'a [u8],
     xlsx: Xlsx<Cursor<&'a [u8]>>,
     sheet: String,
 }
@@ -34,18 +35,24 @@ impl<'a> Workbook<'a> {
         let xlsx = Xlsx::new(Cursor::new(file)).map_err(unreadable)?;
         let sheets = xlsx.sheets_metadata().iter();
         let sheets = sheets.filter(|sheet| sheet.typ == SheetType::WorkSheet);
-        let names = Vec::from_iter(sheets.map(|sheet| sheet.name.as_str()));
-        let sheet = match (wanted, names.as_slice()) {
-            (_, []) => return Err(unreadable("it has no sheet")),
-            (None, [only]) => (*only).to_owned(),
-            (Some(wanted), _) if names.contains(&wanted) => wanted.to_owned(),
+        let names = Vec::from_iter(sheets.clone().map(|sheet| sheet.name.as_str()));
+        let visible = sheets.filter(|sheet| sheet.visible == SheetVisible::Visible);
+        let visible = Vec::from_iter(visible.map(|sheet| sheet.name.as_str()));
+        let sheet = match (wanted, names.as_slice(), visible.as_slice()) {
+            (_, [], _) => return Err(unreadable("it has no sheet")),
+            (None, [only], _) | (None, _, [only]) => (*only).to_owned(),
+            (Some(wanted), ..) if names.contains(&wanted) => wanted.to_owned(),
             _ => {
                 return Err(format!(
                     "the workbook has the sheets {names:?}; name one with --sheet"
                 ));
             }
         };
-        Ok(Self { xlsx, sheet })
+        Ok(Self { file, xlsx, sheet })
+    }
+
+    pub(super) fn hidden_rows(&self) -> Result<Vec<u64>, String> {
+        hidden_rows::find(self.file, &self.sheet).map_err(unreadable)
     }
 
     /// Reads cell by cell, because a range of the sheet would take memory for every empty cell in it.

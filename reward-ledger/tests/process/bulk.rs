@@ -8,7 +8,7 @@ use crate::done;
 use crate::program::{Serving, read_answer, run};
 use crate::sheets::{pay, with_file};
 
-const PAYOUTS: &str = "/v1/payouts?resource=lock&fence_token=1&new_item=g&max_new_players=3";
+const PAYOUTS: &str = "/v1/payouts?resource=lock&fence_token=1&event=e&new_item=g&max_new_players=3";
 const HEADER: &str = "player_id,reward_event_id,item,amount";
 
 fn sheet(rows: usize) -> String {
@@ -50,7 +50,7 @@ fn the_row_limit_is_an_option_and_does_not_apply_to_batched_commands() {
     done(
         &with_file(
             &url,
-            "payout --resource lock --fence-token 1 --expect-total 4 --max-new-players 1",
+            "payout --resource lock --fence-token 1 --event e --expect-total 4 --max-new-players 1",
             &sheet(4),
         ),
         "applied: 1 g",

@@ -127,7 +127,7 @@ async fn no_command_pays_an_id_with_a_missing_value() {
             gold("42", "quest-"),
             gold("42", "pack") + " --also undefined=5",
             format!(
-                "payout {} --resource lock --fence-token 7 --expect-total 1000",
+                "payout {} --resource lock --fence-token 7 --event-prefix s34: --expect-total 1000",
                 sheet.display()
             ),
         ] {

@@ -11,7 +11,8 @@ use crate::sheets::pay;
 /// Each command, and a part of the service's log entry for it.
 const COMMANDS: [(&str, &str); 9] = [
     (
-        "payout payout.csv --resource lock --fence-token 1 --expect-total 13540 --new-item gold --new-item gems \
+        "payout payout.csv --resource lock --fence-token 1 --event season-34-attendance --event-prefix season-34: \
+         --expect-total gold=13500 --expect-total gems=40 --new-item gold --new-item gems \
          --max-new-players 4",
         "applied=4 amount=13540 first=",
     ),

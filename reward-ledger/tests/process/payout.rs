@@ -9,47 +9,46 @@ use crate::program::{SOON, Serving, program, run};
 use crate::stores::on_each_store;
 
 const FILE: &str = include_str!("../data/payout.csv");
-const NEW: [&str; 3] = ["--new-item=gold", "--new-item=gems", "--max-new-players=5"];
+const STATED: &str = "--event season-34-attendance --event new --event-prefix season-34: --new-item gold --new-item gems \
+                      --max-new-players 5";
+const TOTALS: &str = "--expect-total gold=13500 --expect-total gems=40";
 
 fn pays_once_and_passes_its_audit(store: &str) {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("season.csv");
     let file = path.to_str().unwrap();
-    let pay = |token, total| {
-        let words = [
-            "payout",
-            file,
-            "--resource=lock:s34",
-            "--fence-token",
-            token,
-            "--expect-total",
-            total,
-        ];
-        run(store, &[&words[..], &NEW].concat())
+    let stated = Vec::from_iter(STATED.split(' '));
+    let pay = |token, totals: &str| {
+        let words = ["payout", file, "--resource=lock:s34", "--fence-token", token];
+        run(
+            store,
+            &[&words, &stated[..], &Vec::from_iter(totals.split(' '))].concat(),
+        )
     };
     let results = || std::fs::read_to_string(format!("{file}.results.csv")).unwrap();
 
     std::fs::write(file, FILE.replace(",1000", ",1.000")).unwrap();
-    let ambiguous = pay("1", "13540");
+    let ambiguous = pay("1", TOTALS);
     assert!(
         ambiguous.code == Some(1) && ambiguous.stderr.contains(r#"row 3: amount "1.000""#),
         "{ambiguous:?}"
     );
     std::fs::write(file, FILE).unwrap();
     done(
-        &run(store, &[&["payout", file, "--dry-run"][..], &NEW].concat()),
+        &run(store, &[&["payout", file, "--dry-run"], &stated[..]].concat()),
         "unpaid: 13500 gold in 2 rows",
     );
-    let mut under_lock = program(store, &["payout", file, "--expect-total=13540"]);
+    let mut under_lock = program(store, &["payout", file]);
     let paid = under_lock
-        .args(NEW)
+        .args(&stated)
+        .args(TOTALS.split(' '))
         .env("LEASE_NAME", "lock:s34")
         .env("FENCE_TOKEN", "5")
         .output()
         .unwrap();
     assert!(paid.status.success(), "{paid:?}");
     assert!(results().ends_with("5,42,season-34-attendance,gems,20,applied,4,\n"));
-    done(&pay("6", "13540"), "replayed: 40 gems in 2 rows");
+    done(&pay("6", TOTALS), "replayed: 40 gems in 2 rows");
     done(
         &run(store, &["audit", "--expected", file]),
         "4 claims of 4 players",
@@ -63,7 +62,8 @@ fn pays_once_and_passes_its_audit(store: &str) {
         ),
     )
     .unwrap();
-    assert_eq!(pay("6", "13542").code, Some(3));
+    let totals = "--expect-total gold=13501 --expect-total gems=21 --expect-total keys=20";
+    assert_eq!(pay("6", totals).code, Some(3));
     assert!(results().contains("12501,conflict") && results().contains("new,gems,1,unpaid"));
     let audit = run(store, &["audit", "--expected", file]);
     assert!(
@@ -105,6 +105,7 @@ fn a_killed_payout_is_completed_by_the_next_run() {
             "lock",
             "--fence-token",
             token,
+            "--event=s34",
             "--expect-total=10000",
             "--new-item=gold",
             "--max-new-players=2000",
@@ -123,8 +124,8 @@ fn a_killed_payout_is_completed_by_the_next_run() {
 fn a_file_can_be_posted() {
     let service = Serving::start("memory:");
     let pay = |query: &str, file: &str| {
-        let stated =
-            "expect_total=gold=13500&expect_total=gems=40&new_item=gold&new_item=gems&max_new_players=4";
+        let stated = "event=season-34-attendance&event_prefix=season-34:&expect_total=gold=13500&expect_total=gems=40\
+             &new_item=gold&new_item=gems&max_new_players=4";
         let (status, body) = service.post(&format!("/v1/payouts?resource=lock&{stated}&{query}"), file);
         (
             status,

@@ -27,8 +27,13 @@ impl Target<'_> {
         run(self.store, &Vec::from_iter(words))
     }
 
+    /// Pays rows of the event `s34`.
     fn pay(&self, options: &str, rows: &str) -> Exit {
-        pay_as_given(self.store, &format!("{} {options}", self.access), rows)
+        pay_as_given(
+            self.store,
+            &format!("{} --event s34 {options}", self.access),
+            rows,
+        )
     }
 
     /// Pays rows whose items and players may all be new.
@@ -92,8 +97,8 @@ async fn an_item_that_the_ledger_has_never_had_needs_its_name() {
         let rows = "1,s34,gold,5\n2,s34,Gold,5";
         for options in [
             "--dry-run",
-            "--expect-total 10",
-            "--expect-total 10 --new-item GOLD",
+            "--expect-total gold=5 --expect-total Gold=5",
+            "--expect-total gold=5 --expect-total Gold=5 --new-item GOLD",
         ] {
             let exit = target.pay(options, rows);
             refused(&exit, "new-item: 5 Gold in 1 row\nunpaid: 5 gold");
@@ -105,7 +110,10 @@ async fn an_item_that_the_ledger_has_never_had_needs_its_name() {
         }
         done(&target.run("totals 1"), "1 gold (1 granted");
         for result in ["applied", "replayed"] {
-            let exit = target.pay("--expect-total 10 --new-item Gold", rows);
+            let exit = target.pay(
+                "--expect-total gold=5 --expect-total Gold=5 --new-item Gold",
+                rows,
+            );
             done(&exit, &format!("{result}: 5 Gold"));
         }
     })
@@ -146,12 +154,14 @@ async fn players_whom_the_ledger_has_never_had_are_listed_and_limited() {
 }
 
 #[tokio::test]
-async fn an_event_id_that_has_changed_is_found_with_any_token() {
+async fn a_retyped_event_id_is_found_with_any_token() {
     on_each_target(|target| {
-        target.seed("1,season-34,gold,5\n2,0042,gold,5");
-        for row in ["1,Season-34,gold,5", "2,42,gold,5"] {
-            fails(&target.pay("--expect-total 5", row), 3, "resembles claim");
-        }
+        target.seed("1,S34,gold,5");
+        fails(
+            &target.pay("--expect-total 5", "1,s34,gold,5"),
+            3,
+            "resembles claim",
+        );
     })
     .await;
 }
@@ -178,6 +188,57 @@ async fn a_workbook_with_a_column_for_each_item_is_paid_in_one_run() {
         done(&totals, "12500 gold (12500 granted");
     })
     .await;
+}
+
+#[test]
+fn a_filtered_row_is_not_paid_but_is_audited() {
+    let target = Target {
+        store: "memory:",
+        access: "",
+    };
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/filtered.xlsx");
+    let stated = "--event s34 --expect-total 1800 --new-item gold --max-new-players 3";
+    for options in ["--dry-run", "--unfenced --results /dev/null"] {
+        fails(
+            &target.run(&format!("payout {file} {stated} {options}")),
+            1,
+            "\nrow 3 is hidden or filtered out",
+        );
+    }
+    let audit = target.run(&format!("audit --expected {file}"));
+    assert!(
+        audit.code == Some(4) && audit.stdout.contains("3 violations"),
+        "{audit:#?}"
+    );
+}
+
+#[test]
+fn each_of_several_items_needs_its_total() {
+    let (service, rows) = (Serving::start("memory:"), "1,s34,gems,12500\n2,s34,gold,1000");
+    let target = Target {
+        store: &format!("http://{}", service.address),
+        access: "",
+    };
+    target.seed("1,welcome,gold,1\n2,welcome,gems,1");
+    fails(
+        &target.pay("--expect-total 13500", rows),
+        2,
+        "--expect-total ITEM=N, once for each item",
+    );
+    fails(
+        &target.pay("--expect-total gold=13500", rows),
+        1,
+        "\"gold\" add up to 1000",
+    );
+    let (status, problem) = service.post(
+        "/v1/payouts?resource=lock&fence_token=1&event=s34&expect_total=13500",
+        &format!("player_id,reward_event_id,item,amount\n{rows}"),
+    );
+    assert!(status == 400 && problem.contains("ITEM=N"), "{problem}");
+    done(
+        &target.pay("--expect-total 13500 --dry-run", rows),
+        "0 rows paid, 2 unpaid",
+    );
 }
 
 #[tokio::test]

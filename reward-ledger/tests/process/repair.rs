@@ -104,6 +104,7 @@ fn a_stopped_export_removes_its_copy_although_nobody_reads_its_output() {
         payout.to_str().unwrap(),
         "--resource=lock",
         "--fence-token=1",
+        "--event=quest",
         "--expect-total=500",
         "--new-item=gold",
         "--max-new-players=500",

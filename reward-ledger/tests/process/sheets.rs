@@ -1,6 +1,6 @@
 //! Sheets that a spreadsheet has saved, paid and audited on each store and through a service.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
@@ -22,13 +22,22 @@ pub(crate) fn with_file(store: &str, words: &str, text: &str) -> Exit {
     run(store, &words)
 }
 
-/// The options that state the total of some rows, and announce all of their items and players as new.
+/// The options that state the event ids and totals of some rows, and announce all of their items and players as new.
 pub(crate) fn stated(rows: &str) -> String {
     let rows = Vec::from_iter(rows.lines().map(|row| Vec::from_iter(row.split(','))));
-    let total: u64 = rows.iter().map(|row| row[3].parse::<u64>().unwrap()).sum();
-    let items = BTreeSet::from_iter(rows.iter().map(|row| format!(" --new-item={}", row[2])));
-    let (players, items) = (rows.len(), String::from_iter(items));
-    format!("--expect-total={total} --max-new-players={players}{items}")
+    let mut totals = BTreeMap::<_, u64>::new();
+    for row in &rows {
+        *totals.entry(row[2]).or_default() += row[3].parse::<u64>().unwrap();
+    }
+    let items = totals
+        .iter()
+        .map(|(item, total)| format!(" --new-item={item} --expect-total={item}={total}"));
+    let events = BTreeSet::from_iter(rows.iter().map(|row| format!(" --event={}", row[1])));
+    format!(
+        "--max-new-players={}{}",
+        rows.len(),
+        String::from_iter(items.chain(events))
+    )
 }
 
 /// Pays rows with no other options than these.
@@ -48,39 +57,10 @@ pub(crate) async fn on_stores_and_service(test: impl Fn(&str)) {
 }
 
 #[tokio::test]
-async fn a_sheet_that_was_saved_again_does_not_pay_again() {
-    on_stores_and_service(|store| {
-        let paid = "1,2000000812345671,gold,500\n2,2026.10,gold,500\n3,0042,gold,500\n\
-                    4,20261225123456789,gold,500\n5,fête-été,gold,500\n6,e,gold,500";
-        done(&pay(store, "", paid), "applied: 3000 gold");
-        for (ids, code, named) in [
-            ("1,2000000812345670", 3, "reward_event_id \"2000000812345670\""),
-            ("2,2026.1", 3, "reward_event_id \"2026.1\""),
-            ("3,42", 3, "reward_event_id \"42\""),
-            ("4,2.02612E+16", 1, "reward_event_id \"2.02612E+16\""),
-            ("5,fÃªte-Ã©tÃ©", 1, "reward_event_id \"fÃªte-Ã©tÃ©\""),
-        ] {
-            let exit = pay(store, "", &format!("9,new,gold,1\n{ids},gold,500"));
-            fails(&exit, code, named);
-            fails(&exit, code, "row 3: ");
-        }
-        let garbled = pay(store, "--encoding windows-1252", "5,fête-été,gold,500");
-        fails(&garbled, 1, "omit --encoding");
-        done(&pay(store, "", paid), "replayed: 3000 gold");
-        done(&run(store, &["audit"]), "6 claims");
-        done(
-            &pay(store, "--allow-suspect-cells", "3,42,gold,500"),
-            "applied: 500",
-        );
-    })
-    .await;
-}
-
-#[tokio::test]
 async fn only_what_the_cells_say_is_paid() {
     on_stores_and_service(|store| {
         let marked = r#"="1001",="20261225",="3001",500"#;
-        let options = "--expect-total 500 --new-item 3001 --max-new-players 1";
+        let options = "--event 20261225 --expect-total 500 --new-item 3001 --max-new-players 1";
         done(&pay_as_given(store, options, marked), "applied: 500 3001 in");
         fails(
             &pay(store, "", "2,Err:502,gold,5"),
@@ -121,16 +101,16 @@ fn a_posted_sheet_takes_the_same_options() {
     let file = "user,n\n7,\"12,500\"\n";
     let query = "player_id_column=user&amount_column=n&item=gold&thousands_separator=,&expect_rows=1\
                  &new_item=gold&max_new_players=1";
-    assert_eq!(post(&format!("{query}&event=0042&expect_total=12"), file).0, 400);
-    let (status, paid) = post(&format!("{query}&event=0042&expect_total=12500"), file);
+    assert_eq!(post(&format!("{query}&event=s34&expect_total=12"), file).0, 400);
+    let (status, paid) = post(&format!("{query}&event=s34&expect_total=12500"), file);
     assert_eq!(
         (status, &paid["summary"]["totals"][0]["amount"]),
         (200, &"12500".into())
     );
     let query = format!("{query}&expect_total=12500");
-    assert_eq!(post(&format!("{query}&event=42"), file).0, 422);
+    assert_eq!(post(&format!("{query}&event=S34"), file).0, 422);
     assert_eq!(
-        post(&format!("{query}&event=42&allow_suspect_cells=true"), file).0,
+        post(&format!("{query}&event=S34&allow_suspect_cells=true"), file).0,
         200
     );
 }

@@ -214,11 +214,11 @@ async fn an_item_is_known_however_old_its_last_claim_is() {
 
     for store in [&store, &copy] {
         refused(
-            &pay_as_given(store, "--expect-total 5", "1,e,Relic,5"),
+            &pay_as_given(store, "--event e --expect-total 5", "1,e,Relic,5"),
             "new-item: 5 Relic",
         );
         done(
-            &pay_as_given(store, "--expect-total 5", "1,e,relic,5"),
+            &pay_as_given(store, "--event e --expect-total 5", "1,e,relic,5"),
             "applied: 5 relic",
         );
     }
