@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use crate::artifact;
 use crate::node::Node;
 
-/// Starts `fence` with these arguments, connected to `server`.
+/// Starts `fence` with these arguments, connected to `server`. It leads a session that has no terminal.
 #[must_use]
 pub fn fence<A: AsRef<OsStr>>(server: SocketAddr, arguments: impl IntoIterator<Item = A>) -> Node {
     fence_under(&[], server, arguments)
@@ -20,10 +20,10 @@ pub fn fence_under<A: AsRef<OsStr>>(
     server: SocketAddr,
     arguments: impl IntoIterator<Item = A>,
 ) -> Node {
-    // The tests themselves may have been started with signals ignored, for example in the background.
-    let mut command = Command::new("env");
+    // The tests themselves may have a terminal, or have been started with signals ignored, as in the background.
+    let mut command = Command::new("setsid");
     command
-        .arg("--default-signal")
+        .args(["env", "--default-signal"])
         .args(wrapper)
         .arg(artifact::fence_binary());
     // Do not inherit settings from the developer's environment.

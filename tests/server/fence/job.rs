@@ -91,7 +91,7 @@ fn a_process_left_in_another_group_keeps_the_lease_until_it_has_ended() {
 fn the_job_dies_with_the_process_group_of_fence() {
     let node = Launch::in_memory().start();
     for script in scripts() {
-        let running = fence_under(&["setsid"], node.resp(), lock(&["--ttl", "1h"], &script));
+        let running = fence(node.resp(), lock(&["--ttl", "1h"], &script));
         let worker = printed(&running, "worker");
         let group = Pid::from_raw(running.process_id().try_into().unwrap()).unwrap();
         kill_process_group(group, Signal::KILL).unwrap();
@@ -175,17 +175,21 @@ fn user_signals_reach_the_command_and_do_not_end_it() {
 fn a_nested_job_gets_signals_only_from_its_own_fence() {
     let node = Launch::in_memory().start();
     let inner = format!(
-        "{} --servers {} lock inner -- env --default-signal=HUP sh -c 'echo worker=$$; exec sleep 100 >/dev/null 2>&1'",
+        "{} --servers {} lock inner -- env --default-signal=TERM sh -c 'echo worker=$$; exec sleep 100 >/dev/null 2>&1'",
         fence_binary().display(),
         node.resp()
     );
-    // The inner `fence` ignores SIGHUP, so it forwards none. The shell survives it, or the job would get SIGTERM.
-    let script = format!("trap 'echo hangup' HUP; (trap '' HUP; {inner}; echo inner=$?) & wait; wait");
+    // The inner `fence` ignores SIGTERM, so it forwards none.
+    let script = format!(
+        "trap 'echo stopping' TERM; trap 'echo mark' USR1; (trap '' TERM; {inner}; echo inner=$?) & wait; wait; wait"
+    );
     let running = fence(node.resp(), lock(&["--kill-after", "1h"], &script));
     let worker = printed(&running, "worker");
-    running.signal(Signal::HUP);
-    // The shell's group is signalled last.
-    running.stdout().wait_for_text("hangup");
+    running.signal(Signal::TERM);
+    running.stdout().wait_for_text("stopping");
+    // `fence` forwards this once it has signalled the whole job.
+    running.signal(Signal::USR1);
+    running.stdout().wait_for_text("mark");
     kill_process(worker, Signal::KILL).unwrap();
     let exit = running.wait();
     assert!(exit.stdout.contains(&format!("inner={}", 128 + 9)), "{exit:#?}");

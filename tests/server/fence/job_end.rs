@@ -13,9 +13,9 @@ use super::lock::lock;
 use super::{SHORT_TTL, run};
 
 /// Like [`WORKER`], but ignores SIGTERM.
-const STUBBORN: &str = "sh -c 'trap \"\" TERM; echo worker=$$; exec sleep 100 >/dev/null 2>&1'";
+pub(super) const STUBBORN: &str = "sh -c 'trap \"\" TERM; echo worker=$$; exec sleep 100 >/dev/null 2>&1'";
 
-fn is_root_or_skip() -> bool {
+pub(super) fn is_root_or_skip() -> bool {
     if !geteuid().is_root() {
         skip("only root can change its user");
     }
@@ -47,16 +47,22 @@ fn a_job_under_su_is_gone_before_its_name_is_free() {
 }
 
 #[test]
-fn a_process_that_a_signal_has_orphaned_is_no_daemon_even_if_fence_dies() {
+fn a_process_that_a_signal_has_orphaned_is_no_daemon_even_if_fence_or_its_reaper_dies() {
     let node = Launch::in_memory().start();
-    let script = format!("echo command=$$; exec setsid --fork --wait {STUBBORN}");
-    let running = fence(node.resp(), lock(&["--ttl", "1h", "--kill-after", "1h"], &script));
-    let (command, worker) = (printed(&running, "command"), printed(&running, "worker"));
-    running.signal(Signal::TERM);
-    wait_for_end(command);
-    assert_eq!(run(&node, "lock job --wait 200ms -- true").code, Some(75));
-    running.signal(Signal::KILL);
-    wait_for_end(worker);
+    let script = format!("echo reaper=$PPID; echo command=$$; exec setsid --fork --wait {STUBBORN}");
+    for victim in ["fence", "reaper"] {
+        let running = fence(node.resp(), lock(&["--ttl", "1h", "--kill-after", "1h"], &script));
+        let (command, worker) = (printed(&running, "command"), printed(&running, "worker"));
+        running.signal(Signal::TERM);
+        wait_for_end(command);
+        assert_eq!(run(&node, "lock job --wait 200ms -- true").code, Some(75));
+        match victim {
+            "fence" => running.signal(Signal::KILL),
+            _ => kill_process(printed(&running, "reaper"), Signal::KILL).unwrap(),
+        }
+        wait_for_end(worker);
+        node.client().say("DEL job");
+    }
 }
 
 #[test]
@@ -93,18 +99,6 @@ fn ending_a_job_reads_nothing_about_other_processes() {
     }
     let reads: usize = exit.stdout.trim().trim_start_matches("syscr: ").parse().unwrap();
     assert!(reads < BYSTANDERS, "{reads} reads");
-}
-
-#[test]
-fn fence_names_what_the_command_left_running() {
-    let node = Launch::in_memory().start();
-    let running = fence(node.resp(), lock(&[], &format!("{WORKER} &")));
-    let worker = printed(&running, "worker");
-    let exit = running.wait();
-    assert_eq!(exit.code, Some(0), "{exit:?}");
-    let named = format!("left running: sleep ({})", worker.as_raw_nonzero());
-    assert!(exit.stderr.contains(&named), "{exit:?}");
-    assert!(!is_running(worker));
 }
 
 #[test]
@@ -152,17 +146,38 @@ fn a_process_that_fence_may_not_signal_keeps_the_lease_and_is_named_at_a_loss() 
 }
 
 mod timed {
+    use tests::proxy::Proxy;
+
     use super::*;
 
     #[test]
-    fn a_process_has_a_second_to_become_a_daemon() {
+    fn each_of_a_hundred_jobs_is_gone_when_its_name_is_granted_again() {
         let node = Launch::in_memory().start();
-        let script = format!("(sleep 0.2; exec setsid {WORKER}) &");
-        let running = fence(node.resp(), lock(&[], &script));
-        let daemon = printed(&running, "worker");
-        running.wait().expect_clean();
-        assert!(is_running(daemon));
-        kill_process(daemon, Signal::KILL).unwrap();
+        let network = Proxy::before(node.resp());
+        let script = format!("timeout 100 {WORKER} 2>&-; true");
+        let holders = Vec::from_iter((0..100).map(|number| {
+            let name = format!("job-{number}");
+            let running = fence(network.address(), ["lock", &name, "--", "sh", "-c", &script]);
+            (name, printed(&running, "worker"), running)
+        }));
+        assert!(holders.iter().all(|(_, worker, _)| is_running(*worker)));
+        // A third is frozen, a third is killed, and the rest lose the store.
+        for ((_, _, running), signal) in holders
+            .iter()
+            .zip([Signal::STOP, Signal::KILL, Signal::CONT].iter().cycle())
+        {
+            running.signal(*signal);
+        }
+        network.cut();
+        std::thread::scope(|scope| {
+            for (name, worker, _) in &holders {
+                let mut client = node.client();
+                scope.spawn(move || {
+                    let next = client.say(&format!("LEASE.ACQUIRE {name} next 5000 WAIT 30000"));
+                    assert!(!is_running(*worker) && next.contains("granted"), "{name}: {next}");
+                });
+            }
+        });
     }
 
     #[test]

@@ -93,12 +93,15 @@ fn a_second_caller_learns_the_holder_or_waits() {
 fn c43_signals_end_the_whole_group_and_free_the_lease() {
     let node = Launch::in_memory().start();
     for signal in [Signal::TERM, Signal::HUP, Signal::QUIT, Signal::INT] {
-        let running = fence(node.resp(), lock(&["--ttl", "60s"], GREEDY));
+        let running = fence(node.resp(), lock(&["--ttl", "60s", "--kill-after", "3s"], GREEDY));
         let group = group_of(&running);
         running.signal(signal);
         let exit = running.wait();
         assert!(is_gone(group), "{signal:?}");
-        assert_eq!(exit.code, Some(128 + signal.as_raw()), "{exit:?}");
+        match signal {
+            Signal::INT => assert_eq!(exit.signal, Some(2), "{exit:?}"),
+            _ => assert_eq!(exit.code, Some(128 + signal.as_raw()), "{exit:?}"),
+        }
         assert_eq!(
             run(&node, "get job").code,
             Some(3),
@@ -108,21 +111,30 @@ fn c43_signals_end_the_whole_group_and_free_the_lease() {
 }
 
 #[test]
-fn what_ignores_its_end_is_killed_and_what_is_left_behind_too() {
+fn a_job_that_ignores_sigterm_is_killed_and_the_kill_is_reported() {
     let node = Launch::in_memory().start();
     let stubborn = "trap '' TERM; echo group=$$; while :; do sleep 1000 & wait; done";
     let running = fence(node.resp(), lock(&["--kill-after", "100ms"], stubborn));
     let group = group_of(&running);
     running.signal(Signal::TERM);
-    assert_eq!(running.wait().code, Some(128 + 9));
+    let exit = running.wait();
+    assert_eq!(exit.code, Some(128 + 9));
+    exit.expect_failure(&["SIGKILL", &format!("sh ({})", group.as_raw_nonzero())]);
     assert!(is_gone(group));
+}
 
-    // The background process must not keep the test's pipes open.
-    let script = "sleep 1000 >/dev/null 2>&1 & echo group=$$";
-    let running = fence(node.resp(), lock(&[], script));
-    let group = group_of(&running);
-    running.wait().expect_clean();
-    assert!(is_gone(group), "it would go on without the lease");
+#[test]
+fn quiet_hides_only_the_message_that_the_lease_is_held() {
+    let node = Launch::in_memory().start();
+    run(&node, "lock job --quiet -- no-such-program-anywhere").expect_failure(&["cannot run"]);
+    run(&node, "acquire job --ttl 1h").expect_clean();
+    for line in [
+        "lock job --quiet -- true",
+        "lock job --quiet --json --wait 10ms -- true",
+    ] {
+        let exit = run(&node, line);
+        assert_eq!((exit.code, exit.stderr.as_str()), (Some(75), ""));
+    }
 }
 
 #[test]
@@ -147,7 +159,10 @@ fn a_command_is_asked_to_stop_before_the_loss_if_it_wants_that() {
     group_of(&running);
     network.cut();
     let exit = running.wait();
-    assert!(exit.stdout.contains("in time"), "{exit:?}");
+    assert!(
+        exit.stdout.contains("in time") && exit.stderr.contains("sending SIGTERM"),
+        "{exit:?}"
+    );
     assert_eq!(exit.code, Some(0), "{exit:?}");
 }
 

@@ -1,199 +1,172 @@
-//! `fence lock` on a terminal: the command receives input and control keys.
+//! `fence lock` on a terminal, where the job shares its process group with `fence` and the caller.
 
-use std::fs::File;
-use std::io::{Read as _, Write as _};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
 use reward_ledger::testing::server::skip;
-use rustix::process::Pid;
-use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
-use tests::artifact::fence_binary;
+use rustix::process::{Signal, kill_process};
 use tests::clock::wait_until;
 use tests::{Launch, Node};
 
-use super::job::state;
+use super::job::{is_running, wait_for_end};
+use super::job_end::is_root_or_skip;
+use super::session::{CTRL_C, CTRL_Z, Place};
+use super::{SHORT_TTL, run};
 
-const CTRL_C: u8 = 3;
-const CTRL_Z: u8 = 26;
+/// Has a worker in its own process group, and one in another.
+const TWO_WORKERS: &str = r#"#!/bin/sh
+    sh -c 'echo $$ is near; exec sleep 100' &
+    timeout 100 sh -c 'echo $$ is far; exec sleep 100' &
+    echo $PPID is the reaper; echo $(cut -d' ' -f4 /proc/$PPID/stat) is fence; wait"#;
 
-/// Reads the terminal's output until it contains `words`.
-fn read_until(screen: &mut File, shown: &mut String, words: &str) {
-    let mut some = [0; 1_024];
-    while !shown.contains(words) {
-        let read = screen.read(&mut some);
-        let read = read.unwrap_or_else(|error| panic!("no {words:?} in {shown:?}: {error}"));
-        shown.push_str(&String::from_utf8_lossy(&some[..read]));
-    }
-}
-
-/// Runs a shell script in a new session on a terminal, with `fence` as `$0`. Returns the terminal's other end.
-fn on_terminal(node: &Node, script: &str) -> (Child, File) {
-    let screen = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY).unwrap();
-    grantpt(&screen).unwrap();
-    unlockpt(&screen).unwrap();
-    let path = ptsname(&screen, Vec::new()).unwrap().into_string().unwrap();
-    let terminal = || Stdio::from(File::options().read(true).write(true).open(&path).unwrap());
-    let session = Command::new("setsid")
-        .args([
-            "--ctty",
-            "--wait",
-            "env",
-            "--default-signal",
-            "bash",
-            "-c",
-            script,
-        ])
-        .arg(fence_binary())
-        .env("FENCE_SERVERS", node.resp().to_string())
-        .stdin(terminal())
-        .stdout(terminal())
-        .stderr(terminal())
-        .spawn()
-        .unwrap();
-    (session, File::from(screen))
-}
-
-#[test]
-fn ctrl_z_stops_every_process_group_of_the_job_until_it_is_resumed() {
-    let node = Launch::in_memory().start();
-    let script = r#"set -m
-        "$0" lock job --ttl 1h -- sh -c 'timeout 100 sh -c "echo \$\$ runs; exec sleep 100" & exec cat'
-        echo suspended; read; fg"#;
-    let ((mut session, mut screen), mut shown) = (on_terminal(&node, script), String::new());
-    read_until(&mut screen, &mut shown, " runs");
-    let worker = Pid::from_raw(shown.split_once(" runs").unwrap().0.parse().unwrap()).unwrap();
-    // `cat` repeats this once it has the terminal.
-    screen.write_all(b"more\n").unwrap();
-    read_until(&mut screen, &mut shown, "more\r\nmore");
-    screen.write_all(&[CTRL_Z]).unwrap();
-    read_until(&mut screen, &mut shown, "suspended");
-    wait_until("the worker stops", || (state(worker) == Some('T')).then_some(()));
-    screen.write_all(b"\n").unwrap();
-    wait_until("the worker resumes", || {
-        (state(worker) == Some('S')).then_some(())
+fn wait_until_released(node: &Node) {
+    wait_until("it is released", || {
+        (node.client().say("GET job") == "nil").then_some(())
     });
-    screen.write_all(&[CTRL_C]).unwrap();
-    wait_until("the key ends it", || session.try_wait().unwrap());
-    assert_eq!(state(worker), None);
 }
 
 #[test]
-fn a_pager_and_the_job_take_turns_at_the_terminal_and_ctrl_z_stops_them_both() {
+fn the_job_ends_with_its_lease_and_the_rest_of_the_group_survives() {
     let node = Launch::in_memory().start();
-    // `timeout` ignores the signal by which its child asks for the terminal.
-    for wrapper in ["", "timeout 100"] {
-        let directory = tempfile::tempdir().unwrap();
-        // The job reads the terminal once the pager has opened `turn`.
-        let script = format!(
-            r#"set -m; cd {}; mkfifo turn
-            job='echo $$; cat turn; read answer; echo "job heard $answer."; exec sleep 100'
-            pager='read job; read key </dev/tty; echo "pager heard $key."; : >turn; head -n 1
-                read key </dev/tty; echo "pager heard $key, job=$job."; exec cat'
-            "$0" lock job --ttl 1h -- {wrapper} sh -c "$job" | sh -c "$pager"
-            echo suspended; read; fg"#,
-            directory.path().display()
-        );
-        let ((mut session, mut screen), mut shown) = (on_terminal(&node, &script), String::new());
-        for (line, answer) in [
-            ("one", "pager heard one."),
-            ("two", "job heard two."),
-            ("three", "pager heard three, job="),
-        ] {
-            writeln!(screen, "{line}").unwrap();
-            read_until(&mut screen, &mut shown, answer);
-        }
-        screen.write_all(&[CTRL_Z]).unwrap();
-        read_until(&mut screen, &mut shown, "suspended");
-        let (id, _) = shown.split_once("job=").unwrap().1.split_once('.').unwrap();
-        let worker = Pid::from_raw(id.parse().unwrap()).unwrap();
-        wait_until("the job stops", || (state(worker) == Some('T')).then_some(()));
-        screen.write_all(b"\n").unwrap();
-        wait_until("the job resumes", || (state(worker) == Some('S')).then_some(()));
-        screen.write_all(&[CTRL_C]).unwrap();
-        wait_until("the key ends it", || session.try_wait().unwrap());
-        wait_until("it is released", || {
-            (node.client().say("GET job") == "nil").then_some(())
-        });
-        assert_eq!(state(worker), None);
-    }
-}
-
-#[test]
-fn a_piped_job_that_cannot_ask_for_the_terminal_by_sigttin_gets_it() {
-    let node = Launch::in_memory().start();
-    // With the signal ignored, a read fails until `fence` has passed the terminal on.
-    let ask = r#"for _ in $(seq 100); do read answer && break; sleep 0.1; done; echo "heard $answer.""#;
-    // An interactive bash ignores the signal in `$(..)`, and `su` stops itself instead.
-    for (before, job) in [
-        ("trap '' TTIN", ask.to_owned()),
-        (":", format!("kill -STOP $$; {ask}")),
+    // `fence` inherits a child, and writes into a pipeline.
+    let script = format!(
+        r#"(sleep 100 >&- & echo $! is inherited; exec fence lock job --ttl {SHORT_TTL} -- job) | cat
+        echo "code ${{PIPESTATUS[*]}}"; read answer; echo "heard $answer"; read"#
+    );
+    for (victim, code) in [
+        (Some(("fence", Signal::TERM)), 143),
+        (Some(("fence", Signal::KILL)), 137),
+        (Some(("the reaper", Signal::KILL)), 125),
+        (None, 124),
     ] {
-        let script =
-            format!(r#"set -m; ({before}; "$0" lock job -- sh -c '{job}' | cat); echo "ended with $?""#);
-        let ((mut session, mut screen), mut shown) = (on_terminal(&node, &script), String::new());
-        screen.write_all(b"you\n").unwrap();
-        read_until(&mut screen, &mut shown, "ended with");
-        assert!(shown.contains("heard you."), "{before}: {shown}");
-        session.wait().unwrap();
+        let mut terminal = Place::new(&node, TWO_WORKERS).on_terminal(&script);
+        let [near, far, inherited] = ["near", "far", "inherited"].map(|name| terminal.printed(name));
+        match victim {
+            Some((name, signal)) => kill_process(terminal.printed(name), signal).unwrap(),
+            None => run(&node, "force job --reason test").expect_clean(),
+        }
+        terminal.wait_for_text(&format!("code {code} 0"));
+        terminal.press("you\n");
+        terminal.wait_for_text("heard you");
+        assert!(!is_running(near) && !is_running(far), "{victim:?}");
+        assert!(is_running(inherited), "{victim:?}");
+        kill_process(inherited, Signal::KILL).unwrap();
+        node.client().say("DEL job");
     }
 }
 
 #[test]
-fn a_piped_job_may_carry_on_after_ctrl_c() {
+fn a_suspended_job_is_killed_at_its_deadline() {
     let node = Launch::in_memory().start();
-    let script = r#"job='trap "sleep 0.5; echo carried on; exit" INT; echo runs; while :; do sleep 0.1; done'
-        trap : INT; "$0" lock job --kill-after 10ms -- sh -c "$job" | tee -i /dev/null; echo ended"#;
-    let ((mut session, mut screen), mut shown) = (on_terminal(&node, script), String::new());
-    read_until(&mut screen, &mut shown, "runs");
-    screen.write_all(&[CTRL_C]).unwrap();
-    read_until(&mut screen, &mut shown, "ended");
-    assert!(shown.contains("carried on"), "{shown}");
-    session.wait().unwrap();
+    let script = format!(r#"set -m; fence lock job --ttl {SHORT_TTL} -- job; read; fg; echo "code $?""#);
+    let mut terminal = Place::new(&node, TWO_WORKERS).on_terminal(&script);
+    let [near, far, _] = ["near", "far", "fence"].map(|name| terminal.printed(name));
+    terminal.press(CTRL_Z);
+    wait_for_end(near);
+    wait_for_end(far);
+    terminal.press("\n");
+    terminal.wait_for_text("the command was killed\r\ncode 124");
 }
 
 #[test]
-fn the_caller_gets_the_terminal_back_if_the_reaper_dies() {
+fn a_hangup_ends_the_job() {
     let node = Launch::in_memory().start();
-    let script = r#""$0" lock job -- sh -c 'read line; kill -KILL $PPID; exec sleep 100'
-        code=$?; read answer; echo "$code, heard $answer.""#;
-    let ((mut session, mut screen), mut shown) = (on_terminal(&node, script), String::new());
-    screen.write_all(b"first\nyou\n").unwrap();
-    read_until(&mut screen, &mut shown, "125, heard you.");
-    assert!(session.wait().unwrap().success(), "{shown}");
+    let mut terminal =
+        Place::new(&node, TWO_WORKERS).on_terminal("exec fence lock job --ttl 1h --kill-after 1h -- job");
+    let workers = ["near", "far"].map(|name| terminal.printed(name));
+    terminal.hang_up();
+    wait_until_released(&node);
+    assert!(!workers.into_iter().any(is_running));
+}
+
+#[test]
+fn ctrl_c_ends_the_wait_for_the_rest_of_the_job_and_the_callers_loop() {
+    let node = Launch::in_memory().start();
+    let script = r#"trap : INT; bash -c 'for _ in 1 2; do $LOCK job; done'; echo "code $?""#;
+    let mut terminal = Place::new(&node, "#!/bin/sh\nsleep 100 & echo $! is left").on_terminal(script);
+    let worker = terminal.printed("left");
+    terminal.wait_for_text("keeping the lease");
+    terminal.press(CTRL_C);
+    terminal.wait_for_text("code 130");
+    assert!(terminal.shown.contains("sending SIGTERM"), "{}", terminal.shown);
+    assert!(!is_running(worker));
+    assert_eq!(node.client().say("GET job"), "nil");
+}
+
+#[test]
+fn ctrl_c_does_not_start_the_time_of_kill_after() {
+    let node = Launch::in_memory().start();
+    let job =
+        "#!/bin/sh\ntrap 'sleep 0.5; echo carried on; exit' INT; echo runs; while :; do sleep 0.1; done";
+    let mut terminal = Place::new(&node, job).on_terminal("exec fence lock job --kill-after 10ms -- job");
+    terminal.wait_for_text("runs");
+    terminal.press(CTRL_C);
+    terminal.wait_for_text("carried on");
+}
+
+#[test]
+#[ignore = "needs root"]
+fn what_su_leaves_after_ctrl_c_ends_with_the_lease() {
+    if !is_root_or_skip() {
+        return;
+    }
+    let node = Launch::in_memory().start();
+    let job = "#!/bin/sh\nexec su nobody -s /bin/sh -c 'sleep 100 & echo $! is left; wait'";
+    let mut terminal =
+        Place::new(&node, job).on_terminal("exec fence lock job --ttl 1h --kill-after 10ms -- job");
+    let worker = terminal.printed("left");
+    terminal.press(CTRL_C);
+    wait_until_released(&node);
+    assert!(!is_running(worker));
+}
+
+/// The start of a command line that runs a program in a new PID namespace, if this user may create one.
+fn unshare_or_skip() -> Option<&'static str> {
+    let unshare = "unshare --map-current-user --pid --fork";
+    let probe = Command::new("sh")
+        .args(["-c", &format!("{unshare} --mount-proc true")])
+        .output();
+    let is_allowed = probe.unwrap().status.success();
+    if !is_allowed {
+        skip("cannot create a PID namespace");
+    }
+    is_allowed.then_some(unshare)
 }
 
 #[test]
 #[ignore = "needs unshare"]
 fn a_command_runs_in_a_pid_namespace_that_hides_the_group_of_fence() {
-    let unshare = "unshare --map-current-user --pid --fork --mount-proc";
-    let probe = Command::new("sh")
-        .args(["-c", &format!("{unshare} true")])
-        .output();
-    if !probe.unwrap().status.success() {
-        return skip("cannot create a PID namespace");
-    }
+    let Some(unshare) = unshare_or_skip() else {
+        return;
+    };
     let node = Launch::in_memory().start();
-    let script = format!(r#"{unshare} "$0" lock job -- sh -c 'exit 7'"#);
-    let (mut session, _screen) = on_terminal(&node, &script);
-    let ended = wait_until("it ends", || session.try_wait().unwrap());
-    assert_eq!(ended.code(), Some(7));
+    let script = format!(r#"{unshare} --mount-proc $LOCK job; echo "code $?""#);
+    let mut terminal = Place::new(&node, "#!/bin/sh\nexit 7").on_terminal(&script);
+    terminal.wait_for_text("code 7");
     assert_eq!(node.client().say("LEASE.GET job"), "nil");
 }
 
 #[test]
-fn a_command_reads_from_the_terminal_and_is_interrupted_by_its_key() {
+#[ignore = "needs unshare"]
+fn without_proc_the_job_has_its_own_group_and_borrows_the_terminal() {
+    let Some(unshare) = unshare_or_skip() else {
+        return;
+    };
     let node = Launch::in_memory().start();
-    let script = r#"exec "$0" lock job -- sh -c 'echo ask; read answer; echo "heard $answer"; exec cat'"#;
-    let ((mut session, mut screen), mut shown) = (on_terminal(&node, script), String::new());
-    read_until(&mut screen, &mut shown, "ask");
-    screen.write_all(b"you\n").unwrap();
-    read_until(&mut screen, &mut shown, "heard you");
-    // The text appears as the terminal's echo and as the command's output. The command has therefore replaced the
-    // shell, which could miss a signal between two programs.
-    screen.write_all(b"more\n").unwrap();
-    read_until(&mut screen, &mut shown, "more\r\nmore");
-    screen.write_all(&[CTRL_C]).unwrap();
-    let ended = wait_until("the key ends it", || session.try_wait().unwrap());
-    assert_eq!(ended.code(), Some(128 + 2), "{shown}");
-    assert_eq!(node.client().say("LEASE.GET job"), "nil");
+    let job = r#"#!/bin/sh
+        sleep 100 & echo $! >worker; echo first?; read first; echo second?; read second; echo "heard $first $second"; wait"#;
+    // The namespace keeps the outer `/proc`, whose ids mean other processes.
+    let script = format!(
+        r#"{unshare} bash -c 'set -m; (fence lock job --ttl {SHORT_TTL} -- job; echo "code $?"
+            read answer; kill -0 $(cat worker) || echo "gone, heard $answer"); :'"#
+    );
+    let mut terminal = Place::new(&node, job).on_terminal(&script);
+    for (text, keys) in [("first?", "one\n"), ("second?", CTRL_Z), ("^Z", "two\n")] {
+        terminal.wait_for_text(text);
+        terminal.press(keys);
+    }
+    terminal.wait_for_text("heard one two");
+    run(&node, "force job --reason test").expect_clean();
+    terminal.wait_for_text("code 124");
+    terminal.press("you\n");
+    terminal.wait_for_text("gone, heard you");
 }

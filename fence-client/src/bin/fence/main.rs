@@ -105,7 +105,7 @@ fn main() -> ExitCode {
     }
     let cli = parse();
     let is_lock = matches!(cli.command, Command::Lock(_));
-    let _writer = is_lock.then(|| lock::without_stop_signals(write_in_background));
+    let writer = is_lock.then(write_in_background);
     cli.store.warn_of_unused_options();
     let filter = EnvFilter::try_from_env("FENCE_LOG").unwrap_or_else(|_| EnvFilter::new(DEFAULT_LOG));
     tracing_subscriber::fmt()
@@ -113,21 +113,17 @@ fn main() -> ExitCode {
         .with_writer(|| Log::Queued)
         .with_ansi(std::io::stderr().is_terminal())
         .init();
-    // `lock` decides in this thread whether a signal stops the process, so no other thread may receive one.
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .on_thread_start(lock::block_stop_signals)
-        .enable_all()
-        .build();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let ended = match runtime {
-        Ok(runtime) => runtime.block_on(carry_out(&cli.store, cli.command)),
+        Ok(runtime) => runtime.block_on(carry_out(&cli.store, cli.command, writer)),
         Err(error) => Err(error.into()),
     };
     ended.unwrap_or_else(|error| output::fail(&error, 1))
 }
 
-async fn carry_out(store: &Store, command: Command) -> Result<ExitCode, Failure> {
+async fn carry_out(store: &Store, command: Command, writer: Option<Writer>) -> Result<ExitCode, Failure> {
     match command {
-        Command::Lock(args) => Ok(lock::lock(store, args).await),
+        Command::Lock(args) => Ok(lock::lock(store, args, writer).await),
         Command::Acquire(args) => acquire::acquire(store, args).await,
         Command::Renew(args) => by_token::renew(store, args).await,
         Command::Release(args) => by_token::release(store, args).await,

@@ -69,7 +69,8 @@ impl Output {
     }
 }
 
-fn write_note(line: &str) {
+/// Writes a whole line to standard error.
+pub(crate) fn write_note(line: &str) {
     // It never fails: a line that cannot be written is dropped.
     let _ = Log::Queued.write(line.as_bytes());
 }

@@ -4,21 +4,22 @@ use std::ffi::{OsStr, OsString};
 use std::io;
 use std::os::unix::ffi::OsStrExt as _;
 use std::process::Command;
+use std::time::Duration;
 
 use fence_client::{Lease, MultiLease, host_time};
 use lease_core::limits::LOCK_NAMES_MAX;
-use rustix::process::{Pid, Signal};
+use rustix::process::{Pid, Signal, kill_process};
 
 use super::messages::{Order, Report, to_raw};
 use super::process::Process;
-use super::processes::Processes;
+use super::processes::{Bystanders, Processes};
 use super::reaper::{Reaper, died};
 
 #[derive(Debug)]
 pub(super) struct Job {
-    /// The id of the command, and of its process group.
     pub(super) command: Pid,
     pub(super) processes: Processes,
+    bystanders: Bystanders,
     reaper: Reaper,
     is_finished: bool,
 }
@@ -40,27 +41,41 @@ pub(super) enum StartError {
 }
 
 impl Job {
-    /// Starts `command` in a new process group, with the leases in its environment.
-    pub(super) async fn start(command: &[OsString], lease: &MultiLease) -> Result<Self, StartError> {
+    /// Starts `command` in `group`, or else in a new process group, with the leases in its environment.
+    pub(super) async fn start(
+        command: &[OsString],
+        lease: &MultiLease,
+        group: Option<Pid>,
+    ) -> Result<Self, StartError> {
+        let bystanders = Bystanders::find(group);
         let mut reaper =
             Reaper::start(command, |reaper| export(lease.leases(), reaper)).map_err(|error| {
                 StartError::NotStarted(io::Error::other(format!(
                     "fence cannot start its second process (check that /proc is mounted): {error}"
                 )))
             })?;
-        reaper.order(&deadline_of(lease));
-        let command = match reaper.report().await.map_err(StartError::ReaperDied)? {
-            Report::Started(id) => Pid::from_raw(id),
-            Report::NotStarted(errno) => {
+        reaper.order(&Order::Start {
+            group: group.map(to_raw),
+            deadline: deadline_of(lease),
+        });
+        let mut processes = Processes::new(reaper.id);
+        let command = match reaper.report().await {
+            Ok(Report::Started(id)) => Pid::from_raw(id),
+            Ok(Report::NotStarted(errno)) => {
                 reaper.finish().await.map_err(StartError::ReaperDied)?;
                 return Err(StartError::NotStarted(io::Error::from_raw_os_error(errno)));
             }
-            Report::Status(_) | Report::Expired | Report::Survivors(_) => None,
+            Ok(_) | Err(_) => None,
         };
-        let command = command.ok_or_else(|| StartError::ReaperDied(died()))?;
+        let Some(command) = command else {
+            processes.kill_orphans(&bystanders).await;
+            return Err(StartError::ReaperDied(died()));
+        };
+        processes.group = group.is_none().then_some(command);
         Ok(Self {
             command,
-            processes: Processes::new(reaper.id, command),
+            processes,
+            bystanders,
             reaper,
             is_finished: false,
         })
@@ -68,33 +83,35 @@ impl Job {
 
     /// Gives the reaper the deadline of the last renewal.
     pub(super) fn extend(&self, lease: &MultiLease) {
-        self.reaper.order(&deadline_of(lease));
+        self.reaper.order(&Order::Deadline(deadline_of(lease)));
     }
 
     /// Sends a signal that is meant to end the job.
     pub(super) fn signal(&mut self, signal: Signal) {
-        self.fix_daemons();
+        self.add_sessions();
         self.processes.signal(signal);
         // A stopped process handles no signal until it is continued.
         self.processes.signal(Signal::CONT);
     }
 
-    /// Passes on Ctrl-C or Ctrl-\, as if the command had the terminal.
-    pub(super) fn interrupt(&mut self, signal: Signal) {
-        self.fix_daemons();
-        self.processes.signal_group(signal);
+    /// Sends a signal to the command alone, which may die of it.
+    pub(super) fn signal_command(&mut self, signal: Signal) {
+        self.add_sessions();
+        // It may have just exited.
+        let _ = kill_process(self.command, signal);
     }
 
     /// Kills the job, and returns the processes that this user may not signal.
     pub(super) async fn kill(&mut self) -> Vec<Process> {
-        self.fix_daemons();
+        self.add_sessions();
         self.processes.kill().await
     }
 
-    /// The reaper must know the daemons too, in case `fence` dies after a signal has orphaned part of the job.
-    fn fix_daemons(&mut self) {
-        let daemons = self.processes.fix_daemons().iter().copied().map(to_raw);
-        self.reaper.order(&Order::Daemons(daemons.collect()));
+    /// Keeps the processes that a signal orphans in the job. The reaper must know them too, in case `fence` dies.
+    pub(super) fn add_sessions(&mut self) {
+        self.processes.add_sessions();
+        let sessions = self.processes.sessions.iter().flatten().copied().map(to_raw);
+        self.reaper.order(&Order::Sessions(sessions.collect()));
     }
 
     /// Waits for the reaper's next report.
@@ -118,16 +135,22 @@ impl Job {
     }
 
     /// Ends the reaper and what is left of the job, and returns the processes that survive.
-    pub(super) async fn finish(mut self) -> io::Result<Vec<String>> {
+    pub(super) async fn finish(&mut self) -> io::Result<Vec<String>> {
         self.is_finished = true;
         self.reaper.finish().await
     }
+
+    /// Kills the job in place of a reaper that has died.
+    pub(super) async fn kill_orphans(&mut self) {
+        self.is_finished = true;
+        self.processes.kill_orphans(&self.bystanders).await;
+    }
 }
 
-fn deadline_of(lease: &MultiLease) -> Order {
+fn deadline_of(lease: &MultiLease) -> Duration {
     // In this order, a pause between the two readings can only make the deadline earlier.
     let now = host_time();
-    Order::Deadline(now + lease.remaining())
+    now + lease.remaining()
 }
 
 fn export(leases: &[Lease], command: &mut Command) {

@@ -12,10 +12,12 @@ use tokio::net::unix::pipe;
 /// From `fence` to the reaper.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Order {
+    /// Start the command in this process group, or else in a new one. This is the first order.
+    Start { group: Option<i32>, deadline: Duration },
     /// Kill the job at this [host time](fence_client::host_time), unless a later deadline arrives first.
     Deadline(Duration),
-    /// These are the daemons. The first signal to the job follows.
-    Daemons(Vec<i32>),
+    /// These sessions belong to the job. A signal to the job follows.
+    Sessions(Vec<i32>),
 }
 
 /// From the reaper to `fence`.

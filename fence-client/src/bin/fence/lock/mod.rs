@@ -1,11 +1,11 @@
 //! `fence lock`: a command that never outlives its lease.
 //!
-//! The command runs in a process group of its own, with the lease's name and token in its environment. At a loss the
-//! whole job is killed, before the store can grant the lease again. Only the token stops a daemon, or a write
-//! that is already in flight.
+//! The lease lasts until the job has ended. `fence` kills only after a loss, a termination signal or a failed command, and
+//! reports every kill. At a loss the whole job is killed, before the store can grant the lease again. Only the token
+//! stops a daemon, or a write that is already in flight.
 
+mod exit;
 mod job;
-mod job_control;
 mod messages;
 mod process;
 mod processes;
@@ -25,14 +25,16 @@ use fence_client::{
 };
 use futures_util::future::join_all;
 use lease_core::Fence;
+use lease_process::output::Writer;
 use lease_process::signals::Signals;
 use rustix::process::Signal;
 use serde_json::json;
 
+use self::exit::Exit;
 use self::job::{Job, StartError};
 pub(crate) use self::reaping::run_if_reaper;
-use self::running::{Ended, Supervisor, exit_code};
-pub(crate) use self::terminal::{block_stop_signals, without_stop_signals};
+use self::running::{Ended, Supervisor, is_reload};
+use self::terminal::Terminal;
 use crate::acquire::Wanted;
 use crate::connecting::Store;
 use crate::held::say_held;
@@ -58,12 +60,14 @@ CMD receives FENCE_TOKEN and LEASE_NAME in its environment. Pass the token with 
 reject stale writes. They describe the first name; FENCE_TOKEN_1, LEASE_NAME_1 and so on describe each name in order.
 
 The lease is held until CMD and every process that it started have exited, except daemons. A daemon has started a new
-session, and its parent has exited. Termination signals are forwarded to the whole job, and SIGUSR1 and SIGUSR2 to CMD.
-Signals that are ignored at startup, as under nohup, stay ignored. If fence is killed, the job is killed too. If it is
-frozen, the job is killed before the lease expires.
+session, and its parent has exited. If CMD fails, the rest of the job is killed after --kill-after.
+
+Each termination signal is forwarded to the whole job once. SIGUSR1, SIGUSR2 and, without a terminal, SIGHUP go only to
+CMD. Signals that are ignored at startup, as under nohup, stay ignored. If fence is killed, the job is killed too. If it
+is frozen, the job is killed before the lease expires.
 
 Exit codes:
-  CMD's exit code, or 128 + N if it was killed by signal N
+  CMD's exit code, or 128 + N if signal N ended CMD, or the rest of the job after CMD succeeded
     2  the command line is invalid
    75  the lease is held by another owner
   124  the lease was lost, and CMD was killed
@@ -73,6 +77,7 @@ Exit codes:
 
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
+#[expect(clippy::struct_excessive_bools, reason = "they are command-line flags")]
 pub(crate) struct LockArgs {
     /// Lease name, or up to 64 names to acquire together
     #[arg(required = true, value_name = "NAME")]
@@ -94,16 +99,19 @@ pub(crate) struct LockArgs {
     /// Send SIGTERM to CMD when renewals fail and this much time is left; at most half of --ttl
     #[arg(long, default_value = "0s", value_name = "TIME", value_parser = crate::duration)]
     term_before: Duration,
-    /// Send SIGKILL if CMD is still running this long after a termination signal
+    /// Send SIGKILL if the job is still running this long after a termination signal, or after CMD has failed
     #[arg(long, default_value = "10s", value_name = "TIME", value_parser = crate::duration)]
     kill_after: Duration,
     /// Maximum time that CMD may hold the lease
     #[arg(long, value_name = "TIME", value_parser = crate::duration)]
     max_hold: Option<Duration>,
     /// Keep the lease for at least this long after acquiring it, so that a job scheduled on several hosts runs once.
-    /// fence still exits as soon as CMD does
+    /// fence still exits as soon as the job ends
     #[arg(long, default_value = "0s", value_name = "TIME", value_parser = crate::duration)]
     min_hold: Duration,
+    /// Print no message if the lease is held by another owner. The exit code is still 75
+    #[arg(long)]
+    quiet: bool,
     /// Command to run, with its arguments
     #[arg(last = true, required = true, value_name = "CMD")]
     command: Vec<OsString>,
@@ -139,42 +147,68 @@ impl LockArgs {
 }
 
 /// Has exit codes of its own, since all small ones may be the command's.
-pub(crate) async fn lock(store: &Store, args: LockArgs) -> ExitCode {
-    run(store, args)
-        .await
-        .unwrap_or_else(|error| fail(&error, FENCE_FAILED))
+pub(crate) async fn lock(store: &Store, args: LockArgs, writer: Option<Writer>) -> ExitCode {
+    match run(store, args).await {
+        Ok(exit) => {
+            // This writes the queued notes, which a death by SIGINT would lose.
+            drop(writer);
+            exit.carry_out()
+        }
+        Err(error) => fail(&error, FENCE_FAILED),
+    }
 }
 
-async fn run(store: &Store, args: LockArgs) -> Result<ExitCode, Failure> {
+/// Waits for a termination signal. The other signals are dropped, because no command runs yet.
+async fn interrupted(
+    signals: &mut Signals,
+    user_signals: &mut Signals,
+    terminal: Option<&Terminal>,
+) -> Signal {
+    loop {
+        tokio::select! {
+            signal = signals.next() => if !is_reload(signal, terminal) {
+                return signal;
+            },
+            _ = user_signals.next() => {}
+        }
+    }
+}
+
+async fn run(store: &Store, args: LockArgs) -> Result<Exit, Failure> {
     let output = store.output();
     args.check()?;
     let client = store.client()?;
-    let mut signals = Signals::listen()?;
+    let terminal = Terminal::open();
+    let (mut signals, mut user_signals) = (Signals::listen()?, Signals::listen_to(&USER_SIGNALS)?);
     let request = args.request(&client)?;
     let acquired = tokio::select! {
         biased;
-        signal = signals.next() => {
+        signal = interrupted(&mut signals, &mut user_signals, terminal.as_ref()) => {
             client.settle(SETTLE).await;
-            return Ok(ExitCode::from(exit_code(signal.as_raw())));
+            return Ok(Exit::Signal(signal.as_raw()));
         }
         acquired = request.acquire_all() => acquired,
     };
     let lease = match acquired {
         Ok(lease) => lease,
         Err(AcquireError::Held { holder }) => {
-            say_held(output, &client, &args.names, &holder).await;
-            return Ok(ExitCode::from(HELD));
+            if !args.quiet {
+                say_held(output, &client, &args.names, &holder).await;
+            }
+            return Ok(Exit::Code(HELD));
         }
         Err(error) => return Err(error.into()),
     };
     let supervisor = Supervisor {
         lease: &lease,
         signals,
-        user_signals: Signals::listen_to(&USER_SIGNALS)?,
+        user_signals,
+        terminal: terminal.as_ref(),
         args: &args,
         output,
     };
-    let ended = match Job::start(&args.command, &lease).await {
+    let group = terminal.as_ref().and_then(Terminal::shared_group);
+    let ended = match Job::start(&args.command, &lease, group).await {
         Ok(job) => supervisor.supervise(job).await,
         Err(StartError::ReaperDied(error)) => Err(error),
         Err(StartError::NotStarted(error)) => {
@@ -183,7 +217,7 @@ async fn run(store: &Store, args: LockArgs) -> Result<ExitCode, Failure> {
             output.note(&words, &json!({"error": error.to_string()}));
             release_unused(&client, lease).await;
             let not_found = error.kind() == io::ErrorKind::NotFound;
-            return Ok(ExitCode::from(if not_found { NOT_FOUND } else { CANNOT_RUN }));
+            return Ok(Exit::Code(if not_found { NOT_FOUND } else { CANNOT_RUN }));
         }
     };
     match ended {
@@ -194,9 +228,9 @@ async fn run(store: &Store, args: LockArgs) -> Result<ExitCode, Failure> {
             }
             Err(error.into())
         }
-        Ok(Ended::Exited(code)) => {
+        Ok(Ended::Exited(exit)) => {
             give_back(&client, &lease, output).await;
-            Ok(ExitCode::from(code))
+            Ok(exit)
         }
         Ok(Ended::Lost {
             fence,
@@ -206,7 +240,7 @@ async fn run(store: &Store, args: LockArgs) -> Result<ExitCode, Failure> {
             say_lost(output, &fence, &reason, &survivors);
             drop(lease);
             client.settle(SETTLE).await;
-            Ok(ExitCode::from(LOST))
+            Ok(Exit::Code(LOST))
         }
     }
 }

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::sync::LazyLock;
 
-use rustix::process::{Pid, Signal, getpid};
+use rustix::process::{Pid, getpid};
 
 /// The ids in the `/proc` of another PID namespace mean other processes here.
 pub(super) static ARE_VISIBLE: LazyLock<bool> = LazyLock::new(|| {
@@ -25,8 +25,6 @@ pub(super) struct Process {
     pub(super) session: Option<Pid>,
     /// It has exited, and its parent has not reaped it.
     pub(super) is_zombie: bool,
-    /// The signal that has stopped it. Linux shows that since 5.17, and only to the same user.
-    pub(super) stopped_by: Option<Signal>,
     parent: Option<Pid>,
     name: String,
 }
@@ -42,7 +40,7 @@ impl Process {
         let fields = Vec::from_iter(fields.split_whitespace());
         let number = |field: usize| fields.get(field - 3)?.parse::<i32>().ok();
         let id_in = |field: usize| Pid::from_raw(number(field)?.max(0));
-        let (state, threads, stop_signal) = (*fields.first()?, number(20)?, number(52));
+        let (state, threads) = (*fields.first()?, number(20)?);
         Some(Self {
             id,
             parent: id_in(4),
@@ -50,12 +48,13 @@ impl Process {
             session: id_in(6),
             // The state is that of the first thread, which others can outlive.
             is_zombie: ["Z", "X"].contains(&state) && threads <= 1,
-            stopped_by: stop_signal
-                .filter(|_| state == "T")
-                .and_then(Signal::from_named_raw),
             name: name.escape_debug().to_string(),
         })
     }
+}
+
+pub(super) fn names(processes: &[Process]) -> Vec<String> {
+    processes.iter().map(ToString::to_string).collect()
 }
 
 /// The children of a process. The list is not atomic: it can miss one while another exits.

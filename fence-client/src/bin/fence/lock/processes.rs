@@ -1,9 +1,12 @@
 //! The processes of a job: every descendant of the reaper, except a daemon.
 //!
-//! A *daemon* is a process of another session that the reaper has adopted, with its descendants. `su -c JOB` starts a
-//! session too, but waits for `JOB`, so the reaper adopts that only once `su` is killed. The daemons are therefore fixed
-//! before the first signal. Without Linux's `/proc`, the job is the command's process group.
+//! A *daemon* is a process that the reaper has adopted and that is in none of the job's sessions, with its descendants.
+//! At first the job has only the session of `fence`. `su -c JOB` starts another and waits for `JOB`, which a signal to
+//! `su` can orphan. The sessions of the job's processes are therefore added before each signal.
+//!
+//! Without Linux's `/proc`, the job is the command's process group.
 
+use std::collections::HashSet;
 use std::time::Duration;
 
 use nix::unistd::{getpgrp, getsid};
@@ -17,66 +20,64 @@ use tokio::time::sleep;
 use super::process::{ARE_VISIBLE, Process, children};
 use super::reaper::is_reaper;
 
-/// Only a process's parent is notified of its exit, so the job is polled.
-const POLL_EVERY: Duration = Duration::from_millis(5);
+/// Only a process's parent is notified of its exit, so the job is polled. The pause grows during a long wait.
+const PAUSE_MIN: Duration = Duration::from_millis(5);
+const PAUSE_MAX: Duration = Duration::from_millis(100);
 
 #[derive(Debug)]
 pub(super) struct Processes {
     reaper: Pid,
-    /// The command's group, until it is empty and its id can be reused.
-    group: Option<Pid>,
-    /// The reaper's children that are daemons, once they are fixed.
-    daemons: Option<Vec<Pid>>,
+    /// The command's own group, if it has one, until that is empty and its id can be reused.
+    pub(super) group: Option<Pid>,
+    /// The job's sessions.
+    pub(super) sessions: HashSet<Option<Pid>>,
+    /// The reaper's children that are not the job. They are fixed when killing begins, so that no process escapes it.
+    spared: Option<Vec<Pid>>,
 }
 
 impl Processes {
-    pub(super) const fn new(reaper: Pid, command: Pid) -> Self {
+    pub(super) fn new(reaper: Pid) -> Self {
+        let own_session = getsid(None).ok().and_then(|own| Pid::from_raw(own.as_raw()));
         Self {
             reaper,
-            group: Some(command),
-            daemons: None,
+            group: None,
+            sessions: HashSet::from([own_session]),
+            spared: None,
         }
     }
 
-    /// Returns the daemons. The first call fixes them, so that no later orphan leaves the job.
-    pub(super) fn fix_daemons(&mut self) -> &[Pid] {
-        self.daemons.get_or_insert_with(|| {
-            let adopted = children(self.reaper).into_iter().filter(is_in_another_session);
-            adopted.map(|daemon| daemon.id).collect()
-        })
-    }
-
-    /// Takes the daemons that `fence` has fixed, unless they are fixed already.
-    pub(super) fn accept_daemons(&mut self, daemons: Vec<Pid>) {
-        self.daemons.get_or_insert(daemons);
+    /// Adds the sessions of the job's processes. Zombies count, because Ctrl-C can end the shell of `su` before this call.
+    pub(super) fn add_sessions(&mut self) {
+        let processes = descendants(self.children_of_the_reaper(), |_| true);
+        self.sessions
+            .extend(processes.iter().map(|process| process.session));
     }
 
     /// The job's processes that have not exited.
     pub(super) fn list(&self) -> Vec<Process> {
-        descendants(self.children_of_the_reaper(), |_| true)
+        let mut processes = descendants(self.children_of_the_reaper(), |_| true);
+        processes.retain(|process| !process.is_zombie);
+        processes
     }
 
-    /// Signals the whole job. A nested `fence lock` stops, continues and signals its own job, so only SIGKILL reaches that.
+    /// Signals the whole job. A nested `fence lock` signals its own job, so only SIGKILL reaches that.
     pub(super) fn signal(&self, signal: Signal) {
-        self.signal_other_groups(signal);
+        let is_reached = |process: &Process| signal == Signal::KILL || !is_reaper(process.id);
+        let processes = descendants(self.children_of_the_reaper(), is_reached);
+        // Parents come first, or a script could see its child die and start its next step.
         self.signal_group(signal);
+        for process in processes {
+            if self.group.is_none() || process.group != self.group {
+                let _ = kill_process(process.id, signal);
+            }
+        }
     }
 
-    /// Signals the command's group, as a terminal does. Unlike a list, a group cannot miss a new process.
+    /// Signals the command's own group, if it has one. Unlike a list, a group cannot miss a new process.
     pub(super) fn signal_group(&self, signal: Signal) {
         if let Some(group) = self.group {
             // It may have just become empty.
             let _ = kill_process_group(group, signal);
-        }
-    }
-
-    /// Signals the processes that a terminal's keys do not reach.
-    pub(super) fn signal_other_groups(&self, signal: Signal) {
-        let is_reached = |process: &Process| signal == Signal::KILL || !is_reaper(process.id);
-        for process in descendants(self.children_of_the_reaper(), is_reached) {
-            if self.group.is_none() || process.group != self.group {
-                let _ = kill_process(process.id, signal);
-            }
         }
     }
 
@@ -86,15 +87,35 @@ impl Processes {
     /// # Cancel safety
     /// Cancel safe.
     pub(super) async fn kill(&mut self) -> Vec<Process> {
-        self.fix_daemons();
+        if self.spared.is_none() {
+            self.add_sessions();
+            self.spare(|_| false);
+        }
         loop {
             self.forget_empty_group();
             self.signal(Signal::KILL);
             if self.has_none(may_be_signalled) {
                 return self.list();
             }
-            sleep(POLL_EVERY).await;
+            sleep(PAUSE_MIN).await;
         }
+    }
+
+    /// Kills the job after the reaper has died, and `fence` has adopted its children.
+    pub(super) async fn kill_orphans(&mut self, bystanders: &Bystanders) {
+        self.reaper = getpid();
+        self.spare(|child| bystanders.include(child));
+        self.kill().await;
+        for child in self.children_of_the_reaper() {
+            let _ = waitpid(Some(child.id), WaitOptions::NOHANG);
+        }
+    }
+
+    /// Fixes the spared children: the daemons and the bystanders.
+    fn spare(&mut self, is_bystander: impl Fn(&Process) -> bool) {
+        let is_spared = |child: &Process| !self.sessions.contains(&child.session) || is_bystander(child);
+        let spared = children(self.reaper).into_iter().filter(is_spared);
+        self.spared = Some(spared.map(|child| child.id).collect());
     }
 
     /// Waits until no process is left.
@@ -102,8 +123,10 @@ impl Processes {
     /// # Cancel safety
     /// Cancel safe.
     pub(super) async fn gone(&mut self) {
+        let mut pause = PAUSE_MIN;
         while !self.has_none(|_| true) {
-            sleep(POLL_EVERY).await;
+            sleep(pause).await;
+            pause = PAUSE_MAX.min(pause * 2);
         }
     }
 
@@ -122,55 +145,48 @@ impl Processes {
 
     fn children_of_the_reaper(&self) -> Vec<Process> {
         let mut children = children(self.reaper);
-        children.retain(|child| match &self.daemons {
-            Some(daemons) => !daemons.contains(&child.id),
-            None => !is_in_another_session(child),
+        children.retain(|child| match &self.spared {
+            Some(spared) => !spared.contains(&child.id),
+            None => self.sessions.contains(&child.session),
         });
         children
     }
 }
 
-/// The processes of a job that `fence` has adopted, because their reaper has died.
+/// The children that `fence` has inherited through `exec`, and their orphans.
 ///
-/// They cannot be told from the orphan of an inherited child, if that orphan is in a new group.
+/// Such an orphan cannot be told from the job if it is in a new group, or in the one that the command shares.
 #[derive(Debug)]
-pub(super) struct Orphans {
-    /// The groups that are not part of the job: `fence`'s own, and those of the children that it inherited through `exec`.
-    other_groups: Vec<Option<Pid>>,
+pub(super) struct Bystanders {
+    ids: Vec<Pid>,
+    groups: Vec<Option<Pid>>,
 }
 
-impl Orphans {
-    pub(super) fn from_now_on() -> Self {
+impl Bystanders {
+    /// Call this before the reaper starts.
+    pub(super) fn find(shared_group: Option<Pid>) -> Self {
+        let inherited = children(getpid());
         // A child that starts a group later gives it its own id.
-        let inherited = children(getpid()).into_iter();
-        let groups = inherited.flat_map(|child| [child.group, Some(child.id)]);
+        let groups = inherited.iter().flat_map(|child| [child.group, Some(child.id)]);
+        let groups = groups.chain([own_group()]);
         Self {
-            other_groups: groups.chain([own_group()]).collect(),
+            ids: inherited.iter().map(|child| child.id).collect(),
+            groups: groups
+                .filter(|group| group.is_none() || *group != shared_group)
+                .collect(),
         }
     }
 
-    /// Kills them as their reaper would have, with `fence` in its place.
-    pub(super) async fn kill(&self) {
-        let is_spared =
-            |child: &Process| is_in_another_session(child) || self.other_groups.contains(&child.group);
-        let spared = children(getpid()).into_iter().filter(is_spared);
-        let mut job = Processes {
-            reaper: getpid(),
-            group: None,
-            daemons: Some(spared.map(|child| child.id).collect()),
-        };
-        job.kill().await;
-        for child in job.children_of_the_reaper() {
-            let _ = waitpid(Some(child.id), WaitOptions::NOHANG);
-        }
+    fn include(&self, child: &Process) -> bool {
+        self.ids.contains(&child.id) || self.groups.contains(&child.group)
     }
 }
 
-/// These processes and their descendants, without zombies, and without the subtrees whose root fails `is_entered`.
+/// These processes and their descendants, parents first, without the subtrees whose root fails `is_entered`.
 fn descendants(mut unvisited: Vec<Process>, is_entered: impl Fn(&Process) -> bool) -> Vec<Process> {
     let mut found = Vec::new();
     while let Some(process) = unvisited.pop() {
-        if !process.is_zombie && is_entered(&process) {
+        if is_entered(&process) {
             unvisited.extend(children(process.id));
             found.push(process);
         }
@@ -180,10 +196,6 @@ fn descendants(mut unvisited: Vec<Process>, is_entered: impl Fn(&Process) -> boo
 
 fn may_be_signalled(process: &Process) -> bool {
     test_kill_process(process.id) != Err(Errno::PERM)
-}
-
-fn is_in_another_session(process: &Process) -> bool {
-    getsid(None).is_ok_and(|own| process.session != Pid::from_raw(own.as_raw()))
 }
 
 /// This process's group, unless that belongs to an enclosing PID namespace.

@@ -21,7 +21,6 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::task::JoinHandle;
 
 use super::messages::{Inbox, Order, Report, send};
-use super::processes::Orphans;
 
 const NAME: &str = "fence";
 /// The reaper's first argument. The pipes' descriptors and the command follow.
@@ -37,14 +36,13 @@ pub(super) struct Reaper {
 }
 
 impl Reaper {
-    /// Starts a reaper that runs `command`, in the environment that `prepare` sets, once it has a deadline.
+    /// Starts a reaper that runs `command`, in the environment that `prepare` sets, at [`Order::Start`].
     pub(super) fn start(command: &[OsString], prepare: impl FnOnce(&mut Command)) -> io::Result<Self> {
         // This comes first. If SIGCHLD stayed ignored, the system would discard the reaper's exit status.
         let children = signal(SignalKind::child())?;
         // The reaper inherits the mask.
         SigSet::from(SIGCHLD).thread_unblock()?;
         adopt_orphans()?;
-        let orphans = Orphans::from_now_on();
         let (their_lifeline, lifeline) = io::pipe()?;
         // A frozen reaper must not block the renewals.
         ioctl_fionbio(&lifeline, true)?;
@@ -65,7 +63,7 @@ impl Reaper {
         prepare(reaper.args(command));
         let id = Pid::from_child(&reaper.spawn()?);
         #[expect(clippy::disallowed_methods, reason = "`finish` joins it")]
-        let exit = tokio::spawn(watch(id, children, orphans));
+        let exit = tokio::spawn(watch(id, children));
         Ok(Self {
             id,
             exit,
@@ -80,7 +78,7 @@ impl Reaper {
         }
     }
 
-    /// Waits for the next report. Fails if the reaper has died, once its job is killed.
+    /// Waits for the next report. Fails if the reaper has died, once this process has adopted the job.
     ///
     /// # Cancel safety
     /// Cancel safe.
@@ -106,8 +104,8 @@ impl Reaper {
     }
 }
 
-/// Reaps this process's children until the reaper has exited, and kills the job of a reaper that has died.
-async fn watch(reaper: Pid, mut children: Signal, orphans: Orphans) -> io::Result<()> {
+/// Reaps this process's children until the reaper has exited. Fails if it has died.
+async fn watch(reaper: Pid, mut children: Signal) -> io::Result<()> {
     let status = loop {
         match wait(WaitOptions::NOHANG)? {
             Some((child, status)) if child == reaper => break status,
@@ -118,7 +116,6 @@ async fn watch(reaper: Pid, mut children: Signal, orphans: Orphans) -> io::Resul
     if status.exit_status() == Some(0) {
         return Ok(());
     }
-    orphans.kill().await;
     Err(died())
 }
 
@@ -130,7 +127,7 @@ pub(super) fn adopt_orphans() -> io::Result<()> {
 }
 
 pub(super) fn died() -> io::Error {
-    io::Error::other("the command's parent process, `fence --reaper`, has died")
+    io::Error::other("the command's parent process, `fence --reaper`, has died, so the job was killed")
 }
 
 /// Whether `process` is the reaper of some `fence lock`.

@@ -7,30 +7,32 @@ use std::process::ExitStatus;
 use std::time::Duration;
 
 use fence_client::{Lease, LossReason, MultiLease};
+use futures_util::FutureExt as _;
 use futures_util::future::{OptionFuture, select_all};
 use lease_core::Fence;
 use lease_process::signals::Signals;
-use rustix::process::{Signal, kill_process};
+use rustix::process::Signal;
 use serde_json::json;
+use tokio::task::yield_now;
 use tokio::time::{Sleep, sleep};
 
 use super::LockArgs;
+use super::exit::Exit;
 use super::job::Job;
-use super::job_control::JobControl;
 use super::messages::Report;
-use super::process::Process;
+use super::process::{Process, names};
+use super::terminal::Terminal;
 use crate::output::Output;
 
-/// How long the rest of a job may take, once the command has exited, to end or to become a daemon.
-const LEAVE_WITHIN: Duration = Duration::from_secs(1);
+/// The rest of a job is named only if it outlasts the command by this much, so that a short wait causes no mail from cron.
+const NAME_AFTER: Duration = Duration::from_secs(1);
 
 type Timer = Option<Pin<Box<Sleep>>>;
 
 /// How a job has ended.
 #[derive(Debug)]
 pub(super) enum Ended {
-    /// With the command's exit code.
-    Exited(u8),
+    Exited(Exit),
     /// It was killed, except for the survivors.
     Lost {
         fence: Fence,
@@ -45,26 +47,55 @@ pub(super) struct Supervisor<'a> {
     pub(super) lease: &'a MultiLease,
     pub(super) signals: Signals,
     pub(super) user_signals: Signals,
+    pub(super) terminal: Option<&'a Terminal>,
     pub(super) args: &'a LockArgs,
     pub(super) output: Output,
+}
+
+/// How far a job is from its end.
+#[derive(Debug, Default)]
+struct Progress {
+    /// Set once the command has ended.
+    exit: Option<Exit>,
+    /// Each termination signal is sent only once, because a supervisor such as `timeout` repeats it.
+    sent: Vec<Signal>,
+    name_at: Timer,
+    kill_at: Timer,
+}
+
+impl Progress {
+    fn kill_within(&mut self, time: Duration) {
+        self.kill_at.get_or_insert_with(|| Box::pin(sleep(time)));
+    }
+
+    /// A job has not succeeded if a signal ends what the command left running.
+    fn cut_short(&mut self, signal: Signal) {
+        if self.exit == Some(Exit::SUCCESS) {
+            self.exit = Some(Exit::Signal(signal.as_raw()));
+        }
+    }
 }
 
 impl Supervisor<'_> {
     /// Waits until no process of the job is left, or the lease is lost.
     pub(super) async fn supervise(mut self, mut job: Job) -> io::Result<Ended> {
-        let mut control = JobControl::start(&job)?;
-        let status = self.follow(&mut job, &mut control).await;
-        if matches!(status, Ok(None)) {
-            // This takes effect at once, even on a busy host, and leaves no orphan before the daemons are fixed.
-            job.processes.signal_group(Signal::STOP);
-            job.kill().await;
+        let ended = self.end(&mut job).await;
+        if ended.is_err() {
+            job.kill_orphans().await;
         }
-        control.finish(&job);
-        let status = status?;
+        ended
+    }
+
+    /// Fails if the reaper dies.
+    async fn end(&mut self, job: &mut Job) -> io::Result<Ended> {
+        if let Some(exit) = self.follow(job).await? {
+            job.finish().await?;
+            return Ok(Ended::Exited(exit));
+        }
+        // This takes effect at once, even on a busy host, and leaves no orphan before the sessions are added.
+        job.processes.signal_group(Signal::STOP);
+        job.kill().await;
         let survivors = job.finish().await?;
-        if let Some(status) = status {
-            return Ok(Ended::Exited(code_of(status)));
-        }
         let (fence, reason) = match (self.lease.check(), self.lease.leases().first()) {
             (Err(lost), _) => (lost.fence, lost.reason),
             // The renewal was confirmed too late for the reaper.
@@ -78,83 +109,116 @@ impl Supervisor<'_> {
         })
     }
 
-    /// Returns the command's status once the whole job is gone, or `None` at a loss.
-    async fn follow(&mut self, job: &mut Job, control: &mut JobControl) -> io::Result<Option<ExitStatus>> {
+    /// Returns once the whole job is gone, or `None` at a loss.
+    async fn follow(&mut self, job: &mut Job) -> io::Result<Option<Exit>> {
         let (lease, args) = (self.lease, self.args);
-        let (mut leave_by, mut kill_at): (Timer, Timer) = (None, None);
-        let (mut status, mut was_signalled) = (None, false);
+        let mut loan = self.terminal.and_then(|terminal| terminal.lend(job.command));
+        let mut progress = Progress::default();
         loop {
-            let has_ended = status.is_some();
-            let may_warn = !args.term_before.is_zero() && !was_signalled;
+            let has_ended = progress.exit.is_some();
+            let may_warn = !args.term_before.is_zero() && !progress.sent.contains(&Signal::TERM);
             let report = async {
                 match has_ended {
                     true => job.report_unless_gone().await,
                     false => Some(job.report().await),
                 }
             };
-            let signal = tokio::select! {
+            tokio::select! {
                 biased;
                 _ = lease.lost() => return Ok(None),
-                () = renewed(lease) => {
-                    job.extend(lease);
-                    continue;
-                }
-                signal = self.signals.next() => signal,
-                signal = self.user_signals.next(), if !has_ended => {
-                    // It may have just exited.
-                    let _ = kill_process(job.command, signal);
-                    continue;
-                }
+                () = renewed(lease) => job.extend(lease),
+                signal = self.signals.next() => self.on_signal(signal, job, &mut progress),
+                signal = self.user_signals.next(), if !has_ended => job.signal_command(signal),
                 report = report => match report.transpose()? {
                     Some(Report::Status(raw)) => {
-                        let changed = ExitStatus::from_raw(raw);
-                        if let Some(signal) = changed.stopped_signal() {
-                            control.on_stop(signal, job, lease);
-                        } else {
-                            status = Some(changed);
-                            leave_by = Some(Box::pin(sleep(LEAVE_WITHIN)));
+                        let status = ExitStatus::from_raw(raw);
+                        if status.stopped_signal().is_none() {
+                            loan = None;
+                            self.on_exit(Exit::of(status), job, &mut progress).await;
+                        } else if let Some(loan) = &loan {
+                            loan.resume();
                         }
-                        continue;
                     }
                     // The reaper's deadline has passed.
                     Some(_) => return Ok(None),
-                    None => return Ok(status),
+                    None => return Ok(progress.exit),
                 },
-                () = nearly_lost(lease, args.term_before), if may_warn => Signal::TERM,
-                Some(()) = OptionFuture::from(leave_by.as_mut()) => {
-                    leave_by = None;
-                    self.name(&job.processes.list(), "terminating", "sending SIGTERM to what the command left running");
-                    Signal::TERM
+                () = nearly_lost(lease, args.term_before), if may_warn => {
+                    self.name(&job.processes.list(), "terminating", "the lease is about to end; sending SIGTERM to the job");
+                    progress.cut_short(Signal::TERM);
+                    self.stop(Signal::TERM, job, &mut progress);
                 }
-                Some(()) = OptionFuture::from(kill_at.as_mut()) => {
-                    kill_at = None;
-                    self.name(&job.kill().await, "survivors", "keeping the lease for what this user may not signal");
-                    continue;
+                Some(()) = OptionFuture::from(progress.name_at.as_mut()) => {
+                    progress.name_at = None;
+                    self.name(&job.processes.list(), "waiting", "keeping the lease for what the command left running");
                 }
-                event = control.next() => {
-                    control.on_event(event, job);
-                    continue;
-                }
-            };
-            // A program may carry on after Ctrl-C.
-            if control.is_key(signal) {
-                job.interrupt(signal);
-                continue;
+                Some(()) = OptionFuture::from(progress.kill_at.as_mut()) => self.kill(job, &mut progress).await,
             }
-            job.signal(signal);
-            was_signalled = true;
-            kill_at.get_or_insert_with(|| Box::pin(sleep(args.kill_after)));
         }
     }
 
-    /// Writes a note that lists these processes, if there are any.
-    fn name(&self, processes: &[Process], key: &str, words: &str) {
-        let names = Vec::from_iter(processes.iter().map(ToString::to_string));
-        if !names.is_empty() {
-            let words = format!("{words}: {}", names.join(", "));
-            self.output.note(&words, &json!({key: names}));
+    async fn on_exit(&mut self, exit: Exit, job: &mut Job, progress: &mut Progress) {
+        // A Ctrl-C that has ended the command must not also end the wait. The runtime may not have seen it yet.
+        yield_now().await;
+        while let Some(signal) = self.signals.next().now_or_never() {
+            self.on_signal(signal, job, progress);
+        }
+        progress.exit = Some(exit);
+        progress.name_at = Some(Box::pin(sleep(NAME_AFTER)));
+        if exit != Exit::SUCCESS {
+            progress.kill_within(self.args.kill_after);
         }
     }
+
+    fn on_signal(&self, signal: Signal, job: &mut Job, progress: &mut Progress) {
+        if progress.exit.is_some() {
+            // A script's background processes ignore SIGINT and SIGQUIT.
+            if !progress.sent.contains(&Signal::TERM) {
+                let words = "sending SIGTERM to what the command left running";
+                self.name(&job.processes.list(), "terminating", words);
+                progress.cut_short(signal);
+                self.stop(Signal::TERM, job, progress);
+            }
+        } else if is_reload(signal, self.terminal) {
+            job.signal_command(signal);
+        } else if self.terminal.is_some_and(|terminal| terminal.is_key(signal)) {
+            // The command has received it too, and may carry on.
+            job.add_sessions();
+        } else if !progress.sent.contains(&signal) {
+            self.stop(signal, job, progress);
+        }
+    }
+
+    fn stop(&self, signal: Signal, job: &mut Job, progress: &mut Progress) {
+        job.signal(signal);
+        progress.sent.push(signal);
+        progress.kill_within(self.args.kill_after);
+    }
+
+    async fn kill(&self, job: &mut Job, progress: &mut Progress) {
+        progress.kill_at = None;
+        progress.cut_short(Signal::KILL);
+        let words = "--kill-after has passed; sending SIGKILL to the job";
+        self.name(&job.processes.list(), "killing", words);
+        let survivors = job.kill().await;
+        if !survivors.is_empty() {
+            let words = "keeping the lease for what this user may not signal";
+            self.name(&survivors, "survivors", words);
+        }
+    }
+
+    /// Writes a note that lists these processes. Without `/proc`, the list is empty.
+    fn name(&self, processes: &[Process], key: &str, words: &str) {
+        let names = names(processes);
+        let separator = if names.is_empty() { "" } else { ": " };
+        let words = format!("{words}{separator}{}", names.join(", "));
+        self.output.note(&words, &json!({key: names}));
+    }
+}
+
+/// Without a terminal that could hang up, SIGHUP asks a service to reload its settings.
+pub(super) fn is_reload(signal: Signal, terminal: Option<&Terminal>) -> bool {
+    signal == Signal::HUP && terminal.is_none()
 }
 
 async fn renewed(lease: &MultiLease) {
@@ -170,17 +234,4 @@ async fn nearly_lost(lease: &MultiLease, left: Duration) {
         }
         sleep(more).await;
     }
-}
-
-fn code_of(status: ExitStatus) -> u8 {
-    match (status.code(), status.signal()) {
-        (Some(code), _) => u8::try_from(code).unwrap_or(u8::MAX),
-        (None, Some(signal)) => exit_code(signal),
-        (None, None) => u8::MAX,
-    }
-}
-
-/// The exit code that a shell reports for a command killed by `signal`.
-pub(super) fn exit_code(signal: i32) -> u8 {
-    u8::try_from(signal).map_or(u8::MAX, |signal| signal.saturating_add(128))
 }
