@@ -127,7 +127,7 @@ pub mod settings {
 
 /// For the embedded transport of fence-client.
 #[doc(hidden)]
-pub use node::events::Changes;
+pub use api::service::Changes;
 
 /// The runtime that a [`Store`] runs on; a [`LeaseStore`] runs on tokio. For generic code and the simulation.
 #[doc(hidden)]

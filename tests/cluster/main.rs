@@ -40,6 +40,7 @@ mod ledger_health;
 mod libraries;
 mod limits;
 mod links;
+mod lists;
 mod log_output;
 mod main_job;
 mod members;

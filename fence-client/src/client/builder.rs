@@ -7,8 +7,7 @@ use lease_core::{Database, OwnerId};
 use lease_process::dns::Resolver;
 
 use crate::client::FenceClient;
-use crate::client::election::Events;
-use crate::client::watch::Watch;
+use crate::client::watch::{Events, Names, Watch};
 use crate::config::Settings;
 use crate::config::unavailable::UnavailablePolicy;
 use crate::config::url::parse_servers;
@@ -218,13 +217,14 @@ impl ClientBuilder {
         Ok((client, tcp))
     }
 
-    /// Creates a watch on the lease `names`, or on a prefix if `names` ends in `*`. [`Watch::begin`] connects it.
+    /// Like [`FenceClient::watch`], without a client.
     ///
     /// # Errors
     /// A setting is invalid.
     pub fn watch(mut self, endpoints: &str, names: impl AsRef<[u8]>) -> Result<Watch, ConnectError> {
         self.settings.check()?;
-        Ok(Watch::new(self.dialer(endpoints)?, names.as_ref()))
+        let events = Events::Tcp(Arc::new(self.dialer(endpoints)?));
+        Ok(events.watch(Names::parse(names.as_ref())))
     }
 
     fn dialer(&mut self, endpoints: &str) -> Result<Dialer, ConnectError> {
@@ -266,14 +266,15 @@ impl ClientBuilder {
     #[cfg(any(test, feature = "embedded"))]
     pub fn embedded(mut self, store: lease_store::LeaseStore) -> Result<FenceClient, ConnectError> {
         let clock = self.clock_or(Clock::of_runtime());
+        let database = self.settings.database();
         let embedded = crate::transport::embedded::Embedded {
             store: store.clone(),
-            database: self.settings.database(),
+            database,
             clock: clock.clone(),
         };
         self.settings.carries_releases = false;
         let mut client = self.waits_max(usize::MAX).assemble(Arc::new(embedded), clock)?;
-        client.events = Events::Embedded(store);
+        client.events = Events::Embedded(store, database);
         Ok(client)
     }
 

@@ -1,38 +1,43 @@
 //! Leader election: the leader is the holder of a lease, and the candidates are its waiters.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use lease_core::wire::LeaseView;
 use lease_core::{FenceToken, LeaseName};
 use tokio::time::timeout;
 
-use crate::client::watch::Watch;
+use crate::client::watch::{Names, Watch};
 use crate::client::{FenceClient, valid};
 use crate::error::{AcquireError, ReleaseError, RequestError};
 use crate::lease::Lease;
-use crate::transport::tcp::link::Dialer;
 
 /// Events can be lost, so an observer reads the lease at least this often.
 const READ_EVERY: Duration = Duration::from_secs(1);
 
-/// Where a client's lease events come from.
-#[derive(Debug, Clone)]
-pub(super) enum Events {
-    None,
-    Tcp(Arc<Dialer>),
-    #[cfg(any(test, feature = "embedded"))]
-    Embedded(lease_store::LeaseStore),
-}
-
 /// A leader election on one name, created by [`FenceClient::election`].
 ///
+/// A term can end at any time, so campaign in a loop. Before the process exits, [settle](FenceClient::settle) the client,
+/// or nobody leads until the lease has expired.
+///
 /// ```no_run
-/// # async fn schedule(_: fence_client::Fence) {}
-/// # async fn example(client: fence_client::FenceClient) -> Result<(), Box<dyn std::error::Error>> {
-/// let leadership = client.election("leader:scheduler").campaign("10.0.0.7:8080").await?;
-/// leadership.lease().run(schedule(leadership.lease().fence())).await?;
-/// leadership.resign().await?;
+/// # use fence_client::{AcquireError, Fence, FenceClient, ShortDurations as _};
+/// # async fn schedule(_: Fence) {}
+/// async fn lead(client: &FenceClient) -> Result<(), AcquireError> {
+///     loop {
+///         let leadership = client.election("leader:scheduler").campaign("10.0.0.7:8080").await?;
+///         let lease = leadership.lease();
+///         if let Err(lost) = lease.run(schedule(lease.fence())).await {
+///             eprintln!("{lost}");
+///         }
+///     }
+/// }
+///
+/// # async fn example(client: FenceClient) -> Result<(), Box<dyn std::error::Error>> {
+/// tokio::select! {
+///     failed = lead(&client) => failed?,
+///     signal = tokio::signal::ctrl_c() => signal?,
+/// }
+/// client.settle(5.secs()).await;
 /// # Ok(())
 /// # }
 /// ```
@@ -53,17 +58,9 @@ pub struct Leadership(Lease);
 pub struct Leaders {
     client: FenceClient,
     name: LeaseName,
-    hints: Hints,
+    watch: Watch,
     /// The token that was reported last, once something was.
     reported: Option<Option<FenceToken>>,
-}
-
-#[derive(Debug)]
-enum Hints {
-    None,
-    Tcp(Box<Watch>),
-    #[cfg(any(test, feature = "embedded"))]
-    Embedded(lease_store::Changes),
 }
 
 impl Election {
@@ -98,19 +95,10 @@ impl Election {
     /// [`RequestError::Invalid`] if the name is invalid.
     pub fn observe(&self) -> Result<Leaders, RequestError> {
         let name = valid(LeaseName::new(&self.name))?;
-        let hints = match &self.client.events {
-            Events::None => Hints::None,
-            Events::Tcp(dialer) => Hints::Tcp(Box::new(Watch::of_name(dialer.independent(), &name))),
-            #[cfg(any(test, feature = "embedded"))]
-            Events::Embedded(store) => {
-                let database = self.client.core.settings.database();
-                Hints::Embedded(store.changes(lease_core::machine::LeaseKey::new(database, name.clone())))
-            }
-        };
         Ok(Leaders {
             client: self.client.clone(),
             name,
-            hints,
+            watch: self.client.events.watch(Names::One(self.name.clone())),
             reported: None,
         })
     }
@@ -151,25 +139,15 @@ impl Leaders {
             if std::mem::replace(&mut self.reported, token) != token {
                 return Ok(leader);
             }
-            let _elapsed = timeout(READ_EVERY, self.hints.next()).await;
+            let _elapsed = timeout(READ_EVERY, self.hint()).await;
         }
     }
-}
 
-impl Hints {
     /// Completes when the lease may have changed. A new subscription has missed events, so it counts as a change.
-    async fn next(&mut self) {
-        match self {
-            Self::Tcp(watch) => {
-                if watch.next().await.is_ok() || watch.begin().await.is_ok() {
-                    return;
-                }
-            }
-            #[cfg(any(test, feature = "embedded"))]
-            Self::Embedded(changes) => return changes.next().await,
-            Self::None => {}
+    async fn hint(&mut self) {
+        if self.watch.next().await.is_err() && self.watch.begin().await.is_err() {
+            std::future::pending().await
         }
-        std::future::pending().await
     }
 }
 
@@ -183,12 +161,9 @@ mod tests {
     async fn an_observer_is_woken_by_a_grant_and_by_an_end() {
         for real in [Real::embedded().await, Real::server().await] {
             let election = real.client().await.0.election("leader*");
-            let mut hints = election.observe().unwrap().hints;
-            let is_tcp = matches!(hints, Hints::Tcp(_));
-            let mut woken = async || timeout(Duration::from_secs(60), hints.next()).await.unwrap();
-            if is_tcp {
-                woken().await;
-            }
+            let mut leaders = election.observe().unwrap();
+            let mut woken = async || timeout(Duration::from_secs(60), leaders.hint()).await.unwrap();
+            woken().await;
             let leadership = election.campaign("").await.unwrap();
             woken().await;
             leadership.resign().await.unwrap();

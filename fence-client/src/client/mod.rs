@@ -1,6 +1,7 @@
 pub(crate) mod builder;
 mod by_token;
 pub(crate) mod election;
+mod list;
 pub(crate) mod watch;
 
 use std::fmt;
@@ -9,13 +10,14 @@ use std::time::Duration;
 
 use lease_core::limits::REASON_BYTES_MAX;
 use lease_core::wire::{
-    CancelReply, ForceReply, GetReply, HistoryEntry, HistoryReply, HoldersReply, LeaseCommand, LeaseView,
-    ListCommand, ListCursor, ListReply, Reservation, TokenReply,
+    CancelReply, ForceReply, GetReply, HistoryEntry, HistoryReply, LeaseCommand, LeaseView, Reservation,
+    TokenReply,
 };
 use lease_core::{FenceToken, InvalidValue, LeaseName, OwnerId, RequestId, SharedBytes};
 
 use crate::client::builder::ClientBuilder;
-use crate::client::election::{Election, Events};
+use crate::client::election::Election;
+use crate::client::watch::{Events, Names, Watch};
 use crate::error::{ConnectError, RequestError};
 use crate::lease::context::Core;
 use crate::lease::request::{LeaseRequest, SeveralNames};
@@ -84,6 +86,12 @@ impl FenceClient {
         Election::new(self.clone(), name.as_ref())
     }
 
+    /// Creates a watch on the lease `names`, or on a prefix if `names` ends in `*`. [`Watch::begin`] subscribes it.
+    #[must_use]
+    pub fn watch(&self, names: impl AsRef<[u8]>) -> Watch {
+        self.events.watch(Names::parse(names.as_ref()))
+    }
+
     /// Returns the current lease on a name, or `None` if it is not held.
     ///
     /// # Errors
@@ -108,52 +116,6 @@ impl FenceClient {
     pub async fn reserved(&self, name: impl AsRef<[u8]>) -> Result<Option<Reservation>, RequestError> {
         let command = Command::Reserved(valid(LeaseName::new(name))?);
         self.ask(command, Reservation::from_reply).await
-    }
-
-    /// Returns one page of the leases whose names start with `prefix`, from the beginning or from the previous page's
-    /// cursor. Without a count, the store chooses the page size.
-    ///
-    /// # Errors
-    /// [`RequestError`]. The call is read-only.
-    ///
-    /// # Cancel safety
-    /// Cancel safe.
-    pub async fn list(
-        &self,
-        prefix: impl AsRef<[u8]>,
-        cursor: Option<ListCursor>,
-        count: Option<u64>,
-    ) -> Result<ListReply, RequestError> {
-        let prefix = SharedBytes::from(prefix.as_ref());
-        let command = LeaseCommand::List(ListCommand {
-            prefix,
-            cursor,
-            count,
-        });
-        self.ask(command, ListReply::from_reply).await
-    }
-
-    /// Like [`FenceClient::list`], with the mode and fencing token of each co-holder.
-    ///
-    /// # Errors
-    /// [`RequestError`]. The call is read-only.
-    ///
-    /// # Cancel safety
-    /// Cancel safe.
-    pub async fn list_holders(
-        &self,
-        prefix: impl AsRef<[u8]>,
-        cursor: Option<ListCursor>,
-        count: Option<u64>,
-    ) -> Result<HoldersReply, RequestError> {
-        let prefix = SharedBytes::from(prefix.as_ref());
-        let options = ListCommand {
-            prefix,
-            cursor,
-            count,
-        };
-        self.ask(Command::Holders(options), HoldersReply::from_reply)
-            .await
     }
 
     /// Returns the recent events for a name that the responding node retains, newest first.

@@ -9,6 +9,7 @@ mod connecting;
 mod durations;
 mod fake_server;
 mod hold_cases;
+mod inspection;
 mod locks;
 mod machine_store;
 mod minimum_hold;

@@ -29,6 +29,7 @@ pub(crate) struct Replica {
     /// A copy of the active version, which every request reads.
     version: Arc<AtomicU16>,
     expiries: Arc<AtomicU64>,
+    layout: Arc<AtomicU64>,
 }
 
 /// What the timers need to know about the state machine, as of the last applied entry.
@@ -57,12 +58,13 @@ impl Default for Replica {
             machine: Arc::new(Mutex::new(LeaseMachine::with_secret(secret()))),
             version: Arc::new(AtomicU16::new(MachineVersion::FIRST.get())),
             expiries: Arc::default(),
+            layout: Arc::new(AtomicU64::new(secret())),
         }
     }
 }
 
-/// The seed of the state machine's hash tables. It need not come from the runtime's seeded generator, because it
-/// affects no outcome. The simulation checks this by running seeds twice.
+/// Seeds the state machine's hash tables, or names its layout. It need not come from the runtime's seeded generator,
+/// because it affects no outcome. The simulation checks this by running seeds twice.
 fn secret() -> u64 {
     RandomState::new().hash_one(())
 }
@@ -75,6 +77,12 @@ impl Replica {
 
     pub(crate) fn version(&self) -> MachineVersion {
         MachineVersion::new(self.version.load(Ordering::Relaxed))
+    }
+
+    /// Identifies the order of this replica's slots, which no other replica, process or snapshot need share. It changes
+    /// only under the state machine's lock.
+    pub(crate) fn layout(&self) -> u64 {
+        self.layout.load(Ordering::Relaxed)
     }
 
     /// The number of leases that expired in the entries that this process has applied.
@@ -138,6 +146,12 @@ impl LeaseApplier {
     }
 }
 
+impl Drop for LeaseApplier {
+    fn drop(&mut self) {
+        self.events.watchers.disconnect_all();
+    }
+}
+
 impl Applier for LeaseApplier {
     type Outcome = Vec<Outcome>;
     type View = View;
@@ -193,6 +207,7 @@ impl Applier for LeaseApplier {
     fn replace(&mut self, state: LeaseMachine) -> LeaseMachine {
         let mut machine = self.replica.lock();
         let before = std::mem::replace(&mut *machine, state);
+        self.replica.layout.store(secret(), Ordering::Relaxed);
         self.publish(&machine);
         self.events.skip();
         self.waiters.reconcile(|attachment| machine.parked(attachment));

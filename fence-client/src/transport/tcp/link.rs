@@ -282,6 +282,8 @@ pub(crate) struct Link {
     state: Mutex<State>,
     /// A connection that has overtaken the one in `state`, which stays locked while it is being dialled.
     replacement: Mutex<Option<Dialled>>,
+    /// The connection that answered the latest list. Its cursor returns there, even if the client has moved to the leader.
+    listing: Mutex<Option<Dialled>>,
 }
 
 #[derive(Debug, Default)]
@@ -298,6 +300,7 @@ impl Link {
             backoff,
             state: Mutex::default(),
             replacement: Mutex::default(),
+            listing: Mutex::default(),
         }
     }
 
@@ -310,6 +313,12 @@ impl Link {
     ) -> Result<Answered, CallError> {
         let patience = request.patience;
         let expires = timer_now() + patience;
+        if request.has_cursor {
+            let listing = self.listing.lock().await.clone();
+            if let Some(dialled) = listing {
+                return self.list(dialled, request, expires).await;
+            }
+        }
         let dialled = timeout_at(expires, self.connection())
             .await
             .map_err(|_| CallError::NotSent { patience })?
@@ -321,7 +330,22 @@ impl Link {
                 .call(&dialled, Request::new(Command::Ping, patience), expires);
             ping.await.map_err(|_| CallError::NotSent { patience })?;
         }
+        if request.verb == LeaseVerb::List {
+            return self.list(dialled, request, expires).await;
+        }
         self.dialer.call(&dialled, request, expires).await
+    }
+
+    async fn list(
+        &self,
+        dialled: Dialled,
+        request: Request,
+        expires: Instant,
+    ) -> Result<Answered, CallError> {
+        let answered = self.dialer.call(&dialled, request, expires).await;
+        let serves = answered.as_ref().is_ok_and(|it| !cannot_serve(&it.reply));
+        *self.listing.lock().await = serves.then_some(dialled);
+        answered
     }
 
     /// Like [`Link::call`], but abandons a slow request as soon as there is a new leader.

@@ -31,6 +31,11 @@ pub enum CallError {
     /// The script could not be loaded. Nothing was applied.
     #[error(transparent)]
     Script(#[from] LoadError),
+    /// A list's cursor is from another node, or from before this node restarted or installed a snapshot.
+    #[error(
+        "the cursor is not from this node, or the node has reloaded its leases; list again from the start"
+    )]
+    ForeignCursor,
     /// The state machine returned an outcome that is invalid for this command, which indicates a bug.
     #[error("unexpected outcome of {command}")]
     Unexpected {
@@ -50,7 +55,7 @@ impl CallError {
             | Self::Moved => ErrorWord::Unknown,
             Self::Store(StoreError::TooLarge) => ErrorWord::Limit,
             Self::Refused(refusal) => refusal_word(refusal),
-            Self::Invalid(_) | Self::Script(_) => ErrorWord::Err,
+            Self::Invalid(_) | Self::Script(_) | Self::ForeignCursor => ErrorWord::Err,
             Self::NoScript => ErrorWord::NoScript,
             Self::WaitOver => ErrorWord::ClusterDown,
         }

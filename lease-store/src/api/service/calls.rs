@@ -8,7 +8,6 @@ use lease_core::script::ScriptReply;
 
 use super::CallError;
 use crate::api::store::Store;
-use crate::node::events::Wake;
 use crate::runtime::Rt;
 
 /// How long a command waits for its version. A new cluster activates it moments after the last node has started.
@@ -36,7 +35,7 @@ impl<R: Rt> Store<R> {
             return self.execute_operation(operation).await;
         };
         let deadline = R::now() + timeout.min(BLOCK_MAX);
-        let registration = self.parts().events.blocked.register(keys, Wake::OnCreation);
+        let registration = self.parts().events.blocked.register(keys);
         // An attempt that finds nothing is only a read, and would not be refused.
         self.refuse_if_late()?;
         let mut store = self.clone();

@@ -199,20 +199,21 @@ impl<R: Rt> Store<R> {
         database: Database,
         command: ListCommand,
     ) -> Result<HoldersReply, CallError> {
-        let cursor = match &command.cursor {
-            Some(cursor) => parse_cursor(cursor)?,
-            None => 0,
-        };
+        let cursor = command.cursor.as_ref().map(parse_cursor).transpose()?;
         let count = command.count.unwrap_or(LIST_COUNT_DEFAULT).min(LIST_COUNT_MAX);
         let count = usize::try_from(count).unwrap_or(usize::MAX);
         let look = |machine: &LeaseMachine, at| {
-            (
-                machine.list_holders(database, command.prefix.as_slice(), cursor, count),
-                at,
-            )
+            let layout = self.parts().replica.layout();
+            let slot = match cursor {
+                None => 0,
+                Some((of_cursor, slot)) if of_cursor == layout => slot,
+                Some(_) => return Err(CallError::ForeignCursor),
+            };
+            let page = machine.list_holders(database, command.prefix.as_slice(), slot, count);
+            Ok((page, layout, at))
         };
-        let (page, at) = self.read_all(look).await?;
-        let next = (page.next_cursor != 0).then(|| ListCursor::new(page.next_cursor.to_string()));
+        let (page, layout, at) = self.read_all(look).await??;
+        let next = (page.next_cursor != 0).then(|| ListCursor::new(format!("{layout}-{}", page.next_cursor)));
         let holders = page.holders.into_iter();
         let (leases, shares) = holders.map(|(lease, share)| (listed(lease, at), share)).unzip();
         let page = ListReply { next, leases };
@@ -274,13 +275,13 @@ impl<R: Rt> Store<R> {
     }
 }
 
-fn parse_cursor(cursor: &ListCursor) -> Result<u32, CallError> {
-    let number = std::str::from_utf8(cursor.as_bytes())
-        .ok()
-        .and_then(|text| text.parse().ok());
-    number.ok_or(CallError::Invalid(lease_core::InvalidValue::NotANumber {
-        what: "cursor",
-    }))
+/// Returns the layout of the replica that made the cursor, and a slot in it.
+fn parse_cursor(cursor: &ListCursor) -> Result<(u64, u32), CallError> {
+    let parse = || {
+        let (layout, slot) = std::str::from_utf8(cursor.as_bytes()).ok()?.split_once('-')?;
+        layout.parse().ok().zip(slot.parse().ok())
+    };
+    parse().ok_or(CallError::ForeignCursor)
 }
 
 fn remaining_ms(deadline: Timestamp, at: Timestamp) -> Option<u64> {
@@ -297,7 +298,7 @@ fn listed(lease: LeaseInfo, at: Timestamp) -> ListEntry {
     }
 }
 
-fn history_entry(event: LeaseEvent) -> HistoryEntry {
+pub(super) fn history_entry(event: LeaseEvent) -> HistoryEntry {
     let (kind, reason) = match event.kind {
         LeaseEventKind::Granted => (HistoryEvent::Granted, None),
         LeaseEventKind::Ended { reason } => (HistoryEvent::Ended, Some(loss_reason(reason))),

@@ -6,7 +6,6 @@ use lease_core::{Database, LeaseName};
 
 use super::{CallError, operations, outcomes};
 use crate::api::store::Store;
-use crate::node::events::{Changes, Wake};
 use crate::runtime::Rt;
 
 impl<R: Rt> Store<R> {
@@ -39,12 +38,5 @@ impl<R: Rt> Store<R> {
         let key = LeaseKey::new(database, name);
         let first = self.read_all(|machine, _| machine.reserved(&key)).await?;
         Ok(first.map(|Holder { owner, waiters, .. }| Reservation { owner, waiters }))
-    }
-
-    /// Returns a notification of the grants and ends of one lease, as this node applies them.
-    #[must_use]
-    #[doc(hidden)]
-    pub fn changes(&self, key: LeaseKey) -> Changes {
-        self.parts().events.blocked.register(vec![key], Wake::OnChange)
     }
 }

@@ -16,9 +16,11 @@ mod locks;
 pub(crate) mod operations;
 pub(crate) mod outcomes;
 mod scripts;
+mod watch;
 
 pub use call_error::CallError;
 pub(crate) use call_error::unexpected;
 pub(crate) use outcomes::loss_reason;
 pub(crate) use scripts::Attempt;
 pub use scripts::{NamedScript, ScriptCall};
+pub use watch::Changes;

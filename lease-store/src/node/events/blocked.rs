@@ -10,31 +10,23 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use lease_core::machine::{Effect, LeaseKey};
 use tokio::sync::Notify;
 
-type Callers = BTreeMap<(LeaseKey, Wake), VecDeque<Arc<Notify>>>;
+type Callers = BTreeMap<LeaseKey, VecDeque<Arc<Notify>>>;
 
 /// The blocked callers of each key, in the order in which they are woken.
 #[derive(Debug, Default, Clone)]
 pub(crate) struct Blocked(Arc<Mutex<Callers>>);
 
-/// Which events wake a caller.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Wake {
-    OnCreation,
-    OnChange,
-}
-
-/// A notification of changes to a lease, created by [`Store::changes`](crate::Store::changes).
+/// One caller's place among the blocked callers of its keys.
 #[derive(Debug)]
-pub struct Changes {
+pub(crate) struct Changes {
     blocked: Blocked,
-    keys: Vec<(LeaseKey, Wake)>,
+    keys: Vec<LeaseKey>,
     changed: Arc<Notify>,
 }
 
 impl Blocked {
-    pub(crate) fn register(&self, keys: Vec<LeaseKey>, wake: Wake) -> Changes {
+    pub(crate) fn register(&self, keys: Vec<LeaseKey>) -> Changes {
         let (changed, mut callers) = (Arc::new(Notify::new()), self.lock());
-        let keys = Vec::from_iter(keys.into_iter().map(|key| (key, wake)));
         for key in &keys {
             callers
                 .entry(key.clone())
@@ -54,16 +46,8 @@ impl Blocked {
             return;
         }
         for effect in effects {
-            let (Effect::Granted { key, .. } | Effect::Ended { key, .. }) = effect else {
-                continue;
-            };
-            let observers = callers.get(&(key.clone(), Wake::OnChange));
-            observers
-                .into_iter()
-                .flatten()
-                .for_each(|caller| caller.notify_one());
-            if let Effect::Granted { .. } = effect
-                && let Some(queue) = callers.get_mut(&(key.clone(), Wake::OnCreation))
+            if let Effect::Granted { key, .. } = effect
+                && let Some(queue) = callers.get_mut(key)
             {
                 wake_next(queue);
             }
@@ -92,11 +76,11 @@ fn wake_next(queue: &mut VecDeque<Arc<Notify>>) {
 }
 
 impl Changes {
-    /// Completes once the lease may have changed since the creation of this value or the previous call.
+    /// Completes once one of the keys may have been created since the registration or the previous call.
     ///
     /// # Cancel safety
     /// Cancel safe: no notification is lost.
-    pub async fn next(&self) {
+    pub(crate) async fn next(&self) {
         self.changed.notified().await;
     }
 }
@@ -109,7 +93,7 @@ impl Drop for Changes {
             callers.retain(|caller| !Arc::ptr_eq(caller, &self.changed));
             if callers.is_empty() {
                 all.remove(key);
-            } else if key.1 == Wake::OnCreation {
+            } else {
                 wake_next(callers);
                 wake_next(callers);
             }

@@ -1,10 +1,11 @@
 //! The recent lease events of this node, in a bounded ring that is filled as entries are applied.
 //!
 //! The history is for operators. It is not replicated, is lost at a restart, and may be incomplete. The same events go
-//! to subscribers ([`feed`]) and wake blocked callers ([`blocked`]).
+//! to subscribers ([`feed`]) and embedded clients ([`watchers`]), and wake blocked callers ([`blocked`]).
 
 mod blocked;
 mod feed;
+mod watchers;
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -13,10 +14,9 @@ use lease_core::machine::{Effect, EndReason, LeaseKey};
 use lease_core::{FenceToken, OwnerId, SharedBytes, Timestamp};
 
 use self::blocked::Blocked;
-pub use self::blocked::Changes;
-pub(crate) use self::blocked::Wake;
 use self::feed::Source;
 pub(crate) use self::feed::{Feed, Listened};
+use self::watchers::Watchers;
 
 /// The ring's capacity: a few minutes on a busy store, at about 120 bytes for each event.
 const EVENTS_MAX: usize = 65_536;
@@ -91,11 +91,12 @@ impl News {
     }
 }
 
-/// Distributes the effects of applied entries to the ring, the feed and the blocked callers.
+/// Distributes the effects of applied entries to the ring, the feed, the watchers and the blocked callers.
 #[derive(Debug, Default)]
 pub(crate) struct Events {
     ring: Mutex<Ring>,
     source: Source,
+    pub(crate) watchers: Watchers,
     pub(crate) blocked: Blocked,
 }
 
@@ -129,12 +130,14 @@ impl Events {
             .for_each(|event| ring.push(event));
         drop(ring);
         self.source.send(effects);
+        self.watchers.send(effects);
         self.blocked.wake(effects);
     }
 
     /// Records that a snapshot replaced entries, whose events this node will never see.
     pub(crate) fn skip(&self) {
         self.source.lose();
+        self.watchers.disconnect_all();
         self.blocked.wake_all();
     }
 

@@ -242,7 +242,7 @@ impl From<CallError> for Problem {
         let (status, kind) = match &error {
             CallError::Store(error) if error.may_have_applied() => (StatusCode::GATEWAY_TIMEOUT, "unknown"),
             CallError::Store(_) => (StatusCode::SERVICE_UNAVAILABLE, "unavailable"),
-            CallError::Invalid(_) => (StatusCode::BAD_REQUEST, "bad-request"),
+            CallError::Invalid(_) | CallError::ForeignCursor => (StatusCode::BAD_REQUEST, "bad-request"),
             CallError::Refused(_)
             | CallError::Moved
             | CallError::WaitOver

@@ -1,4 +1,4 @@
-//! Streams lease events over a dedicated connection. The caller decides how to handle gaps.
+//! Receives lease events over a dedicated connection.
 
 use std::io;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use lease_core::{Database, Fence, FenceToken, LeaseName, SharedBytes};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{Instant, timeout_at};
 
-use crate::error::ConnectError;
+use super::{LeaseEvent, Names};
 use crate::runtime::clock::timer_now;
 use crate::transport::error::CallError;
 use crate::transport::tcp::failover::Choice;
@@ -24,23 +24,8 @@ const PROBE: &[u8] = b"*1\r\n$12\r\nLEASE.LEADER\r\n";
 const LEADERLESS_MAX: u8 = 3;
 const NO_LEADER: &str = "the node has no contact with a leader";
 
-/// A change to a lease.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct LeaseEvent {
-    /// The lease name and token.
-    pub fence: Fence,
-    /// The event type.
-    pub event: HistoryEvent,
-    /// Why the lease ended; `None` for other events.
-    pub reason: Option<EndReason>,
-}
-
-/// A stream of lease events, created by [`crate::ClientBuilder::watch`].
-///
-/// Events are hints; rely on the fencing token for correctness. Events that occur while disconnected are not replayed.
 #[derive(Debug)]
-pub struct Watch {
+pub(super) struct TcpWatch {
     dialer: Dialer,
     listening: Option<(Subscription, Choice)>,
     /// Set once a node was abandoned for having no leader. Reconnecting to such a node would only repeat the error.
@@ -58,21 +43,9 @@ struct Subscription {
     pending: Option<io::Result<Reply>>,
 }
 
-impl Watch {
-    pub(crate) fn new(dialer: Dialer, names: &[u8]) -> Self {
-        Self::with(dialer, subscription(names))
-    }
-
-    /// Watches one name, even if it ends in `*`.
-    pub(super) fn of_name(dialer: Dialer, name: &LeaseName) -> Self {
-        Self::with(
-            dialer,
-            ("SUBSCRIBE", [CHANNEL_PREFIX, name.as_bytes()].concat().into()),
-        )
-    }
-
-    fn with(mut dialer: Dialer, subscription: (&'static str, SharedBytes)) -> Self {
-        dialer.handshake.subscription = Some(subscription);
+impl TcpWatch {
+    pub(super) fn new(mut dialer: Dialer, names: &Names) -> Self {
+        dialer.handshake.subscription = Some(subscription(names));
         Self {
             dialer,
             listening: None,
@@ -80,18 +53,9 @@ impl Watch {
         }
     }
 
-    /// Subscribes, preferring a server that has a leader. A server that failed earlier is tried last.
-    ///
-    /// # Errors
-    /// [`ConnectError::Unreachable`]: no server accepted the subscription, or none has regained a leader since
-    /// [`Watch::next`] reported its loss.
-    ///
-    /// # Cancel safety
-    /// Cancel safe: the watch is left disconnected.
-    pub async fn begin(&mut self) -> Result<(), ConnectError> {
+    pub(super) async fn begin(&mut self) -> Result<(), CallError> {
         self.listening = None;
-        let subscribed = self.subscribe().await;
-        self.listening = Some(subscribed.map_err(|source| ConnectError::Unreachable { source })?);
+        self.listening = Some(self.subscribe().await?);
         Ok(())
     }
 
@@ -122,15 +86,7 @@ impl Watch {
         result
     }
 
-    /// Waits for the next event.
-    ///
-    /// # Errors
-    /// The connection is lost, or the node has had no leader for several seconds. Events may be missing; call
-    /// [`Watch::begin`] to continue on another server.
-    ///
-    /// # Cancel safety
-    /// Cancel safe: no event is lost.
-    pub async fn next(&mut self) -> io::Result<LeaseEvent> {
+    pub(super) async fn next(&mut self) -> io::Result<LeaseEvent> {
         let database = self.dialer.handshake.database.unwrap_or(Database::ZERO);
         let listening = self.listening.as_mut();
         let (subscription, choice) = listening.ok_or(io::ErrorKind::NotConnected)?;
@@ -153,10 +109,10 @@ impl Watch {
 }
 
 /// The command that subscribes to the channels of these leases, and its argument.
-fn subscription(names: &[u8]) -> (&'static str, SharedBytes) {
-    let Some(start) = names.strip_suffix(b"*") else {
-        let channel = [CHANNEL_PREFIX, names].concat();
-        return ("SUBSCRIBE", SharedBytes::from(channel));
+fn subscription(names: &Names) -> (&'static str, SharedBytes) {
+    let start = match names {
+        Names::One(name) => return ("SUBSCRIBE", [CHANNEL_PREFIX, name].concat().into()),
+        Names::Prefix(start) => start,
     };
     let mut pattern = CHANNEL_PREFIX.to_vec();
     for byte in start {
@@ -287,11 +243,11 @@ mod tests {
     #[test]
     fn a_prefix_means_itself_and_a_name_only_one_channel() {
         let one = ("SUBSCRIBE", SharedBytes::from("lease:a?"));
-        assert_eq!(subscription(b"a?"), one);
-        let (command, pattern) = subscription(br"a[*]?\*");
+        assert_eq!(subscription(&Names::parse(b"a?")), one);
+        let (command, pattern) = subscription(&Names::parse(br"a[*]?\*"));
         assert_eq!(command, "PSUBSCRIBE");
         assert!(matches(pattern.as_slice(), br"lease:a[*]?\ and so on"));
         assert!(!matches(pattern.as_slice(), br"lease:a*b\"));
-        assert_eq!(subscription(b"*").1, SharedBytes::from("lease:*"));
+        assert_eq!(subscription(&Names::parse(b"*")).1, SharedBytes::from("lease:*"));
     }
 }
