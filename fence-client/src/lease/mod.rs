@@ -193,6 +193,7 @@ impl Lease {
         self.check()?;
         if self.take_part() == Part::Open && self.hold.drop_handle() == Left::Last {
             self.core.watchdog.forget(self.hold.id);
+            tracing::debug!(lease = %self.hold.fence, "lease detached; it is no longer renewed");
         }
         Ok(self.hold.fence.clone())
     }
@@ -269,8 +270,13 @@ impl Lease {
             part: Arc::clone(&self.part),
             budget,
         };
-        tasks::spawn(info_span!("release", lease = %self.hold.fence), async move {
+        let fence = self.hold.fence.clone();
+        tasks::spawn(info_span!("release", lease = %fence), async move {
             let released = releasing.run().await;
+            match &released {
+                Ok(when) => tracing::debug!(lease = %fence, ?when, "lease released"),
+                Err(error) => tracing::debug!(lease = %fence, %error, "release failed"),
+            }
             let _ = reply.send(released);
         });
         answer.await.unwrap_or(Err(ReleaseError::Unknown {
@@ -280,6 +286,10 @@ impl Lease {
 
     fn release_in_background(&self) {
         let (core, fence) = (&self.core, self.hold.fence.clone());
+        // The logger itself may be what panicked, and a second panic would abort the process.
+        if !std::thread::panicking() {
+            tracing::debug!(lease = %fence, "lease dropped; releasing it in the background");
+        }
         if !core.settings.carries_releases || self.hold.minimum_left().is_some() {
             return core.cleanup.end(&self.hold);
         }

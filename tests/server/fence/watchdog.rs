@@ -96,3 +96,43 @@ fn all_leases_are_lost_when_the_watchdog_panics() {
         assert!(!forced.is_valid());
     });
 }
+
+#[test]
+fn each_acquire_and_its_end_are_logged_at_debug() {
+    let (node, log) = (
+        Launch::in_memory().start(),
+        tempfile::NamedTempFile::new().unwrap(),
+    );
+    let subscriber = tracing_subscriber::fmt()
+        .with_ansi(false)
+        .with_max_level(tracing_subscriber::filter::LevelFilter::DEBUG);
+    let _logging = subscriber.with_writer(log.reopen().unwrap()).set_default();
+    runtime().block_on(async {
+        let client = FenceClient::builder().operation_timeout(SOON);
+        let client = client.connect(&node.resp().to_string()).await.unwrap();
+        let leadership = client.election("resigned").campaign("").await.unwrap();
+        leadership.resign().await.unwrap();
+        drop(client.lease("dropped").acquire().await.unwrap());
+        client
+            .lease("kept")
+            .acquire()
+            .await
+            .unwrap()
+            .into_fence()
+            .unwrap();
+    });
+    let log = std::fs::read_to_string(log.path()).unwrap();
+    for (name, end) in [
+        ("resigned", "lease released"),
+        ("dropped", "lease dropped"),
+        ("kept", "lease detached"),
+    ] {
+        let lines = Vec::from_iter(log.lines().filter(|line| line.contains(&format!("lease={name}"))));
+        let logs = |message| {
+            lines
+                .iter()
+                .any(|line| line.contains("DEBUG") && line.contains(message))
+        };
+        assert!(logs("lease acquired") && logs(end), "{log}");
+    }
+}

@@ -375,6 +375,7 @@ impl Acquiring {
             let hold = Arc::new(hold);
             let watched = self.core.watchdog.watch(Arc::clone(&hold), self.caution, window);
             watched.await.map_err(|source| AcquireError::Unknown { source })?;
+            tracing::debug!(lease = %hold.fence, owner = %hold.owner, "lease acquired");
             leases.push(Lease::new(Arc::clone(&self.core), hold, fencing_token));
         }
         self.owed = Owed::Nothing;
