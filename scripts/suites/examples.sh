@@ -2,7 +2,7 @@
 # Runs the Rust examples, and checks the dashboard and the console in a browser.
 
 # Each must finish within EXAMPLE_SECONDS_MAX. tests/tidy compares the lists with examples/.
-EXAMPLES=(card_payment duplicate_reward embedded_store guarded_worker item_trade)
+EXAMPLES=(card_payment duplicate_reward embedded_store guarded_worker item_trade other_jobs)
 # Examples that serve until they are stopped.
 SERVERS=(item_server payment_gateway shop)
 EXAMPLE_SECONDS_MAX=120
