@@ -74,6 +74,7 @@ impl Shop {
     async fn run(self, order: OrderId, intent: Intent) -> Result<&'static str> {
         let lease = self.client.lease(format!("lock:order-{}", order.canonical()));
         let lease = Box::pin(lease.wait(Duration::from_secs(30)).acquire()).await?;
+        self.rewards.raise_fence(lease.fence()).await?;
 
         if let Intent::Notify { attempt, reference } = &intent {
             self.report_charge(&lease, &order, attempt, reference).await?;

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use clap::{Parser, value_parser};
 use fence_client::{FenceClient, ShortDurations as _};
 use lease_store::{LeaseStore, StoreConfig};
-use reward_ledger::{Claim, ClaimOutcome, Ledger, RewardEventId, SledStore};
+use reward_ledger::{Claim, ClaimOutcome, Ledger, RewardEventId, Rewards, SledStore};
 use tokio::{sync::Mutex, task::JoinSet, time::sleep};
 use tracing_subscriber::filter::LevelFilter;
 
@@ -118,7 +118,12 @@ async fn grant(job: &Job, client: &FenceClient, ledger: &Ledger) -> Result<()> {
     let request = client.lease(format!("lock:player-{}", job.player));
     let lease = request.ttl(3.secs()).wait(20.secs()).acquire().await?;
 
-    // The sleep stands for computing the reward. `run` cancels it if the lease is lost.
+    // From now on, no earlier holder can change what this worker reads.
+    Rewards::unfenced(ledger.clone())
+        .raise_fence(lease.fence())
+        .await?;
+
+    // The sleep stands for reading and computing the reward. `run` cancels it if the lease is lost.
     lease.run(sleep(20.millis())).await?;
 
     let claim = Claim::builder(lease.fence(), job.player, job.event.clone(), job.gold)

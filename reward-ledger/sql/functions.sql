@@ -292,7 +292,7 @@ $$;
 CREATE OR REPLACE FUNCTION ledger_check_schema(needed integer) RETURNS void
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-    IF (needed <= 2) IS NOT true THEN
+    IF (needed <= 3) IS NOT true THEN
         RAISE 'the ledger''s schema is older than this client; run reward-ledger migrate of the client''s release, or its SQL file'
             USING ERRCODE = '55000', CONSTRAINT = 'schema';
     END IF;
@@ -2921,6 +2921,25 @@ EXCEPTION WHEN SQLSTATE 'FN000' OR data_exception THEN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_raise_fences(requests jsonb, OUT results reward_grant_result[])
+LANGUAGE plpgsql AS $$
+DECLARE
+    unused pg_catalog.text;
+    fence  pg_catalog.record;
+BEGIN
+    FOR fence IN
+        SELECT request, place FROM jsonb_array_elements(requests) WITH ORDINALITY listed (request, place)
+        WHERE request @> '{"raise_fence": true}' ORDER BY request ->> 'resource' COLLATE "C"
+    LOOP
+        IF fence.request - '{raise_fence,resource,token,blocked_ms}'::text[] <> '{}' THEN
+            RAISE 'a request with raise_fence has only the fields resource, token and blocked_ms' USING ERRCODE = '23514';
+        END IF;
+        unused := ledger_fence(fence.request ->> 'resource', (fence.request ->> 'token')::bigint);
+        results[fence.place] := ROW('applied', NULL, NULL, NULL, NULL, NULL, NULL, 0)::reward_grant_result;
+    END LOOP;
+END
+$$;
+
 CREATE OR REPLACE FUNCTION reward_grant_group(requests jsonb, path text, deferred text, OUT results reward_grant_result[])
 LANGUAGE plpgsql AS $$
 DECLARE
@@ -2930,18 +2949,22 @@ DECLARE
     hint     pg_catalog.text;
     detail   pg_catalog.text;
     violated pg_catalog.text;
-    -- The requests that the wallet has not refused, with their positions and results.
+    -- The requests that have no result yet, with their positions and results.
     rest     pg_catalog.jsonb;
     places   integer[];
     retried  results%TYPE;
 BEGIN
     BEGIN
-        granted := reward_grant_together(requests, path, deferred);
-        results := granted.results;
-        IF (granted.applied).error_code IS NULL THEN
-            RETURN;
+        IF requests @> '[{"raise_fence": true}]' THEN
+            results := reward_raise_fences(requests);
+        ELSE
+            granted := reward_grant_together(requests, path, deferred);
+            results := granted.results;
+            IF (granted.applied).error_code IS NULL THEN
+                RETURN;
+            END IF;
+            unused := reward_check_applied(granted.applied);
         END IF;
-        unused := reward_check_applied(granted.applied);
     EXCEPTION
         WHEN lock_not_available OR deadlock_detected THEN
             -- The caller's transaction keeps its earlier locks, so repeating only the request would deadlock again.

@@ -26,6 +26,7 @@ mod payment;
 mod power_cut;
 mod publishers;
 mod random_event;
+mod read_then_write;
 mod real_time;
 mod renewal;
 mod rewards;

@@ -95,7 +95,7 @@ fn the_readme_shows_the_example_that_it_runs() {
 fn the_readmes_grants_are_lines_of_tested_programs() {
     let readme = must_read("README.md");
     for (language, program) in [
-        ("rust", "examples/first_reward/src/main.rs"),
+        ("rust", "tests/server/rust_guide.rs"),
         (
             "java",
             "examples/java/rewards/src/test/java/com/example/rewards/ShopTest.java",

@@ -1,3 +1,5 @@
+use lease_core::FenceToken;
+
 use super::{Attempt, ClaimOutcome, ConflictSubject, Decision, Effects, Protection, Protections, View};
 use crate::types::{Authority, Bundle, Claim, ClaimField, Receipt, SourceVoid};
 
@@ -80,12 +82,15 @@ fn check_attempt(view: &View, claim: &Claim) -> Option<Decision> {
     })
 }
 
-/// A token below the highest seen is refused. An equal one is not: the same holder writes more than once.
-///
-/// The refusal binds the attempt, never the event, and does not touch the fence.
+/// The higher token that makes `presented` stale. An equal one does not: the same holder writes more than once.
+pub(crate) fn superseded_by(presented: FenceToken, seen: Option<FenceToken>) -> Option<FenceToken> {
+    seen.filter(|&seen| presented < seen)
+}
+
+/// The refusal of a stale token binds the attempt, never the event, and does not touch the fence.
 fn check_fence(view: &View, claim: &Claim) -> Option<Decision> {
     let presented = claim.token()?;
-    let seen = view.seen.filter(|&seen| presented < seen)?;
+    let seen = superseded_by(presented, view.seen)?;
     let outcome = ClaimOutcome::Stale {
         presented,
         seen,

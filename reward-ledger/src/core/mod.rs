@@ -25,7 +25,7 @@ pub(crate) mod spend_tests;
 mod tests;
 mod view;
 
-pub(crate) use decide::decide;
+pub(crate) use decide::{decide, superseded_by};
 pub(crate) use outcome::{BatchOutcome, RefusedClaim};
 pub use outcome::{ClaimOutcome, ConflictSubject};
 pub(crate) use payment::PaymentWitness;

@@ -1,12 +1,13 @@
-//! The routes that read and reset a resource's fence.
+//! The routes that read, raise and reset a resource's fence.
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::problem::Problem;
 use super::request::{Json, Path, ok};
 use super::{Reply, State};
 use crate::json;
+use crate::rewards::Rewards;
 
 /// Get a resource's highest token
 #[utoipa::path(
@@ -19,6 +20,28 @@ pub(super) async fn get(state: State, Path(mut path): Path) -> Reply {
         Some(fence) => ok(json::Fence::from((&resource, &fence))),
         None => Err(Problem::not_found("resource")),
     }
+}
+
+// It has only the fence, which `openapi::document` adds.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct RaiseRequest {}
+
+#[derive(Serialize, ToSchema)]
+struct RaisedFence {
+    highest_fence_token: json::Token,
+}
+
+/// Refuse the earlier holders of a lease, before you read under it
+#[utoipa::path(post, path = "/v1/fences", operation_id = "raiseFence", request_body = RaiseRequest, responses(
+    (status = 200, description = "Lower tokens are refused from now on", body = RaisedFence), (status = 409),
+))]
+pub(super) async fn raise(state: State, Json(mut body): Json) -> Reply {
+    let fence = body.fence()?;
+    let RaiseRequest {} = body.read()?;
+    let highest_fence_token = json::Token(fence.token);
+    Rewards::unfenced(state.ledger.clone()).raise_fence(fence).await?;
+    ok(RaisedFence { highest_fence_token })
 }
 
 #[derive(Deserialize, ToSchema)]

@@ -318,6 +318,7 @@ static API: LazyLock<Api> = LazyLock::new(|| {
     let (application, of_application) = OpenApiRouter::default()
         .routes(routes!(rewards::grant))
         .routes(routes!(rewards::spend))
+        .routes(routes!(fences::raise))
         .routes(routes!(claims::claim))
         .routes(routes!(claims::bundle))
         .routes(routes!(claims::batch))

@@ -75,6 +75,8 @@ pub(super) fn document(guarded: OpenApi, application: &OpenApi, public: &OpenApi
     for name in ["GrantRequest", "SpendRequest"] {
         schemas[name] = claim(&schemas[name]);
     }
+    schemas["RaiseRequest"]["required"] = json!([]);
+    schemas["RaiseRequest"] = json!({ "oneOf": fenced(&schemas["RaiseRequest"]) });
     schemas["PaymentRequest"] = payment(&schemas["PaymentRequest"], &schemas["Name"]);
     schemas["AuditRequest"]["properties"]["books"]["items"] = book();
     let in_requests = ["Claim", "Bundle", "ClaimFilter", "StatementCursor"];

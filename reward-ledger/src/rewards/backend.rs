@@ -3,6 +3,8 @@
 use std::fmt::Debug;
 use std::pin::Pin;
 
+use lease_core::Fence;
+
 use crate::ledger::Ledger;
 use crate::reward_error::RewardError;
 use crate::store::PartialRefundRequest;
@@ -52,6 +54,8 @@ pub trait Calls: Debug + Send + Sync {
 pub trait Backend: Calls {
     fn apply<'a>(&'a self, bundle: &'a Bundle, authority: Authority) -> Call<'a, RewardResult>;
 
+    fn raise(&self, fence: Fence) -> Call<'_, ()>;
+
     /// Refuses a write that would commit beside the caller's transaction. It precedes the wait for a lease.
     fn admit_write(&self) -> Result<(), RewardError> {
         Ok(())
@@ -66,6 +70,10 @@ pub trait Backend: Calls {
 impl Backend for Ledger {
     fn apply<'a>(&'a self, bundle: &'a Bundle, authority: Authority) -> Call<'a, RewardResult> {
         Box::pin(self.apply_reward(bundle, authority))
+    }
+
+    fn raise(&self, fence: Fence) -> Call<'_, ()> {
+        Box::pin(async { self.store().raise_fence(fence).await? })
     }
 
     fn opened(&self) -> Option<&Ledger> {

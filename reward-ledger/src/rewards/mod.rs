@@ -6,6 +6,7 @@ mod backend;
 mod balance_tests;
 #[cfg(any(feature = "remote", feature = "sqlx"))]
 mod exchange;
+mod fences;
 #[cfg(test)]
 #[cfg(feature = "test-store")]
 mod lease_tests;

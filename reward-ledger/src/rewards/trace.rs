@@ -2,7 +2,8 @@
 
 use std::fmt::Debug;
 
-use tracing::field::{Empty, debug};
+use lease_core::LeaseName;
+use tracing::field::{Empty, debug, display};
 use tracing::{Instrument as _, Span};
 
 use crate::reward_error::RewardError;
@@ -14,6 +15,7 @@ pub(super) enum Subject<'a> {
     /// A player and an event.
     Event(&'a str, &'a str),
     SourceKey(&'a str),
+    Lease(&'a LeaseName),
     #[cfg(all(feature = "sqlx", feature = "leases"))]
     Order(&'a str),
 }
@@ -32,12 +34,13 @@ pub(super) struct Trace {
 
 impl Trace {
     pub(super) fn start(call: &'static str, subject: Subject<'_>) -> Self {
-        let (player, event, source_key, order) = match subject {
-            Subject::Player(player) => (Some(player), None, None, None::<&str>),
-            Subject::Event(player, event) => (Some(player), Some(event), None, None),
-            Subject::SourceKey(key) => (None, None, Some(key), None),
+        let (player, event, source_key, lease, order) = match subject {
+            Subject::Player(player) => (Some(player), None, None, None, None::<&str>),
+            Subject::Event(player, event) => (Some(player), Some(event), None, None, None),
+            Subject::SourceKey(key) => (None, None, Some(key), None, None),
+            Subject::Lease(name) => (None, None, None, Some(display(name)), None),
             #[cfg(all(feature = "sqlx", feature = "leases"))]
-            Subject::Order(order) => (None, None, None, Some(order)),
+            Subject::Order(order) => (None, None, None, None, Some(order)),
         };
         let span = tracing::debug_span!(
             "ledger_call",
@@ -45,6 +48,7 @@ impl Trace {
             player,
             event,
             source_key,
+            lease,
             order,
             outcome = Empty,
             error = Empty

@@ -33,6 +33,7 @@ async fn make_each_call() {
     let purchase = rewards.grant(42, "pack", GOLD).source_key("pi_1");
     purchase.fence(fence(2)).await.unwrap();
     rewards.grant(42, "late", GOLD).fence(fence(1)).await.unwrap_err();
+    rewards.raise_fence(fence(3)).await.unwrap();
     rewards.spend(43, "shop:1", GOLD).await.unwrap_err();
     rewards.refund_part("pi_1", 5, 5, "refunded").await.unwrap();
     rewards.void_source("pi_1", "refunded").await.unwrap();
@@ -49,6 +50,7 @@ async fn each_call_has_a_span_and_one_event_with_its_outcome() {
     for span in [
         r#"{call=Grant player="42" event="pack" outcome=Applied}"#,
         r#"{call=Grant player="42" event="late" outcome=Error error="StaleToken"}"#,
+        "{call=RaiseFence lease=lock:player-42 outcome=Done}",
         r#"{call=Spend player="43" event="shop:1" outcome=Error error="InsufficientBalance"}"#,
         r#"{call=RefundPart source_key="pi_1" outcome=Applied}"#,
         r#"{call=VoidSource source_key="pi_1" outcome=Done}"#,
@@ -61,6 +63,6 @@ async fn each_call_has_a_span_and_one_event_with_its_outcome() {
         expect_line(&log, &[span]);
     }
     expect_line(&log, &["ended call=Grant outcome=Applied"]);
-    assert_eq!(log.matches("a call has ended").count(), 10, "{log}");
+    assert_eq!(log.matches("a call has ended").count(), 11, "{log}");
     assert_eq!(log_of("reward_ledger=info", Box::pin(make_each_call())).await, "");
 }

@@ -50,6 +50,7 @@ pub(crate) const MIGRATIONS: &[Migration] = &[
     migration!(27, "functions", "0027_functions.sql"),
     migration!(28, "retired functions", "0028_retired_functions.sql"),
     migration!(29, "functions", "0029_functions.sql"),
+    migration!(30, "functions", "0030_functions.sql"),
 ];
 
 pub(crate) const FUNCTIONS: &str = include_str!("../../sql/functions.sql");

@@ -43,7 +43,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use lease_core::LeaseName;
+use lease_core::{Fence, LeaseName};
 
 pub use self::cursor::Cursor;
 pub use self::embedded::memory::MemoryStore;
@@ -242,6 +242,10 @@ pub trait Store: Sealed + fmt::Debug + Send + Sync + 'static {
 
     /// Returns the state of a resource's fence.
     fn fence(&self, resource: LeaseName) -> StoreFuture<'_, Option<FenceState>>;
+
+    /// Raises a resource's highest token to the fence's, unless that is stale.
+    #[doc(hidden)]
+    fn raise_fence(&self, fence: Fence) -> StoreFuture<'_, Decided<()>>;
 
     /// Resets a resource's highest token.
     fn reset_fence(&self, request: ResetRequest) -> StoreFuture<'_, FenceState>;

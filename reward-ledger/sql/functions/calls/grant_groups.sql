@@ -1,4 +1,4 @@
--- Independent grants and spends that share a statement. Each fails only by itself.
+-- Independent grants, spends and raises of fences that share a statement. Each fails only by itself.
 
 -- Passes the entries of the requests at `places` to the wallet in turn, and rolls them back. Returns the refusals at those places.
 CREATE OR REPLACE FUNCTION reward_wallet_trial(wallet text, entries ledger_entry[], kinds text[], owners integer[], places integer[],
@@ -63,8 +63,28 @@ EXCEPTION WHEN SQLSTATE 'FN000' OR data_exception THEN
 END
 $$;
 
--- Returns the result of each request. The group is tried together. If the wallet refuses some requests, the others are tried
--- together again. After any other failure, each is tried once by itself.
+-- Applies the requests that only raise a fence, and returns their results at their positions.
+CREATE OR REPLACE FUNCTION reward_raise_fences(requests jsonb, OUT results reward_grant_result[])
+LANGUAGE plpgsql AS $$
+DECLARE
+    unused pg_catalog.text;
+    fence  pg_catalog.record;
+BEGIN
+    FOR fence IN
+        SELECT request, place FROM jsonb_array_elements(requests) WITH ORDINALITY listed (request, place)
+        WHERE request @> '{"raise_fence": true}' ORDER BY request ->> 'resource' COLLATE "C"
+    LOOP
+        IF fence.request - '{raise_fence,resource,token,blocked_ms}'::text[] <> '{}' THEN
+            RAISE 'a request with raise_fence has only the fields resource, token and blocked_ms' USING ERRCODE = '23514';
+        END IF;
+        unused := ledger_fence(fence.request ->> 'resource', (fence.request ->> 'token')::bigint);
+        results[fence.place] := ROW('applied', NULL, NULL, NULL, NULL, NULL, NULL, 0)::reward_grant_result;
+    END LOOP;
+END
+$$;
+
+-- Returns the result of each request. The group is tried together. If some requests only raise a fence, or the wallet refuses
+-- some, the others are then tried together. After any other failure, each is tried once by itself.
 CREATE OR REPLACE FUNCTION reward_grant_group(requests jsonb, path text, deferred text, OUT results reward_grant_result[])
 LANGUAGE plpgsql AS $$
 DECLARE
@@ -74,18 +94,22 @@ DECLARE
     hint     pg_catalog.text;
     detail   pg_catalog.text;
     violated pg_catalog.text;
-    -- The requests that the wallet has not refused, with their positions and results.
+    -- The requests that have no result yet, with their positions and results.
     rest     pg_catalog.jsonb;
     places   integer[];
     retried  results%TYPE;
 BEGIN
     BEGIN
-        granted := reward_grant_together(requests, path, deferred);
-        results := granted.results;
-        IF (granted.applied).error_code IS NULL THEN
-            RETURN;
+        IF requests @> '[{"raise_fence": true}]' THEN
+            results := reward_raise_fences(requests);
+        ELSE
+            granted := reward_grant_together(requests, path, deferred);
+            results := granted.results;
+            IF (granted.applied).error_code IS NULL THEN
+                RETURN;
+            END IF;
+            unused := reward_check_applied(granted.applied);
         END IF;
-        unused := reward_check_applied(granted.applied);
     EXCEPTION
         WHEN lock_not_available OR deadlock_detected THEN
             -- The caller's transaction keeps its earlier locks, so repeating only the request would deadlock again.

@@ -4,7 +4,7 @@
 CREATE OR REPLACE FUNCTION ledger_check_schema(needed integer) RETURNS void
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-    IF (needed <= 2) IS NOT true THEN
+    IF (needed <= 3) IS NOT true THEN
         RAISE 'the ledger''s schema is older than this client; run reward-ledger migrate of the client''s release, or its SQL file'
             USING ERRCODE = '55000', CONSTRAINT = 'schema';
     END IF;

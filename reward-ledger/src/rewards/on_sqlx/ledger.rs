@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use lease_core::Fence;
 use serde::de::DeserializeOwned;
 use sqlx::{AssertSqlSafe, Connection as _, PgPool};
 use tokio::runtime::Handle;
@@ -205,6 +206,21 @@ impl SqlxLedger {
     pub(super) async fn connect(&self) -> Result<Pooled<'_>, RewardError> {
         self.connections.connect().await
     }
+
+    async fn send(&self, request: GrantRequest) -> Result<RewardResult, RewardError> {
+        let request = &Arc::new(request);
+        let send_alone =
+            |blocked| async move { send_grant(&mut self.connect().await?, request, blocked).await };
+        let shared = match &self.groups {
+            Some(groups) => groups.send(request, &Handle::current()).await,
+            None => None,
+        };
+        let first = match shared {
+            Some(result) => result,
+            None => send_alone(Duration::ZERO).await,
+        };
+        retry_if_blocked(first, &self.blocked_turn, send_alone).await
+    }
 }
 
 impl Exchange for SqlxLedger {
@@ -225,20 +241,11 @@ impl Exchange for SqlxLedger {
 
 impl Backend for SqlxLedger {
     fn apply<'a>(&'a self, bundle: &'a Bundle, authority: Authority) -> Call<'a, RewardResult> {
-        Box::pin(async move {
-            let request = &Arc::new(GrantRequest::new(bundle.claims(), &authority)?);
-            let send_alone =
-                |blocked| async move { send_grant(&mut self.connect().await?, request, blocked).await };
-            let shared = match &self.groups {
-                Some(groups) => groups.send(request, &Handle::current()).await,
-                None => None,
-            };
-            let first = match shared {
-                Some(result) => result,
-                None => send_alone(Duration::ZERO).await,
-            };
-            retry_if_blocked(first, &self.blocked_turn, send_alone).await
-        })
+        Box::pin(async move { self.send(GrantRequest::new(bundle.claims(), &authority)?).await })
+    }
+
+    fn raise(&self, fence: Fence) -> Call<'_, ()> {
+        Box::pin(async move { self.send(GrantRequest::raise(&fence)?).await.map(drop) })
     }
 
     fn admit_write(&self) -> Result<(), RewardError> {

@@ -19,6 +19,15 @@ mod connections;
 #[cfg(all(feature = "postgres", feature = "test-store"))]
 mod failover_tests;
 #[cfg(test)]
+#[cfg(all(
+    feature = "server",
+    feature = "remote",
+    feature = "sled",
+    feature = "postgres",
+    feature = "test-store"
+))]
+mod fence_tests;
+#[cfg(test)]
 #[cfg(all(feature = "postgres", feature = "test-store"))]
 mod group_tests;
 #[cfg(test)]

@@ -20,7 +20,7 @@ const FIRST_ON_PATH: &str = "coalesce(pg_catalog.to_regclass('reward_migration')
 const MISSING: &str =
     "found no ledger; call SqlxLedger::install_schema, or name its schema with SqlxLedger::in_schema";
 /// Fails unless the schema has the functions that this library calls.
-const CHECK_VERSION: &str = "ledger_check_schema(2)";
+const CHECK_VERSION: &str = "ledger_check_schema(3)";
 /// The SQLSTATEs of a schema that lacks that function, and of one that fails it.
 const OLDER_STATES: [&str; 2] = ["42883", "55000"];
 const OLDER: &str = "the schema is empty, or older than this library; call SqlxLedger::install_schema, or run reward-ledger migrate";

@@ -123,6 +123,10 @@ impl Backend for SqlxTransaction<'_> {
             }
         })
     }
+
+    fn raise(&self, fence: Fence) -> Call<'_, ()> {
+        Box::pin(async move { self.take_over(&fence).await })
+    }
 }
 
 impl Exchange for SqlxTransaction<'_> {

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use serde::de::DeserializeOwned;
+use lease_core::Fence;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};
 
 use super::RemoteLedger;
@@ -23,6 +24,14 @@ impl Backend for RemoteLedger {
                 .post(self.url(route, &[]), request(bundle, &authority))
                 .await?;
             Ok(reply.into_result(&authority))
+        })
+    }
+
+    fn raise(&self, fence: Fence) -> Call<'_, ()> {
+        Box::pin(async move {
+            let body = Value::from_iter(fence_fields(&fence));
+            let IgnoredAny = self.post(self.url("fences", &[]), body).await?;
+            Ok(())
         })
     }
 }
@@ -85,10 +94,16 @@ fn request(bundle: &Bundle, authority: &Authority) -> Value {
         }
     }
     if let Authority::Fenced(fence) = authority {
-        fields.insert("resource_hex", json!(hex::encode(fence.resource.as_bytes())));
-        fields.insert("fence_token", json!(fence.token.to_string()));
+        fields.extend(fence_fields(fence));
     } else {
         fields.insert("unfenced", json!(true));
     }
     json!(fields)
+}
+
+fn fence_fields(fence: &Fence) -> [(&'static str, Value); 2] {
+    [
+        ("resource_hex", json!(hex::encode(fence.resource.as_bytes()))),
+        ("fence_token", json!(fence.token.to_string())),
+    ]
 }

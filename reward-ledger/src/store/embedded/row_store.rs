@@ -5,7 +5,7 @@ use std::fmt;
 use std::ops::ControlFlow;
 use std::pin::Pin;
 
-use lease_core::LeaseName;
+use lease_core::{Fence, LeaseName};
 use tokio::sync::watch;
 
 use super::balance_audit::BalanceAudit;
@@ -215,6 +215,10 @@ impl<S: RowStore> Store for S {
 
     fn fence(&self, resource: LeaseName) -> StoreFuture<'_, Option<FenceState>> {
         self.query(move |transaction| read_fence_state(transaction.rows(), &resource))
+    }
+
+    fn raise_fence(&self, fence: Fence) -> StoreFuture<'_, Decided<()>> {
+        self.serve(move |transaction| transaction.enter_fence(&fence))
     }
 
     fn reset_fence(&self, request: ResetRequest) -> StoreFuture<'_, FenceState> {

@@ -5,6 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use lease_core::Fence;
 use tokio_postgres::error::SqlState;
 
 use super::PostgresStore;
@@ -49,9 +50,17 @@ struct Statement<'a, E> {
 
 impl PostgresStore {
     pub(super) async fn apply_entries(&self, claims: Vec<Claim>) -> Decided<RewardResult> {
-        self.check_open()?;
         let authority = claims.first().map_or(&Authority::Unfenced, Claim::authority);
-        let request = Arc::new(GrantRequest::new(&claims, authority)?);
+        self.send_request(GrantRequest::new(&claims, authority)?).await
+    }
+
+    pub(super) async fn enter_fence(&self, fence: Fence) -> Decided<()> {
+        self.send_request(GrantRequest::raise(&fence)?).await.map(drop)
+    }
+
+    async fn send_request(&self, request: GrantRequest) -> Decided<RewardResult> {
+        self.check_open()?;
+        let request = Arc::new(request);
         let shared = self.grant_groups.send(&request, &self.runtime).await;
         let blocked = match shared {
             None | Some(Err(RewardError::Blocked { .. })) => shared,

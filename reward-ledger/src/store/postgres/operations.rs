@@ -3,7 +3,7 @@
 use std::pin::Pin;
 use std::sync::Arc;
 
-use lease_core::LeaseName;
+use lease_core::{Fence, LeaseName};
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::batcher::Batch;
@@ -99,6 +99,10 @@ impl Store for PostgresStore {
 
     fn apply_reward(&self, request: BatchRequest) -> StoreFuture<'_, Decided<RewardResult>> {
         Box::pin(async { Ok(self.apply_entries(request.claims).await) })
+    }
+
+    fn raise_fence(&self, fence: Fence) -> StoreFuture<'_, Decided<()>> {
+        Box::pin(async { Ok(self.enter_fence(fence).await) })
     }
 
     fn keep_balances(&self, backlog: Backlog, _at: UnixMillis) -> StoreFuture<'_, ()> {

@@ -1,8 +1,9 @@
-//! Grants and spends, as the argument and the rows of `ledger_grant_many`.
+//! Grants, spends and raises of fences, as the argument and the rows of `ledger_grant_many`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use lease_core::Fence;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 use serde_json::{Value, json};
@@ -16,10 +17,10 @@ use crate::types::{
 
 pub(crate) const GRANT_MANY: &str = "ledger_grant_many($1::text::jsonb)";
 
-/// One grant or spend.
+/// One grant, spend or raise of a fence.
 #[derive(Debug, Clone)]
 pub(crate) struct GrantRequest {
-    pub(super) player: PlayerId,
+    pub(super) player: Option<PlayerId>,
     is_fenced: bool,
     fields: BTreeMap<&'static str, Value>,
 }
@@ -83,9 +84,21 @@ impl GrantRequest {
             fields.insert("unfenced", json!(true));
         }
         Ok(Self {
-            player: first.player,
+            player: Some(first.player),
             is_fenced: *authority != Authority::Unfenced,
             fields,
+        })
+    }
+
+    pub(crate) fn raise(fence: &Fence) -> Decided<Self> {
+        Ok(Self {
+            player: None,
+            is_fenced: true,
+            fields: BTreeMap::from([
+                ("raise_fence", json!(true)),
+                ("resource", json!(resource_text(&fence.resource)?)),
+                ("token", json!(fence.token.get())),
+            ]),
         })
     }
 

@@ -155,7 +155,8 @@ impl State {
             if member.reply.is_closed() {
                 continue;
             }
-            match self.busy_players.contains(&member.request.player) {
+            let player = member.request.player;
+            match player.is_some_and(|player| self.busy_players.contains(&player)) {
                 true => skipped.push(member),
                 false => group.push(member),
             }
@@ -192,7 +193,7 @@ impl Lane {
             return None;
         }
         self.players
-            .extend(group.iter().map(|member| member.request.player));
+            .extend(group.iter().filter_map(|member| member.request.player));
         state.busy_players.extend(&self.players);
         Some(group)
     }

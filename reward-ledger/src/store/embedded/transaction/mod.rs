@@ -6,6 +6,7 @@ mod archive;
 mod backlog;
 mod balances;
 mod claims;
+mod fences;
 mod import;
 mod leasing;
 mod outbox;
@@ -27,18 +28,16 @@ pub(crate) use read::{
     read_fence_state, read_receipt, read_redeemer, read_reversal, read_source_void, read_void_against,
 };
 
-use lease_core::FenceToken;
-
 use self::settings::Lifecycle;
 use super::open_payments::OpenPayments;
 use super::rows::{Overlay, Rows, Writes};
 use crate::core::Protections;
 use crate::error::StorageFailure;
 use crate::limits::PRUNE_ROWS_MAX;
-use crate::store::records::{FenceRow, HeadRow, ImportRow};
+use crate::store::records::{HeadRow, ImportRow};
 use crate::store::schema::{Index, Key, Range, Row, Tables as _};
-use crate::store::{ResetRequest, Standing, split_failure};
-use crate::types::{ClaimId, FenceState, PlayerIdType, UnixMillis};
+use crate::store::{Standing, split_failure};
+use crate::types::{ClaimId, PlayerIdType, UnixMillis};
 
 /// A transaction in the making; it may answer many requests, each on top of the ones before it.
 pub(crate) struct Transaction<'a> {
@@ -154,15 +153,6 @@ impl<'a> Transaction<'a> {
         work: impl FnOnce(&mut Self) -> Result<T, StorageFailure>,
     ) -> Result<Result<T, StorageFailure>, StorageFailure> {
         split_failure(self.savepoint(|_| true, work))
-    }
-
-    /// Sets a fence as an operator says.
-    pub(crate) fn reset_fence(&mut self, request: &ResetRequest) -> Result<FenceState, StorageFailure> {
-        let before = self.rows.fence(request.resource.clone())?;
-        let state = request.apply(before.and_then(|row| FenceToken::new(row.token).ok()));
-        self.rows
-            .put(Row::Fence(request.resource.clone(), FenceRow::of(&state)));
-        Ok(state)
     }
 
     /// Forgets refused attempts from before `before`; a bounded number, so a backlog goes over several calls.

@@ -9,7 +9,6 @@ use crate::core::{PaymentOutcome, PaymentReport, PaymentWitness, ReportOutcome};
 use crate::error::StorageFailure;
 use crate::store::embedded::rows::Rows;
 use crate::store::payment_records::PaymentRow;
-use crate::store::records::FenceRow;
 use crate::store::schema::{Index, Key, Range, Row, Tables as _};
 use crate::types::{AttemptId, OrderId, PaymentAttempt, PaymentStart, UnixMillis};
 
@@ -80,16 +79,6 @@ impl Transaction<'_> {
             self.put_payment(attempt);
         }
         Ok(decision.outcome)
-    }
-
-    pub(super) fn raise_fence(&mut self, fence: &Fence) -> Result<(), StorageFailure> {
-        let before = self.rows.fence(fence.resource.clone())?;
-        let row = FenceRow {
-            token: fence.token.get(),
-            last_reset: before.and_then(|row| row.last_reset),
-        };
-        self.rows.put(Row::Fence(fence.resource.clone(), row));
-        Ok(())
     }
 
     pub(super) fn put_payment(&mut self, payment: &PaymentAttempt) {

@@ -396,7 +396,7 @@ fn owed(debts: &BTreeMap<ClaimId, Owed>) -> Amounts {
     sums
 }
 
-fn claim_refusal(outcome: &ClaimOutcome) -> RewardError {
+pub(super) fn claim_refusal(outcome: &ClaimOutcome) -> RewardError {
     let problem = outcome.to_string();
     match *outcome {
         ClaimOutcome::Stale { .. } => RewardError::StaleToken {

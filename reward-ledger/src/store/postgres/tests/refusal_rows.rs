@@ -140,8 +140,8 @@ async fn a_client_can_check_the_schema_and_the_guard_as_it_starts() {
         (problem, "null"),
         ("SELECT ledger_set_wallet('credit', guarded => true)", "0"),
         (problem, "t"),
-        ("SET ROLE pg_monitor; SELECT ledger_check_schema(2)", ""),
-        ("SELECT ledger_check_schema(3)", "55000 schema"),
+        ("SET ROLE pg_monitor; SELECT ledger_check_schema(3)", ""),
+        ("SELECT ledger_check_schema(4)", "55000 schema"),
     ];
     expect(&session, &steps).await;
 }
