@@ -34,7 +34,7 @@ pub(super) struct LayoutArgs {
     /// Types of the rows to skip, such as fees. A file with any other type is refused
     #[arg(long, value_name = "TYPES", value_delimiter = ',')]
     ignore: Vec<String>,
-    /// Sheet to read, if the workbook has several
+    /// Sheet to read, if the workbook has several that are visible
     #[arg(long, value_name = "NAME")]
     sheet: Option<String>,
     /// Encoding of a CSV file without a byte-order mark, such as cp949 [default: utf-8]
