@@ -59,6 +59,7 @@ fn a_listing_stays_on_its_node_and_fails_after_its_restart() {
                 let page = client.list("member:", cursor, Some(1)).await.unwrap();
                 names.extend(page.leases.into_iter().map(|lease| lease.name));
                 cursor = page.next;
+                client.list("another:", None, None).await.unwrap();
             }
             assert_eq!(names.len(), 200);
         });
@@ -94,6 +95,7 @@ fn a_first_page_starts_again_if_its_node_dies() {
     let listed = runtime.spawn(async move { client.list("member:", None, None).await });
     runtime.block_on(first_reply.reached());
     trio.kill(first);
+    kit.lose_next_answer(LeaseVerb::List);
     first_reply.open();
 
     let page = runtime.block_on(listed).unwrap().unwrap();

@@ -4,10 +4,10 @@ use lease_core::SharedBytes;
 use lease_core::limits::LIST_COUNT_MAX;
 use lease_core::wire::{HoldersReply, LeaseCommand, ListCommand, ListCursor, ListReply};
 
-use crate::client::FenceClient;
+use crate::client::{FenceClient, request_error};
 use crate::error::RequestError;
 use crate::transport::Command;
-use crate::transport::caller::Read;
+use crate::transport::caller::{Failure, Read, Repeat};
 
 const PAGE_DEFAULT: u64 = 100;
 /// How often a first page starts again after its node has changed.
@@ -21,7 +21,7 @@ impl FenceClient {
     ///
     /// # Errors
     /// [`RequestError`]. The call is read-only. A cursor is [refused](RequestError::Refused) if the node that made it has
-    /// failed or restarted; list again from the beginning.
+    /// failed or reloaded its leases; list again from the beginning.
     ///
     /// # Cancel safety
     /// Cancel safe.
@@ -109,6 +109,14 @@ impl Listing<'_> {
             cursor,
             count: Some(count.min(LIST_COUNT_MAX)),
         });
-        self.client.ask(command, self.read).await
+        let asked = self.client.core.caller.ask(&command, Repeat::Safely, self.read);
+        // A list changes nothing, so a refusal stays one after an attempt that got no reply.
+        let failed = |failure| {
+            request_error(Failure {
+                may_have_applied: false,
+                ..failure
+            })
+        };
+        Ok(asked.await.map_err(failed)?.answer)
     }
 }

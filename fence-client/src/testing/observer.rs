@@ -28,15 +28,13 @@ impl Transport for Observed {
     fn call(&self, lane: Lane, request: Request) -> Call<'_> {
         let on_answer = Arc::new(OnceLock::new());
         let (observer, slot) = (Arc::clone(&self.observer), Arc::clone(&on_answer));
-        let has_cursor = request.has_cursor;
-        let mut observed = Request::prepared(request.verb, request.patience, move || {
+        let observed = Request::prepared(request.verb, request.patience, move || {
             let command = request.into_command()?;
             if let Command::Lease(command) = &command {
                 slot.get_or_init(|| observer.sending(command));
             }
             Some(command)
         });
-        observed.has_cursor = has_cursor;
         let call = self.inner.call(lane, observed);
         Box::pin(async move {
             let answered = call.await?;

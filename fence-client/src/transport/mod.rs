@@ -93,8 +93,6 @@ pub(crate) struct Request {
     pub(crate) verb: LeaseVerb,
     /// The timeout of the attempt, including the time to connect.
     pub(crate) patience: Duration,
-    /// Whether it has a list's cursor, which only the node that made it accepts.
-    pub(crate) has_cursor: bool,
     #[debug(skip)]
     prepare: Prepare,
 }
@@ -103,13 +101,7 @@ impl Request {
     /// Creates a request for a fixed command.
     pub(crate) fn new(command: impl Into<Command>, patience: Duration) -> Self {
         let command = command.into();
-        Self {
-            has_cursor: matches!(
-                &command,
-                Command::Holders(list) | Command::Lease(LeaseCommand::List(list)) if list.cursor.is_some()
-            ),
-            ..Self::prepared(command.verb(), patience, move || Some(command))
-        }
+        Self::prepared(command.verb(), patience, move || Some(command))
     }
 
     /// Creates a request whose command is built just before it is sent, so that it can omit work that has
@@ -122,7 +114,6 @@ impl Request {
         Self {
             verb,
             patience,
-            has_cursor: false,
             prepare: Box::new(prepare),
         }
     }

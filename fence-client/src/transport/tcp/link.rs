@@ -282,7 +282,7 @@ pub(crate) struct Link {
     state: Mutex<State>,
     /// A connection that has overtaken the one in `state`, which stays locked while it is being dialled.
     replacement: Mutex<Option<Dialled>>,
-    /// The connection that answered the latest list. Its cursor returns there, even if the client has moved to the leader.
+    /// Lists stay on this connection until it fails, even if the client moves, because a cursor belongs to its node.
     listing: Mutex<Option<Dialled>>,
 }
 
@@ -313,12 +313,6 @@ impl Link {
     ) -> Result<Answered, CallError> {
         let patience = request.patience;
         let expires = timer_now() + patience;
-        if request.has_cursor {
-            let listing = self.listing.lock().await.clone();
-            if let Some(dialled) = listing {
-                return self.list(dialled, request, expires).await;
-            }
-        }
         let dialled = timeout_at(expires, self.connection())
             .await
             .map_err(|_| CallError::NotSent { patience })?
@@ -338,13 +332,19 @@ impl Link {
 
     async fn list(
         &self,
-        dialled: Dialled,
+        current: Dialled,
         request: Request,
         expires: Instant,
     ) -> Result<Answered, CallError> {
+        let dialled = {
+            let mut listing = self.listing.lock().await;
+            listing.take_if(|earlier| earlier.connection.is_closed());
+            listing.get_or_insert(current).clone()
+        };
         let answered = self.dialer.call(&dialled, request, expires).await;
-        let serves = answered.as_ref().is_ok_and(|it| !cannot_serve(&it.reply));
-        *self.listing.lock().await = serves.then_some(dialled);
+        if !answered.as_ref().is_ok_and(|it| !cannot_serve(&it.reply)) {
+            *self.listing.lock().await = None;
+        }
         answered
     }
 

@@ -33,7 +33,8 @@ pub enum CallError {
     Script(#[from] LoadError),
     /// A list's cursor is from another node, or from before this node restarted or installed a snapshot.
     #[error(
-        "the cursor is not from this node, or the node has reloaded its leases; list again from the start"
+        "the cursor is not from this node, or the node has reloaded its leases; list again from the start, \
+         on one node (give a client of 0.10.0 or earlier only one address)"
     )]
     ForeignCursor,
     /// The state machine returned an outcome that is invalid for this command, which indicates a bug.
