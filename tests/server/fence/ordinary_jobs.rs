@@ -158,6 +158,11 @@ jobs! {
         "trap : INT; $LOCK job; echo \"code $?\"",
         &[("runs", CTRL_C), ("again", "\n"), ("code 0", "")],
     );
+    ctrl_c_ends_a_command_that_has_left_the_group: on_terminal(
+        "#!/bin/sh\nexec timeout 600 sh -c 'echo runs; exec sleep 600'",
+        "trap : INT; $LOCK job; echo \"code $?\"",
+        &[("runs", CTRL_C), ("code 130", "")],
+    );
     ctrl_z_suspends_the_job_until_fg: on_terminal(
         ASKS,
         "set -m; $LOCK job; echo suspended; fg; echo \"code $?\"",

@@ -8,7 +8,8 @@ use tests::{Launch, Node};
 use super::job::{WORKER, is_running, printed, wait_for_end};
 use super::job_end::STUBBORN;
 use super::lock::lock;
-use super::run;
+use super::session::Place;
+use super::{SHORT_TTL, run};
 
 fn wait_until_queued(node: &Node) {
     wait_until("it waits", || {
@@ -35,6 +36,20 @@ fn after_a_success_the_rest_of_the_job_is_named_and_keeps_the_lease() {
     kill_process(worker, Signal::KILL).unwrap();
     running.wait().expect_clean();
     assert_eq!(node.client().say("GET job"), "nil");
+}
+
+#[test]
+fn a_freeze_during_the_wait_is_reported_as_a_loss() {
+    let node = Launch::in_memory().start();
+    let running = fence(node.resp(), lock(&["--ttl", SHORT_TTL], &format!("{WORKER} &")));
+    let worker = printed(&running, "worker");
+    running.stderr().wait_for_text("keeping the lease");
+    running.signal(Signal::STOP);
+    wait_for_end(worker);
+    running.signal(Signal::CONT);
+    let exit = running.wait();
+    assert_eq!(exit.code, Some(124), "{exit:?}");
+    assert!(exit.stderr.contains("killed"), "{exit:?}");
 }
 
 #[test]
@@ -82,6 +97,35 @@ fn a_signal_that_came_before_the_commands_exit_does_not_end_the_wait() {
     running.stderr().wait_for_text("keeping the lease");
     kill_process(worker, Signal::KILL).unwrap();
     running.wait().expect_clean();
+}
+
+#[test]
+fn a_sigterm_that_overtakes_the_report_of_the_commands_exit_is_not_a_success() {
+    let node = Launch::in_memory().start();
+    let script = "trap 'exit 0' USR2; sleep 100 & echo command=$$; wait";
+    let running = fence(node.resp(), lock(&["--ttl", "1h"], script));
+    let command = printed(&running, "command");
+    running.signal(Signal::STOP);
+    kill_process(command, Signal::USR2).unwrap();
+    wait_for_end(command);
+    running.signal(Signal::TERM);
+    running.signal(Signal::CONT);
+    let exit = running.wait();
+    assert_eq!(exit.code, Some(143), "{exit:?}");
+    assert!(exit.stderr.contains("sending SIGTERM"), "{exit:?}");
+}
+
+#[test]
+fn a_ctrl_c_is_not_forwarded_after_the_shell_has_taken_the_terminal_back() {
+    let node = Launch::in_memory().start();
+    let job = "#!/bin/sh\ntrap 'keys=again' INT; trap 'echo \"${keys:-once}\" >log; mv log done; exit' USR1\n\
+               touch started; while [ -e job ]; do sleep 0.05; done";
+    // The calling script has ended when `fence` gets the signal.
+    let caller = "set -m; sh -c 'env --default-signal $LOCK job & echo $! >id; await started'; \
+                  kill -INT $(<id); kill -USR1 $(<id); await done; echo \"$(<done) in all\"";
+    let mut terminal = Place::new(&node, job).on_terminal(caller);
+    terminal.wait_for_text(" in all");
+    assert!(terminal.shown.contains("once in all"), "{}", terminal.shown);
 }
 
 #[test]

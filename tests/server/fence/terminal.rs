@@ -25,6 +25,21 @@ fn wait_until_released(node: &Node) {
 }
 
 #[test]
+fn the_caller_gets_the_terminal_back_from_an_interactive_shell_that_was_killed() {
+    let node = Launch::in_memory().start();
+    let job = "#!/bin/sh\nPS1=prompt: exec bash --norc -i";
+    let caller = format!(
+        r#"set -m; sh -c 'fence lock job --ttl {SHORT_TTL} -- job; echo name?; read name; echo "hello $name"'; read"#
+    );
+    let mut terminal = Place::new(&node, job).on_terminal(&caller);
+    terminal.wait_for_text("prompt:");
+    run(&node, "force job --reason test").expect_clean();
+    terminal.wait_for_text("name?");
+    terminal.press("you\n");
+    terminal.wait_for_text("hello you");
+}
+
+#[test]
 fn the_job_ends_with_its_lease_and_the_rest_of_the_group_survives() {
     let node = Launch::in_memory().start();
     // `fence` inherits a child, and writes into a pipeline.

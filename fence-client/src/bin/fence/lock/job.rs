@@ -13,7 +13,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use super::messages::{Order, Report, to_raw};
 use super::process::Process;
 use super::processes::{Bystanders, Processes};
-use super::reaper::{Reaper, died};
+use super::reaper::{Finished, Reaper, died};
 
 #[derive(Debug)]
 pub(super) struct Job {
@@ -86,6 +86,12 @@ impl Job {
         self.reaper.order(&Order::Deadline(deadline_of(lease)));
     }
 
+    /// Whether the command has ended, and other processes of the job have not.
+    pub(super) fn outlives_its_command(&self) -> bool {
+        let running = self.processes.list();
+        !running.is_empty() && running.iter().all(|process| process.id != self.command)
+    }
+
     /// Sends a signal that is meant to end the job.
     pub(super) fn signal(&mut self, signal: Signal) {
         self.add_sessions();
@@ -134,8 +140,8 @@ impl Job {
         }
     }
 
-    /// Ends the reaper and what is left of the job, and returns the processes that survive.
-    pub(super) async fn finish(&mut self) -> io::Result<Vec<String>> {
+    /// Ends the reaper and what is left of the job.
+    pub(super) async fn finish(&mut self) -> io::Result<Finished> {
         self.is_finished = true;
         self.reaper.finish().await
     }

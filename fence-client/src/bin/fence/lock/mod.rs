@@ -56,8 +56,8 @@ const USER_SIGNALS: [Signal; 2] = [Signal::USR1, Signal::USR2];
 const SETTLE: Duration = Duration::from_secs(1);
 
 const AFTER_HELP: &str = "\
-CMD receives FENCE_TOKEN and LEASE_NAME in its environment. Pass the token with each write, so that the resource can
-reject stale writes. They describe the first name; FENCE_TOKEN_1, LEASE_NAME_1 and so on describe each name in order.
+CMD receives FENCE_TOKEN and LEASE_NAME in its environment. Pass the token with each read and write, so that the resource
+can reject stale writes. They describe the first name; FENCE_TOKEN_1, LEASE_NAME_1 and so on describe each name in order.
 
 The lease is held until CMD and every process that it started have exited, except daemons. A daemon has started a new
 session, and its parent has exited. If CMD fails, the rest of the job is killed after --kill-after.

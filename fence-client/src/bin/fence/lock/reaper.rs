@@ -35,6 +35,14 @@ pub(super) struct Reaper {
     reports: Inbox,
 }
 
+/// The reaper's last reports.
+#[derive(Debug, Default)]
+pub(super) struct Finished {
+    /// It has killed the job at the deadline, and [`Reaper::report`] has not returned that.
+    pub(super) has_expired: bool,
+    pub(super) survivors: Vec<String>,
+}
+
 impl Reaper {
     /// Starts a reaper that runs `command`, in the environment that `prepare` sets, at [`Order::Start`].
     pub(super) fn start(command: &[OsString], prepare: impl FnOnce(&mut Command)) -> io::Result<Self> {
@@ -90,17 +98,19 @@ impl Reaper {
         Ok(report)
     }
 
-    /// Lets the reaper kill what is left of the job and exit, and returns the survivors. Fails if it has died earlier.
-    pub(super) async fn finish(&mut self) -> io::Result<Vec<String>> {
+    /// Lets the reaper kill what is left of the job and exit. Fails if it has died earlier.
+    pub(super) async fn finish(&mut self) -> io::Result<Finished> {
         self.lifeline = None;
-        let mut survivors = Vec::new();
+        let mut finished = Finished::default();
         while let Some(report) = self.reports.next().await {
-            if let Report::Survivors(names) = report {
-                survivors = names;
+            match report {
+                Report::Expired => finished.has_expired = true,
+                Report::Survivors(names) => finished.survivors = names,
+                Report::Started(_) | Report::NotStarted(_) | Report::Status(_) => {}
             }
         }
         (&mut self.exit).await??;
-        Ok(survivors)
+        Ok(finished)
     }
 }
 

@@ -21,6 +21,7 @@ use super::exit::Exit;
 use super::job::Job;
 use super::messages::Report;
 use super::process::{Process, names};
+use super::reaper::Finished;
 use super::terminal::Terminal;
 use crate::output::Output;
 
@@ -59,6 +60,8 @@ struct Progress {
     exit: Option<Exit>,
     /// Each termination signal is sent only once, because a supervisor such as `timeout` repeats it.
     sent: Vec<Signal>,
+    /// A termination signal that came after the command's end, but before the report of that end.
+    overtaking: Option<Signal>,
     name_at: Timer,
     kill_at: Timer,
 }
@@ -83,19 +86,28 @@ impl Supervisor<'_> {
         if ended.is_err() {
             job.kill_orphans().await;
         }
+        if let Some(terminal) = self.terminal {
+            terminal.reclaim();
+        }
         ended
     }
 
     /// Fails if the reaper dies.
     async fn end(&mut self, job: &mut Job) -> io::Result<Ended> {
-        if let Some(exit) = self.follow(job).await? {
-            job.finish().await?;
+        let exit = self.follow(job).await?;
+        if exit.is_none() {
+            // This takes effect at once, even on a busy host, and leaves no orphan before the sessions are added.
+            job.processes.signal_group(Signal::STOP);
+            job.kill().await;
+        }
+        let Finished {
+            has_expired,
+            survivors,
+        } = job.finish().await?;
+        // After a freeze, `fence` can find the job gone before it learns that the reaper has killed it.
+        if let Some(exit) = exit.filter(|_| !has_expired) {
             return Ok(Ended::Exited(exit));
         }
-        // This takes effect at once, even on a busy host, and leaves no orphan before the sessions are added.
-        job.processes.signal_group(Signal::STOP);
-        job.kill().await;
-        let survivors = job.finish().await?;
         let (fence, reason) = match (self.lease.check(), self.lease.leases().first()) {
             (Err(lost), _) => (lost.fence, lost.reason),
             // The renewal was confirmed too late for the reaper.
@@ -168,6 +180,9 @@ impl Supervisor<'_> {
         if exit != Exit::SUCCESS {
             progress.kill_within(self.args.kill_after);
         }
+        if let Some(signal) = progress.overtaking {
+            self.on_signal(signal, job, progress);
+        }
     }
 
     fn on_signal(&self, signal: Signal, job: &mut Job, progress: &mut Progress) {
@@ -181,9 +196,15 @@ impl Supervisor<'_> {
             }
         } else if is_reload(signal, self.terminal) {
             job.signal_command(signal);
-        } else if self.terminal.is_some_and(|terminal| terminal.is_key(signal)) {
+        } else if self
+            .terminal
+            .is_some_and(|terminal| terminal.is_key(signal, job.command))
+        {
             // The command has received it too, and may carry on.
             job.add_sessions();
+        } else if job.outlives_its_command() {
+            job.add_sessions();
+            progress.overtaking = Some(signal);
         } else if !progress.sent.contains(&signal) {
             self.stop(signal, job, progress);
         }
