@@ -109,6 +109,21 @@ fn a_node_restored_under_its_old_id_serves_again_once_the_old_members_are_stoppe
 }
 
 #[test]
+fn a_restored_node_that_has_only_waited_out_its_hold_off_still_stops_for_its_old_cluster() {
+    let mut trio = Trio::form(NODES);
+    NODES.into_iter().for_each(|id| trio.kill(id));
+    fs::remove_dir_all(trio.directory(1)).unwrap();
+    restore(&trio.directory(2), &trio.directory(1), "10ms");
+    for _ in 0..3 {
+        start_joining(&mut trio, &[1]);
+        trio.take(1).stop();
+    }
+    start_joining(&mut trio, &[1]);
+    trio.spawn(2);
+    trio.take(1).wait().expect_failure(&["stop that cluster"]);
+}
+
+#[test]
 fn a_store_that_was_added_by_mistake_keeps_its_leases_through_quarantine() {
     let mut trio = Trio::prepare();
     for id in [1, 2] {

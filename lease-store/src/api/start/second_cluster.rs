@@ -55,12 +55,14 @@ impl<R: Rt> Store<R> {
 
     /// Whether an earlier run has committed a write. Such a store only refuses the calls of another cluster.
     fn has_served_before(&self) -> bool {
-        // Each run of a sole member is one term. A restore is a run that writes without serving. A store that was created with a hold-off looks the same, so it is
-        // checked for one more run.
+        if self.read_local(LeaseMachine::was_restored) {
+            // A restore and the ticks of a hold-off write without serving, so only the trace of a lease counts.
+            let stats = self.stats();
+            return stats.leases > 0 || stats.endings > 0;
+        }
+        // Each run of a sole member is one term.
         let status = self.status();
-        let earlier_runs = status.term.saturating_sub(1);
-        let restores = u64::from(self.read_local(LeaseMachine::was_restored));
-        earlier_runs > restores && status.last_index > Some(ENTRIES_PER_START.saturating_mul(status.term))
+        status.term > 1 && status.last_index > Some(ENTRIES_PER_START.saturating_mul(status.term))
     }
 
     /// Stops this node whenever another cluster calls it as a member, unless it has other members by then.
