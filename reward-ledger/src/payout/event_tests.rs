@@ -147,6 +147,8 @@ async fn a_retyped_id_is_refused_unless_it_is_allowed() {
         ("season-34", "season_34."),
         ("été-34", "ÉTÉ-34"),
         ("dec-25", "Dec-25"),
+        ("s-61:player-1:rank-1", "s_61:player-1:rank-1"),
+        ("'Dez-25", "dez-25"),
         // An earlier release paid a cell with its marks.
         (r#"="=""0042""""#, "0042"),
     ] {

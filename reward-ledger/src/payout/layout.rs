@@ -55,7 +55,7 @@ impl Layout {
             NoHeader::Unreadable(problem) => problem,
             NoHeader::Lacks(names) => format!(
                 "no header row has the column {}; name the file's columns as in --column player_id=NAME or \
-                 --bundle-column ITEM=NAME, or give exactly one --event or --item for all rows",
+                 --bundle-column ITEM=NAME, or give exactly one --event or --item for all rows, without a --column for it",
                 names.join(" or "),
             ),
         })?;

@@ -77,11 +77,11 @@ impl Payout {
         Ok(())
     }
 
-    /// The known players of unpaid rows with a free-form id, taken from each id in turn and from all over the file.
+    /// The known players of unpaid rows, taken from each id in turn and from all over the file.
     fn sampled_players(&self) -> Vec<PlayerId> {
         let new = HashSet::<_>::from_iter(self.new_players().iter().map(|player| player.canonical()));
         let mut rows = Vec::from_iter(self.rows.iter().filter(|row| row.is_unpaid()));
-        rows.retain(|row| !new.contains(&row.player.canonical()) && row.event.parts().is_none());
+        rows.retain(|row| !new.contains(&row.player.canonical()));
         rows.sort_by_cached_key(|row| BuildHasherDefault::<DefaultHasher>::new().hash_one(row.number));
         let mut counts = HashMap::<&RewardEventId, usize>::new();
         let mut ranked = Vec::with_capacity(rows.len());

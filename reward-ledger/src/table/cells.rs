@@ -8,7 +8,9 @@ use crate::types::spelling;
 const VALUE_SHOWN_MAX: usize = 100;
 /// Error values of Excel and LibreOffice, in several languages, that have no `/`, `!` or `?`.
 const ERRORS: [&str; 6] = ["NV", "YOK", "HIÁNYZIK", "NENÍ_K_DISPOZICI", "GETTING_DATA", "FMT"];
-const MONTHS: &str = "january february march april may june july august september october november december";
+/// In English, and the German abbreviations that differ.
+const MONTHS: &str =
+    "january february march april may june july august september october november december mrz mai okt dez";
 
 /// The significant digits that spreadsheets keep of a number.
 pub(crate) const EXACT_DIGITS: usize = 15;
