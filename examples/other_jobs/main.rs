@@ -45,7 +45,7 @@ async fn main() -> Result<(), Error> {
 async fn instance(client: &FenceClient, resource: &Resource, stop: impl Future) -> Result<(), Error> {
     let jobs = Box::pin(async {
         tokio::try_join!(
-            leader::lead(client, "leader", |fence| count(resource.clone(), fence)),
+            leader::lead(client, "leader", |fence| count(resource, fence)),
             scheduled::run_until_done(client, "job:mail:season-34", |fence| mail(resource, fence)),
             shards::serve(client, resource),
         )
@@ -60,7 +60,7 @@ async fn instance(client: &FenceClient, resource: &Resource, stop: impl Future) 
 }
 
 /// Stands for the work of a leader or a shard: each write depends on a read.
-async fn count(resource: Resource, fence: Fence) -> Result<(), Error> {
+async fn count(resource: &Resource, fence: Fence) -> Result<(), Error> {
     loop {
         let ticks = resource.read(&fence)?;
         sleep(100.millis()).await;

@@ -1,14 +1,14 @@
 //! Stands for a database or a service of yours, with one counter for each lease name.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use fence_client::{Fence, FenceToken};
 
 use crate::Error;
 
-#[derive(Clone, Default)]
-pub(crate) struct Resource(Arc<Mutex<BTreeMap<String, Row>>>);
+#[derive(Default)]
+pub(crate) struct Resource(Mutex<BTreeMap<String, Row>>);
 
 #[derive(Default)]
 struct Row {

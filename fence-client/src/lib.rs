@@ -28,7 +28,7 @@
 //! - Every error reports whether the request may have been applied. An unknown outcome does not mean that it failed.
 //!
 //! The client cannot guarantee that work stops in time, because a process can pause between the check and the write.
-//! Only the protected resource can reject a stale write, so send it [`Lease::fence`] with every write.
+//! Only the protected resource can reject a stale write, so send it [`Lease::fence`] with every read and write.
 
 // Each module imports only from those after it: `client`, `lease`, `config`, `watchdog`, `error`, `transport`,
 // `runtime`. The pure renewal logic is in `watchdog/decide.rs` and `watchdog/window.rs`.

@@ -105,7 +105,8 @@ impl Election {
 }
 
 impl Leadership {
-    /// The leader's lease. Send its fence with every write, because a paused leader does not know that it was replaced.
+    /// The leader's lease. Send its fence with every read and write, because a paused leader does not know that it was
+    /// replaced.
     pub const fn lease(&self) -> &Lease {
         &self.0
     }

@@ -74,7 +74,7 @@ impl Lease {
         &self.hold.fence.resource
     }
 
-    /// Returns the lease name and token, to send with every write to the protected resource.
+    /// Returns the lease name and token, to send with every read and write of the protected resource.
     #[must_use]
     pub fn fence(&self) -> Fence {
         Fence::new(self.name().clone(), self.fencing_token)

@@ -20,7 +20,7 @@ use crate::lease::{Lease, running};
 pub struct MultiLease(pub(super) Vec<Lease>);
 
 impl MultiLease {
-    /// Returns the fence to send with every write under `name`, or `None` if that name was not requested.
+    /// Returns the fence to send with every read and write under `name`, or `None` if that name was not requested.
     #[must_use]
     pub fn fence(&self, name: impl AsRef<[u8]>) -> Option<Fence> {
         let lease = self

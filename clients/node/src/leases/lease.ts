@@ -3,7 +3,7 @@ import { now } from "../runtime/clock.js";
 import type { Hold } from "./hold.js";
 import type { Scope, Session } from "./session.js";
 
-/** A lease's name and fencing token. Send both with every write, so that the resource can refuse a late one. */
+/** A lease's name and fencing token. Send both with every read and write, so that the resource can refuse an earlier holder. */
 export interface Fence {
     readonly name: string;
     /** Below 2^53, and higher than the token of every earlier holder. Co-holders have the same one. */

@@ -14,7 +14,7 @@ import org.slf4j.LoggerFactory;
 /**
  * A lease on one or more names. The client renews it until it is closed or lost. Any thread may use it.
  *
- * <p>A process can pause between any check and its write, so send {@link #token()} with every write, and let the
+ * <p>A process can pause between any check and its write, so send {@link #token()} with every read and write, and let the
  * resource refuse tokens below the highest that it has seen.
  */
 public final class Lease implements AutoCloseable {
