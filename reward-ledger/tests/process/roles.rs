@@ -23,6 +23,7 @@ const APPLICATION_ROUTES: &[&str] = &[
     "POST /v1/claims/batch",
     "GET /v1/claims/player_id/reward_event_id",
     "POST /v1/claims/player_id/reward_event_id/void",
+    "POST /v1/fences",
     "GET /v1/fences/resource",
     "POST /v1/grants",
     "GET /v1/known/items",
