@@ -79,6 +79,8 @@ async fn a_raised_fence_refuses_the_earlier_holder_on_both_drivers_without_a_new
     let (_, _, ledger) = with_balances().await;
     races(ledger.clone()).await;
     assert_eq!(ledger.audit().await.unwrap().violations, []);
+    let refused = Rewards::unfenced(ledger).raise_fence(fence_of("a\0", 1)).await;
+    assert!(refused.unwrap_err().to_string().contains("without NUL"));
 
     for share in [
         SqlxLedger::with_shared_statements,

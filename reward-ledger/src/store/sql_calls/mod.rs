@@ -102,8 +102,10 @@ where
 }
 
 pub(crate) fn resource_text(name: &LeaseName) -> Decided<&str> {
-    let (what, problem) = ("resource", "must be UTF-8 on PostgreSQL");
-    str::from_utf8(name.as_bytes()).map_err(|_| InvalidField::Format { what, problem }.into())
+    let (what, problem) = ("resource", "must be UTF-8 without NUL on PostgreSQL");
+    let text = str::from_utf8(name.as_bytes()).ok();
+    text.filter(|text| !text.contains('\0'))
+        .ok_or_else(|| InvalidField::Format { what, problem }.into())
 }
 
 pub(crate) fn decode<T: DeserializeOwned>(row: Option<&String>) -> Decided<T> {
