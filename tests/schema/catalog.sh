@@ -52,7 +52,7 @@ test_privileges() {
 upgrade_with_grants() {
     local database=granted-$1 before after grant object
     createdb "$database"
-    sql "$database" --single-transaction --file "$DATA/$1/postgres.sql" \
+    released_dump "$1" | sql "$database" --single-transaction --file - \
         --command "REVOKE ALL ON ALL FUNCTIONS IN SCHEMA public FROM PUBLIC" \
         --command "GRANT ALL ON ALL FUNCTIONS IN SCHEMA public TO service" >/dev/null
     [[ $1 == 0.[23].0 ]] || sql "$database" --command "GRANT ALL ON wallet TO service"
@@ -70,7 +70,7 @@ upgrade_with_grants() {
 upgrade_reader() {
     local database=reader-$1-$3
     createdb "$database"
-    sql "$database" --single-transaction --file "$DATA/$1/postgres.sql" \
+    released_dump "$1" | sql "$database" --single-transaction --file - \
         --command "REVOKE ALL ON ALL FUNCTIONS IN SCHEMA public FROM PUBLIC" \
         --command "GRANT EXECUTE ON FUNCTION public.$2 TO service" >/dev/null
     expect "is at migration" sql "$database" --file "$SCHEMA"

@@ -123,7 +123,7 @@ pay_once() {
     in_jvm prepare "$database" >/dev/null
     if [[ $start != empty ]]; then
         [[ $schema == public ]] || sql "$database" --command "CREATE SCHEMA $schema"
-        sed "s/\bpublic\./$schema./g" "$DATA/$start/postgres.sql" | sql "$database" --single-transaction --file - >/dev/null
+        released_dump "$start" | sed "s/\bpublic\./$schema./g" | sql "$database" --single-transaction --file - >/dev/null
     fi
     for entry in "$first" "${ENTRY_POINTS[@]}"; do
         "pay_$entry" "$database" >"$work/$entry.out"

@@ -37,7 +37,7 @@ test_versions() {
     for start in 0.2.0:7 0.3.0:9 0.4.0:12 0.5.0:14 0.6.0:15 0.7.0:18 0.8.0:19 0.9.0:23 0.10.0:29; do
         version=${start#*:} start=${start%:*}
         createdb "release-$start"
-        sql "release-$start" --single-transaction --file "$DATA/$start/postgres.sql" >/dev/null
+        released_dump "$start" | sql "release-$start" --single-transaction --file - >/dev/null
         copy_schema "release-$start" "copy-$start"
         expect "dated at $version;" sql "copy-$start" --file "$work/dating.sql"
     done

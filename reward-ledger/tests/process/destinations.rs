@@ -13,6 +13,7 @@ use crate::postgres::restores::shell;
 use crate::program::{Exit, Serving, run};
 use crate::sheets::pay;
 use crate::spellings::post;
+use crate::sql_files::read_dump;
 use crate::{EVENT, body, claim, database, database_name, done, refused};
 
 const NOBODY: &str = "would credit nobody";
@@ -228,8 +229,7 @@ async fn an_upgrade_gives_the_outbox_only_to_a_database_without_a_wallet() {
     fails(&serve_with_target(&with_wallet), 1, "remove --target");
 
     let store = database().await;
-    let dump = std::fs::read_to_string(fixture("0.9.0/postgres.sql")).unwrap();
-    execute(&store, &dump).await.unwrap();
+    execute(&store, &read_dump("0.9.0/postgres")).await.unwrap();
     execute(&store, "SELECT ledger_set_wallet(NULL)").await.unwrap();
     let before = run(&store, &["export"]).stdout;
     assert!(before.contains(r#""outbox":"on""#), "{before}");

@@ -1,7 +1,7 @@
 //! Ledgers, exports and a PostgreSQL kit written by releases 0.2.0 (`564680c`), 0.3.0 (`6750c7f8`), 0.4.0 (`17620861`),
 //! 0.5.0 (`71ea69cd`), 0.6.0 (`5ef9e05f`), 0.7.0 (`234d8572`), 0.8.0 (`5a9de869`), 0.9.0 (`b67d7022`) and 0.10.0 open whole.
 //!
-//! The `generate` scripts in `tests/data` list their contents. `scripts/compat data` opens the MariaDB kit's dump.
+//! The `generate` scripts in `tests/data` list their contents.
 
 use std::process::Command;
 
@@ -14,6 +14,7 @@ use crate::contradictions::{is_conflict, report};
 use crate::period_report::assert_report_sums;
 use crate::program::{Serving, run};
 use crate::spellings::{claim, is_refused_for, pay, post};
+use crate::sql_files::read_dump;
 use crate::stores::import_each;
 use crate::{database, done, refused};
 
@@ -247,7 +248,7 @@ pub(crate) async fn upgraded_database(release: &str) -> String {
 /// Loads and upgrades a database, whose export must be the same before and after.
 pub(crate) async fn upgraded_dump(name: &str) -> String {
     let (store, export) = (database().await, format!("{name}.jsonl"));
-    execute(&store, &read(&format!("{name}.sql"))).await.unwrap();
+    execute(&store, &read_dump(name)).await.unwrap();
     assert_same_export(&store, &export);
     assert_eq!(run(&store, &["migrate"]).code, Some(0));
     assert_same_export(&store, &export);
@@ -448,8 +449,8 @@ async fn exports_import_into_each_store() {
 #[ignore = "needs PostgreSQL"]
 async fn an_installed_kit_keeps_its_rows_and_its_fence_when_the_ledger_beside_it_is_upgraded() {
     let url = database().await;
-    for dump in ["0.2.0/kits/postgres.sql", "0.8.0/postgres.sql"] {
-        execute(&url, &read(dump)).await.unwrap();
+    for dump in ["0.2.0/kits/postgres", "0.8.0/postgres"] {
+        execute(&url, &read_dump(dump)).await.unwrap();
     }
     assert_eq!(run(&url, &["migrate"]).code, Some(0));
     let checked = execute(&url, &read("0.2.0/kits/postgres-check.sql")).await;

@@ -13,6 +13,14 @@ pub(crate) fn read(name: &str) -> String {
     std::fs::read_to_string(path(name)).unwrap()
 }
 
+/// Unpacks a database dump of `tests/data`, such as `0.2.0/postgres`.
+pub(crate) fn read_dump(name: &str) -> String {
+    let file = path(&format!("tests/data/{name}.sql.gz"));
+    let output = Command::new("gzip").arg("-dc").arg(file).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
 /// The text of `schema.sql`.
 pub(crate) fn installer() -> String {
     let output = Command::new(path("../scripts/ledger-schema")).output().unwrap();

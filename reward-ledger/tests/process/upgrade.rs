@@ -11,6 +11,7 @@ use crate::database;
 use crate::period_report::assert_report_sums;
 use crate::program::{Serving, run};
 use crate::spellings::{claim, is_refused_for, pay};
+use crate::sql_files::read_dump;
 use crate::stores::on_each_store;
 
 fn fixture(name: &str) -> PathBuf {
@@ -21,8 +22,7 @@ fn fixture(name: &str) -> PathBuf {
 
 async fn old_database() -> String {
     let store = database().await;
-    let dump = std::fs::read_to_string(fixture("postgres.sql")).unwrap();
-    execute(&store, &dump).await.unwrap();
+    execute(&store, &read_dump("0.1.0/postgres")).await.unwrap();
     store
 }
 
@@ -237,10 +237,10 @@ async fn rows_that_a_running_old_process_writes_after_the_migration_are_covered(
 #[ignore = "needs PostgreSQL"]
 async fn a_database_at_migration_5_keeps_its_receipts_and_takes_claims_in_sql() {
     let store = database().await;
-    let read = |name| std::fs::read_to_string(fixture("../migration-5").join(name)).unwrap();
-    execute(&store, &read("postgres.sql")).await.unwrap();
+    execute(&store, &read_dump("migration-5/postgres")).await.unwrap();
     assert_eq!(run(&store, &["migrate"]).code, Some(0));
-    let (old, new) = (read("postgres.jsonl"), run(&store, &["export"]).stdout);
+    let old = std::fs::read_to_string(fixture("../migration-5/postgres.jsonl")).unwrap();
+    let new = run(&store, &["export"]).stdout;
     assert_eq!(
         Vec::from_iter(new.lines().skip(1)),
         Vec::from_iter(old.lines().skip(1))

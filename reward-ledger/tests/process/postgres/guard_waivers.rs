@@ -8,9 +8,9 @@ use super::shop::{GOLD, WALLET, shop};
 use super::transactions_page::blocks;
 use super::{PostgresServer, claim, empty_database, fails, run, sql};
 use crate::done;
+use crate::sql_files::read_dump;
 
 const SPENDING: &str = include_str!("../../../../docs/ledger/spending.md");
-const RELEASE_0_8: &str = include_str!("../../data/0.8.0/postgres.sql");
 const GUARD: &str = "SELECT ledger_guard_balance('wallet', 'balance')";
 const UNGUARD: &str = "SELECT ledger_guard_balance('wallet', 'balance', enabled => false)";
 const STATE: &str = "SELECT state FROM ledger_wallet_guard()";
@@ -111,7 +111,7 @@ async fn one_tenants_guard_does_not_count_for_another() {
 #[ignore = "needs PostgreSQL"]
 async fn an_upgraded_wallet_without_a_guard_keeps_paying_under_the_upgrades_waiver() {
     let (server, store) = (PostgresServer::shared().await, database().await);
-    sql(&store, RELEASE_0_8).await;
+    sql(&store, &read_dump("0.8.0/postgres")).await;
     sql(&store, UNGUARD).await;
     let name = empty_database(server).await;
     let copy = server.uri("postgres", &name);
@@ -147,7 +147,7 @@ async fn an_upgraded_wallet_without_a_guard_keeps_paying_under_the_upgrades_waiv
 #[ignore = "needs PostgreSQL"]
 async fn an_upgrade_names_the_call_that_makes_a_guard_refuse_deletions() {
     let store = database().await;
-    sql(&store, RELEASE_0_8).await;
+    sql(&store, &read_dump("0.8.0/postgres")).await;
     let upgrade = run(&store, "migrate");
     assert!(upgrade.stderr.contains("be deleted"), "{upgrade:#?}");
     assert_eq!(sql(&store, GRANT).await, ["applied"]);

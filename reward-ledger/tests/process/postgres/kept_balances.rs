@@ -7,11 +7,11 @@ use super::migration_locks::Transaction;
 use super::transactions_page::blocks;
 use super::{empty_database, run, sql, wait_for_value};
 use crate::done;
+use crate::sql_files::read_dump;
 
 const GUIDE: &str = include_str!("../../../../docs/ledger/postgres.md");
 const MAINTENANCE: &str = include_str!("../../../../docs/reference/ledger-postgres.md");
 const REFERENCE: &str = include_str!("../../../../docs/reference/ledger-sql.md");
-const RELEASE_0_7: &str = include_str!("../../data/0.7.0/kept-balances.sql");
 const KEEP: &str = "SELECT ledger.ledger_keep_balances()";
 const FILL: &str = "SELECT ledger.ledger_fill_wallet('wallet')";
 const WALLET: &str = "SELECT player || ' ' || balance FROM wallet WHERE balance <> 0";
@@ -189,7 +189,7 @@ async fn calls_of_0_7_that_wait_for_the_upgrade_change_each_balance_at_most_once
     let server = PostgresServer::shared().await;
     let name = empty_database(server).await;
     let (owner, worker) = (server.uri("postgres", &name), server.uri(&name, &name));
-    sql(&owner, RELEASE_0_7).await;
+    sql(&owner, &read_dump("0.7.0/kept-balances")).await;
     let role = format!(
         "CREATE ROLE {name} LOGIN; GRANT USAGE ON SCHEMA ledger TO {name};
          GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA ledger TO {name}"

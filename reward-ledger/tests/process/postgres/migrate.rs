@@ -5,13 +5,13 @@ use test_servers::sweep::sample;
 
 use super::{PostgresServer, Service, claim, empty_database, fails, run, sql};
 use crate::done;
-use crate::sql_files::{installer, read};
+use crate::sql_files::{installer, read_dump};
 
 /// A dump without privileges, as `pg_restore --no-acl` loads it.
-pub(super) const DUMP_0_2_0: &str = "tests/data/0.2.0/postgres.sql";
-pub(super) const DUMP_0_3_0: &str = "tests/data/0.3.0/postgres.sql";
-pub(super) const DUMP_0_4_0: &str = "tests/data/0.4.0/postgres.sql";
-pub(super) const DUMP_0_5_0: &str = "tests/data/0.5.0/postgres.sql";
+pub(super) const DUMP_0_2_0: &str = "0.2.0/postgres";
+pub(super) const DUMP_0_3_0: &str = "0.3.0/postgres";
+pub(super) const DUMP_0_4_0: &str = "0.4.0/postgres";
+pub(super) const DUMP_0_5_0: &str = "0.5.0/postgres";
 
 pub(super) fn sql_claim(player: u32) -> String {
     format!(r#"SELECT outcome FROM ledger_grant({player}, 'gift', '{{"gold": 5}}', 'lock:{player}', 7)"#)
@@ -44,7 +44,7 @@ async fn check_names_each_problem_and_changes_nothing() {
     let server = PostgresServer::shared().await;
     let owner = server.uri("postgres", &empty_database(server).await);
     assert_problem(&owner, "there is no ledger");
-    sql(&owner, &read(DUMP_0_2_0)).await;
+    sql(&owner, &read_dump(DUMP_0_2_0)).await;
     assert_problem(&owner, "migration 8");
     assert_eq!(
         sql(&owner, "SELECT max(version) FROM reward_migration").await,
@@ -113,7 +113,7 @@ async fn a_failed_migration_is_named_without_its_text() {
     // A new ledger is created in one step.
     fails_in("reward-ledger: migration 1 ");
     assert_problem(&owner, "there is no ledger");
-    sql(&owner, &read("tests/data/0.1.0/postgres.sql")).await;
+    sql(&owner, &read_dump("0.1.0/postgres")).await;
     fails_in("reward-ledger: migration 4 ");
 }
 
@@ -159,7 +159,7 @@ async fn migrate_also_revokes_what_default_privileges_granted_during_a_restore()
     let defaults =
         format!("CREATE ROLE {name} LOGIN; ALTER DEFAULT PRIVILEGES GRANT EXECUTE ON FUNCTIONS TO {name}");
     sql(&owner, &defaults).await;
-    sql(&owner, &read(DUMP_0_2_0)).await;
+    sql(&owner, &read_dump(DUMP_0_2_0)).await;
     assert_eq!(sql(&reader, &claim_of_0_2_0(101)).await, ["applied"]);
     assert_problem(&owner, "PUBLIC has EXECUTE");
     done(&run(&owner, "migrate"), "up to date");
@@ -173,7 +173,7 @@ async fn the_least_privileged_roles_of_0_2_0_need_no_new_grant() {
     let name = empty_database(server).await;
     let (game, reader) = (format!("{name}_game"), format!("{name}_reader"));
     let uri = |role: &str| server.uri(role, &name);
-    sql(&uri("postgres"), &read(DUMP_0_2_0)).await;
+    sql(&uri("postgres"), &read_dump(DUMP_0_2_0)).await;
     let grants = format!(
         "CREATE ROLE {name} LOGIN; CREATE ROLE {game} LOGIN; CREATE ROLE {reader} LOGIN; \
          GRANT SELECT ON ALL TABLES IN SCHEMA public TO {name}, {reader}; \

@@ -11,7 +11,7 @@ use super::{
     PostgresServer, command, configure, empty_database, own_server, run, sql, wait_for_value, wait_until,
 };
 use crate::done;
-use crate::sql_files::{installer, read};
+use crate::sql_files::{installer, read_dump};
 
 const SLEEPING: &str =
     "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'PgSleep'";
@@ -76,7 +76,7 @@ async fn migrate(owner: &str, schema: &str) {
 async fn an_open_claim_does_not_delay_the_migration_of_another_schema() {
     let server = PostgresServer::shared().await;
     let owner = server.uri("postgres", &empty_database(server).await);
-    sql(&owner, &read(DUMP_0_2_0)).await;
+    sql(&owner, &read_dump(DUMP_0_2_0)).await;
     let at_migration_7 = Transaction::begin(&owner, &claim_of_0_2_0(101));
     migrate(&owner, "second").await;
     drop(at_migration_7);
@@ -108,13 +108,13 @@ async fn claims_and_other_migrations_continue_while_an_upgrade_waits() {
     ];
     for (upgraded, statement) in sample(1, obstacles) {
         let owner = server.uri("postgres", &empty_database(server).await);
-        sql(&owner, &read(DUMP_0_2_0)).await;
+        sql(&owner, &read_dump(DUMP_0_2_0)).await;
         sql(
             &owner,
             "ALTER SCHEMA public RENAME TO neighbor; CREATE SCHEMA public",
         )
         .await;
-        sql(&owner, &read(DUMP_0_2_0)).await;
+        sql(&owner, &read_dump(DUMP_0_2_0)).await;
         let open = Transaction::begin(&owner, statement);
         let mut upgrade = command(&owner, &format!("migrate --schema {upgraded}"));
         let mut upgrade = upgrade
@@ -150,7 +150,11 @@ async fn claims_and_other_migrations_continue_while_an_upgrade_waits() {
 async fn an_upgrade_fails_if_the_open_claim_waits_for_its_transaction() {
     let server = PostgresServer::shared().await;
     let owner = server.uri("postgres", &empty_database(server).await);
-    sql(&owner, &format!("CREATE TABLE wallet (); {}", read(DUMP_0_2_0))).await;
+    sql(
+        &owner,
+        &format!("CREATE TABLE wallet (); {}", read_dump(DUMP_0_2_0)),
+    )
+    .await;
     let open = Transaction::begin(&owner, &claim_of_0_2_0(101));
     let upgrade = format!("SET statement_timeout = '30s'; LOCK wallet; {}", installer());
     let (result, ()) = tokio::join!(execute(&owner, &upgrade), async {
@@ -169,7 +173,7 @@ async fn an_upgrade_fails_if_the_open_claim_waits_for_its_transaction() {
 async fn an_upgrade_locks_no_guarded_table() {
     let server = PostgresServer::shared().await;
     let owner = server.uri("postgres", &empty_database(server).await);
-    sql(&owner, &read(DUMP_0_5_0)).await;
+    sql(&owner, &read_dump(DUMP_0_5_0)).await;
     sql(&owner, "ALTER TABLE wallet ADD email text UNIQUE").await;
     let workers = [(); 4].map(|()| Transaction::begin(&owner, "SELECT count(*) FROM wallet"));
     let upgrade = format!("SET statement_timeout = '60s'; {} SELECT 1", installer());
@@ -200,7 +204,7 @@ async fn an_upgrade_locks_no_guarded_table() {
 async fn an_upgrade_from_0_8_0_does_not_wait_for_a_transaction_that_has_read_a_claim() {
     let server = PostgresServer::shared().await;
     let owner = server.uri("postgres", &empty_database(server).await);
-    sql(&owner, &read("tests/data/0.8.0/postgres.sql")).await;
+    sql(&owner, &read_dump("0.8.0/postgres")).await;
     let reader = Transaction::begin(&owner, "SELECT status FROM ledger_get(44, 'credited')");
     migrate(&owner, "public").await;
     reader.send(&format!("{}; COMMIT", sql_claim(101)));
@@ -213,7 +217,7 @@ async fn an_upgrade_from_0_8_0_does_not_wait_for_a_transaction_that_has_read_a_c
 async fn a_call_that_waited_for_the_upgrade_succeeds() {
     let server = PostgresServer::shared().await;
     let owner = server.uri("postgres", &empty_database(server).await);
-    sql(&owner, &read("tests/data/0.9.0/postgres.sql")).await;
+    sql(&owner, &read_dump("0.9.0/postgres")).await;
     let purchase =
         r#"SELECT ledger_grant(102, 'pack', '{"gold": 500}', unfenced => true, source_key => 'pi_102')"#;
     sql(&owner, &format!("SELECT ledger_mark_restored(); {purchase}")).await;
@@ -270,7 +274,7 @@ mod timed {
     async fn an_upgrade_displaces_a_slow_autovacuum_without_blocking_claims() {
         let server = own_server().await;
         let owner = server.uri("postgres", "postgres");
-        sql(&owner, &read(DUMP_0_2_0)).await;
+        sql(&owner, &read_dump(DUMP_0_2_0)).await;
         // Migration 8 alters this table. Its vacuum would take minutes.
         let bloat = "ALTER TABLE reward_outbox_pruned SET (fillfactor = 10, \
                autovacuum_vacuum_cost_delay = 100, autovacuum_vacuum_cost_limit = 1); \

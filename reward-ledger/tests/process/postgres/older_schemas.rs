@@ -6,7 +6,7 @@ use test_servers::sweep::sample;
 use super::migrate::{DUMP_0_2_0, DUMP_0_3_0, DUMP_0_4_0};
 use super::{PostgresServer, claim, empty_database, fails, run, sql};
 use crate::done;
-use crate::sql_files::read;
+use crate::sql_files::read_dump;
 
 const VERSION: &str = "SELECT max(version) FROM reward_migration";
 
@@ -36,7 +36,7 @@ async fn reads_do_not_upgrade_a_ledger() {
     for (dump, version) in sample(1, [(DUMP_0_2_0, "7"), (DUMP_0_3_0, "9"), (DUMP_0_4_0, "12")]) {
         let name = empty_database(server).await;
         let (owner, reader) = (server.uri("postgres", &name), server.uri(&name, &name));
-        sql(&owner, &format!("CREATE ROLE {name} LOGIN; {}", read(dump))).await;
+        sql(&owner, &format!("CREATE ROLE {name} LOGIN; {}", read_dump(dump))).await;
         for (line, expected) in reads {
             done(&run(&owner, line), expected);
             assert_eq!(sql(&owner, VERSION).await, [version], "{line}");
@@ -53,7 +53,7 @@ async fn reads_do_not_upgrade_a_ledger() {
 async fn writers_refuse_an_older_ledger_until_it_is_migrated() {
     let server = PostgresServer::shared().await;
     let owner = server.uri("postgres", &empty_database(server).await);
-    sql(&owner, &read(DUMP_0_4_0)).await;
+    sql(&owner, &read_dump(DUMP_0_4_0)).await;
     let import = format!(
         "import --from {}/tests/data/0.4.0/postgres.jsonl",
         env!("CARGO_MANIFEST_DIR")
@@ -79,7 +79,7 @@ async fn writers_refuse_an_older_ledger_until_it_is_migrated() {
 async fn a_ledger_older_than_0_2_0_is_exported_once_it_is_migrated() {
     let server = PostgresServer::shared().await;
     let owner = server.uri("postgres", &empty_database(server).await);
-    sql(&owner, &read("tests/data/migration-5/postgres.sql")).await;
+    sql(&owner, &read_dump("migration-5/postgres")).await;
     fails(run(&owner, "export"), &["reward-ledger migrate"]);
     assert_eq!(sql(&owner, VERSION).await, ["5"]);
     done(&run(&owner, "migrate"), "up to date");

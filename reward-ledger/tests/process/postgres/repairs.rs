@@ -7,7 +7,7 @@ use super::migrate::{DUMP_0_2_0, DUMP_0_3_0, DUMP_0_5_0, assert_problem, sql_cla
 use super::restores::shell;
 use super::{claim, empty_database, fails, run, sql};
 use crate::done;
-use crate::sql_files::{installer, read};
+use crate::sql_files::{installer, read_dump};
 
 /// An application's objects, with names like the ledger's.
 const APPLICATION: &str = "CREATE TABLE reward_catalog (); \
@@ -25,7 +25,7 @@ async fn owned_ledger(server: &PostgresServer, dump: &str) -> (String, String) {
     let (owner, admin) = (server.uri(&name, &name), server.uri("postgres", &name));
     let role = format!("CREATE ROLE {name} LOGIN; GRANT CREATE ON SCHEMA public TO {name}");
     sql(&admin, &role).await;
-    sql(&owner, &read(dump)).await;
+    sql(&owner, &read_dump(dump)).await;
     sql(&admin, APPLICATION).await;
     (owner, admin)
 }
@@ -42,7 +42,7 @@ async fn assert_one_owner(owner: &str) {
 #[ignore = "needs PostgreSQL"]
 async fn an_upgrade_by_a_superuser_gives_new_objects_to_the_owner() {
     let server = PostgresServer::shared().await;
-    for dump in sample(1, ["tests/data/0.1.0/postgres.sql", DUMP_0_2_0]) {
+    for dump in sample(1, ["0.1.0/postgres", DUMP_0_2_0]) {
         let (owner, admin) = owned_ledger(server, dump).await;
         done(&run(&admin, "migrate"), "up to date");
         assert_one_owner(&owner).await;
@@ -87,10 +87,10 @@ async fn a_schema_only_copy_of_any_release_becomes_an_empty_ledger() {
         DUMP_0_5_0,
         DUMP_0_3_0,
         DUMP_0_2_0,
-        "tests/data/migration-5/postgres.sql",
-        "tests/data/0.1.0/postgres.sql",
+        "migration-5/postgres",
+        "0.1.0/postgres",
     ];
-    let releases = dumps.map(|dump| (dump, read(dump)));
+    let releases = dumps.map(|dump| (dump, read_dump(dump)));
     let install = format!(
         "SET reward.schema = public; {} SELECT ledger_use_outbox()",
         installer()
@@ -119,7 +119,7 @@ async fn a_schema_only_copy_of_any_release_becomes_an_empty_ledger() {
 async fn an_upgrade_names_the_call_that_extends_a_guard() {
     let server = PostgresServer::shared().await;
     let store = server.uri("postgres", &empty_database(server).await);
-    sql(&store, &read(DUMP_0_5_0)).await;
+    sql(&store, &read_dump(DUMP_0_5_0)).await;
     let generated_id = "SELECT ledger_guard_balance('wallet', 'balance', false);
         ALTER TABLE wallet DROP CONSTRAINT wallet_pkey, ADD id serial PRIMARY KEY, ADD UNIQUE (player, item);
         SELECT ledger_guard_balance('wallet', 'balance')";
@@ -148,7 +148,7 @@ async fn an_upgrade_names_the_call_that_extends_a_guard() {
 async fn a_partly_restored_ledger_is_not_taken_for_an_empty_one() {
     let server = PostgresServer::shared().await;
     for options in ["--exclude-table-data=reward_migration", "--section=pre-data"] {
-        let store = copy(server, &read(DUMP_0_3_0), options).await;
+        let store = copy(server, &read_dump(DUMP_0_3_0), options).await;
         fails(run(&store, "migrate"), &["partly restored"]);
         assert_eq!(sql(&store, "SELECT count(*) FROM reward_migration").await, ["0"]);
     }

@@ -11,6 +11,7 @@ use reward_ledger::{Claim, Clock, Ledger, PostgresStore, RewardEventId, UnixMill
 use super::{Service, claim, empty_database, own_server, run, sql, wait_for_value};
 use crate::done;
 use crate::outside::{Mood, Outside};
+use crate::sql_files::read_dump;
 
 const RUNBOOK: &str = include_str!("../../../../docs/ledger/backups.md");
 const OPEN: &str = "SELECT count(*) FROM reward_outbox WHERE due_ms IS NOT NULL";
@@ -196,7 +197,7 @@ async fn a_restore_under_a_running_service_is_detected() {
 async fn a_dump_of_the_third_release_is_detected() {
     let server = PostgresServer::shared().await;
     let store = server.uri("postgres", &empty_database(server).await);
-    sql(&store, include_str!("../../data/0.2.0/postgres.sql")).await;
+    sql(&store, &read_dump("0.2.0/postgres")).await;
     done(&run(&store, "migrate"), "up to date");
     let _service = publisher(&store, &Outside::start(Mood::Refuses));
     wait_for_value(&store, OPEN, "0").await;

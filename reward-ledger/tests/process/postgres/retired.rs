@@ -6,7 +6,7 @@ use super::restores::shell;
 use super::transactions_page::blocks;
 use super::{PostgresServer, empty_database, run, sql};
 use crate::done;
-use crate::sql_files::read;
+use crate::sql_files::read_dump;
 
 const PAGE: &str = include_str!("../../../../docs/operate/upgrading.md");
 const GUARD: &str = "SELECT ledger_guard_balance('wallet', 'balance')";
@@ -15,7 +15,7 @@ const MOVE: &str = "UPDATE wallet SET player = '49' WHERE player = '47'";
 async fn release_0_8() -> String {
     let server = PostgresServer::shared().await;
     let store = server.uri("postgres", &empty_database(server).await);
-    sql(&store, &read("tests/data/0.8.0/postgres.sql")).await;
+    sql(&store, &read_dump("0.8.0/postgres")).await;
     store
 }
 

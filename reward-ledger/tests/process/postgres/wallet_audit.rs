@@ -7,7 +7,7 @@ use super::migrate::DUMP_0_5_0;
 use super::shop::{ALLOW_SPENDS, GOLD, shop};
 use super::{PostgresServer, Service, apply_remedy, empty_database, fails, run, sql, wait_for_value};
 use crate::program::Exit;
-use crate::sql_files::read;
+use crate::sql_files::read_dump;
 use crate::{done, refused};
 
 const CLEAN: &str = "the wallet was checked";
@@ -261,7 +261,7 @@ async fn rows_that_a_policy_hides_are_an_error_and_no_difference() {
 async fn the_wallet_of_0_5_0_is_audited_without_an_upgrade() {
     let server = PostgresServer::shared().await;
     let store = server.uri("postgres", &empty_database(server).await);
-    sql(&store, &read(DUMP_0_5_0)).await;
+    sql(&store, &read_dump(DUMP_0_5_0)).await;
     let exit = audit(&store, "wallet");
     assert!(exit.stderr.contains("player 45 has 100"), "{exit:#?}");
     assert_eq!(
