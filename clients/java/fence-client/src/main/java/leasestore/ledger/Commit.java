@@ -41,6 +41,8 @@ final class Commit implements Transactions.CommitWatch {
     /** Unlike the pool's connection, it stays open after a commit that the server has refused. It is null until the commit may have been sent. */
     private Connection physical;
     private boolean isOwn;
+    /** Null unless a fence at the start of a framework's transaction has selected them, which saves a round trip. */
+    Facts earlyFacts;
     private Runnable removeLimit = () -> {};
 
     Commit(Database database, Connection connection, Lease lease) {
@@ -67,9 +69,11 @@ final class Commit implements Transactions.CommitWatch {
     @Override
     public void beforeSend() {
         try {
-            // A callback since prepareOwn can have caught the error of a statement.
-            if (!isOwn || Driver.transactionState(connection) != TransactionState.OPEN) {
+            // The application can have caught the error of a statement since the facts were selected.
+            if (Driver.transactionState(connection) != TransactionState.OPEN) {
                 prepare(selectFacts());
+            } else if (!isOwn) {
+                prepare(earlyFacts == null ? selectFacts() : earlyFacts);
             }
             physical = Objects.requireNonNullElse(Driver.connection(connection), connection);
             if (isOwn) {

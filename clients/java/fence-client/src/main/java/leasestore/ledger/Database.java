@@ -17,6 +17,8 @@ import org.slf4j.LoggerFactory;
 
 /** A ledger's database, and what the ledger has learned about it. */
 final class Database {
+    record Found(String searchPath, Schema schema) {}
+
     private static final Logger LOG = LoggerFactory.getLogger(Database.class);
     private static final Pattern SUPPORTED = Pattern.compile("postgres|enterprisedb", Pattern.CASE_INSENSITIVE);
     private static final String READ_COMMITTED = "SHOW transaction_isolation; SET TRANSACTION ISOLATION LEVEL READ COMMITTED";
@@ -44,7 +46,7 @@ final class Database {
     /** Null unless the user has opted in or out. */
     private final Boolean sharing;
     /** The ledger of each database and search path, because a data source can select either by tenant. */
-    private final Map<String, Schema> found = new ConcurrentHashMap<>();
+    private final Map<String, Found> found = new ConcurrentHashMap<>();
     /** The URL and schema of each ledger whose version has passed its check. */
     private final Set<String> checked = ConcurrentHashMap.newKeySet();
     private final AtomicBoolean overridesIsolation = new AtomicBoolean();
@@ -178,6 +180,12 @@ final class Database {
         return Optional.ofNullable(named == null && sharesStatements() ? sharedSchema : named);
     }
 
+    /** Returns the ledger that a search would find again, if all searches so far have had one search path in this connection's database. */
+    Optional<Found> onlyFound(Connection connection) throws SQLException {
+        Found only = found.size() == 1 ? found.values().iterator().next() : null;
+        return Optional.ofNullable(only != null && checked.contains(place(connection, only.schema)) && poolProblem().isEmpty() ? only : null);
+    }
+
     Schema latestSchema() {
         return latestSchema;
     }
@@ -217,21 +225,22 @@ final class Database {
     }
 
     private Schema find(Connection connection) throws SQLException {
-        String place = connection.getMetaData().getURL() + Jdbc.text(connection, "SELECT current_schemas(false)::text");
+        String searchPath = Jdbc.text(connection, "SELECT current_schemas(false)::text");
+        String place = connection.getMetaData().getURL() + searchPath;
         if (!found.containsKey(place)) {
             Schema.Search search = Schema.find(connection);
             if (!search.installed()) {
                 return search.schema();
             }
-            found.putIfAbsent(place, search.schema());
+            found.putIfAbsent(place, new Found(searchPath, search.schema()));
             if (search.warning() != null && !warnedOfOtherLedgers.getAndSet(true)) {
                 LOG.warn(search.warning());
             }
         }
         if (sharesStatements()) {
-            sharedSchema = found.get(place);
+            sharedSchema = found.get(place).schema;
         }
-        return found.get(place);
+        return found.get(place).schema;
     }
 
     /** An application's tests can replace its database with one that has no ledger. A failure is left to the next statement. */

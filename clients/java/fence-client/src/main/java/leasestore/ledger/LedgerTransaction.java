@@ -47,6 +47,8 @@ public final class LedgerTransaction {
     private Duration lockTimeout;
     /** Null unless the work has selected them with its last statement. */
     Commit.Facts commitFacts;
+    /** Null until the transaction is fenced. */
+    Commit.Facts fenceFacts;
     private boolean isCommittedByCaller;
     private volatile boolean ended;
 
@@ -348,12 +350,11 @@ public final class LedgerTransaction {
         if (lease == null || fenced) {
             return;
         }
-        String sql = "SELECT " + TAKEOVERS + " AS earlier, " + limited(fenceCalls(allowStale)) + ", " + TAKEOVERS + " AS total "
-            + "FROM (SELECT ?::text AS name, ?::bigint AS token, ?::boolean AS allow_stale) lease";
         try {
             for (String name : lease.names().stream().sorted().toList()) {
-                int takeovers = rows(sql, timeout, row -> row.getInt("total") - row.getInt("earlier"), name, lease.token(name), allowStale).get(0);
-                database.metrics.tookOver(takeovers);
+                if (!fenceWithoutSearch(name, allowStale, timeout)) {
+                    fence(checkedSchema(), null, name, allowStale, timeout);
+                }
             }
         } catch (SQLException error) {
             throw database.translate(error, lease);
@@ -361,9 +362,40 @@ public final class LedgerTransaction {
         fenced = true;
     }
 
+    /** A transaction's first statement saves the search for the ledger, if the search path is still the same. Returns whether it has fenced. */
+    private boolean fenceWithoutSearch(String name, boolean allowStale, Duration timeout) throws SQLException {
+        Database.Found only = Driver.transactionState(connection) == Driver.TransactionState.IDLE ? database.onlyFound(connection).orElse(null) : null;
+        try {
+            if (only != null && fence(only.schema(), only.searchPath(), name, allowStale, timeout)) {
+                schema = only.schema();
+                return true;
+            }
+        } catch (SQLException error) {
+            if (!(database.translate(error, lease) instanceof SchemaException)) {
+                throw error;
+            }
+            // Another tenant's role may be unable to use that schema. The transaction has nothing to lose yet.
+            connection.rollback();
+        }
+        return false;
+    }
+
+    /** Returns false, and does nothing, if a search path is given and the connection has another. */
+    private boolean fence(Schema ledger, String searchPath, String name, boolean allowStale, Duration timeout) throws SQLException {
+        String sql = "SELECT " + TAKEOVERS + " AS earlier, " + limited(fenceCalls(ledger, allowStale)) + ", " + TAKEOVERS + " AS total, "
+            + Commit.Facts.COLUMNS + " FROM (SELECT ?::text AS name, ?::bigint AS token, ?::boolean AS allow_stale) lease"
+            + " WHERE coalesce(current_schemas(false)::text = ?::text, true)";
+        List<Integer> takeovers = rows(sql, timeout, row -> {
+            fenceFacts = Commit.Facts.read(row);
+            return row.getInt("total") - row.getInt("earlier");
+        }, name, lease.token(name), allowStale, searchPath);
+        takeovers.forEach(database.metrics::tookOver);
+        return !takeovers.isEmpty();
+    }
+
     /** ledger_take_over ignores a short lock_timeout. ledger_fence obeys it, but neither marks the transaction nor accepts a stale token. */
-    private String fenceCalls(boolean allowStale) {
-        String prefix = checkedSchema().quoted() + ".";
+    private String fenceCalls(Schema ledger, boolean allowStale) {
+        String prefix = ledger.quoted() + ".";
         String wait = lockLimit == LockWait.Limit.FULL ? "" : ", wait => '0'";
         String takeOver = prefix + "ledger_take_over(name, token, allow_stale => allow_stale" + wait + ")";
         return lockLimit == LockWait.Limit.BRIEF && !allowStale ? prefix + "ledger_fence(name, token), " + takeOver : takeOver;

@@ -158,7 +158,8 @@ final class TransactionRun {
     /** Like {@link #attach}, for code that has not called the ledger. It learns of a takeover as of any other loss of its lease. */
     void attachByDefault(Transactions.Joined transaction) {
         try {
-            attach(transaction);
+            Commit.Facts facts = attach(transaction).fenceFacts;
+            commit.earlyFacts = facts;
         } catch (LedgerException error) {
             if ("25000".equals(error.sqlState())) {
                 throw new IllegalStateException("the ledger cannot fence a transaction above READ COMMITTED with " + lease
@@ -256,7 +257,8 @@ final class TransactionRun {
         if (error instanceof LedgerException) {
             return error;
         }
-        return SqlErrors.recognize(error, lease).map(RuntimeException.class::cast).orElse(error);
+        RuntimeException fallback = isLostReply ? new LedgerException("the connection was lost, and the transaction was rolled back", error.getCause()) : error;
+        return SqlErrors.recognize(error, lease).map(RuntimeException.class::cast).orElse(fallback);
     }
 
     /** "committed" is not taken as proof: after a failover, the id can belong to another transaction. */

@@ -113,7 +113,7 @@ abstract class ShopFixture {
     }
 
     final String schema = "test_" + UUID.randomUUID().toString().replace("-", "");
-    final String url = System.getenv("JDBC_URL") + "&currentSchema=" + schema;
+    final String url = databaseUrl() + "&currentSchema=" + schema;
     /** It takes no part in the application's transactions. */
     final JdbcTemplate jdbc = new JdbcTemplate(new DriverManagerDataSource(url));
     ConfigurableApplicationContext context;
@@ -147,6 +147,10 @@ abstract class ShopFixture {
     @AfterEach
     void noConnectionIsHeld() {
         assertEquals(0, context.getBean(HikariDataSource.class).getHikariPoolMXBean().getActiveConnections());
+    }
+
+    String databaseUrl() {
+        return System.getenv("JDBC_URL");
     }
 
     SpringApplicationBuilder application() {
