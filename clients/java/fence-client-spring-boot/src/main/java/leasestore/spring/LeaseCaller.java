@@ -93,8 +93,9 @@ public final class LeaseCaller implements Caller {
             return NONE;
         }
         if (isJoined() && !RUNNING.get().contains(CHECKOUT) && !precedesTransaction(lease, held)) {
-            throw new IllegalStateException(("take the lease %s outside the transaction %s, whose earlier reads can be stale. Remove"
-                + " @Transactional from the caller, or move the lease to it. If the caller reads nothing that the lease protects, %s")
+            throw new IllegalStateException(("take the lease %s outside the transaction %s, whose earlier reads can be stale. Move the"
+                + " lease to the method that begins that transaction, or begin it with ledger.transaction(names, work), which takes several"
+                + " leases first. Only if the caller reads nothing that the lease protects, %s")
                 .formatted(String.join(", ", lease.names()), transactionName(), EntityReads.WAIVER));
         }
         long since = held == null ? EntityReads.firstFence(lease) : held.since();

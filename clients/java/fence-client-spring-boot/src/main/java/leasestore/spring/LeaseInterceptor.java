@@ -120,7 +120,7 @@ final class LeaseInterceptor implements MethodInterceptor, SmartInitializingSing
             Transactions.checkBeforeCommit(own);
         } else if (running.caller.isSuspended()) {
             throw running.method.refuse("the ledger holds " + held.lease().name() + " for a suspended transaction, whose locks this method would"
-                + " wait for. Call it after that transaction, or without REQUIRES_NEW and NOT_SUPPORTED");
+                + " wait for. Call it after that transaction, or let it join that transaction, with the propagation REQUIRED");
         }
         Check check = running.caller.enter(held.lease(), held);
         try (check) {

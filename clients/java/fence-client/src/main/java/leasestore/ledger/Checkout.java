@@ -247,7 +247,7 @@ public final class Checkout {
         ledger.database().refuseBesideSpringTransaction();
         if (ledger.isInTransaction()) {
             throw new IllegalStateException("a payment cannot run inside a transaction, because its attempt must be committed before the charge; "
-                + "call it from code that is not @Transactional, and write the order row in the record callback");
+                + "call it after that transaction has committed, or move the transaction's writes into the record callback, which commits them together");
         }
     }
 }
