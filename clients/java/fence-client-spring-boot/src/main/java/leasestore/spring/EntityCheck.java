@@ -1,5 +1,6 @@
 package leasestore.spring;
 
+import java.util.function.BiFunction;
 import java.util.function.BiPredicate;
 import leasestore.client.Lease;
 import org.hibernate.Hibernate;
@@ -17,6 +18,7 @@ import org.hibernate.event.spi.EventType;
 import org.hibernate.event.spi.MergeContext;
 import org.hibernate.event.spi.MergeEvent;
 import org.hibernate.event.spi.MergeEventListener;
+import org.hibernate.event.spi.PostLoadEvent;
 import org.hibernate.event.spi.PreInsertEvent;
 import org.hibernate.integrator.spi.Integrator;
 import org.hibernate.persister.entity.EntityPersister;
@@ -29,14 +31,35 @@ import org.hibernate.service.spi.SessionFactoryServiceRegistry;
 public final class EntityCheck implements Integrator {
     private static final boolean NO_VETO = false;
 
-    /** Runs after Hibernate's own listener. The result is newly read, but has the values of the merged copy. */
+    /** Runs before Hibernate's own listener, which loads the rows that the session lacks. */
+    private static final class MergeStarts implements MergeEventListener {
+        @Override
+        public void onMerge(MergeEvent event) {
+            EntityReads.noteMerge();
+        }
+
+        /** A cascade is part of its parent's merge, which can have loaded its row. */
+        @Override
+        public void onMerge(MergeEvent event, MergeContext context) {}
+    }
+
+    /** Runs after Hibernate's own listener. The result has the values of the merged copy. */
     private static final class Merges implements MergeEventListener {
         @Override
         public void onMerge(MergeEvent event) {
             Object copy = event.getEntity();
             if (copy != null && EntityReads.missedLease(copy).isPresent() && copy != Hibernate.unproxy(event.getResult())) {
                 Object result = Hibernate.unproxy(event.getResult());
-                check(copy, result, (context, entry) -> isUnchecked(entry) && entry.isExistsInDatabase() && !EntityReads.wasInserted(result));
+                BiPredicate<PersistenceContext, EntityEntry> overwrites =
+                    (context, entry) -> isUnchecked(entry.getPersister()) && entry.isExistsInDatabase() && !EntityReads.wasInserted(result);
+                if (LoadedEntities.contains(copy)) {
+                    check(copy, result, overwrites, EntityCheck::refusal);
+                } else if (EntityReads.wasReadByMerge(result)) {
+                    check(copy, result, overwrites, EntityCheck::unreadRowRefusal);
+                } else {
+                    // The application has built the copy, as a mapper does, from the row that the session already had.
+                    check(result, result, overwrites, EntityCheck::refusal);
+                }
                 EntityReads.note(copy);
             }
         }
@@ -53,12 +76,13 @@ public final class EntityCheck implements Integrator {
     @Override
     public void integrate(Metadata metadata, BootstrapContext bootstrap, SessionFactoryImplementor factory) {
         EventListenerRegistry listeners = factory.getEventEngine().getListenerRegistry();
-        listeners.getEventListenerGroup(EventType.POST_LOAD).appendListener(event -> EntityReads.note(event.getEntity()));
+        listeners.getEventListenerGroup(EventType.POST_LOAD).appendListener(EntityCheck::noteLoad);
         listeners.getEventListenerGroup(EventType.PRE_INSERT).appendListener(EntityCheck::noteInsert);
         listeners.getEventListenerGroup(EventType.PRE_UPDATE).appendListener(event -> checkRow(event.getEntity()));
         listeners.getEventListenerGroup(EventType.PRE_DELETE).appendListener(event -> checkRow(event.getEntity()));
         listeners.getEventListenerGroup(EventType.PRE_COLLECTION_UPDATE).appendListener(EntityCheck::checkCollection);
         listeners.getEventListenerGroup(EventType.PRE_COLLECTION_REMOVE).appendListener(EntityCheck::checkCollection);
+        listeners.getEventListenerGroup(EventType.MERGE).prependListener(new MergeStarts());
         listeners.getEventListenerGroup(EventType.MERGE).appendListener(new Merges());
     }
 
@@ -67,7 +91,7 @@ public final class EntityCheck implements Integrator {
 
     /** No rival can update a row that this transaction has created or written. */
     static boolean canOverwrite(EntityEntry entry) {
-        return isUnchecked(entry) && entry.getLockMode() != LockMode.WRITE;
+        return isUnchecked(entry.getPersister()) && entry.getLockMode() != LockMode.WRITE;
     }
 
     static IllegalStateException refusal(EntityEntry entry, Lease lease) {
@@ -77,13 +101,34 @@ public final class EntityCheck implements Integrator {
             .formatted(entry.getEntityName(), String.join(", ", lease.names()), EntityReads.WAIVER));
     }
 
+    private static IllegalStateException unreadRowRefusal(EntityEntry entry, Lease lease) {
+        return new IllegalStateException(("a new object of type %s has the id of an existing row, which was not read under the lease %s in this"
+            + " transaction, so saving it could overwrite the previous holder's update. This happens if save or saveAll gets new objects with natural"
+            + " keys, as in a job's second run. Read the rows first, with findById or findAllById, in the transaction that saves them."
+            + " If the lease does not protect them, %s")
+            .formatted(entry.getEntityName(), String.join(", ", lease.names()), EntityReads.WAIVER));
+    }
+
+    private static void noteLoad(PostLoadEvent event) {
+        noteLoaded(event.getEntity(), event.getPersister());
+        EntityReads.note(event.getEntity());
+    }
+
+    /** The other types are never refused, so their queries are spared the cost. */
+    private static void noteLoaded(Object entity, EntityPersister type) {
+        if (isUnchecked(type)) {
+            LoadedEntities.add(entity);
+        }
+    }
+
     private static boolean noteInsert(PreInsertEvent event) {
+        noteLoaded(event.getEntity(), event.getPersister());
         EntityReads.noteInsert(event.getEntity());
         return NO_VETO;
     }
 
     private static boolean checkRow(Object entity) {
-        check(entity, entity, (context, entry) -> canOverwrite(entry));
+        check(entity, entity, (context, entry) -> canOverwrite(entry), EntityCheck::refusal);
         return NO_VETO;
     }
 
@@ -92,24 +137,24 @@ public final class EntityCheck implements Integrator {
         check(event.getAffectedOwnerOrNull(), event.getAffectedOwnerOrNull(), (context, owner) -> {
             CollectionEntry entry = context.getCollectionEntry(event.getCollection());
             return canOverwrite(owner) && entry != null && entry.getLoadedPersister() != null && !entry.getLoadedPersister().isInverse();
-        });
+        }, EntityCheck::refusal);
     }
 
     /** {@code source} has the values that are saved in the row of {@code managed}. */
-    private static void check(Object source, Object managed, BiPredicate<PersistenceContext, EntityEntry> overwrites) {
+    private static void check(Object source, Object managed, BiPredicate<PersistenceContext, EntityEntry> overwrites,
+                              BiFunction<EntityEntry, Lease, IllegalStateException> refusal) {
         EntityReads.missedLease(source).ifPresent(lease -> {
             for (SessionImplementor session : PersistenceContexts.sessions()) {
                 EntityEntry entry = session.getPersistenceContextInternal().getEntry(managed);
                 if (entry != null && overwrites.test(session.getPersistenceContextInternal(), entry)) {
-                    throw refusal(entry, lease);
+                    throw refusal.apply(entry, lease);
                 }
             }
         });
     }
 
     /** Hibernate itself detects a rival's update of a versioned row. */
-    private static boolean isUnchecked(EntityEntry entry) {
-        EntityPersister type = entry.getPersister();
+    private static boolean isUnchecked(EntityPersister type) {
         return type.isMutable() && !type.isVersioned() && !type.optimisticLockStyle().isAllOrDirty();
     }
 }

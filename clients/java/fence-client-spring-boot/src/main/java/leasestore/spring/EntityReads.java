@@ -1,7 +1,6 @@
 package leasestore.spring;
 
 import java.lang.ref.ReferenceQueue;
-import java.lang.ref.WeakReference;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.Optional;
@@ -15,26 +14,6 @@ final class EntityReads {
     static final String WAIVER = "set allowEarlierReads on @WithLease, or call ledger.allowEarlierReads()";
     private static final ThreadLocal<EntityReads> OF_THREAD = ThreadLocal.withInitial(EntityReads::new);
 
-    /** Two copies of a row can be equal, and a job can read more entities than fit in memory. */
-    private static final class Identity extends WeakReference<Object> {
-        private final int hash;
-
-        Identity(Object entity, ReferenceQueue<Object> queue) {
-            super(entity, queue);
-            hash = System.identityHashCode(entity);
-        }
-
-        @Override
-        public int hashCode() {
-            return hash;
-        }
-
-        @Override
-        public boolean equals(Object other) {
-            return other == this || other instanceof Identity identity && get() != null && identity.refersTo(get());
-        }
-    }
-
     private record Read(long time, boolean isInsert) {}
 
     private static final Read UNKNOWN = new Read(Long.MIN_VALUE, false);
@@ -44,6 +23,7 @@ final class EntityReads {
     /** The leases that the application has acquired itself. Each counts from its first fence. */
     private final Map<Lease, Long> fencedAt = new HashMap<>();
     private final TreeMap<Long, Lease> watched = new TreeMap<>();
+    private long mergeBeganAt;
 
     static long firstFence(Lease lease) {
         EntityReads reads = OF_THREAD.get();
@@ -68,6 +48,16 @@ final class EntityReads {
 
     static void noteInsert(Object entity) {
         OF_THREAD.get().add(entity, true);
+    }
+
+    static void noteMerge() {
+        OF_THREAD.get().mergeBeganAt = System.nanoTime();
+    }
+
+    /** Returns whether the thread's latest merge has read the entity itself, so that the application cannot have seen its values. */
+    static boolean wasReadByMerge(Object entity) {
+        EntityReads reads = OF_THREAD.get();
+        return reads.find(entity).time >= reads.mergeBeganAt;
     }
 
     /** Returns whether the thread has created its row under the latest watched lease. */
