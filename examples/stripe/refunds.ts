@@ -40,12 +40,16 @@ async function affectedIntent(stripe: Stripe, event: Stripe.Event): Promise<Stri
     return intent.metadata.attemptId && intent.status === "succeeded" ? intent : null;
 }
 
-/** Stripe prevents a dispute either by blocking it, or by a resolution, which refunds the buyer. */
-function returnsMoney({ status, payment_method_details: details }: Stripe.Dispute): boolean {
-    return status === "lost" || (status === "prevented" && details?.card?.case_type === "resolution");
+/**
+ * Stripe takes the money when a dispute opens, and returns it if the shop wins. An inquiry, whose status starts with `warning_`,
+ * takes none. Stripe prevents a dispute either by blocking it, or by a resolution, which refunds the buyer.
+ */
+function takesMoney({ status, payment_method_details: details }: Stripe.Dispute): boolean {
+    if (status === "prevented") return details?.card?.case_type === "resolution";
+    return status === "needs_response" || status === "under_review" || status === "lost";
 }
 
-/** What refunds and disputes have returned to the buyer by now. */
+/** What refunds and disputes have taken from the shop by now. */
 async function refundedOf(stripe: Stripe, intent: Stripe.PaymentIntent): Promise<Refunded> {
     const { id: payment_intent, amount_received: price, currency } = intent;
     let refunded = 0;
@@ -54,7 +58,7 @@ async function refundedOf(stripe: Stripe, intent: Stripe.PaymentIntent): Promise
     }
     for await (const dispute of stripe.disputes.list({ payment_intent })) {
         // An amount in another currency is no share of the price.
-        if (returnsMoney(dispute)) refunded += dispute.currency === currency ? dispute.amount : price;
+        if (takesMoney(dispute)) refunded += dispute.currency === currency ? dispute.amount : price;
     }
     return { refunded: Math.min(refunded, price), price };
 }

@@ -155,11 +155,17 @@ export class StripeMock {
     }
 
     /** By default, the whole amount is disputed. */
-    dispute({ id: payment_intent, amount, currency }: Intent, status: string, fields: DisputeFields = {}): void {
+    dispute({ id: payment_intent, amount, currency }: Intent, status: string, fields: DisputeFields = {}): Return {
         const dispute = { id: `du_${this.#disputes.length}`, payment_intent, status, amount, currency, ...fields };
         this.#disputes.push(dispute);
         const isClosed = ["lost", "warning_closed", "won"].includes(status);
         this.#emit(isClosed ? "charge.dispute.closed" : "charge.dispute.created", dispute);
+        return dispute;
+    }
+
+    closeDispute(dispute: Return, status: "lost" | "won"): void {
+        dispute.status = status;
+        this.#emit("charge.dispute.closed", dispute);
     }
 
     #refunded({ id }: Intent): number {

@@ -57,7 +57,10 @@ withPurchase("the refund of a deleted order fails", async (sale, intent) => {
 
 const prevention = (type: string): DisputeFields => ({ payment_method_details: { card: { case_type: type } } });
 const DISPUTES: [status: string, fields: DisputeFields, gold: number][] = [
-    ["needs_response", {}, 500],
+    ["needs_response", {}, 0],
+    ["under_review", { amount: 1470 }, 350],
+    ["warning_needs_response", {}, 500],
+    ["warning_under_review", {}, 500],
     ["won", {}, 500],
     ["warning_closed", {}, 500],
     ["lost", {}, 0],
