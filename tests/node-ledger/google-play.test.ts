@@ -1,34 +1,13 @@
-// Follows the manual's rows for Google Play, with records that have the fields of its API.
+// Follows the manual's rows for Google Play.
 
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
 import { test } from "node:test";
 
 import { newId, open } from "./fixture.js";
 import { createGame, goldOf } from "./game.js";
-
-/** What a purchase and its entry in the Voided Purchases API both have. */
-type Order = Partial<Record<string, string>>;
+import { newToken, purchaseOf, takeBack } from "./google-play.js";
 
 const game = await createGame();
-const rows = readFileSync("rewards.md", "utf8").split("\n");
-
-/** The source key is the first field that the row names. */
-function sourceKeyOf(kind: string, order: Order): string {
-    const row = rows.find((line) => line.startsWith(`| Google Play, ${kind} |`));
-    const id = order[/`(\w+)`/.exec(row ?? "")?.[1] ?? ""];
-    assert(id, `the manual names no key that ${JSON.stringify(order)} has`);
-    return `google:${id}`;
-}
-
-function purchaseOf(player: string, kind: string, order: Order) {
-    const sourceKey = sourceKeyOf(kind, order);
-    return { player, event: `purchase:${sourceKey}`, sourceKey, items: { gold: 500 } };
-}
-
-function newToken(): string {
-    return `${newId()}.AO-J1O${"w9_Zk-".repeat(25)}A`;
-}
 
 test("each renewal of a subscription pays once, and a chargeback takes only its own", async (t) => {
     const [ledger, player, purchaseToken] = [open(t, game.url), newId(), newToken()];
@@ -38,20 +17,25 @@ test("each renewal of a subscription pays once, and a chargeback takes only its 
 
     // The job sees an entry on each of 30 days.
     for (let day = 0; day < 2; day++) {
-        await ledger.voidSource({ sourceKey: sourceKeyOf("subscription", orders[1]), reason: "chargeback" });
+        await takeBack(ledger, orders[1]);
         assert.equal(await goldOf(game, player), 1000);
     }
+    await ledger.grant(purchaseOf(player, "subscription", { purchaseToken, orderId: "GPA.3301-1234-5678-90123..2" }));
+    assert.equal(await goldOf(game, player), 1500);
 });
 
-test("a one-time purchase needs no order id, and is taken back once although both lists have it", async (t) => {
+test("a one-time purchase is taken back under its order id or its token, and pays once if its key changes", async (t) => {
     const [ledger, player] = [open(t, game.url), newId()];
     const promotion = { purchaseToken: newToken() };
-    const order = { purchaseToken: newToken(), orderId: "GPA.3302-1234-5678-90123" };
-    for (const bought of [promotion, order]) await ledger.grant(purchaseOf(player, "one-time", bought));
-    assert.equal(await goldOf(game, player), 1000);
-
-    for (const kind of ["one-time", "subscription"]) {
-        await ledger.voidSource({ sourceKey: sourceKeyOf(kind, order), reason: "chargeback" });
-        assert.equal(await goldOf(game, player), 500);
+    const [order, older] = [1, 2].map((number) => ({ purchaseToken: newToken(), orderId: `GPA.3302-1234-5678-9012${number}` }));
+    for (const bought of [promotion, order, { purchaseToken: older.purchaseToken }]) {
+        await ledger.grant(purchaseOf(player, "one-time", bought));
     }
+    await assert.rejects(ledger.grant(purchaseOf(player, "one-time", older)), { name: "ConflictError" });
+
+    for (const [place, voided] of [promotion, order, older].entries()) {
+        assert.equal(await goldOf(game, player), 1500 - 500 * place);
+        await takeBack(ledger, voided);
+    }
+    assert.equal(await goldOf(game, player), 0);
 });
