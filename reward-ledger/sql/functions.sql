@@ -2791,13 +2791,14 @@ END
 $$;
 
 CREATE OR REPLACE FUNCTION ledger_record_paid(player text, event text, items jsonb DEFAULT NULL,
-    cost jsonb DEFAULT NULL, source_key text DEFAULT NULL, OUT outcome text, OUT claim_id ledger_number)
+    cost jsonb DEFAULT NULL, source_key text DEFAULT NULL, adopted boolean DEFAULT false,
+    OUT outcome text, OUT claim_id ledger_number)
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
     limited boolean := reward_limit_lock_waits();
     request jsonb := jsonb_build_object('player', player, 'event', event, 'items', items, 'source_key', source_key,
-        'unfenced', true, 'allow_random_look', true);
+        'unfenced', true, 'allow_random_look', true, 'metadata', CASE WHEN adopted THEN '{"ledger.adopted": "true"}'::jsonb END);
     granted record;
 BEGIN
     IF cost IS NOT NULL THEN
@@ -2816,13 +2817,14 @@ END
 $$;
 
 CREATE OR REPLACE FUNCTION ledger_record_paid(player bigint, event text, items jsonb DEFAULT NULL,
-    cost jsonb DEFAULT NULL, source_key text DEFAULT NULL, OUT outcome text, OUT claim_id ledger_number)
+    cost jsonb DEFAULT NULL, source_key text DEFAULT NULL, adopted boolean DEFAULT false,
+    OUT outcome text, OUT claim_id ledger_number)
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
     limited boolean := reward_limit_lock_waits();
     request jsonb := jsonb_build_object('player', player, 'event', event, 'items', items, 'source_key', source_key,
-        'unfenced', true, 'allow_random_look', true);
+        'unfenced', true, 'allow_random_look', true, 'metadata', CASE WHEN adopted THEN '{"ledger.adopted": "true"}'::jsonb END);
     granted record;
 BEGIN
     IF cost IS NOT NULL THEN
@@ -2841,13 +2843,14 @@ END
 $$;
 
 CREATE OR REPLACE FUNCTION ledger_record_paid(player uuid, event text, items jsonb DEFAULT NULL,
-    cost jsonb DEFAULT NULL, source_key text DEFAULT NULL, OUT outcome text, OUT claim_id ledger_number)
+    cost jsonb DEFAULT NULL, source_key text DEFAULT NULL, adopted boolean DEFAULT false,
+    OUT outcome text, OUT claim_id ledger_number)
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
     limited boolean := reward_limit_lock_waits();
     request jsonb := jsonb_build_object('player', player, 'event', event, 'items', items, 'source_key', source_key,
-        'unfenced', true, 'allow_random_look', true);
+        'unfenced', true, 'allow_random_look', true, 'metadata', CASE WHEN adopted THEN '{"ledger.adopted": "true"}'::jsonb END);
     granted record;
 BEGIN
     IF cost IS NOT NULL THEN

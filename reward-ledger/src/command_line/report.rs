@@ -5,13 +5,13 @@ use serde_json::{Value, json};
 
 use super::backend::{Backend, claim_page, get, remote};
 use super::grid::{GridArgs, Heading};
-use super::output::{list, say_progress, text};
+use super::output::{counted, list, say_progress, text};
 use super::period::PeriodArgs;
 use super::{Common, Ended, Failure, Intent};
 use crate::json;
 use crate::ledger::{Moment, ReportQuery};
 use crate::store::{Cursor, Records};
-use crate::types::Period;
+use crate::types::{InvalidField, Period, check_source_key};
 
 const CHANGES: [&str; 6] = [
     "grants",
@@ -35,6 +35,13 @@ pub(super) struct ReportArgs {
     /// Add opening and closing totals, which reads all earlier entries
     #[arg(long)]
     totals: bool,
+    /// Count only the entries whose source key starts with this, such as apple:
+    #[arg(long, value_name = "TEXT", value_parser = key_start)]
+    key_start: Option<String>,
+}
+
+pub(super) fn key_start(text: &str) -> Result<String, InvalidField> {
+    check_source_key(text).map(|()| text.to_owned())
 }
 
 pub(super) async fn report(args: ReportArgs, common: &Common) -> Result<Ended, Failure> {
@@ -44,6 +51,7 @@ pub(super) async fn report(args: ReportArgs, common: &Common) -> Result<Ended, F
         days: args.by_day.then(|| zone.days(period)).transpose()?,
         zone,
         has_totals: args.totals,
+        key_start: args.key_start,
     };
     let report = common.open(Intent::Read).await?.report(&query).await?;
 
@@ -53,6 +61,7 @@ pub(super) async fn report(args: ReportArgs, common: &Common) -> Result<Ended, F
         sums.insert(0, "opening");
         sums.push("closing");
     }
+    sums.push("adopted");
     let headings = Vec::from_iter(names.iter().chain(&sums).map(|name| match *name {
         "item" => Heading::Text(name),
         _ => Heading::Number(name),
@@ -61,9 +70,15 @@ pub(super) async fn report(args: ReportArgs, common: &Common) -> Result<Ended, F
         |row: &Value| Vec::from_iter(names.iter().chain(&sums).map(|field| text(row, field).to_owned()));
     if !common.json {
         say_progress(&format!(
-            "from {} until {}",
+            "from {} until {}: {}, {}",
             text(&report, "from"),
-            text(&report, "to")
+            text(&report, "to"),
+            counted(text(&report, "purchase_count"), "purchase", "purchases"),
+            counted(
+                text(&report, "refunded_count"),
+                "refunded purchase",
+                "refunded purchases"
+            ),
         ));
     }
     let mut grid = args.grid.start(common, &headings);
@@ -83,6 +98,7 @@ impl Backend {
             "zone": query.zone.to_string(),
             "by_day": query.days.is_some().to_string(),
             "totals": query.has_totals.to_string(),
+            "key_start": query.key_start,
         });
         Ok(get(remote, "report", &query).await??.into_value())
     }

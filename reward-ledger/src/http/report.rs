@@ -34,6 +34,9 @@ struct ReportParams {
     /// Add opening and closing totals, which reads all earlier entries
     #[param(value_type = Option<bool>)]
     totals: Option<Flag>,
+    /// Count only the entries whose source key starts with this
+    #[param(inline)]
+    key_start: Option<json::SourceKey>,
 }
 
 impl ReportParams {
@@ -49,6 +52,7 @@ impl ReportParams {
             zone,
             days: days.transpose().map_err(bad("by_day"))?,
             has_totals: self.totals == Some(Flag::True),
+            key_start: self.key_start.map(|it| it.0),
         })
     }
 }
@@ -66,8 +70,8 @@ pub(super) async fn report(state: State, Params(params): Params) -> Reply {
         );
         return Err(problem.with(json!({ "may_have_applied": false })));
     };
-    let rows = state.ledger.report(&query, turn.ok()).await?;
-    ok(json::Report::from((&query, rows)))
+    let report = state.ledger.report(&query, turn.ok()).await?;
+    ok(json::Report::from((&query, report)))
 }
 
 #[derive(Deserialize, IntoParams)]

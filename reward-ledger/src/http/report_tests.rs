@@ -1,6 +1,6 @@
 //! Compares reports with a plain sum of the players' histories, after random calls.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -19,13 +19,14 @@ use crate::{
 
 const PLAYERS: [&str; 3] = ["42", "-7", "5f0c4a7e-8a44-4c0e-9a53-0d8f5c9b2a11"];
 const ITEMS: [&str; 3] = ["gold", "gems", "검"];
-const COLUMNS: [&str; 6] = [
+const COLUMNS: [&str; 7] = [
     "grants",
     "purchases",
     "spends",
     "exchanges",
     "refunds",
     "reversals",
+    "adopted",
 ];
 const HOUR: u64 = 3_600_000;
 /// 2020-12-01T00:00Z.
@@ -88,6 +89,7 @@ impl Game {
         let bundle = [(item, amount), (other, 7)];
         let [gift, buy, shop] = ["gift", "buy", "shop"].map(|kind| format!("{kind}:{number}"));
         let fence = Fence::new(LeaseName::new("lock:검").unwrap(), FenceToken::new(1).unwrap());
+        let mark = if is_adopted(&gift) { "true" } else { "" };
         match self.below(12) {
             0 => rewards
                 .grant(player, format!("일일:{}", self.calls), [(other, amount)])
@@ -96,21 +98,28 @@ impl Game {
             1 | 2 => rewards
                 .grant(player, gift, bundle)
                 .metadata("for", "")
+                .metadata("ledger.adopted", mark)
                 .await
                 .map(drop),
             3 | 4 => rewards
                 .grant(player, &buy, bundle)
                 .source_key(&buy)
+                .metadata("ledger.adopted", mark)
                 .fence(fence)
                 .await
                 .map(drop),
             5 => {
-                let grant = rewards.grant(player, format!("buy-월:{}", self.calls), [(other, amount)]);
+                let grant = rewards.grant(
+                    player,
+                    format!("buy-월:{number}:{}", self.calls),
+                    [(other, amount)],
+                );
                 grant.shared_source_key(format!("pass-{number}")).await.map(drop)
             }
             6 => rewards
                 .spend(player, shop, [(item, 9)])
                 .items([(other, 2)])
+                .metadata("ledger.adopted", mark)
                 .await
                 .map(drop),
             7 | 8 => rewards.refund_part(buy, amount, 1_000, "refund").await.map(drop),
@@ -133,8 +142,24 @@ async fn entries(ledger: &Ledger) -> Vec<HistoryEntry> {
     entries
 }
 
+fn is_adopted(event: &str) -> bool {
+    matches!(
+        event.split_once(':'),
+        Some(("gift" | "buy" | "shop", "2" | "6" | "10"))
+    )
+}
+
+fn source_key(entry: &HistoryEntry) -> Option<String> {
+    match *Vec::from_iter(entry.event.split(':')) {
+        ["buy", _] => Some(entry.event.clone()),
+        ["buy-월", number, _] => Some(format!("pass-{number}")),
+        _ => None,
+    }
+}
+
 fn column(entry: &HistoryEntry) -> &'static str {
     match (entry.kind, entry.event.starts_with("buy")) {
+        (EntryKind::Grant | EntryKind::Spend, _) if is_adopted(&entry.event) => "adopted",
         (EntryKind::Grant, false) => "grants",
         (EntryKind::Grant, true) => "purchases",
         (EntryKind::Spend, _) if entry.amount < 0 => "spends",
@@ -205,6 +230,33 @@ async fn compare(ledger: &Ledger) {
         assert_eq!(changed(found), changed(days), "{zone}");
     }
     compare_purchases(&service, &entries).await;
+    for start in ["b", "buy:1", "pass-", "none"] {
+        compare_keys(&service, &entries, start).await;
+    }
+}
+
+async fn compare_keys(service: &Running, entries: &[HistoryEntry], start: &str) {
+    let (from, to) = (START + 24 * HOUR, START + 96 * HOUR);
+    let mut entries = entries.to_vec();
+    entries.retain(|entry| source_key(entry).is_some_and(|key| key.starts_with(start)));
+    entries.sort_by_key(|entry| entry.id);
+    let (mut keys, mut granted, mut refunded) = (BTreeSet::new(), 0, BTreeSet::new());
+    for entry in &entries {
+        let is_first = keys.insert(source_key(entry));
+        if (from..to).contains(&entry.recorded_at.get()) {
+            granted += u64::from(is_first && column(entry) == "purchases");
+            refunded.extend(source_key(entry).filter(|_| column(entry) == "refunds"));
+        }
+    }
+    let query = format!("from=2020-12-02&to=2020-12-04&totals=true&key_start={start}");
+    let expected = ["gems", "gold", "검"].map(|item| plain_row(&entries, item, from, to));
+    assert_eq!(changed(rows(service, &query).await), changed(expected), "{start}");
+    let (_, report) = service.get(&format!("/v1/report?{query}")).await;
+    assert_eq!(
+        [&report["purchase_count"], &report["refunded_count"]],
+        [&json!(granted.to_string()), &json!(refunded.len().to_string())],
+        "{start}"
+    );
 }
 
 async fn compare_purchases(service: &Running, entries: &[HistoryEntry]) {
@@ -291,6 +343,7 @@ async fn an_invalid_period_names_its_parameter() {
         ("from=2026-12&to=2026-11", "to"),
         ("from=2026-12&to=2026-12&zone=KST", "zone"),
         ("from=2020-01&to=2026-12&by_day=true", "by_day"),
+        ("from=2026-12&to=2026-12&key_start=a%02", "key_start"),
     ] {
         let (status, problem) = service.get(&format!("/v1/report?{query}")).await;
         assert_eq!((status, problem["field"].as_str()), (400, Some(field)), "{query}");

@@ -1,17 +1,22 @@
 //! The report of a period. The doc comments are published in the OpenAPI description.
 
+use super::Count;
 use super::objects::objects;
 use crate::ledger::{self, ReportQuery};
 
 objects! {
-    struct Report from (query, rows): (&ReportQuery, Vec<ledger::ReportRow>) {
+    struct Report from (query, report): (&ReportQuery, ledger::Report) {
         /// The start of the period, in ISO 8601
         from: String = query.zone.format(query.period.from),
         /// The first moment after the period, in ISO 8601
         to: String = query.zone.format(query.period.end()),
         zone: String = query.zone.to_string(),
+        /// The source keys that were first granted in the period, without the adopted ones
+        purchase_count: Count = Count(report.purchases.granted),
+        /// The source keys that had a partial refund or a reversal in the period
+        refunded_count: Count = Count(report.purchases.refunded),
         /// By day, and then by item
-        rows: Vec<ReportRow> = rows.into_iter().map(ReportRow::from).collect(),
+        rows: Vec<ReportRow> = report.rows.into_iter().map(ReportRow::from).collect(),
     }
 
     /// Sums are decimal strings, and may exceed 64 bits. What the players lost is negative
@@ -33,7 +38,9 @@ objects! {
         refunds: String = row.changes.refunds.to_string(),
         /// Reversals of other grants, and of spends
         reversals: String = row.changes.reversals.to_string(),
-        /// The opening total plus the six sums; only with totals
+        /// Grants and spends that were recorded as adopted, which the other sums leave out
+        adopted: String = row.changes.adopted.to_string(),
+        /// The opening total plus the seven sums; only with totals
         closing?: String = row.opening.map(|opening| (opening + row.changes.net()).to_string()),
     }
 }

@@ -29,7 +29,7 @@ use self::config::LedgerConfig;
 #[cfg(feature = "service")]
 pub(crate) use self::purchase_chain::Purchase;
 #[cfg(feature = "service")]
-pub(crate) use self::report::{Moment, ReportQuery, ReportRow};
+pub(crate) use self::report::{Moment, Report, ReportQuery, ReportRow};
 pub(crate) use self::reversals::{CountedReversals, Reversals, Selected};
 pub use self::search::ClaimFilter;
 use self::settings::all_typed;

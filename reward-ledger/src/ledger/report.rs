@@ -8,7 +8,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::Ledger;
 use crate::error::StoreError;
 use crate::limits::QUERY_ROWS_MAX;
-use crate::store::{Changes, Cursor, Query, Records, Sums};
+use crate::store::{Changes, Cursor, PurchaseCounts, Query, Records, Sums};
 use crate::types::{Day, Period, Zone};
 
 /// The claims that one call examines for purchases, which bounds its time.
@@ -22,6 +22,15 @@ pub(crate) struct ReportQuery {
     pub(crate) days: Option<Vec<Day>>,
     /// Whether to read all earlier entries too, for opening and closing totals.
     pub(crate) has_totals: bool,
+    /// Only entries whose source key starts with this count.
+    pub(crate) key_start: Option<String>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Report {
+    /// By day and item.
+    pub(crate) rows: Vec<ReportRow>,
+    pub(crate) purchases: PurchaseCounts,
 }
 
 /// The changes of one item, in the whole period or on one day.
@@ -43,12 +52,12 @@ pub(crate) enum Moment {
 }
 
 impl Ledger {
-    /// Returns the rows by day and item. The `turn` is released when the store stops reading.
+    /// The `turn` is released when the store stops reading.
     pub(crate) async fn report(
         &self,
         query: &ReportQuery,
         turn: Option<OwnedSemaphorePermit>,
-    ) -> Result<Vec<ReportRow>, StoreError> {
+    ) -> Result<Report, StoreError> {
         let days = match &query.days {
             Some(days) => Vec::from_iter(days.iter().copied().map(Some)),
             None => vec![None],
@@ -57,8 +66,11 @@ impl Ledger {
             .iter()
             .map(|day| day.map_or(query.period.from, |day| day.start));
         let earlier = query.has_totals.then_some(Period::ALL.from);
-        let sums = Sums::new(earlier.into_iter().chain(starts).collect(), query.period.to, turn);
-        let mut spans = self.store.sum(sums).await?.into_spans();
+        let starts = earlier.into_iter().chain(starts).collect();
+        let sums = Sums::new(starts, query.period, query.key_start.clone(), turn);
+        let sums = self.store.sum(sums).await?;
+        let purchases = sums.purchase_counts();
+        let mut spans = sums.into_spans();
 
         let mut totals = BTreeMap::new();
         if query.has_totals {
@@ -84,7 +96,7 @@ impl Ledger {
                 *total += changes.net();
             }
         }
-        Ok(rows)
+        Ok(Report { rows, purchases })
     }
 
     /// Returns a page of the claims with a source key, including partial refunds, that were recorded or reversed in a period.

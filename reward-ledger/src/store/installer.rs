@@ -51,6 +51,8 @@ pub(crate) const MIGRATIONS: &[Migration] = &[
     migration!(28, "retired functions", "0028_retired_functions.sql"),
     migration!(29, "functions", "0029_functions.sql"),
     migration!(30, "functions", "0030_functions.sql"),
+    migration!(31, "retired functions", "0031_retired_functions.sql"),
+    migration!(32, "functions", "0032_functions.sql"),
 ];
 
 pub(crate) const FUNCTIONS: &str = include_str!("../../sql/functions.sql");

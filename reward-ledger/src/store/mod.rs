@@ -82,7 +82,7 @@ pub use self::requests::{
 };
 pub(crate) use self::requests::{ArchivePage, Archived, ImportStart, ImportState, Pruned};
 pub(crate) use self::rules::bundle_events;
-pub(crate) use self::sums::{Changes, Sums};
+pub(crate) use self::sums::{Changes, PurchaseCounts, Sums};
 pub(crate) use self::totals::ItemTotal;
 use crate::core::{
     BatchOutcome, ClaimOutcome, PaymentOutcome, PaymentReport, ReportOutcome, ReversalOutcome,

@@ -1,6 +1,6 @@
 //! The rule of a report: the column in which an entry counts. A store adds its entries one at a time, or as sums.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -15,16 +15,19 @@ pub(crate) struct Changes {
     pub(crate) exchanges: i128,
     pub(crate) refunds: i128,
     pub(crate) reversals: i128,
+    pub(crate) adopted: i128,
 }
 
 impl Changes {
     pub(crate) const fn net(&self) -> i128 {
-        self.grants + self.purchases + self.spends + self.exchanges + self.refunds + self.reversals
+        let recorded = self.grants + self.purchases + self.spends + self.exchanges + self.adopted;
+        recorded + self.refunds + self.reversals
     }
 
     /// The reversal of a purchase returns its partial refunds, so all of its refunds add up to the purchase.
-    fn add(&mut self, kind: ClaimKind, amount: i128) {
-        let (of_claim, of_reversal, change) = match kind {
+    fn add(&mut self, entries: &Entries<'_>) {
+        let amount = entries.amount;
+        let (of_claim, of_reversal, change) = match entries.kind {
             ClaimKind::Grant => (&mut self.grants, &mut self.reversals, amount),
             ClaimKind::Purchase => (&mut self.purchases, &mut self.refunds, amount),
             ClaimKind::Cost => (&mut self.spends, &mut self.reversals, -amount),
@@ -34,8 +37,32 @@ impl Changes {
                 return;
             }
         };
-        *(if amount > 0 { of_claim } else { of_reversal }) += change;
+        match (amount > 0, entries.is_adopted) {
+            (true, false) => *of_claim += change,
+            (true, true) => self.adopted += change,
+            (false, _) => *of_reversal += change,
+        }
     }
+}
+
+/// One entry, or several that count in the same way.
+#[derive(Debug)]
+pub(super) struct Entries<'a> {
+    pub(super) at: UnixMillis,
+    pub(super) item: &'a str,
+    pub(super) kind: ClaimKind,
+    pub(super) is_adopted: bool,
+    /// Positive for claims, and negative for their reversals.
+    pub(super) amount: i128,
+    /// The source key of a partial refund, or of a purchase's reversal.
+    pub(super) refunded_key: Option<&'a str>,
+}
+
+/// How many source keys were first granted in a period, and how many had a refund in it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct PurchaseCounts {
+    pub(crate) granted: u64,
+    pub(crate) refunded: u64,
 }
 
 /// The changes of each item in consecutive spans of time, while they are summed.
@@ -43,18 +70,31 @@ impl Changes {
 pub struct Sums {
     /// The first millisecond of each span, in order.
     starts: Vec<UnixMillis>,
-    last: UnixMillis,
+    /// The report's period, in which purchases are counted. One span may precede it.
+    counted: Period,
+    /// The store adds only the entries whose source key starts with this.
+    pub(super) key_start: Option<String>,
     spans: Vec<HashMap<String, Changes>>,
+    first_grants: u64,
+    refunded_keys: HashSet<String>,
     /// Held until the store stops reading, even if the caller has gone.
     _turn: Option<OwnedSemaphorePermit>,
 }
 
 impl Sums {
-    pub(crate) fn new(starts: Vec<UnixMillis>, last: UnixMillis, turn: Option<OwnedSemaphorePermit>) -> Self {
+    pub(crate) fn new(
+        starts: Vec<UnixMillis>,
+        counted: Period,
+        key_start: Option<String>,
+        turn: Option<OwnedSemaphorePermit>,
+    ) -> Self {
         Self {
             spans: vec![HashMap::new(); starts.len()],
             starts,
-            last,
+            counted,
+            key_start,
+            first_grants: 0,
+            refunded_keys: HashSet::new(),
             _turn: turn,
         }
     }
@@ -66,21 +106,38 @@ impl Sums {
     /// The time that the spans cover.
     pub(super) fn period(&self) -> Period {
         Period {
-            from: self.starts.first().copied().unwrap_or(self.last),
-            to: self.last,
+            from: self.starts.first().copied().unwrap_or(self.counted.to),
+            to: self.counted.to,
         }
     }
 
-    /// Adds an amount that is positive for claims and negative for their reversals, unless its time is outside the period.
-    pub(super) fn add(&mut self, at: UnixMillis, item: &str, kind: ClaimKind, amount: i128) {
-        let started = self.starts.partition_point(|start| *start <= at);
-        let span = started.checked_sub(1).filter(|_| at <= self.last);
+    /// Ignores entries whose time is outside the spans.
+    pub(super) fn add(&mut self, entries: &Entries<'_>) {
+        let started = self.starts.partition_point(|start| *start <= entries.at);
+        let span = started.checked_sub(1).filter(|_| entries.at <= self.counted.to);
         let Some(span) = span.and_then(|span| self.spans.get_mut(span)) else {
             return;
         };
-        match span.get_mut(item) {
-            Some(changes) => changes.add(kind, amount),
-            None => span.entry(item.to_owned()).or_default().add(kind, amount),
+        match span.get_mut(entries.item) {
+            Some(changes) => changes.add(entries),
+            None => span.entry(entries.item.to_owned()).or_default().add(entries),
+        }
+        if self.counted.contains(entries.at) {
+            self.refunded_keys.extend(entries.refunded_key.map(str::to_owned));
+        }
+    }
+
+    /// Counts claims that are the first with their source key, and not adopted.
+    pub(super) fn count_purchases(&mut self, at: UnixMillis, count: u64) {
+        if self.counted.contains(at) {
+            self.first_grants += count;
+        }
+    }
+
+    pub(crate) fn purchase_counts(&self) -> PurchaseCounts {
+        PurchaseCounts {
+            granted: self.first_grants,
+            refunded: self.refunded_keys.len() as u64,
         }
     }
 

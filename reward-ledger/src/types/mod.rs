@@ -43,7 +43,7 @@ pub(crate) use claim::ClaimBody;
 pub use claim::{Authority, Claim, ClaimField};
 pub use claim_builder::ClaimBuilder;
 pub use claim_id::ClaimId;
-pub(crate) use claim_summary::{ClaimKind, ClaimSummary};
+pub(crate) use claim_summary::{ADOPTED, ClaimKind, ClaimSummary};
 pub(crate) use delivery::Settlement;
 pub use delivery::{Delivery, DeliveryProgress, DeliveryState, Doubt, Settled, Verdict};
 pub(crate) use extras::{Extras, SpendPart, check_source_key};

@@ -12,8 +12,8 @@ use thiserror::Error;
 
 use super::receipt::Grant;
 use super::{
-    Amount, AttemptId, Authority, Claim, ClaimId, ClaimKind, ClaimSummary, Extras, InvalidField, Item,
-    PlayerId, SpendPart, UnixMillis,
+    ADOPTED, Amount, AttemptId, Authority, Claim, ClaimId, ClaimKind, ClaimSummary, Extras, InvalidField,
+    Item, PlayerId, SpendPart, UnixMillis,
 };
 use crate::event_id::RewardEventId;
 use crate::limits::RECORD_BYTES_MAX;
@@ -191,7 +191,8 @@ impl<'a> ClaimSummary<'a> {
     /// Reads a stored receipt, without validating its fields.
     pub(crate) fn read(bytes: &'a [u8]) -> Result<Self, InvalidReceipt> {
         let mut rest = Rest(bytes);
-        let _version_and_claim_id: [u8; 9] = rest.array()?;
+        let _version: [u8; 1] = rest.array()?;
+        let id = ClaimId::new(u64::from_be_bytes(rest.array()?));
         let recorded_at = UnixMillis::new(u64::from_be_bytes(rest.array()?));
         let _player: [u8; 8] = rest.array()?;
         let amount = i64::from_be_bytes(rest.array()?);
@@ -201,21 +202,35 @@ impl<'a> ClaimSummary<'a> {
         if rest.has_tag(PLAYER) {
             rest.counted()?;
         }
-        // No other field can end like that of a spend, because texts have no control characters.
-        let kind = match *rest.0 {
-            [.., SPEND, 0, 1, part] => match spend_part(&[part])? {
-                SpendPart::Cost => ClaimKind::Cost,
-                SpendPart::Item => ClaimKind::Exchange,
-                SpendPart::Refund => ClaimKind::PartialRefund,
-            },
-            [SOURCE_KEY, ..] => ClaimKind::Purchase,
-            _ => ClaimKind::Grant,
+        let source_key = rest.has_tag(SOURCE_KEY).then(|| rest.text("source key"));
+        let source_key = source_key.transpose()?;
+        let is_later_item = rest.has_tag(BUNDLE) && !rest.counted()?.starts_with(&[1]);
+        let mut is_adopted = false;
+        while rest.has_tag(METADATA) {
+            is_adopted |= (rest.counted()?, rest.counted()?) == (ADOPTED.0.as_bytes(), ADOPTED.1.as_bytes());
+        }
+        let source_once = rest.has_tag(SOURCE_ONCE);
+        let part = rest.has_tag(SPEND).then(|| rest.counted()).transpose()?;
+        let kind = match part.map(spend_part).transpose()? {
+            Some(SpendPart::Cost) => ClaimKind::Cost,
+            Some(SpendPart::Item) => ClaimKind::Exchange,
+            Some(SpendPart::Refund) => ClaimKind::PartialRefund,
+            None if source_key.is_some() => ClaimKind::Purchase,
+            None => ClaimKind::Grant,
+        };
+        let is_first_grant = match kind == ClaimKind::Purchase && !is_later_item {
+            true => source_once.then_some(true),
+            false => Some(false),
         };
         Ok(Self {
+            id,
             recorded_at,
             item,
             amount,
             kind,
+            is_adopted,
+            source_key,
+            is_first_grant,
         })
     }
 }

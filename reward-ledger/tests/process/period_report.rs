@@ -60,7 +60,7 @@ async fn a_service_prints_the_same_report_as_its_store() {
         let direct = run(store, &words);
         done(
             &direct,
-            "day,item,opening,grants,purchases,spends,exchanges,refunds,reversals,closing",
+            "day,item,opening,grants,purchases,spends,exchanges,refunds,reversals,closing,adopted",
         );
         done(&direct, "2027-01-06,gold,0,");
         let period = "from 2027-01-01T00:00:00.000-05:00 until 2027-02-01T00:00:00.000-05:00";

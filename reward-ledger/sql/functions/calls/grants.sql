@@ -244,15 +244,16 @@ BEGIN
 END
 $$;
 
--- Records a grant or a spend that is in the wallet already.
+-- Records a grant or a spend that is in the wallet already. The mark of an adopted one is metadata, as in types/claim_summary.rs.
 CREATE OR REPLACE FUNCTION ledger_record_paid(player @ANY_OF(text, bigint, uuid)@, event text, items jsonb DEFAULT NULL,
-    cost jsonb DEFAULT NULL, source_key text DEFAULT NULL, OUT outcome text, OUT claim_id ledger_number)
+    cost jsonb DEFAULT NULL, source_key text DEFAULT NULL, adopted boolean DEFAULT false,
+    OUT outcome text, OUT claim_id ledger_number)
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     unused  text := @ENTER_SCHEMA_OF(claim_id)@;
     limited boolean := reward_limit_lock_waits();
     request jsonb := jsonb_build_object('player', player, 'event', event, 'items', items, 'source_key', source_key,
-        'unfenced', true, 'allow_random_look', true);
+        'unfenced', true, 'allow_random_look', true, 'metadata', CASE WHEN adopted THEN '{"ledger.adopted": "true"}'::jsonb END);
     granted record;
 BEGIN
     IF cost IS NOT NULL THEN

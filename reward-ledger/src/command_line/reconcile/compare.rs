@@ -1,12 +1,13 @@
 //! Decides how the seller and the ledger differ about one purchase.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Serialize;
 
-use super::seller::SellerRows;
+use super::seller::{SellerRow, SellerRows};
 use crate::json::{Purchase, StatementEntry};
-use crate::types::{EntryKind, Period};
+use crate::types::{ADOPTED, EntryKind, Period};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -15,13 +16,14 @@ pub(super) enum Difference {
     GrantedNotSold,
     RefundedNotTakenBack,
     TakenBackNotRefunded,
+    /// Both sides have a refund, but the seller's may be larger. It is listed, and not counted.
+    NotCompared,
 }
 
 /// A difference, with what each side has.
 pub(super) struct Finding<'a> {
     pub(super) difference: Difference,
-    /// The row of the seller's report.
-    pub(super) row: Option<u64>,
+    pub(super) row: Option<SellerRow<'a>>,
     pub(super) purchase: Option<&'a Purchase>,
     pub(super) entry: Option<&'a StatementEntry>,
     pub(super) detail: String,
@@ -56,7 +58,11 @@ impl Coverage {
 }
 
 /// `chain` is what the ledger has under the key and its numbered keys, at any date.
-pub(super) fn compare<'a>(rows: &SellerRows, chain: &'a [Purchase], coverage: Coverage) -> Vec<Finding<'a>> {
+pub(super) fn compare<'a>(
+    rows: &SellerRows<'a>,
+    chain: &'a [Purchase],
+    coverage: Coverage,
+) -> Vec<Finding<'a>> {
     let missing = [
         missing_grant(rows, chain),
         missing_refund(rows, chain, coverage),
@@ -82,15 +88,34 @@ pub(super) fn compare<'a>(rows: &SellerRows, chain: &'a [Purchase], coverage: Co
             .entries
             .first()
             .filter(in_period)
-            .filter(|_| !is_explained);
+            .filter(|it| !is_explained && !is_adopted(&it.metadata));
         findings.extend(grant.map(|entry| of_ledger(Difference::GrantedNotSold, entry)));
         let taken = refunds(purchase).filter(in_period).filter(|_| !has_refund);
         findings.extend(taken.map(|entry| of_ledger(Difference::TakenBackNotRefunded, entry)));
     }
+    if findings.iter().all(|finding| coverage.has_at_edge(finding)) {
+        findings.extend(not_compared(rows, chain));
+    }
     findings
 }
 
-fn missing_grant<'a>(rows: &SellerRows, chain: &'a [Purchase]) -> Option<Finding<'a>> {
+pub(super) fn is_adopted(metadata: &BTreeMap<String, String>) -> bool {
+    metadata.get(ADOPTED.0).is_some_and(|value| value == ADOPTED.1)
+}
+
+/// The player keeps a part of a purchase that the seller has refunded, and only the amounts could tell whether rightly.
+fn not_compared<'a>(rows: &SellerRows<'a>, chain: &'a [Purchase]) -> Option<Finding<'a>> {
+    let (row, purchase) = (rows.refunded.last()?, chain.last().filter(|it| !it.voided)?);
+    refunds(purchase).next()?;
+    let shares = purchase.entries.first()?.items.iter().map(|(item, granted)| {
+        let changes = refunds(purchase).filter_map(|it| it.items.get(item)?.parse::<i128>().ok());
+        format!("{} of {granted} {item}", -changes.sum::<i128>())
+    });
+    let detail = format!("the ledger has taken back {}", Vec::from_iter(shares).join(", "));
+    Some(of_seller(Difference::NotCompared, *row, Some(purchase), detail))
+}
+
+fn missing_grant<'a>(rows: &SellerRows<'a>, chain: &'a [Purchase]) -> Option<Finding<'a>> {
     let (row, last) = (rows.sold.first().or(rows.reinstated.first())?, chain.last());
     let grant = chain.iter().rev().find_map(|it| it.entries.first());
     let detail = match (grant, last.and_then(|it| it.void_reason.as_deref())) {
@@ -102,7 +127,11 @@ fn missing_grant<'a>(rows: &SellerRows, chain: &'a [Purchase]) -> Option<Finding
     Some(of_seller(Difference::SoldNotGranted, *row, last, detail))
 }
 
-fn missing_refund<'a>(rows: &SellerRows, chain: &'a [Purchase], coverage: Coverage) -> Option<Finding<'a>> {
+fn missing_refund<'a>(
+    rows: &SellerRows<'a>,
+    chain: &'a [Purchase],
+    coverage: Coverage,
+) -> Option<Finding<'a>> {
     let row = rows.refunded.last().filter(|_| is_refunded(rows))?;
     // A numbered key of a later date undoes this refund, and so is not what it had to take back.
     let is_later = |it: &Purchase| it.entries.first().is_some_and(|it| coverage.is_later(it));
@@ -153,7 +182,11 @@ fn not_taken_back(purchase: &Purchase, coverage: Coverage) -> Option<String> {
 }
 
 /// The seller has undone a refund, and the ledger has not granted the purchase again, or has taken it back once more.
-fn missing_return<'a>(rows: &SellerRows, chain: &'a [Purchase], coverage: Coverage) -> Option<Finding<'a>> {
+fn missing_return<'a>(
+    rows: &SellerRows<'a>,
+    chain: &'a [Purchase],
+    coverage: Coverage,
+) -> Option<Finding<'a>> {
     let row = rows.reinstated.last().filter(|_| !is_refunded(rows))?;
     let last = chain.last()?;
     let is_granted_again = chain.len() > 1 && last.entries.first().is_some_and(|it| !coverage.is_earlier(it));
@@ -174,7 +207,12 @@ fn missing_return<'a>(rows: &SellerRows, chain: &'a [Purchase], coverage: Covera
     })
 }
 
-fn of_seller(difference: Difference, row: u64, purchase: Option<&Purchase>, detail: String) -> Finding<'_> {
+fn of_seller<'a>(
+    difference: Difference,
+    row: SellerRow<'a>,
+    purchase: Option<&'a Purchase>,
+    detail: String,
+) -> Finding<'a> {
     Finding {
         difference,
         row: Some(row),
@@ -185,7 +223,7 @@ fn of_seller(difference: Difference, row: u64, purchase: Option<&Purchase>, deta
 }
 
 /// Whether a refund of the report still stands at its end.
-fn is_refunded(rows: &SellerRows) -> bool {
+fn is_refunded(rows: &SellerRows<'_>) -> bool {
     rows.refunded.len() > rows.reinstated.len()
 }
 

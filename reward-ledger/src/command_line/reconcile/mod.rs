@@ -3,26 +3,27 @@
 mod compare;
 mod seller;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
 use serde_json::json;
 
-use self::compare::{Coverage, Finding, compare};
-use self::seller::{LayoutArgs, SellerRows};
+use self::compare::{Coverage, Difference, Finding, compare, is_adopted};
+use self::seller::{LayoutArgs, Report, SellerRows};
 use super::backend::{Backend, get, remote};
 use super::grid::{Grid, GridArgs, Heading};
 use super::output::{counted, say_progress, say_warning};
 use super::period::PeriodArgs;
-use super::{BadArguments, Common, Ended, Failure, Intent, each_page, of_file};
+use super::report::key_start;
+use super::{BadArguments, Common, Ended, Failure, Intent, each_page};
 use crate::json::{self, PurchaseChain};
 use crate::ledger::{Moment, Purchase};
 use crate::store::ClaimRecord;
 use crate::types::{Period, Zone};
 
-const HEADINGS: [Heading; 7] = [
+const HEADINGS: [Heading; 8] = [
     Heading::Text("difference"),
     Heading::Text("source_key"),
     Heading::Number("row"),
@@ -30,12 +31,17 @@ const HEADINGS: [Heading; 7] = [
     Heading::Text("time"),
     Heading::Text("items"),
     Heading::Text("detail"),
+    Heading::Text("file"),
 ];
 
 #[derive(Args)]
 pub(super) struct ReconcileArgs {
-    /// The seller's report of the period: a CSV file or an .xlsx workbook
-    file: PathBuf,
+    /// The seller's reports, as CSV files or .xlsx workbooks. Together they cover the period, without overlapping
+    #[arg(required = true, value_name = "FILE")]
+    files: Vec<PathBuf>,
+    /// Compare only the ledger's source keys that start with this, such as pi_. It is not put before the seller's ids
+    #[arg(long, value_name = "TEXT", value_parser = key_start)]
+    key_start: Option<String>,
     /// An entry that the report lacks is only a warning if it is this close to either end of the period
     #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = humantime::parse_duration)]
     tolerance: Duration,
@@ -53,15 +59,22 @@ pub(super) async fn reconcile(args: ReconcileArgs, common: &Common) -> Result<En
     if period.to.before(tolerance) < period.from.after(tolerance) {
         return Err(BadArguments("--tolerance covers the whole period; shorten it").into());
     }
-    let file = std::fs::read(&args.file).map_err(of_file(&args.file))?;
-    let report = args.layout.read(&file);
-    let report = report.map_err(|problem| format!("{}: {problem}", args.file.display()))?;
+    let start = args.key_start.as_ref().unwrap_or(&args.layout.key_prefix);
+    if !start.starts_with(&args.layout.key_prefix) {
+        return Err(BadArguments(
+            "--key-start is the start of a whole source key, so it must begin with --key-prefix",
+        )
+        .into());
+    }
+    let report = args.layout.read(&args.files)?;
     let ledger = common.open(Intent::Read).await?;
-    let recorded = Recorded::read(ledger, period, &args.layout.key_prefix).await?;
+    let recorded = Recorded::read(ledger, period, start).await?;
     recorded.check_overlap(&report);
 
-    let keys = BTreeSet::from_iter(report.keys().chain(&recorded.granted).chain(&recorded.others));
-    let (mut grid, mut differences) = (args.grid.start(common, &HEADINGS), 0_u64);
+    let new_grants = recorded.granted.difference(&recorded.adopted);
+    let keys = BTreeSet::from_iter(report.keys().chain(new_grants).chain(&recorded.others));
+    let mut grid = args.grid.start(common, &HEADINGS);
+    let (mut differences, mut not_compared) = (0_u64, 0_u64);
     let no_rows = SellerRows::default();
     for key in keys.iter().copied() {
         let rows = report.get(key).unwrap_or(&no_rows);
@@ -77,7 +90,10 @@ pub(super) async fn reconcile(args: ReconcileArgs, common: &Common) -> Result<En
                     "the report lacks an entry of {key} near an end of the period; look for it in the neighboring report"
                 ));
             } else {
-                differences += 1;
+                match finding.difference == Difference::NotCompared {
+                    true => not_compared += 1,
+                    false => differences += 1,
+                }
                 add(&mut grid, key, &finding, &args.period.zone)?;
             }
         }
@@ -89,6 +105,16 @@ pub(super) async fn reconcile(args: ReconcileArgs, common: &Common) -> Result<En
         report.len(),
         counted(&differences.to_string(), "difference", "differences"),
     ));
+    if not_compared > 0 {
+        say_warning(&format!(
+            "amounts are not compared; check the share of {} at the seller",
+            counted(
+                &not_compared.to_string(),
+                "partly refunded purchase",
+                "partly refunded purchases"
+            ),
+        ));
+    }
     Ok(match differences {
         0 => Ended::Done,
         _ => Ended::Violated,
@@ -100,6 +126,8 @@ pub(super) async fn reconcile(args: ReconcileArgs, common: &Common) -> Result<En
 struct Recorded {
     /// Those with a grant that was delivered.
     granted: BTreeSet<String>,
+    /// Those of them that were sold before the application had the ledger, so that the report need not have them.
+    adopted: BTreeSet<String>,
     /// Those with any other entry.
     others: BTreeSet<String>,
 }
@@ -138,6 +166,9 @@ impl Recorded {
             && record.progress.is_delivered()
         {
             self.granted.insert(key.to_owned());
+            if is_adopted(record.receipt.metadata()) {
+                self.adopted.insert(key.to_owned());
+            }
         } else {
             self.others.insert(key.to_owned());
         }
@@ -145,14 +176,14 @@ impl Recorded {
     }
 
     /// A report of another period, or keys in another form, would list every purchase as a difference.
-    fn check_overlap(&self, report: &BTreeMap<String, SellerRows>) {
+    fn check_overlap(&self, report: &Report<'_>) {
         let sales = Vec::from_iter(report.iter().filter(|(_, rows)| !rows.sold.is_empty()));
         let is_found = |key: &String| self.granted.contains(key) || self.others.contains(key);
         let (found, all) = (sales.iter().filter(|(key, _)| is_found(key)).count(), sales.len());
         if 2 * found < all {
             say_warning(&format!(
-                "only {found} of the report's {all} sales have an entry in this period; check the period, --key-column \
-                 and --key-prefix before you act on the differences"
+                "only {found} of the report's {all} sales have an entry in this period; check the period, --key-column, \
+                 --key-prefix and --key-start before you act on the differences"
             ));
         }
     }
@@ -160,10 +191,12 @@ impl Recorded {
 
 fn add(grid: &mut Grid<'_>, key: &str, finding: &Finding<'_>, zone: &Zone) -> std::io::Result<()> {
     let player = finding.purchase.and_then(|it| it.player_id.as_ref());
+    let file = finding.row.map(|row| row.file.display().to_string());
     let result = json!({
         "difference": finding.difference,
         "source_key": key,
-        "row": finding.row.map(json::Count),
+        "row": finding.row.map(|row| json::Count(row.number)),
+        "file": file,
         "player_id": player,
         "entry": finding.entry,
         "detail": finding.detail,
@@ -173,11 +206,12 @@ fn add(grid: &mut Grid<'_>, key: &str, finding: &Finding<'_>, zone: &Zone) -> st
     let cells = [
         json!(finding.difference).as_str().map(str::to_owned),
         Some(key.to_owned()),
-        finding.row.map(|row| row.to_string()),
+        finding.row.map(|row| row.number.to_string()),
         player.map(|it| it.0.to_string()),
         finding.entry.map(|it| zone.format(it.recorded_at_ms.0)),
         Some(Vec::from_iter(items).join(", ")),
         Some(finding.detail.clone()),
+        file,
     ];
     grid.add(result, [Vec::from(cells.map(Option::unwrap_or_default))])
 }

@@ -1,9 +1,11 @@
 //! Reads a seller's report: which keys it sold and refunded. It reads neither amounts nor dates.
 
 use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 
+use crate::command_line::{Failure, of_file};
 use crate::table::{Cell, Column, NoHeader, Row, Table, cells, is_named};
 use crate::types::check_source_key;
 
@@ -42,12 +44,21 @@ pub(super) struct LayoutArgs {
     encoding: Option<String>,
 }
 
-/// The numbers of the rows about one purchase.
+/// The rows of each source key.
+pub(super) type Report<'a> = BTreeMap<String, SellerRows<'a>>;
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct SellerRow<'a> {
+    pub(super) file: &'a Path,
+    pub(super) number: u64,
+}
+
+/// The rows about one purchase.
 #[derive(Debug, Default)]
-pub(super) struct SellerRows {
-    pub(super) sold: Vec<u64>,
-    pub(super) refunded: Vec<u64>,
-    pub(super) reinstated: Vec<u64>,
+pub(super) struct SellerRows<'a> {
+    pub(super) sold: Vec<SellerRow<'a>>,
+    pub(super) refunded: Vec<SellerRow<'a>>,
+    pub(super) reinstated: Vec<SellerRow<'a>>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -59,9 +70,35 @@ enum Meaning {
 }
 
 impl LayoutArgs {
-    /// The rows of each source key, or all that is wrong with the file.
-    pub(super) fn read(&self, file: &[u8]) -> Result<BTreeMap<String, SellerRows>, String> {
-        let mut table = Table::open(file, self.encoding.as_deref(), self.sheet.as_deref())?;
+    /// A refund that two files both list would count twice. Rows have no ids, but a purchase is sold only once.
+    pub(super) fn read<'a>(&self, files: &'a [PathBuf]) -> Result<Report<'a>, Failure> {
+        let mut report = Report::new();
+        for file in files {
+            let bytes = std::fs::read(file).map_err(of_file(file))?;
+            let of_this = |problem| format!("{}: {problem}", file.display());
+            for (key, new) in self.read_file(file, &bytes).map_err(of_this)? {
+                let known = report.get(&key).and_then(|rows| rows.sold.first());
+                if let Some((known, again)) = known.zip(new.sold.first()) {
+                    return Err(of_this(format!(
+                        "row {} repeats the sale of {key} in row {} of {}; pass files whose periods do not overlap",
+                        again.number,
+                        known.number,
+                        known.file.display(),
+                    ))
+                    .into());
+                }
+                let rows = report.entry(key).or_default();
+                rows.sold.extend(new.sold);
+                rows.refunded.extend(new.refunded);
+                rows.reinstated.extend(new.reinstated);
+            }
+        }
+        Ok(report)
+    }
+
+    /// The error has all that is wrong with the file.
+    fn read_file<'a>(&self, file: &'a Path, bytes: &[u8]) -> Result<Report<'a>, String> {
+        let mut table = Table::open(bytes, self.encoding.as_deref(), self.sheet.as_deref())?;
         let columns = [&self.key_column, &self.type_column].map(|name| Column {
             name,
             is_needed: true,
@@ -77,7 +114,7 @@ impl LayoutArgs {
             [Some(key_at), Some(type_at)] if key_at != type_at => (key_at, type_at),
             _ => return Err("--key-column and --type-column must name different columns".to_owned()),
         };
-        let mut keys = BTreeMap::<String, SellerRows>::new();
+        let mut keys = Report::new();
         let (mut problems, mut meanings) = (Vec::new(), BTreeMap::new());
         let is_cut = |at: usize| at + 1 < header.width() || at == key_at || at == type_at;
         for row in table.rows(&header)? {
@@ -101,7 +138,10 @@ impl LayoutArgs {
                 _ if name.is_empty() => Err(format!("cell {} has no type", row.address(type_at))),
                 Some(Meaning::Ignored) => Ok(()),
                 Some(meaning) => self.key(&row, key_at).map(|key| {
-                    keys.entry(key).or_default().add(meaning, row.number);
+                    let number = row.number;
+                    keys.entry(key)
+                        .or_default()
+                        .add(meaning, SellerRow { file, number });
                 }),
                 None if is_new => Err(unknown_type(&row.address(type_at), &name)),
                 None => Ok(()),
@@ -157,8 +197,8 @@ impl LayoutArgs {
     }
 }
 
-impl SellerRows {
-    fn add(&mut self, meaning: Meaning, row: u64) {
+impl<'a> SellerRows<'a> {
+    fn add(&mut self, meaning: Meaning, row: SellerRow<'a>) {
         match meaning {
             Meaning::Sold => self.sold.push(row),
             Meaning::Refunded => self.refunded.push(row),

@@ -7,6 +7,7 @@ use super::link::Params;
 use super::pool::Pool;
 use super::scan::{Scan, logged};
 use crate::error::StoreError;
+use crate::store::sums::Entries;
 use crate::store::{Sums, corrupt};
 use crate::types::{ClaimKind, UnixMillis};
 
@@ -19,19 +20,27 @@ pub(super) async fn sum(reads: Arc<Pool>, mut sums: Sums) -> Result<Sums, StoreE
     let session = Scan::begin(reads).await?.session;
     let (link, period) = (&session.link, sums.period());
     let starts = Vec::from_iter(sums.starts().iter().copied().map(millis));
-    let params: Params<'_> = &[&millis(period.from), &millis(period.to), &starts];
-    let rows = session.watch(async {
+    let key_start = sums.key_start.clone();
+    let params: Params<'_> = &[&millis(period.from), &millis(period.to), &starts, &key_start];
+    let summed = session.watch(async {
         link.run("read the ledger", PLANNING).await?;
-        link.select(include_str!("sql/report.sql"), params, read).await
+        for row in link
+            .rows("read the ledger", include_str!("sql/report.sql"), params)
+            .await?
+        {
+            let mut row = Fields::of(&row);
+            let entries = read(&mut row)?;
+            sums.add(&entries);
+            sums.count_purchases(entries.at, row.count()?);
+        }
+        Ok(())
     });
-    for (start, item, kind, amount) in Box::pin(rows).await.map_err(logged)? {
-        sums.add(start, &item, kind, amount);
-    }
+    Box::pin(summed).await.map_err(logged)?;
     Ok(sums)
 }
 
-fn read(row: &mut Fields<'_>) -> Decoded<(UnixMillis, String, ClaimKind, i128)> {
-    let (start, item) = (UnixMillis::new(row.count()?), row.get::<String>()?);
+fn read<'a>(row: &mut Fields<'a>) -> Decoded<Entries<'a>> {
+    let (at, item) = (UnixMillis::new(row.count()?), row.get::<&str>()?);
     let kind = match row.get::<&str>()? {
         "grant" => ClaimKind::Grant,
         "purchase" => ClaimKind::Purchase,
@@ -40,5 +49,12 @@ fn read(row: &mut Fields<'_>) -> Decoded<(UnixMillis, String, ClaimKind, i128)> 
         "partial refund" => ClaimKind::PartialRefund,
         _ => return Err(corrupt("claim", item, INCONSISTENT)),
     };
-    Ok((start, item, kind, row.parsed(str::parse::<i128>)?.unwrap_or(0)))
+    Ok(Entries {
+        at,
+        item,
+        kind,
+        is_adopted: row.get()?,
+        amount: row.parsed(str::parse::<i128>)?.unwrap_or(0),
+        refunded_key: row.get()?,
+    })
 }

@@ -91,6 +91,58 @@ async fn a_live_application_moves_without_paying_twice() {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
+async fn earlier_purchases_are_no_sales_of_the_month_of_the_move() {
+    let db = crate::ledger_in_own_schema().await;
+    let [tables, old_code] = blocks(PAGE, "Moving a live application");
+    let sell = async |key: &str| {
+        let sale = old_code
+            .replace("quest-1", key)
+            .replace("NULL", &format!("'{key}'"));
+        sql(&db, &sale).await;
+    };
+    sql(&db, tables).await;
+    sql(&db, "INSERT INTO member VALUES (42, -30)").await;
+    for key in ["old", "refunded", "taken", "this-month"] {
+        sell(key).await;
+    }
+    step(&db, "1. Connect the old key to the ledger").await;
+    for key in ["live", "unsold"] {
+        sell(key).await;
+    }
+    step(&db, "2. Record the earlier events").await;
+    step(&db, "5. Record the opening balances").await;
+    sql(
+        &db,
+        "SELECT ledger.ledger_void_source_key(key, 'refund') FROM unnest('{refunded,taken}'::text[]) key",
+    )
+    .await;
+
+    let options = "--schema ledger --from 2020-01 --to 2200-01 --csv";
+    let report = run(&db, &format!("report {options} --totals"));
+    done(&report, "points,0,0,1000,0,0,-1000,0,1970,1970");
+    assert!(
+        report.stderr.contains(": 2 purchases, 2 refunded purchases"),
+        "{report:?}"
+    );
+    assert_eq!(sql(&db, POINTS).await, ["1970"]);
+
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(
+        &file,
+        "source_key,type\nthis-month,sale\nlive,sale\nrefunded,refund\n",
+    )
+    .unwrap();
+    let compared = run(&db, &format!("reconcile {options} {}", file.path().display()));
+    let lines = compared.stdout.lines().skip(1);
+    assert_eq!(
+        Vec::from_iter(lines.filter_map(|line| Some(line.split_once(",,")?.0))),
+        ["taken_back_not_refunded,taken", "granted_not_sold,unsold"],
+        "{compared:?}"
+    );
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_opening_balance_that_looks_like_a_forgiven_debt_is_recorded() {
     let db = crate::ledger_in_own_schema().await;
     let [tables, _] = blocks(PAGE, "Moving a live application");

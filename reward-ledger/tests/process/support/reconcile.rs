@@ -8,7 +8,7 @@ use super::{csv_rows, fails};
 use crate::done;
 use crate::frameworks::Logged;
 use crate::outside::{Mood, Outside};
-use crate::program::{Exit, Serving, run};
+use crate::program::{Exit, Serving};
 use crate::reversals::{command, gold};
 use crate::voids::with_balances;
 
@@ -19,14 +19,25 @@ const GOOGLE_PLAY: &str = "--period 2025-12 --zone America/Los_Angeles --key-col
 const STRIPE_FILE: &str = include_str!("../../data/sellers/stripe.csv");
 
 fn reconcile(store: &str, options: &str, file: impl AsRef<[u8]>) -> Exit {
+    reconcile_files(store, options, &[file.as_ref()])
+}
+
+/// The files are `0.csv`, `1.csv` and so on, and the output names them without their directory.
+fn reconcile_files(store: &str, options: &str, files: &[&[u8]]) -> Exit {
     let dir = tempfile::tempdir().unwrap();
-    let path = dir.path().join("report.csv");
-    std::fs::write(&path, file).unwrap();
-    let words = ["reconcile", "--csv", path.to_str().unwrap()];
-    run(
-        store,
-        &Vec::from_iter(words.into_iter().chain(options.split(' '))),
-    )
+    let start = format!("{}/", dir.path().display());
+    let mut words = format!("reconcile --csv {options}");
+    for (number, file) in files.iter().enumerate() {
+        let path = format!("{start}{number}.csv");
+        std::fs::write(&path, file).unwrap();
+        words.extend([" ", &path]);
+    }
+    let exit = command(store, &words);
+    Exit {
+        stdout: exit.stdout.replace(&start, ""),
+        stderr: exit.stderr.replace(&start, ""),
+        ..exit
+    }
 }
 
 /// Each row's difference and source key.
@@ -45,19 +56,20 @@ async fn december_is_summed_and_compared_with_two_sellers() {
         assert_eq!(
             csv_rows(&command(store, "report --period 2025-12 --totals --csv")),
             [
-                "gems,0,0,5,0,0,-1,0,4",
-                "gold,1100,7,1251,-300,0,-1430,-7,621",
-                "sword,0,0,0,0,1,0,0,1",
+                "gems,0,0,5,0,0,-1,0,4,0",
+                "gold,1100,7,1251,-300,0,-1430,-7,621,0",
+                "sword,0,0,0,0,1,0,0,1,0",
             ]
         );
         let stripe = reconcile(store, STRIPE, STRIPE_FILE);
         assert_eq!(
             csv_rows(&stripe),
             [
-                "refunded_not_taken_back,stripe:pi_kept,10,2,2025-12-07T12:00:00.000Z,20 gold,",
-                "sold_not_granted,stripe:pi_lost,7,,,,",
-                "taken_back_not_refunded,stripe:pi_taken,,2,2025-12-10T12:00:00.000Z,30 gold,refund",
-                "granted_not_sold,stripe:pi_unsold,,2,2025-12-07T12:00:00.000Z,10 gold,",
+                "refunded_not_taken_back,stripe:pi_kept,10,2,2025-12-07T12:00:00.000Z,20 gold,,0.csv",
+                "sold_not_granted,stripe:pi_lost,7,,,,,0.csv",
+                "not_compared,stripe:pi_ok,3,1,2025-12-02T12:00:00.000Z,\"5 gems, 1000 gold\",\"the ledger has taken back 1 of 5 gems, 300 of 1000 gold\",0.csv",
+                "taken_back_not_refunded,stripe:pi_taken,,2,2025-12-10T12:00:00.000Z,30 gold,refund,",
+                "granted_not_sold,stripe:pi_unsold,,2,2025-12-07T12:00:00.000Z,10 gold,,",
             ]
         );
         fails(&stripe, 4, "an entry of stripe:pi_edge near an end of the period");
@@ -73,6 +85,10 @@ async fn december_is_summed_and_compared_with_two_sellers() {
             0,
             "2 purchases compared, 2 of them in the report: 0 differences",
         );
+
+        let started = STRIPE.replace("--key-prefix", "--key-start");
+        let whole_keys = STRIPE_FILE.replace("\"pi_", "\"stripe:pi_");
+        assert_eq!(reconcile(store, &started, whole_keys).stdout, stripe.stdout);
 
         let unprefixed = reconcile(store, &STRIPE.replace("stripe:", "s:"), STRIPE_FILE);
         fails(&unprefixed, 4, "only 0 of the report's 7 sales");
@@ -159,9 +175,33 @@ fn a_bad_report_is_refused_with_its_cause() {
         ("--period 2025-13", header, 2, "2025-13"),
         ("--period 2025-12-01 --tolerance 1d", header, 2, "--tolerance"),
         ("--from 2025-12", header, 2, "--to"),
+        (
+            "--period 2025-12 --key-prefix stripe: --key-start pi_",
+            header,
+            2,
+            "must begin with --key-prefix",
+        ),
     ] {
         fails(&reconcile("memory:", options, file), code, cause);
     }
+}
+
+#[test]
+fn several_files_are_one_report_unless_they_overlap() {
+    let [first, second]: [&[u8]; 2] = [
+        b"source_key,type\na,sale\n",
+        b"type,source_key\nrefund,a\nsale,b\n",
+    ];
+    let period = "--from 2025-11 --to 2025-12";
+    assert_eq!(
+        csv_rows(&reconcile_files("memory:", period, &[first, second])),
+        ["sold_not_granted,a,2,,,,,0.csv", "sold_not_granted,b,3,,,,,1.csv"]
+    );
+    fails(
+        &reconcile_files("memory:", period, &[first, second, first]),
+        1,
+        "2.csv: row 2 repeats the sale of a in row 2 of 0.csv",
+    );
 }
 
 #[test]
@@ -175,8 +215,8 @@ fn a_workbook_is_read_like_csv() {
     assert_eq!(
         csv_rows(&exit),
         [
-            "sold_not_granted,'2000000123456789,3,,,,",
-            "sold_not_granted,4711,2,,,,"
+            "sold_not_granted,'2000000123456789,3,,,,,0.csv",
+            "sold_not_granted,4711,2,,,,,0.csv"
         ]
     );
 }
@@ -224,14 +264,34 @@ impl Shop<'_> {
     }
 
     fn differences(&self, period: &str, rows: &str) -> Vec<String> {
+        first_cells(&self.compare(period, rows))
+    }
+
+    fn compare(&self, period: &str, rows: &str) -> Exit {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, format!("source_key,type\n{rows}")).unwrap();
-        first_cells(&(self.run)(&format!(
+        (self.run)(&format!(
             "reconcile {} --csv {period} --key-prefix {}: --reinstated undone",
             file.path().display(),
             self.player
-        )))
+        ))
     }
+}
+
+#[tokio::test]
+async fn a_partly_refunded_purchase_is_listed_without_counting_as_a_difference() {
+    with_balances(|player, run| {
+        let shop = Shop { player, run };
+        for (key, share) in [("part", " --refunded 1 --price 10"), ("whole", "")] {
+            shop.grant(key);
+            shop.void(key, share);
+        }
+        let rows = "part,sale\npart,refund\npart,refund\nwhole,sale\nwhole,refund\n";
+        let exit = shop.compare("--from 2020-01 --to 2200-01", rows);
+        assert_eq!(first_cells(&exit), [format!("not_compared {player}:part")]);
+        fails(&exit, 0, "check the share of 1 partly refunded purchase at");
+    })
+    .await;
 }
 
 #[tokio::test]

@@ -22,7 +22,7 @@ async fn an_abandoned_report_keeps_its_turn_until_its_query_ends() {
     let turns = Arc::new(Semaphore::new(1));
     let turn = Arc::clone(&turns).try_acquire_owned().ok();
     tokio::select! {
-        ended = ledger.store().sum(Sums::new(vec![Period::ALL.from], Period::ALL.to, turn)) => panic!("{ended:?}"),
+        ended = ledger.store().sum(Sums::new(vec![Period::ALL.from], Period::ALL, None, turn)) => panic!("{ended:?}"),
         () = until_somebody_waits(&session) => {}
     }
     // Meanwhile, an aborted task would be dropped.
