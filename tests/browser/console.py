@@ -5,13 +5,19 @@ Usage: console.py DIRECTORY
 Starts $LEASE_TEST_PROGRAMS/reward-ledger. Screenshots go to DIRECTORY.
 """
 
+import itertools
 import pathlib
 import sys
 import urllib.parse
 
-from console_page import enter_token, paste, press, rows, search, sign_in, texts, visit, wait_for_view
+from console_page import enter_token, expect, paste, press, rows, search, texts, visit, wait_for_view
+from console_remedies import (
+    a_purchase_says_what_became_of_its_refund,
+    every_command_of_a_dead_letter_works,
+    every_command_of_a_payment_works,
+)
 from driver import SCHEMES, WIDTHS, Browser, browser
-from ledgers import ROLES, TOKENS, Service, empty_ledger, ledger_with_debts, ledger_with_refusing_target, shop
+from ledgers import ROLES, TOKENS, Service, Target, empty_ledger, ledger_with_debts, ledger_with_target, shop
 from page import is_visible, text_of, wait_for, wait_for_text
 
 MARKUP = "<img src=x onerror=alert(1)>"
@@ -19,15 +25,10 @@ MARKUP = "<img src=x onerror=alert(1)>"
 HOSTILE_ID = "-x'; touch ran; \"$(touch ran)\" `touch ran` \\' \u202e<b>&#"
 
 
-def expect(found: object, expected: object) -> None:
-    assert found == expected, f"found {found!r}, expected {expected!r}"
-
-
 def where_did_my_gold_go(opened: Browser, service: Service) -> None:
     """Only the keyboard is used."""
     visit(opened, service, "", "Overview")
-    opened.enter("42")
-    wait_for_view(opened, "Player 42")
+    search(opened, "42", "Player 42")
     expect(texts(opened, ".figures a"), ["gems", "gold", "potion", "shield", "sword"])
     expect(texts(opened, ".figures strong"), ["0", "-650", "3", "1", "1"])
     assert "Grant | gift:1 ticket: CS-1042 | +1 potion | 3 potion" in rows(opened), rows(opened)
@@ -69,10 +70,12 @@ def the_overview_sums_each_item(opened: Browser, service: Service) -> None:
 
 def a_search_finds_each_meaning_of_an_id(opened: Browser, service: Service) -> None:
     search(opened, "order-1", "Order order-1")
-    expect(texts(opened, "h3"), ["1,999 EUR-cent approved"])
+    expect(texts(opened, "h3"), ["Attempt a-1 approved"])
+    expect(texts(opened, "dd")[1:3], ["1,999 in the gateway's unit, such as cents", "usd"])
     expect(texts(opened, "code"), [])
     search(opened, "no such id", "Search for no such id")
     wait_for_text(opened, "#view", "No player, source key or order")
+    expect(opened.evaluate("document.getElementById('query').value"), "no such id")
     service.grant(8, "purchase:8", {"gems": 1}, source_key="8")
     search(opened, "8", "Search for 8")
     expect(texts(opened, "li"), ["The player 8", "The purchase 8"])
@@ -95,15 +98,18 @@ def an_address_opens_the_same_view(opened: Browser, service: Service) -> None:
     opened.enter("potion")
     wait_for("it is filtered", lambda: len(rows(opened)) == 2)
     expect(opened.evaluate("document.activeElement.id"), "item")
+    wait_for_text(opened, "#view", "No older entry matches this filter.")
     address, shown = opened.evaluate("location.href"), rows(opened)
     expect(address, f"{service.url}/#player=42&item=potion")
     opened.evaluate("history.back()")
     wait_for("it goes back", lambda: len(rows(opened)) == 7)
 
     # The first tab supplies the token.
+    first_tab = opened.call("Target.getTargetInfo")["targetInfo"]["targetId"]
     opened.add_tab()
     opened.open(address)
     wait_for("the new tab shows it", lambda: rows(opened) == shown)
+    opened.call("Target.closeTarget", targetId=first_tab)
     visit(opened, service, "#player=42&from=2020-01-01&to=2020-12-31", "Player 42")
     wait_for_text(opened, "#view", "No entry matches")
     visit(opened, service, "#player=42&from=2026-02-30", "Player 42")
@@ -122,20 +128,24 @@ def old_data_is_marked(opened: Browser, service: Service) -> None:
 
 
 def a_failure_never_looks_like_an_empty_result(opened: Browser, service: Service) -> None:
-    opened.call("Network.setBlockedURLs", urls=["*/v1/outbox*", "*/v1/purchases/*"])
-    visit(opened, service, "#search=stripe:pi_1", "Search for")
-    expect(texts(opened, "#view"), ["Cannot load this: the service is unreachable. Try again"])
     visit(opened, service, "", "Overview")
+    opened.call("Network.setBlockedURLs", urls=["*/v1/outbox*", "*/v1/purchases/*"])
+    search(opened, "stripe:pi_1", "Search for")
+    expect(texts(opened, "#view"), ["Cannot load this: the service is unreachable. Try again"])
+    press(opened, "Overview")
+    wait_for_view(opened, "Overview")
     assert "Cannot load this" in texts(opened, "section")[1] and texts(opened, ".cards h3")
     opened.call("Network.setBlockedURLs", urls=[])
     press(opened, "Try again")
     wait_for("it has recovered", lambda: texts(opened, "section")[1] == "Dead letters None.")
 
     visit(opened, service, "#player=42", "Player 42")
+    assert "As of" in text_of(opened, ".heading")
     service.stop()
     press(opened, "Refresh")
     wait_for("both parts fail", lambda: len(texts(opened, "#view [role=alert]")) == 2)
     expect(rows(opened), [])
+    assert "As of" not in text_of(opened, ".heading")
 
 
 def tokens_are_checked_and_forgotten(opened: Browser) -> None:
@@ -144,13 +154,37 @@ def tokens_are_checked_and_forgotten(opened: Browser) -> None:
         opened.open(f"{service.url}/#player=42")
         enter_token(opened, "pässwörd-密码")
         wait_for_text(opened, "#refused", "does not accept this token")
+        enter_token(opened, TOKENS["app-token"])
+        wait_for_text(opened, "#refused", "the application's token")
+        expect(rows(opened), [])
         for token in (TOKENS["support-token"], TOKENS["token"]):
             enter_token(opened, token)
             wait_for_text(opened, "tbody", "daily:1")
+            assert token not in opened.evaluate("JSON.stringify([sessionStorage, localStorage])")
             press(opened, "Sign out")
             wait_for("it is signed out", lambda: is_visible(opened, "#sign-in"))
             assert "gold" not in opened.evaluate("document.body.textContent")
-            assert token not in opened.evaluate("JSON.stringify([sessionStorage, localStorage])")
+
+
+def back_does_not_sign_in_again(opened: Browser) -> None:
+    with empty_ledger(*ROLES) as service, empty_ledger("--trust-local-users") as other_site:
+        service.grant(42, "daily:1", {"gold": 500})
+        visit(opened, service, "#player=42", "Player 42")
+        # A browser that keeps the page sends these events when the user leaves and returns.
+        for event in ("pagehide", "pageshow"):
+            opened.evaluate(f"dispatchEvent(new PageTransitionEvent('{event}', {{ persisted: true }}))")
+        wait_for("it asks for the token", lambda: is_visible(opened, "#sign-in"))
+        assert "gold" not in opened.evaluate("document.body.textContent")
+
+        visit(opened, service, "#player=42", "Player 42")
+        opened.open(other_site.url)
+        console = opened.call("Page.getNavigationHistory")["entries"][-2]
+        opened.events = []
+        opened.call("Page.navigateToHistoryEntry", entryId=console["id"])
+        opened.wait_for("Page.frameNavigated")
+        wait_for("it asks for the token", lambda: is_visible(opened, "#sign-in"))
+        expect(opened.evaluate("location.href"), console["url"])
+        expect(rows(opened), [])
 
 
 def it_works_without_tokens(opened: Browser) -> None:
@@ -188,7 +222,7 @@ def text_stays_text(opened: Browser) -> None:
         expect(paste(opened, service, "--as=failed", reason="declined").returncode, 0)
         assert not (service.home / "ran").exists()
         visit(opened, service, order, "Order")
-        expect(texts(opened, "h3"), ["1,999 EUR-cent failed"])
+        expect(texts(opened, ".badge"), ["failed"])
 
 
 def the_shown_commands_resolve_payments(opened: Browser, pictures: pathlib.Path) -> None:
@@ -199,9 +233,12 @@ def the_shown_commands_resolve_payments(opened: Browser, pictures: pathlib.Path)
         service.pay("order-3", "a-3", {**approval, "amount": 999})
         service.pay("order-4", "a-4", approval)
         service.pay("order-5", "a-5", {"result": "pending"})
-        sign_in(opened, service)
+        visit(opened, service, "", "Overview")
         expect(texts(opened, ".badge"), ["expired", "contradicted", "mismatched"])
-        wait_for_text(opened, "#view", "Other unfinished payments: 2.")
+        commands = texts(opened, "code")
+        press(opened, "Show other unfinished payments (2)")
+        wait_for("they are listed", lambda: texts(opened, ".badge")[3:] == ["unrecorded", "pending"])
+        expect(texts(opened, "code"), commands)
         look_at(opened, service, pictures, {"payments": ("", "Overview")})
 
         approve = "a-1 --as=approved"
@@ -232,18 +269,18 @@ def a_purchase_shows_what_is_owed(opened: Browser, pictures: pathlib.Path) -> No
         assert "may be applied -350 gold" in rows(opened)[0], rows(opened)
         press(opened, "pi_1")
         wait_for_view(opened, "Purchase pi_1")
-        expect(texts(opened, "h3"), ["350 gold", "150 gold"])
-        assert "--reason=''" in texts(opened, "code")[0], (
-            "an imported debt is in doubt, so its retry needs a reason"
+        expect(
+            texts(opened, "h3"), ["Take back 350 gold may be applied", "Take back 150 gold may be applied"]
         )
+        assert "outbox retry" not in text_of(opened, "#view"), "sled cannot send a partly refunded purchase"
         done = paste(opened, service, "outbox discard", reason="forgiven")
         assert done.returncode == 0, done
         visit(opened, service, "#purchase=pi_1", "Purchase")
-        expect(texts(opened, "h3"), ["150 gold"])
+        expect(texts(opened, "h3"), ["Take back 150 gold may be applied"])
 
 
 def a_refused_grant_is_a_dead_letter(opened: Browser) -> None:
-    with ledger_with_refusing_target() as service:
+    with ledger_with_target(Target(itertools.repeat("refuse"))) as service:
         for player in range(1, 8):
             service.grant(player, "purchase:1", {"gold": 100}, source_key=f"pi_{player}")
         wait_for("all are dead", lambda: "\nreward_ledger_outbox_dead 7\n" in service.metrics())
@@ -283,7 +320,6 @@ def main() -> None:
     with browser() as opened:
         opened.resize(max(WIDTHS), "light")
         with shop() as service:
-            sign_in(opened, service)
             views = {
                 "player": ("#player=42", "Player"),
                 "purchase": ("#purchase=stripe:pi_1", "Purchase"),
@@ -307,7 +343,11 @@ def main() -> None:
             print(f"{problem.__name__}: ok")
         for case in (
             a_refused_grant_is_a_dead_letter,
+            every_command_of_a_dead_letter_works,
+            every_command_of_a_payment_works,
+            a_purchase_says_what_became_of_its_refund,
             tokens_are_checked_and_forgotten,
+            back_does_not_sign_in_again,
             it_works_without_tokens,
             text_stays_text,
         ):

@@ -7,10 +7,14 @@ from typing import Any
 
 from driver import Browser
 from ledgers import PROGRAM, TOKENS, Service
-from page import wait_for, wait_for_text
+from page import is_visible, wait_for, wait_for_text
 
 # More controls than any view of the tests has.
 TAB_STOPS_MAX = 60
+
+
+def expect(found: object, expected: object) -> None:
+    assert found == expected, f"found {found!r}, expected {expected!r}"
 
 
 def texts(opened: Browser, selector: str) -> list[str]:
@@ -37,6 +41,11 @@ def visit(opened: Browser, service: Service, fragment: str, title: str) -> None:
     """Loads the page anew, as a link in a ticket does."""
     opened.open("about:blank")
     opened.open(f"{service.url}/{fragment}")
+    if service.has_tokens:
+        enter_token(opened, TOKENS["support-token"])
+        wait_for("it is signed in", lambda: is_visible(opened, "#sign-out"))
+        # The browser logs the requests that were refused before the sign-in.
+        opened.events = [event for event in opened.events if "status of 401" not in json.dumps(event)]
     wait_for_view(opened, title)
 
 
@@ -45,15 +54,9 @@ def enter_token(opened: Browser, token: str) -> None:
     opened.enter(token)
 
 
-def sign_in(opened: Browser, service: Service) -> None:
-    opened.open(service.url)
-    enter_token(opened, TOKENS["support-token"])
-    wait_for("it is signed in", lambda: opened.evaluate("!document.getElementById('sign-out').hidden"))
-    wait_for_view(opened, "Overview")
-
-
 def search(opened: Browser, text: str, title: str) -> None:
     opened.evaluate("document.getElementById('query').focus()")
+    opened.evaluate("document.getElementById('query').select()")
     opened.enter(text)
     wait_for_view(opened, title)
 

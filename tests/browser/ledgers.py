@@ -13,6 +13,7 @@ import urllib.parse
 import urllib.request
 from collections.abc import Iterator
 from dataclasses import dataclass
+from typing import Any
 
 from client import WITHIN_S
 
@@ -25,6 +26,7 @@ TOKENS = {
     "support-token": "the-token-of-the-support-staff",
 }
 ROLES = [f"--{name}-file={name}" for name in TOKENS]
+HEADERS = {"content-type": "application/json", "authorization": f"Bearer {TOKENS['token']}"}
 
 
 @dataclass
@@ -32,10 +34,15 @@ class Service:
     url: str
     home: pathlib.Path
     process: subprocess.Popen[str]
+    has_tokens: bool
+
+    def get(self, path: str) -> Any:
+        request = urllib.request.Request(f"{self.url}/v1/{path}", headers=HEADERS)
+        with urllib.request.urlopen(request, timeout=WITHIN_S) as reply:
+            return json.load(reply)
 
     def post(self, path: str, expected: tuple[int, ...] = (200, 201), /, **body: object) -> None:
-        headers = {"content-type": "application/json", "authorization": f"Bearer {TOKENS['token']}"}
-        request = urllib.request.Request(f"{self.url}/v1/{path}", json.dumps(body).encode(), headers)
+        request = urllib.request.Request(f"{self.url}/v1/{path}", json.dumps(body).encode(), HEADERS)
         try:
             reply = urllib.request.urlopen(request, timeout=WITHIN_S)
         except urllib.error.HTTPError as refusal:
@@ -51,14 +58,20 @@ class Service:
         trade = {"cost": {"gold": gold}, "items": {item: 1}}
         self.post("spends", (201,), player_id=player, reward_event_id=event, unfenced=True, **trade)
 
+    def start(self, order: str, attempt: str, expected: tuple[int, ...], key_lifetime_ms: int = 0) -> None:
+        gateway = {"name": "stripe", "key_lifetime_ms": key_lifetime_ms}
+        terms = {"resource": "lock:orders", "fence_token": 1, "currency": "usd", "amount": 1999}
+        self.post("payments", expected, order_id=order, attempt_id=attempt, gateway=gateway, **terms)
+
+    def report(self, order: str, attempt: str, report: dict[str, object]) -> None:
+        ids = urllib.parse.urlencode({"order_id": order, "attempt_id": attempt})
+        self.post(f"payments/-/-/report?{ids}", (200, 409), fence_token=1, **report)
+
     def pay(self, order: str, attempt: str, *reports: dict[str, object]) -> None:
         """Starts an attempt of 1,999 cents, which expires at once if it gets no report."""
-        gateway = {"name": "stripe", "key_lifetime_ms": 86_400_000 if reports else 0}
-        terms = {"resource": "lock:orders", "fence_token": 1, "currency": "EUR-cent", "amount": 1999}
-        self.post("payments", (201,), order_id=order, attempt_id=attempt, gateway=gateway, **terms)
-        ids = urllib.parse.urlencode({"order_id": order, "attempt_id": attempt})
+        self.start(order, attempt, (201,), 86_400_000 if reports else 0)
         for report in reports:
-            self.post(f"payments/-/-/report?{ids}", (200, 409), fence_token=1, **report)
+            self.report(order, attempt, report)
 
     def metrics(self) -> str:
         with urllib.request.urlopen(f"{self.url}/metrics", timeout=WITHIN_S) as reply:
@@ -90,7 +103,8 @@ def serve(home: pathlib.Path, store: str, *options: str) -> Iterator[Service]:
         [*command, *options], cwd=home, env=QUIET, stdout=subprocess.PIPE, text=True
     ) as process:
         assert process.stdout
-        service = Service(process.stdout.readline().strip().removeprefix("ready http="), home, process)
+        url = process.stdout.readline().strip().removeprefix("ready http=")
+        service = Service(url, home, process, has_tokens=ROLES[0] in options)
         try:
             yield service
         finally:
@@ -136,20 +150,35 @@ def ledger_with_debts() -> Iterator[Service]:
             yield service
 
 
-class RefusingTarget(http.server.BaseHTTPRequestHandler):
-    def do_POST(self) -> None:
-        self.rfile.read(int(self.headers["content-length"]))
-        self.send_response_only(422)
-        self.end_headers()
+@dataclass
+class Target:
+    """Holds one balance, and keeps no keys. It applies every row once its `replies` have run out."""
+
+    replies: Iterator[str]
+    gold: int = 0
+
+    def receive(self, amount: int) -> int:
+        """Returns the status. `lose` and `hide` both leave the row in doubt, but `hide` applies it."""
+        reply = next(self.replies, "apply")
+        if reply in ("apply", "hide"):
+            self.gold += amount
+        return {"apply": 200, "refuse": 422, "wait": 429, "lose": 500, "hide": 500}[reply]
 
 
 @contextlib.contextmanager
-def ledger_with_refusing_target() -> Iterator[Service]:
-    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), RefusingTarget) as target, directory() as home:
-        threading.Thread(target=target.serve_forever, daemon=True).start()
-        options = [f"--target=http://127.0.0.1:{target.server_port}/grants", "--target-remembers=86400"]
+def ledger_with_target(target: Target) -> Iterator[Service]:
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_POST(self) -> None:
+            self.rfile.read(int(self.headers["content-length"]))
+            self.send_response_only(target.receive(int(self.headers["signed-amount"])))
+            self.end_headers()
+
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server, directory() as home:
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        url = f"http://127.0.0.1:{server.server_port}/grants"
+        options = [f"--target={url}", "--target-remembers=0", "--target-no-status"]
         try:
             with serve(home, "memory:", "--trust-local-users", *options) as service:
                 yield service
         finally:
-            target.shutdown()
+            server.shutdown()

@@ -79,8 +79,12 @@ fn rows(entry: &StatementEntry, time: &str) -> Vec<Vec<String>> {
     let kind = json!(entry.kind);
     Vec::from_iter(entry.items.iter().map(|(item, amount)| {
         let balance = entry.balances.as_ref().and_then(|balances| balances.get(item));
-        let in_doubt = entry.in_doubt.contains(item).then_some("may be applied");
-        let note = in_doubt.or(entry.unapplied.contains(item).then_some("not applied"));
+        let notes = [
+            (&entry.discarded, "discarded"),
+            (&entry.in_doubt, "may be applied"),
+            (&entry.unapplied, "not applied"),
+        ];
+        let note = notes.iter().find(|(items, _)| items.contains(item));
         let cells = [
             Some(time),
             kind.as_str(),
@@ -90,7 +94,7 @@ fn rows(entry: &StatementEntry, time: &str) -> Vec<Vec<String>> {
             balance.map(String::as_str),
             entry.source_key.as_deref(),
             entry.reason.as_deref(),
-            note,
+            note.map(|(_, note)| *note),
         ];
         Vec::from(cells.map(|cell| cell.unwrap_or_default().to_owned()))
     }))

@@ -34,9 +34,9 @@ pub(super) struct ResolveArgs {
 
 #[derive(Clone, Copy, PartialEq, ValueEnum)]
 enum Resolution {
-    /// It was charged; the checkout then records it
+    /// It was charged, and any extra charge is refunded; the checkout then records it, unless it already has
     Approved,
-    /// It was not charged
+    /// None of its charges stands, so the order may be charged again; this takes back no items
     Failed,
     /// It was approved, but is never to be recorded, as after its refund
     Closed,

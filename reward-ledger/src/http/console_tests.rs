@@ -120,6 +120,9 @@ async fn each_payment_that_needs_an_operator_is_listed_once_and_without_its_card
     assert_eq!(listed(&service).await, json!([states, "2"]));
     clock.0.fetch_add(15 * 60 * 1000, Ordering::Relaxed);
     states.push("unrecorded");
+    let (_, found) = service.get("/v1/payment-states").await;
+    assert_eq!(found["others"][0]["state"], "unknown");
+    assert!(!found.to_string().contains("card-token"), "{found}");
     assert_eq!(listed(&service).await, json!([states, "1"]));
 }
 

@@ -9,7 +9,7 @@ use utoipa::{IntoParams, ToSchema};
 
 use super::claims::ReasonRequest;
 use super::problem::Problem;
-use super::request::{Json, OptionalJson, Params, Path, ok};
+use super::request::{Flag, Json, OptionalJson, Params, Path, ok};
 use super::{Reply, State};
 use crate::json::{self, BadField};
 use crate::store::{Amended, OutboxQuery};
@@ -26,6 +26,9 @@ struct OutboxParams {
     /// Page size, 1 to 500; default 100
     #[param(inline)]
     limit: Option<json::Limit>,
+    /// Say of each dead letter whether it can be retried
+    #[param(value_type = Option<bool>)]
+    retries: Option<Flag>,
 }
 
 fn states() -> ObjectBuilder {
@@ -50,7 +53,20 @@ pub(super) async fn list(state: State, Params(params): Params) -> Reply {
     };
     let (after, rows_max) = (params.after.map(|id| id.0), params.limit.unwrap_or_default().0);
     let found = state.ledger.deliveries(query, after, rows_max).await?;
-    ok(json::DeliveryPage::from(found))
+    let mut retries = Vec::new();
+    for row in &found.deliveries {
+        retries.push(
+            match params.retries == Some(Flag::True) && row.progress.is_dead() {
+                true => Some(state.ledger.retry_condition(row).await?.to_owned()),
+                false => None,
+            },
+        );
+    }
+    let mut page = json::DeliveryPage::from(found);
+    for (row, retry) in page.deliveries.iter_mut().zip(retries) {
+        row.retry = retry;
+    }
+    ok(page)
 }
 
 #[derive(Deserialize, ToSchema)]

@@ -32,6 +32,8 @@ struct PaymentStates {
     attempts: Vec<PaymentState>,
     /// How many further attempts are unfinished, whether or not they need an operator; 0 for an order
     unlisted: json::Count,
+    /// The oldest 500 of those that need no operator yet
+    others: Vec<PaymentState>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -39,18 +41,34 @@ struct PaymentState {
     /// approved, failed, pending, unknown, expired, mismatched, unrecorded, closed or contradicted
     state: &'static str,
     needs_operator: bool,
+    /// For a contradicted failure, the order's active attempt, which rules out an approval of this one
+    blocked_by: Option<json::Attempt>,
     /// Its details have no data
     attempt: json::PaymentAttempt,
 }
 
 impl PaymentState {
-    fn new(mut attempt: PaymentAttempt, now: UnixMillis) -> Self {
-        attempt.details.data = None;
-        Self {
-            state: attempt.state(now),
-            needs_operator: attempt.needs_operator(now),
-            attempt: (&attempt).into(),
+    async fn all(
+        ledger: &Ledger,
+        attempts: Vec<PaymentAttempt>,
+        now: UnixMillis,
+    ) -> Result<Vec<Self>, StoreError> {
+        let mut states = Vec::new();
+        for mut attempt in attempts {
+            attempt.details.data = None;
+            let of_order = match attempt.is_contradicted() && !attempt.is_active() {
+                true => ledger.payments(&attempt.order).await?,
+                false => Vec::new(),
+            };
+            let active = of_order.into_iter().find(PaymentAttempt::is_active);
+            states.push(Self {
+                state: attempt.state(now),
+                needs_operator: attempt.needs_operator(now),
+                blocked_by: active.map(|it| json::Attempt(it.attempt)),
+                attempt: (&attempt).into(),
+            });
         }
+        Ok(states)
     }
 }
 
@@ -61,19 +79,20 @@ impl PaymentState {
 pub(super) async fn list(state: State, Params(params): Params) -> Reply {
     let StatesParams { order_id } = params.read()?;
     let now = state.ledger.now();
-    let (attempts, unlisted) = match order_id {
-        Some(json::Order(order)) => (state.ledger.payments(&order).await?, 0),
-        None => for_operator(&state.ledger, now).await?,
+    let ([attempts, others], unlisted) = match order_id {
+        Some(json::Order(order)) => ([state.ledger.payments(&order).await?, Vec::new()], 0),
+        None => unfinished(&state.ledger, now).await?,
     };
     ok(PaymentStates {
-        attempts: Vec::from_iter(attempts.into_iter().map(|it| PaymentState::new(it, now))),
+        attempts: PaymentState::all(&state.ledger, attempts, now).await?,
         unlisted: json::Count(unlisted),
+        others: PaymentState::all(&state.ledger, others, now).await?,
     })
 }
 
-/// The oldest attempts that need an operator, and the number of other unfinished ones.
-async fn for_operator(ledger: &Ledger, now: UnixMillis) -> Result<(Vec<PaymentAttempt>, u64), StoreError> {
-    let (mut oldest, mut unfinished) = (BTreeMap::new(), 0_u64);
+/// The oldest attempts that need an operator, the oldest that do not, and how many are unfinished besides the first list.
+async fn unfinished(ledger: &Ledger, now: UnixMillis) -> Result<([Vec<PaymentAttempt>; 2], u64), StoreError> {
+    let (mut needy, mut others, mut count) = (BTreeMap::new(), BTreeMap::new(), 0_u64);
     for query in [
         PaymentQuery::Contradicted,
         PaymentQuery::Unrecorded,
@@ -84,14 +103,16 @@ async fn for_operator(ledger: &Ledger, now: UnixMillis) -> Result<(Vec<PaymentAt
             let page = ledger.find_payments(query, after, QUERY_ROWS_MAX).await?;
             // An unrecorded attempt can also be contradicted.
             let is_new = |it: &PaymentAttempt| query == PaymentQuery::Contradicted || !it.is_contradicted();
-            let attempts = Vec::from_iter(page.attempts.into_iter().filter(is_new));
-            unfinished += attempts.len() as u64;
-            let needy = attempts
-                .into_iter()
-                .filter(|it| it.needs_operator(now) && !is_being_recorded(it, now));
-            oldest.extend(needy.map(|it| ((it.started_at, it.attempt.clone()), it)));
-            while oldest.len() > QUERY_ROWS_MAX {
-                oldest.pop_last();
+            for attempt in page.attempts.into_iter().filter(is_new) {
+                count += 1;
+                let oldest = match attempt.needs_operator(now) && !is_being_recorded(&attempt, now) {
+                    true => &mut needy,
+                    false => &mut others,
+                };
+                oldest.insert((attempt.started_at, attempt.attempt.clone()), attempt);
+                if oldest.len() > QUERY_ROWS_MAX {
+                    oldest.pop_last();
+                }
             }
             after = page.next;
             if after.is_none() {
@@ -99,8 +120,8 @@ async fn for_operator(ledger: &Ledger, now: UnixMillis) -> Result<(Vec<PaymentAt
             }
         }
     }
-    let unlisted = unfinished - oldest.len() as u64;
-    Ok((oldest.into_values().collect(), unlisted))
+    let unlisted = count - needy.len() as u64;
+    Ok(([needy, others].map(|it| it.into_values().collect()), unlisted))
 }
 
 fn is_being_recorded(attempt: &PaymentAttempt, now: UnixMillis) -> bool {

@@ -107,6 +107,9 @@ objects! {
         /// What a reversal that is a dead letter has not taken back
         owed?: Vec<Owed> = Owed::among(&row.reversal),
         delivery: Progress = (&row.progress).into(),
+        /// For a dead letter that is listed with retries=true: allowed, with_reversal, needs_reason, grant_first, taken_back
+        /// or needs_wallet
+        retry?: String = None,
     }
 
     #[derive(Deserialize)]

@@ -9,7 +9,7 @@ use super::objects::{all, objects};
 use super::rewards::{as_text, entry_kinds};
 use super::{Id, Item, Limit, Millis, Owed, Player, SignedAmount, SourceKey};
 use crate::error::StoreError;
-use crate::types::{Doubt, EntryKind, InvalidField, Period};
+use crate::types::{Doubt, EntryKind, InvalidField, Period, Unconfirmed};
 use crate::{ledger, store};
 
 #[derive(Serialize, Deserialize, ToSchema)]
@@ -101,9 +101,12 @@ objects! {
         /// The balances of those items after the entry; only in a statement of a ledger that keeps them
         balances: Option<BTreeMap<String, String>> = entry.balances.clone().map(as_text),
         /// The items whose change has not reached the balance
-        unapplied: Vec<String> = unconfirmed(entry, Doubt::NotDone),
+        unapplied: Vec<String> = unconfirmed(entry, |it| it.doubt == Doubt::NotDone),
         /// The items whose delivery has an unknown outcome
-        in_doubt: Vec<String> = unconfirmed(entry, Doubt::Unknown),
+        in_doubt: Vec<String> = unconfirmed(entry, |it| it.doubt == Doubt::Unknown),
+        /// Those items of unapplied and in_doubt whose delivery was discarded, so that nothing more is sent or owed
+        #[serde(default)]
+        discarded: Vec<String> = unconfirmed(entry, |it| it.is_discarded),
         source_key: Option<String> = entry.source_key.clone(),
         reason: Option<String> = entry.reason.clone(),
         metadata: BTreeMap<String, String> = entry.metadata.clone(),
@@ -130,7 +133,7 @@ objects! {
     }
 }
 
-fn unconfirmed(entry: &ledger::StatementEntry, wanted: Doubt) -> Vec<String> {
-    let items = entry.unconfirmed.iter().filter(|(_, doubt)| **doubt == wanted);
+fn unconfirmed(entry: &ledger::StatementEntry, is_wanted: fn(&Unconfirmed) -> bool) -> Vec<String> {
+    let items = entry.unconfirmed.iter().filter(|(_, it)| is_wanted(it));
     items.map(|(item, _)| item.clone()).collect()
 }

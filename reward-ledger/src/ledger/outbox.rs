@@ -122,6 +122,42 @@ impl Ledger {
 }
 
 #[cfg(feature = "service")]
+impl Ledger {
+    /// What a retry of a dead letter depends on, by the names of the HTTP API. It reads the row's grant or reversal.
+    pub(crate) async fn retry_condition(&self, row: &crate::Delivery) -> Result<&'static str, StoreError> {
+        use crate::core::delivery::may_be_done;
+        use crate::core::reversal::{Gate, gate};
+
+        let receipt = &row.receipt;
+        let has_parts = receipt.is_partial_refund() || !self.parts(receipt).await?.is_empty();
+        if has_parts {
+            let settings = self.settings().await?;
+            if settings.uses_outbox() || !(settings.keeps_balances() || self.store().can_call_wallet()) {
+                return Ok("needs_wallet");
+            }
+        }
+        let claim = self.record(receipt.player(), receipt.event()).await?;
+        let Some((grant, reversal)) = claim
+            .filter(|_| !receipt.is_partial_refund())
+            .and_then(|it| Some((it.progress, it.reversal?)))
+        else {
+            return Ok("allowed");
+        };
+        if row.reversal.is_some() {
+            return Ok(match gate(Some(&grant), &row.progress, self.now()) {
+                Gate::Send | Gate::Wait => "allowed",
+                Gate::Close(_) if grant.is_dead() => "grant_first",
+                Gate::Close(_) => "needs_reason",
+            });
+        }
+        let before = ClaimId::new(reversal.id.get() - 1);
+        let found = self.deliveries(OutboxQuery::All, Some(before), 1).await?;
+        let is_closed = found.deliveries.iter().any(|it| may_be_done(&it.progress));
+        Ok(if is_closed { "taken_back" } else { "with_reversal" })
+    }
+}
+
+#[cfg(feature = "service")]
 impl Amended {
     /// Why an existing row was left unchanged: the problem type, the message and the row.
     pub(crate) fn rejection(&self) -> Option<(&'static str, String, &crate::types::Delivery)> {

@@ -9,7 +9,9 @@ use super::Ledger;
 use crate::error::StoreError;
 use crate::limits::QUERY_ROWS_MAX;
 use crate::store::{HistoryLine, HistoryPosition};
-use crate::types::{Amounts, ClaimId, Doubt, EntryKind, Item, PartialRefund, Period, PlayerId, UnixMillis};
+use crate::types::{
+    Amounts, ClaimId, EntryKind, Item, PartialRefund, Period, PlayerId, Unconfirmed, UnixMillis,
+};
 
 /// Skipped entries after which a page ends early, which bounds the time of one call.
 const SKIPPED_MAX: usize = 10_000;
@@ -44,7 +46,7 @@ pub(crate) struct StatementEntry {
     /// The balances of those items after the entry, if the ledger keeps them.
     pub(crate) balances: Option<Amounts>,
     /// The items whose change is not known to have reached the balance.
-    pub(crate) unconfirmed: BTreeMap<String, Doubt>,
+    pub(crate) unconfirmed: BTreeMap<String, Unconfirmed>,
     pub(crate) source_key: Option<String>,
     pub(crate) reason: Option<String>,
     pub(crate) metadata: BTreeMap<String, String>,
@@ -60,7 +62,7 @@ impl From<HistoryLine> for StatementEntry {
         };
         let own_reason = metadata.remove(REASON);
         // The return of a partial refund counts together with the reversal of its purchase.
-        let doubt = line
+        let unconfirmed = line
             .unconfirmed
             .filter(|_| !(is_reversal && claim.is_partial_refund()));
         Self {
@@ -68,7 +70,7 @@ impl From<HistoryLine> for StatementEntry {
             recorded_at: entry.recorded_at,
             kind: entry.kind,
             event: entry.event,
-            unconfirmed: BTreeMap::from_iter(doubt.map(|doubt| (entry.item.clone(), doubt))),
+            unconfirmed: BTreeMap::from_iter(unconfirmed.map(|it| (entry.item.clone(), it))),
             items: Amounts::from([(entry.item, entry.amount)]),
             balances: None,
             source_key: claim.source_key().map(str::to_owned),

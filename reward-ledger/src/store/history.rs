@@ -1,6 +1,6 @@
 //! What a store reads of a player's entries.
 
-use crate::types::{Amounts, ClaimId, Doubt, HistoryEntry, Receipt};
+use crate::types::{Amounts, ClaimId, HistoryEntry, Receipt, Unconfirmed};
 
 /// One row of the ledger: a claim or its reversal.
 #[derive(Debug, PartialEq, Eq)]
@@ -10,7 +10,7 @@ pub struct HistoryLine {
     /// The claim. It says whose the row is, since two players can have the same key.
     pub claim: Receipt,
     /// `None` once it is known to have reached the balance.
-    pub unconfirmed: Option<Doubt>,
+    pub unconfirmed: Option<Unconfirmed>,
 }
 
 /// A place in a player's history.

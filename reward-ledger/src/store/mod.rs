@@ -128,6 +128,12 @@ pub trait Store: Sealed + fmt::Debug + Send + Sync + 'static {
         Box::pin(async { Ok(WalletCheck::no_wallet()) })
     }
 
+    /// Whether the store can call a wallet function. An import can name one in the settings of any store.
+    #[doc(hidden)]
+    fn can_call_wallet(&self) -> bool {
+        true
+    }
+
     /// Returns the spelling under which a payout reaches each player's wallet.
     #[doc(hidden)]
     fn wallet_players(&self, players: Vec<PlayerId>) -> StoreFuture<'_, Vec<PlayerId>> {

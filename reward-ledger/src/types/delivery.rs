@@ -7,6 +7,15 @@ use super::{ClaimId, Note, PublisherId, Reason, Receipt, Reversal, UnixMillis};
 /// Encoded in the key of a non-ASCII event id, in addition to the non-ASCII bytes.
 const ENCODED: &AsciiSet = &CONTROLS.add(b'%');
 
+/// An entry that is not known to have reached the balance.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Unconfirmed {
+    /// Whether it may have been applied all the same.
+    pub doubt: Doubt,
+    /// Whether its delivery was given up.
+    pub is_discarded: bool,
+}
+
 /// An outbox row: a grant or reversal to deliver, and its progress.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
@@ -120,20 +129,20 @@ impl DeliveryProgress {
     #[must_use]
     pub const fn outcome(&self) -> &'static str {
         match self.unconfirmed() {
-            Some(doubt) => doubt.name(),
+            Some(unconfirmed) => unconfirmed.doubt.name(),
             None => "done",
         }
     }
 
-    /// Unless the row is delivered, whether it may have been applied all the same.
-    pub(crate) const fn unconfirmed(&self) -> Option<Doubt> {
-        match self.state {
-            DeliveryState::Delivered { .. } => None,
-            DeliveryState::Leased { .. } => Some(Doubt::Unknown),
-            DeliveryState::Pending { .. } | DeliveryState::Dead { .. } | DeliveryState::Discarded { .. } => {
-                Some(self.doubt)
-            }
-        }
+    /// `None` if the row is delivered.
+    pub(crate) const fn unconfirmed(&self) -> Option<Unconfirmed> {
+        let (doubt, is_discarded) = match self.state {
+            DeliveryState::Delivered { .. } => return None,
+            DeliveryState::Leased { .. } => (Doubt::Unknown, false),
+            DeliveryState::Pending { .. } | DeliveryState::Dead { .. } => (self.doubt, false),
+            DeliveryState::Discarded { .. } => (self.doubt, true),
+        };
+        Some(Unconfirmed { doubt, is_discarded })
     }
 
     /// Whether the application applied the row in its own transaction, so that it counts as delivered without being sent.

@@ -44,7 +44,7 @@ pub use claim::{Authority, Claim, ClaimField};
 pub use claim_builder::ClaimBuilder;
 pub use claim_id::ClaimId;
 pub(crate) use claim_summary::{ADOPTED, ClaimKind, ClaimSummary};
-pub(crate) use delivery::Settlement;
+pub(crate) use delivery::{Settlement, Unconfirmed};
 pub use delivery::{Delivery, DeliveryProgress, DeliveryState, Doubt, Settled, Verdict};
 pub(crate) use extras::{Extras, SpendPart, check_source_key};
 pub use fence_state::{FenceReset, FenceState};

@@ -189,6 +189,10 @@ impl<S: RowStore> Store for S {
         self.query(move |transaction| queries::find(transaction.rows(), &query, after.as_ref(), rows_max))
     }
 
+    fn can_call_wallet(&self) -> bool {
+        false
+    }
+
     fn scanned_rows_max(&self) -> usize {
         crate::limits::PAGE_ROWS_MAX
     }

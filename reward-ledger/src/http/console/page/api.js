@@ -36,9 +36,8 @@ const exchange = async (path, body, sent) => {
     }
 };
 
-/** @type {(path: string, body?: string) => Promise<any>} */
-const request = async (path, body) => {
-    const sent = token();
+/** @type {(path: string, body?: string, sent?: string) => Promise<any>} */
+const request = async (path, body, sent = token()) => {
     const [response, text] = await exchange(path, body, sent);
     if (!/^application\/(problem\+)?json/.test(response.headers.get("content-type") ?? "")) {
         throw new RequestError(
@@ -58,6 +57,12 @@ export const get = (path, query = {}) => request(`${path}?${new URLSearchParams(
 
 /** @type {<Path extends keyof Replies>(path: Path, body: object) => Promise<Replies[Path]>} */
 export const post = (path, body) => request(path, JSON.stringify(body));
+
+/**
+ * Rejects unless the token is support's or the operator's. The application's cannot read this route.
+ * @type {(entered: string) => Promise<unknown>}
+ */
+export const checkToken = (entered) => request("outbox?limit=1", undefined, entered);
 
 /**
  * Resolves to null if the request is refused with this problem.

@@ -3,7 +3,7 @@
 import { button, fill, make, note } from "./elements.js";
 import { token } from "./session.js";
 
-/** @import { Child, Payment } from "./types.js" */
+/** @import { Child } from "./types.js" */
 
 /** @type {(character: string) => string} */
 const octal = (character) =>
@@ -46,55 +46,6 @@ export const command = (purpose, words, options = {}) => {
     return make("div", {}, note(purpose), make("div", { class: "command" }, code, copy));
 };
 
-/** @type {(id: string, letter: { isDebt: boolean, isInDoubt: boolean }) => Element[]} */
-export const deliveryCommands = (id, { isDebt, isInDoubt }) => {
-    const [retry, discard] = [
-        ["outbox", "retry", id],
-        ["outbox", "discard", id],
-    ];
-    if (isInDoubt) {
-        return [
-            command("If the target did not apply it, send it again:", retry, { reason: "" }),
-            command("If the target applied it, or never should, close it:", discard, { reason: "" }),
-        ];
-    }
-    return [
-        command(
-            isDebt ? "When the player can pay, collect it:" : "Once the cause is fixed, send it again:",
-            retry,
-        ),
-        command(isDebt ? "Or forgive it:" : "If the player must not get it, close it:", discard, {
-            reason: "",
-        }),
-    ];
-};
-
-/** @type {(payment: Payment) => Element[]} */
-export const paymentCommands = ({ state, attempt }) => {
-    /** @type {(purpose: string, options: Record<string, string>) => Element} */
-    const resolve = (purpose, options) =>
-        command(purpose, ["resolve"], {
-            order: attempt.order_id,
-            attempt: attempt.attempt_id,
-            ...options,
-            reason: "",
-        });
-    if (state === "unrecorded") {
-        return [
-            note(
-                "The checkout fulfills it at its next run. If that keeps failing, fix the error in the game's log.",
-            ),
-            resolve("Only if it can never be fulfilled, refund it, and close it for good:", { as: "closed" }),
-        ];
-    }
-    /** @type {Record<string, string>} */
-    const reference = attempt.details?.reference ? {} : { reference: "" };
-    return [
-        resolve("If the gateway has charged it, approve it:", { as: "approved", ...reference }),
-        resolve("If it was not charged, or you have refunded it, fail it:", { as: "failed" }),
-    ];
-};
-
 /**
  * A card with a subject on one side, and any commands on the other.
  * @type {(subject: Child[], commands: Element[]) => Element}
@@ -105,6 +56,7 @@ export const caseCard = (subject, commands) => {
         token() && ", and add the operator's --store-token-file",
         ".",
     );
-    const remedies = commands.length > 0 && make("div", {}, ...commands, hint);
+    const hasCommand = commands.some((it) => it.querySelector("code"));
+    const remedies = commands.length > 0 && make("div", {}, ...commands, hasCommand && hint);
     return make("div", { class: "case" }, make("div", {}, ...subject), remedies);
 };

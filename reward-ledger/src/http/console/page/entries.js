@@ -35,17 +35,27 @@ const details = (entry) =>
         metadata(Object.entries(entry.metadata)),
     );
 
+/**
+ * What became of an item that is not known to have reached the balance.
+ * @type {(entry: Entry, item: string) => string | false}
+ */
+const fate = ({ discarded, in_doubt, unapplied }, item) =>
+    (discarded.includes(item) && "discarded") ||
+    (in_doubt.includes(item) && "may be applied") ||
+    (unapplied.includes(item) && "not applied");
+
 /** @type {(entry: Entry, item: string, amount: string) => Element} */
-const change = (entry, item, amount) =>
-    make(
+const change = (entry, item, amount) => {
+    const label = fate(entry, item);
+    return make(
         "div",
         {},
-        entry.unapplied.includes(item) && make("span", {}, badge("not applied", "waits"), " "),
-        entry.in_doubt.includes(item) && make("span", {}, badge("may be applied", "waits"), " "),
+        label && make("span", {}, badge(label, "waits"), " "),
         make("span", { "data-state": amount.startsWith("-") ? "bad" : "good" }, signed(amount)),
         " ",
         itemName(item),
     );
+};
 
 /** @type {(item: string, amount: string) => Element} */
 const balance = (item, amount) => make("div", {}, number(amount), " ", itemName(item));

@@ -1,5 +1,6 @@
 // Shows the view that the address names, or the sign-in form, and reports the age of the data.
 
+import { checkToken, RequestError } from "./api.js";
 import { address, fill, find, findInput, name, time } from "./elements.js";
 import { overview } from "./overview.js";
 import { orderView } from "./payments.js";
@@ -17,6 +18,12 @@ const AGE_CHECK_MS = 1000;
 
 /** @type {Record<string, (id: string, parameters: URLSearchParams) => View>} */
 const VIEWS = { player: playerView, purchase: purchaseView, order: orderView, search: searchView };
+
+const NOT_ACCEPTED = "The service does not accept this token.";
+const REFUSALS = new Map([
+    ["unauthorized", NOT_ACCEPTED],
+    ["forbidden", "This is the application's token. Enter the support token."],
+]);
 
 let loadedAt = Date.now();
 
@@ -55,6 +62,8 @@ const showView = () => {
 // The keyboard stays in a filter that was just applied, and otherwise starts at the new heading.
 const navigate = () => {
     const control = document.activeElement?.closest(".filter :is(input, button)")?.id;
+    // A search that finds nothing stays in its field, to be corrected.
+    findInput("query").value = new URLSearchParams(location.hash.slice(1)).get("search") ?? "";
     showView();
     (document.getElementById(control ?? "title") ?? find("title")).focus();
 };
@@ -62,11 +71,24 @@ const navigate = () => {
 const showSignIn = () => {
     fill(find("view"), []);
     document.title = "reward-ledger";
-    fill(find("refused"), [token() && "The service does not accept this token."]);
+    fill(find("refused"), [token() && NOT_ACCEPTED]);
     find("ledger").hidden = true;
     find("sign-out").hidden = true;
     find("sign-in").hidden = false;
     find("token").focus();
+};
+
+/** @type {(entered: string) => Promise<void>} */
+const signIn = async (entered) => {
+    findInput("token").value = "";
+    try {
+        await checkToken(entered);
+        setToken(entered);
+    } catch (error) {
+        const refusal = error instanceof RequestError && REFUSALS.get(error.problem ?? "");
+        const cause = error instanceof Error ? error.message : String(error);
+        fill(find("refused"), [refusal || `Cannot sign in: ${cause}.`]);
+    }
 };
 
 /** @type {(form: string, input: string, take: (text: string) => void) => void} */
@@ -74,11 +96,10 @@ const onSubmit = (form, input, take) =>
     find(form).addEventListener("submit", (event) => {
         event.preventDefault();
         const text = findInput(input).value.trim();
-        findInput(input).value = "";
         if (text) take(text);
     });
 
-onSubmit("sign-in", "token", setToken);
+onSubmit("sign-in", "token", (entered) => void signIn(entered));
 onSubmit("search", "query", (search) => {
     if (location.hash === address({ search })) navigate();
     else location.hash = address({ search });

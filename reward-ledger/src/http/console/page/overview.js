@@ -2,29 +2,15 @@
 
 import { get } from "./api.js";
 import { barChart } from "./charts.js";
-import { caseCard, deliveryCommands } from "./commands.js";
-import {
-    badge,
-    facts,
-    field,
-    filterForm,
-    itemName,
-    link,
-    make,
-    name,
-    note,
-    number,
-    signed,
-    time,
-} from "./elements.js";
-import { loading, more, section } from "./loading.js";
+import { deadLetters } from "./dead-letters.js";
+import { field, filterForm, itemName, make, note, signed, time } from "./elements.js";
+import { loading, section } from "./loading.js";
 import { paymentProblems } from "./payments.js";
 
-/** @import { Child, Column, Delivery, ReportRow, View } from "./types.js" */
+/** @import { Child, Column, ReportRow, View } from "./types.js" */
 
 const DAY_MS = 24 * 60 * 60 * 1000;
 const DEFAULT_DAYS = 30;
-const PAGE_DEAD_LETTERS = "5";
 
 /** @type {[Column, string][]} */
 const COLUMNS = [
@@ -73,32 +59,6 @@ const activity = async (from, to) => {
         days.push(day(at));
     const byItem = [...Map.groupBy(report.rows, (row) => row.item)].sort(([a], [b]) => a.localeCompare(b));
     return [make("div", { class: "cards" }, ...byItem.map(([item, rows]) => itemCard(item, rows, days)))];
-};
-
-/** @type {(row: Delivery) => Element} */
-const deadLetterCard = ({ delivery_id, receipt, reversal, owed, delivery }) => {
-    const isDebt = (reversal !== null) !== receipt.amount.startsWith("-");
-    const isInDoubt = delivery.outcome === "unknown";
-    const amount = number(owed?.[0]?.amount ?? receipt.amount.replace("-", ""));
-    const outcome = isInDoubt ? badge("may be applied", "waits") : badge("not applied", "bad");
-    const subject = [
-        make("h3", {}, `${isDebt ? "Take back" : "Give"} ${amount} `, itemName(receipt.item), " ", outcome),
-        facts({
-            Player: link("player", receipt.player_id),
-            Event: name(receipt.reward_event_id),
-            "Source key": receipt.source_key && link("purchase", receipt.source_key),
-            Since: delivery.at_ms && `${time(delivery.at_ms)} UTC`,
-            Cause: name(delivery.note),
-        }),
-    ];
-    return caseCard(subject, deliveryCommands(delivery_id, { isDebt, isInDoubt }));
-};
-
-/** @type {(after?: string) => Promise<Child[]>} */
-const deadLetters = async (after) => {
-    const { deliveries, next } = await get("outbox", { limit: PAGE_DEAD_LETTERS, ...(after && { after }) });
-    if (next !== null) return [...deliveries.map(deadLetterCard), more("Show more", () => deadLetters(next))];
-    return deliveries.length > 0 ? deliveries.map(deadLetterCard) : [note(after ? "No more." : "None.")];
 };
 
 /** @type {(period: URLSearchParams) => View} */

@@ -61,8 +61,14 @@ const history = (player, filter, show) => {
         const entries = [...newer, ...page.entries];
         show(entries);
         if (page.next !== null) return [more("Load older entries", () => load(entries, page.next))];
-        if (entries.length > 0) return [note("There are no older entries.")];
-        return [note(filter.size > 1 ? "No entry matches this filter." : "This player has no entries.")];
+        const older = entries.length > 0 ? "older " : "";
+        return [
+            note(
+                filter.size > 1
+                    ? `No ${older}entry matches this filter.`
+                    : `This player has no ${older}entries.`,
+            ),
+        ];
     };
     return loading(() => load([]));
 };

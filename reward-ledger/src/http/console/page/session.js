@@ -1,17 +1,18 @@
-// Holds the token. It lasts as long as the tab, and open tabs share it, so a link from a ticket needs no sign-in.
+// Holds the token, only in memory: a browser restores its storage with Back and with its tabs, even after a sign-out.
+// Open tabs share the token, so a link from a ticket needs no sign-in.
 
-const KEY = `token of ${location.pathname}`;
-const tabs = new BroadcastChannel(KEY);
+const tabs = new BroadcastChannel(`token of ${location.pathname}`);
+let current = "";
 
-/** Dispatches `change` when the token changes, and `refused` when the service does not accept it. */
+/** Dispatches `change` when the token changes, and `refused` when the page must ask for one. */
 export const session = new EventTarget();
 
 /** @type {() => string} */
-export const token = () => sessionStorage.getItem(KEY) ?? "";
+export const token = () => current;
 
 /** @type {(entered: string) => void} */
 const store = (entered) => {
-    sessionStorage.setItem(KEY, entered);
+    current = entered;
     session.dispatchEvent(new Event("change"));
 };
 
@@ -32,4 +33,13 @@ tabs.addEventListener("message", (/** @type {MessageEvent<string | null>} */ { d
         store(data);
     }
 });
-if (!token()) tabs.postMessage(null);
+
+// A browser can keep a page that was left, with its memory, and that page hears of no sign-out.
+addEventListener("pagehide", () => {
+    current = "";
+    session.dispatchEvent(new Event("refused"));
+});
+addEventListener("pageshow", ({ persisted }) => {
+    if (persisted) store("");
+    tabs.postMessage(null);
+});

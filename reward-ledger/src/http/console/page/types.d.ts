@@ -19,6 +19,7 @@ export interface Entry {
     balances: Amounts | null;
     unapplied: string[];
     in_doubt: string[];
+    discarded: string[];
     source_key: string | null;
     reason: string | null;
     metadata: Record<string, string>;
@@ -26,9 +27,7 @@ export interface Entry {
 
 export interface Owed {
     delivery_id: string;
-    item: string;
     amount: string;
-    problem: string;
 }
 
 export interface Purchase {
@@ -52,22 +51,26 @@ export interface Delivery {
     reversal: { reason: string } | null;
     owed?: Owed[];
     delivery: { outcome: string; note: string; at_ms?: string };
+    retry?: "allowed" | "with_reversal" | "needs_reason" | "grant_first" | "taken_back" | "needs_wallet";
 }
 
 export interface Payment {
     state: string;
     needs_operator: boolean;
+    blocked_by: string | null;
     attempt: {
         order_id: string;
         attempt_id: string;
         amount: string;
         currency: string;
+        status: string;
         started_at_ms: string;
         finding: { note: string; reason: string | null } | null;
         details?: {
             gateway?: string;
             reference?: string;
             charged_amount?: string;
+            recording?: string;
             closed_reason?: string;
             extra_charges?: string[];
         };
@@ -80,7 +83,7 @@ export type ReportRow = { day: string; item: string } & Record<Column, string>;
 /** The reply of each route below /v1/. */
 export interface Replies {
     outbox: { deliveries: Delivery[]; next: string | null };
-    "payment-states": { attempts: Payment[]; unlisted: string };
+    "payment-states": { attempts: Payment[]; others: Payment[]; unlisted: string };
     "players/-/balances": { balances: Amounts };
     "players/-/totals": { totals: { item: string; net: string }[] };
     "purchases/-": { purchases: Purchase[] };
