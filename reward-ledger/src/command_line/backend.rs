@@ -219,6 +219,39 @@ impl Backend {
         claim_page(remote, "voids/claims", &query).await
     }
 
+    /// The purchases under a source key and its numbered keys, in order.
+    pub(super) async fn purchases(&self, key: &str) -> Result<Vec<json::Purchase>, Failure> {
+        let remote = remote!(self, ledger => json::all(&ledger.purchase_chain(key).await?));
+        let chain = get(remote, "purchases/-", &json!({ "source_key": key })).await??;
+        Ok(serde_json::from_value::<json::PurchaseChain>(chain.into_value())?.purchases)
+    }
+
+    /// Why an event that has no claim was voided, if it was.
+    pub(super) async fn void_reason(
+        &self,
+        player: PlayerId,
+        event: &RewardEventId,
+    ) -> Result<Option<String>, Failure> {
+        let record = match self {
+            Self::Local(ledger) => {
+                Rewards::unfenced(ledger.clone())
+                    .get(player, event.as_str())
+                    .await
+            }
+            Self::Remote(remote) => {
+                Rewards::unfenced(remote.clone())
+                    .get(player, event.as_str())
+                    .await
+            }
+        };
+        match record {
+            Err(RewardError::Invalid { .. }) => Ok(None),
+            record => Ok(record?
+                .filter(|it| it.claim_id.is_none())
+                .and_then(|it| it.reason)),
+        }
+    }
+
     /// A [`json::VoidResult`], or why the void was refused.
     pub(super) async fn void(
         &self,

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::backend::Backend;
 use super::other_ledgers::OtherLedgerArgs;
-use super::output::printable;
+use super::output::{printable, say_progress};
 use super::reversals::owed_in_words;
 use super::settings::PlayerArg;
 use super::{Common, Ended, Failure, Intent};
@@ -166,10 +166,26 @@ pub(super) async fn get(args: GetArgs, common: &Common) -> Result<Ended, Failure
     let event = RewardEventId::parse_of(player, &args.event)?;
     let ledger = common.open(Intent::Read).await?;
     let Some(record) = ledger.record(player, &event).await? else {
+        match ledger.void_reason(player, &event).await? {
+            Some(reason) => say_voided(common, &format!("{event} of player {player}"), &reason)?,
+            None => say_progress(
+                "if this is a purchase, `find --source-key KEY` shows whether it was voided before its grant",
+            ),
+        }
         return common.end(Ended::Refused, "no such claim", Value::Null);
     };
     say_event(common, ledger, &record, &Zone::default()).await?;
     Ok(Ended::Done)
+}
+
+/// Explains why `subject` has no claim. With `--json`, this goes to standard error, because scripts read each line as a claim.
+pub(super) fn say_voided(common: &Common, subject: &str, reason: &str) -> std::io::Result<()> {
+    let words = printable(&format!("voided before any grant: {subject}; reason: {reason}"));
+    if common.json {
+        say_progress(&words);
+        return Ok(());
+    }
+    common.say(&words, Value::Null)
 }
 
 /// Prints a claim with the other items of its bundle, and their partial refunds.

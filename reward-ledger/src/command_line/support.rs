@@ -6,7 +6,8 @@ use clap::Args;
 use lease_core::{FenceToken, LeaseName};
 use serde_json::Value;
 
-use super::claims::{describe_record, say_event};
+use super::backend::Backend;
+use super::claims::{describe_record, say_event, say_voided};
 use super::output::{list, printable, text};
 use super::period::PeriodArgs;
 use super::settings::PlayerArg;
@@ -16,7 +17,7 @@ use crate::event_id::RewardEventId;
 use crate::json;
 use crate::ledger::ClaimFilter;
 use crate::store::PaymentQuery;
-use crate::types::{Item, OrderId, PaymentAttempt, UnixMillis};
+use crate::types::{Item, OrderId, PaymentAttempt, UnixMillis, check_source_key};
 
 #[derive(Args)]
 pub(super) struct Filter {
@@ -69,8 +70,10 @@ pub(super) async fn find(filter: Filter, common: &Common) -> Result<Ended, Failu
     let zone = filter.period.zone.clone();
     let filter = filter.checked(common, Intent::Read).await?;
     let ledger = common.open(Intent::Read).await?;
+    let mut is_found = false;
     each_page(async |after| {
         let page = ledger.search(&filter, after).await?;
+        is_found |= !page.records.is_empty();
         for record in &page.records {
             // Every other filter matches all items of a bundle.
             match filter.item.is_some() && record.receipt.bundle().is_some() {
@@ -80,7 +83,32 @@ pub(super) async fn find(filter: Filter, common: &Common) -> Result<Ended, Failu
         }
         Ok(page.next)
     })
-    .await
+    .await?;
+    if !is_found {
+        say_voids(&filter, ledger, common).await?;
+    }
+    Ok(Ended::Done)
+}
+
+/// Prints the voids that came before any grant of the event or the source key that the filter names.
+async fn say_voids(filter: &ClaimFilter, ledger: &Backend, common: &Common) -> Result<(), Failure> {
+    if let (Some(player), Some(event)) = (filter.player, &filter.event)
+        && let Some(reason) = ledger.void_reason(player, event).await?
+    {
+        say_voided(common, &format!("{event} of player {player}"), &reason)?;
+    }
+    if let Some(key) = filter
+        .source_key
+        .as_ref()
+        .filter(|key| check_source_key(key).is_ok())
+    {
+        let mut purchases = ledger.purchases(key).await?.into_iter();
+        let ungranted = purchases.find(|it| it.source_key.0 == *key && it.player_id.is_none());
+        if let Some(reason) = ungranted.and_then(|it| it.void_reason) {
+            say_voided(common, &format!("source key {key}"), &reason)?;
+        }
+    }
+    Ok(())
 }
 
 #[derive(Args)]

@@ -72,6 +72,14 @@ pub(super) async fn void(args: VoidArgs, common: &Common) -> Result<Ended, Failu
     };
 
     let ledger = common.open(Intent::Write).await?;
+    if let VoidSubject::SourceKey(key) = &subject
+        && let Some(later) = granted_again(ledger, key).await?
+    {
+        return common.refuse(&format!(
+            "{key} is already voided, but the purchase was granted again as {later}, so nothing was changed; if the \
+             seller has refunded it again, repeat the command with that source key"
+        ));
+    }
     let settings = ledger.settings().await?;
     let before = ledger.covered_by(&subject).await?;
     // The ledger itself refuses a share of a purchase that it does not have.
@@ -112,6 +120,13 @@ pub(super) async fn void(args: VoidArgs, common: &Common) -> Result<Ended, Failu
         &lines.join("\n"),
         merged(result, json!({ "taken_back": taken })),
     )
+}
+
+/// If `key` is voided, the last of its later numbered keys that is not.
+async fn granted_again(ledger: &Backend, key: &str) -> Result<Option<String>, Failure> {
+    let purchases = ledger.purchases(key).await?.into_iter();
+    let from_key = purchases.skip_while(|it| !(it.source_key.0 == key && it.voided));
+    Ok(from_key.filter(|it| !it.voided).last().map(|it| it.source_key.0))
 }
 
 /// The ledger's result, or why it refused.

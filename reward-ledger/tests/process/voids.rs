@@ -46,12 +46,31 @@ async fn an_id_that_paid_nothing_is_voided_only_on_purpose() {
         }
         refused(&run(&(gold("42", "late") + " --source-key pi_1")), "voided");
         refused(&run(&gold("42", "early")), "voided");
+
+        let of_event = "voided before any grant: early of player 42; reason: refund";
+        refused(&run("get 42 early"), of_event);
+        done(&run("find --player 42 --event early"), of_event);
+        let of_key = "voided before any grant: source key pi_1; reason: refund";
+        done(&run("find --source-key pi_1"), of_key);
+        assert!(run("get 42 late").stderr.contains("find --source-key"));
+        let as_json = run("find --source-key pi_1 --json");
+        assert!(
+            as_json.stdout.is_empty() && as_json.stderr.contains(of_key),
+            "{as_json:?}"
+        );
+        for other in [
+            "--source-key pi_2",
+            "--source-key pi_0 --item gems",
+            "--player 42 --event pack --item gems",
+        ] {
+            assert_eq!(run(&format!("find {other}")).stdout, "");
+        }
     })
     .await;
 }
 
 #[tokio::test]
-async fn a_void_of_a_purchase_that_was_granted_again_says_that_it_took_nothing() {
+async fn a_void_of_a_purchase_that_was_granted_again_is_refused_and_names_the_later_key() {
     with_balances(|player, run| {
         let key = format!("pi_{player}");
         let void = |more: &str| run(&format!("void --source-key {key}{more} --reason refund"));
@@ -61,14 +80,14 @@ async fn a_void_of_a_purchase_that_was_granted_again_says_that_it_took_nothing()
             "applied",
         );
         done(&void(""), &taken);
+        done(&void(""), &format!("already-reversed: source key {key}"));
         done(
             &run(&format!("{} --source-key {key}:v2", gold(player, "pack:v2"))),
             "applied",
         );
 
-        done(&void(""), &format!("already-reversed: source key {key}"));
-        for more in ["", " --refunded 3 --price 10"] {
-            done(&void(more), NOTHING);
+        for more in ["", " --refunded 3 --price 10", " --before-grant"] {
+            refused(&void(more), &format!("granted again as {key}:v2,"));
         }
         done(
             &run(&format!("totals {player}")),
@@ -76,6 +95,13 @@ async fn a_void_of_a_purchase_that_was_granted_again_says_that_it_took_nothing()
         );
         done(&run(&format!("find --player {player}")), &format!("{key}:v2"));
         done(&void(":v2"), &taken);
+        done(&void(""), NOTHING);
+
+        let third = format!("{} --source-key {key}:v3", gold(player, "pack:v3"));
+        done(&run(&third), "applied");
+        for earlier in ["", ":v2"] {
+            refused(&void(earlier), &format!("granted again as {key}:v3,"));
+        }
     })
     .await;
 }
