@@ -203,8 +203,17 @@ pub(super) async fn import(args: ImportArgs, common: &Common) -> Result<Ended, F
     let reader = Reader::begin(input).map_err(cannot_import)?;
     let ledger = common.store.open(Intent::Import).await?.open();
     let import = async {
+        let keeps_balances = async || ledger.settings().await.is_ok_and(|it| it.keeps_balances());
+        let awaits_choice = common.store.is_postgres() && !keeps_balances().await;
         let rows = import_from(&ledger, reader, progress_every(PROGRESS_ROWS)).await;
-        Ok(rows.map_err(cannot_import)?)
+        let rows = rows.map_err(cannot_import)?;
+        if rows > 0 && awaits_choice && keeps_balances().await {
+            say_progress(
+                "the source has balances, which this ledger keeps once your program calls keep_balances; \
+                 for a table of your own, register its wallet function and call ledger_fill_wallet",
+            );
+        }
+        Ok(rows)
     };
     let describe = |rows| match rows {
         0 => "0 rows imported: the export is empty or was already imported".to_owned(),
@@ -221,20 +230,7 @@ pub(super) async fn fill(
     describe: fn(u64) -> String,
 ) -> Result<Ended, Failure> {
     super::operator::log_direct_write();
-    #[cfg(feature = "postgres")]
-    let kept_balances = ledger.settings().await.is_ok_and(|it| it.keeps_balances());
     let rows = work.await;
-    #[cfg(feature = "postgres")]
-    if rows.as_ref().is_ok_and(|&rows| rows > 0)
-        && !kept_balances
-        && common.store.postgres_config().is_some()
-        && ledger.settings().await.is_ok_and(|it| it.keeps_balances())
-    {
-        say_progress(
-            "the source has balances, which this ledger keeps once your program calls keep_balances; \
-             for a table of your own, register its wallet function and call ledger_fill_wallet",
-        );
-    }
     #[cfg(feature = "postgres")]
     let held = match rows {
         Ok(1..) => held_rows(ledger).await?,

@@ -7,9 +7,11 @@ use lease_core::error_chain;
 
 use super::archive::{PROGRESS_ROWS, fill};
 use super::opening::open_for_move;
-use super::output::progress_every;
+use super::output::{progress_every, say_progress};
 use super::{BadArguments, Common, Ended, Failure};
 use crate::archive::move_ledger;
+use crate::error::SettingError;
+use crate::ledger::Ledger;
 
 const WRONG_STORES: BadArguments =
     BadArguments("move takes the source as --from sled:DIR, and the target as --store postgres://..");
@@ -27,7 +29,7 @@ pub(super) async fn move_to_postgres(args: MoveArgs, common: &Common) -> Result<
     let (source, target) = Box::pin(open_for_move(PathBuf::from(dir), &common.store)).await?;
     let work = async {
         match move_ledger(&source, &target, progress_every(PROGRESS_ROWS)).await {
-            Ok(rows) => Ok(rows),
+            Ok(rows) => keep_balances(&target).await.map(|()| rows),
             Err(error) => {
                 let is_sealed = source.settings().await.is_ok_and(|it| it.seal().is_some());
                 let state = if is_sealed { ", which is sealed" } else { "" };
@@ -38,6 +40,28 @@ pub(super) async fn move_to_postgres(args: MoveArgs, common: &Common) -> Result<
     let ended = fill(&target, common, Box::pin(work), describe).await;
     let closed = source.close().await;
     ended.and_then(|ended| Ok(closed.map(|()| ended)?))
+}
+
+/// If the source kept the balances, the target refuses every entry until it has computed them.
+async fn keep_balances(target: &Ledger) -> Result<(), Failure> {
+    if !target.settings().await?.keeps_balances() {
+        return Ok(());
+    }
+    match target.keep_balances().await {
+        Ok(()) => {}
+        Err(SettingError::Refused { problem }) => {
+            say_progress(&format!(
+                "{problem}; to put the balances into its table, call ledger_fill_wallet"
+            ));
+        }
+        Err(error) => {
+            let cause = error_chain(&error);
+            return Err(
+                format!("the rows are moved, but not the balances; run the command again: {cause}").into(),
+            );
+        }
+    }
+    Ok(())
 }
 
 fn describe(rows: u64) -> String {

@@ -19,7 +19,7 @@ const BALANCES: &str = "SELECT player || ' ' || balance FROM wallet ORDER BY bal
 const MOVED: [&str; 2] = ["42 600", "44 -50"];
 const UNFILLED: &str = "ledger_fill_wallet";
 
-fn wallet_sql() -> &'static str {
+pub(super) fn wallet_sql() -> &'static str {
     let [wallet] = blocks(POSTGRES_PAGE, "Registering the wallet");
     wallet
 }

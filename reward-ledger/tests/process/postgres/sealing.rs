@@ -7,6 +7,7 @@ use tempfile::TempDir;
 use test_servers::sweep::sample;
 
 use super::migration_locks::Transaction;
+use super::moving::wallet_sql;
 use super::{ADVISORY_LOCKS, PostgresServer, Service, claim, command, fails, run, sql, wait_for_value};
 use crate::later_releases::{RELEASES, unpack};
 use crate::program::Exit;
@@ -42,7 +43,6 @@ fn move_to(target: &str, source: &str) -> Exit {
 }
 
 async fn assert_has_gold(target: &str) {
-    sql(target, "SELECT ledger.ledger_keep_balances()").await;
     assert_eq!(sql(target, GOLD).await, ["400"]);
     done(&run(target, "audit"), "the wallet was checked");
 }
@@ -111,6 +111,20 @@ async fn a_moved_ledger_only_reads() {
         &["already moved to another target"],
     );
     assert_eq!(sql(&target, GOLD).await, ["400"]);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_move_leaves_a_registered_wallet_to_be_filled() {
+    let ((_dir, source), target) = (source(), ledger_in_own_schema().await);
+    sql(&target, wallet_sql()).await;
+    let moved = move_to(&target, &source);
+    done(&moved, MOVED);
+    assert!(moved.stderr.contains("ledger_fill_wallet"), "{moved:?}");
+    sql(&target, "SELECT ledger.ledger_fill_wallet('wallet')").await;
+    done(&move_to(&target, &source), "no rows were left");
+    let gold = "SELECT balance FROM wallet WHERE player = 46 AND item = 'gold'";
+    assert_eq!(sql(&target, gold).await, ["400"]);
 }
 
 #[tokio::test]
