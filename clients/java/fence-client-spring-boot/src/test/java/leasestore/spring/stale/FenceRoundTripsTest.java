@@ -110,7 +110,7 @@ class FenceRoundTripsTest extends ShopFixture {
     }
 
     private List<String> fences(String ledgerSchema) {
-        return jdbc.queryForList("SELECT convert_from(resource, 'UTF8') FROM " + ledgerSchema + ".resource_fence WHERE convert_from(resource, 'UTF8') IN (?, ?)",
-            String.class, Ledger.playerLease(id), Ledger.playerLease(id + 1));
+        String sql = "SELECT name FROM " + ledgerSchema + ".resource_fence, convert_from(resource, 'UTF8') name WHERE name IN (?, ?)";
+        return jdbc.queryForList(sql, String.class, Ledger.playerLease(id), Ledger.playerLease(id + 1));
     }
 }

@@ -6,6 +6,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicReference;
+import java.util.stream.IntStream;
 import java.util.stream.Stream;
 import leasestore.spring.stale.Stock.Sale;
 import org.junit.jupiter.api.Test;
@@ -41,9 +42,10 @@ class MappedEntitiesTest extends ShopFixture {
     @ParameterizedTest
     @EnumSource
     void concurrentSalesOfAMappedObjectAllCount(Form form) {
-        Runnable sale = () -> leased(form, this::sellMapped);
-        Stream.generate(() -> CompletableFuture.runAsync(() -> Stream.generate(() -> sale).limit(10).forEach(Runnable::run), task -> new Thread(task).start()))
-            .limit(4).toList().forEach(CompletableFuture::join);
+        Runnable tenSales = () -> IntStream.range(0, 10).forEach(sale -> leased(form, this::sellMapped));
+        List<CompletableFuture<Void>> sellers =
+            Stream.generate(() -> CompletableFuture.runAsync(tenSales, task -> new Thread(task).start())).limit(4).toList();
+        sellers.forEach(CompletableFuture::join);
         assertEquals(60, remaining());
     }
 
