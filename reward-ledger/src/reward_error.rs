@@ -4,6 +4,9 @@ use crate::core::ConflictSubject;
 use crate::error::{StorageFailure, StoreError};
 use crate::types::InvalidField;
 
+pub(crate) const INNER_WRITE: &str = "a write on the ledger was called inside one of its transactions, and would commit by itself, so the \
+     transaction fails; call it on tx.rewards(), on rewards.join(tx) in a checkout, or after the transaction";
+
 /// A call of [`Rewards`](crate::Rewards) was refused or failed. It is safe to repeat the call after any error.
 #[derive(Debug, Error)]
 #[non_exhaustive]
@@ -98,8 +101,13 @@ impl RewardError {
             Self::NotGranted { .. }
             | Self::StaleToken { .. }
             | Self::Blocked { .. }
-            | Self::PaymentUnfinished(_)
             | Self::LeaseStoreUnavailable => true,
+            // A write beside the transaction is refused again until `record` changes.
+            Self::PaymentUnfinished(cause) => {
+                let first: &(dyn std::error::Error + 'static) = &**cause;
+                let mut causes = std::iter::successors(Some(first), |&cause| cause.source());
+                !causes.any(|cause| matches!(cause.downcast_ref(), Some(Self::Invalid { problem }) if problem == INNER_WRITE))
+            }
             #[cfg(feature = "leases")]
             Self::Lease(error) => error.is_retryable(),
             Self::Store(error) => error.is_retryable(),

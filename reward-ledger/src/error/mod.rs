@@ -261,7 +261,7 @@ pub enum StorageFailure {
     },
     /// The server has ended a transaction whose worker had paused.
     #[error(
-        "the transaction was idle for too long; the limit is the role's idle_in_transaction_session_timeout, or else 30 s"
+        "the transaction was idle for too long; SqlxLedger::transaction_timeout raises this limit, unless the session has a shorter idle_in_transaction_session_timeout"
     )]
     TransactionIdle {
         /// The server's error.

@@ -342,7 +342,7 @@ async fn a_paused_transaction_lets_a_refund_pass_and_names_its_limit() {
     let error = *paused.await.unwrap_err().downcast::<RewardError>().unwrap();
     assert!(error.is_retryable() && !error.may_have_applied(), "{error:?}");
     assert!(
-        error.to_string().contains("idle_in_transaction_session_timeout"),
+        error.to_string().contains("SqlxLedger::transaction_timeout"),
         "{error:?}"
     );
     assert_eq!(balance(&primary_url(&pair), "gold").await, 500);

@@ -12,7 +12,7 @@ use tokio::sync::Semaphore;
 use super::connections::{Connections, OpenTransactions, Pooled};
 use super::running_work;
 use super::statements::{fetch, not_applied, not_installed, not_kept, send_call, send_grant, text_constant};
-use super::time_limits::{BEGIN, DEFAULT_TRANSACTION_TIMEOUT};
+use super::time_limits::{DEFAULT_TRANSACTION_TIMEOUT, begin};
 use crate::error::Certainty;
 use crate::reward_error::RewardError;
 use crate::rewards::backend::{Backend, Call};
@@ -104,7 +104,8 @@ impl SqlxLedger {
     /// Sets how long a [`player_transaction`](crate::Rewards::player_transaction) can take once it has its lease, from
     /// its wait for a connection to its commit. Default: 25 s.
     ///
-    /// A pause between two statements still ends the transaction after 30 s, unless the database role has a timeout.
+    /// Every transaction that the ledger begins can pause between two statements for 5 s more than this, and at least 30 s.
+    /// A shorter `idle_in_transaction_session_timeout` of the session still applies.
     #[must_use]
     pub fn transaction_timeout(self, limit: Duration) -> Self {
         Self {
@@ -143,8 +144,9 @@ impl SqlxLedger {
         let named = text_constant(self.connections.schemas.named.as_deref().unwrap_or_default());
         // sqlx logs the whole text of a slow statement, except for the one that begins a transaction.
         let statements = format!(
-            "{BEGIN}; SELECT set_config('reward.schema', {named}, true), \
+            "{}; SELECT set_config('reward.schema', {named}, true), \
              set_config('reward.default_schema', '{DEFAULT_SCHEMA}', true);\n{}",
+            begin(self.transaction_timeout),
             installer::statement(MIGRATIONS)
         );
         let mut held = Box::pin(self.connections.connect_for_transaction()).await?;
@@ -195,7 +197,12 @@ impl SqlxLedger {
     async fn choose(&self, function: &'static str) -> Result<(), RewardError> {
         self.admit_write()?;
         let mut held = Box::pin(self.connections.connect_for_transaction()).await?;
-        let mut transaction = held.connection.begin_with(BEGIN).await.map_err(not_applied)?;
+        let statements = AssertSqlSafe(begin(self.transaction_timeout));
+        let mut transaction = held
+            .connection
+            .begin_with(statements)
+            .await
+            .map_err(not_applied)?;
         let schema = self.connections.schemas.find_current(&mut transaction).await?;
         // After an import, keeping balances reads every entry, so this has no time limit.
         let kept = fetch(&mut transaction, &schema, function, &[]).await;

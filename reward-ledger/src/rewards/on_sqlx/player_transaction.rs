@@ -128,7 +128,10 @@ impl PlayerTransaction {
         for _ in 0..ledger.connections.tries() {
             let mut held = ledger.connections.connect_outside_transaction().await?;
             held.is_reusable = false;
-            let statement = Some(begin_within(ledger.transaction_timeout));
+            let statement = Some(begin_within(
+                ledger.transaction_timeout,
+                ledger.transaction_timeout,
+            ));
             let begun = PgTransactionManager::begin(&mut held.connection, statement);
             if unless_leaked(begun.await)?.is_some() {
                 return Ok(held);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use fence_client::testing::TestStore;
 use sqlx::PgPool;
-use tokio::sync::oneshot;
+use tokio::sync::{Barrier, oneshot};
 use tokio::task::JoinSet;
 
 use super::tests::{database, wait_for_a_row};
@@ -179,15 +179,37 @@ async fn a_commit_that_hangs_has_an_unknown_outcome_at_the_limit() {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
-async fn a_transaction_timeout_of_postgres_17_replaces_the_idle_limit() {
+async fn a_transaction_timeout_of_postgres_17_does_not_lift_the_idle_limit() {
     let (_, pool, _, rewards) = game(1).await;
     let set = "SELECT set_config(name, '80s', false) FROM pg_settings WHERE name = 'transaction_timeout'";
-    let has_timeout = sqlx::query(set).fetch_optional(&pool).await.unwrap().is_some();
+    sqlx::query(set).execute(&pool).await.unwrap();
     let limit = rewards.player_transaction(42, async |tx| {
         let show = sqlx::query_scalar::<_, String>("SHOW idle_in_transaction_session_timeout");
         Ok::<_, Failure>(show.fetch_one(&mut **tx).await?)
     });
-    assert_eq!(limit.await.unwrap(), if has_timeout { "0" } else { "30s" });
+    assert_eq!(limit.await.unwrap(), "30s");
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn one_of_two_opposite_gifts_fails_in_a_deadlock_and_succeeds_when_repeated() {
+    let (_, _, _, rewards) = game(2).await;
+    let give = async |from: u32, to: u32, start: &Barrier| {
+        let gift = rewards.player_transaction(from, async |tx| {
+            start.wait().await;
+            tx.rewards().grant(to, "gift", GOLD).await.map(drop)
+        });
+        Box::pin(gift).await
+    };
+    let together = Barrier::new(2);
+    let (error, from, to) = match tokio::join!(give(1, 2, &together), give(2, 1, &together)) {
+        (Err(error), Ok(())) => (error, 1, 2),
+        (Ok(()), Err(error)) => (error, 2, 1),
+        other => panic!("{other:?}"),
+    };
+    assert!(matches!(error, RewardError::Blocked { .. }), "{error:?}");
+    give(from, to, &Barrier::new(1)).await.unwrap();
+    assert_eq!(rewards.balance(to, "gold").await.unwrap(), 500);
 }
 
 #[tokio::test]

@@ -5,10 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::connections::Connections;
-use crate::reward_error::RewardError;
-
-const REFUSAL: &str = "a write on the ledger was called inside one of its transactions, and would commit by itself, so the \
-     transaction fails; call it on tx.rewards(), on rewards.join(tx) in a checkout, or after the transaction";
+use crate::reward_error::{INNER_WRITE, RewardError};
 
 tokio::task_local! {
     /// The work that is being polled. It can be nested in the work of other ledgers.
@@ -47,6 +44,6 @@ pub(super) fn admit_write(ledger: &Arc<Connections>) -> Result<(), RewardError> 
 }
 
 fn refusal() -> RewardError {
-    let problem = REFUSAL.to_owned();
+    let problem = INNER_WRITE.to_owned();
     RewardError::Invalid { problem }
 }

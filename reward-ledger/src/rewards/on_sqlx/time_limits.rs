@@ -14,21 +14,36 @@ use crate::reward_error::RewardError;
 
 /// Leaves 5 s of the 30 s within which calls succeed again after a failover.
 pub(super) const DEFAULT_TRANSACTION_TIMEOUT: Duration = Duration::from_secs(25);
-/// Begins a transaction that the server ends if its worker pauses. The session's own timeout wins.
-pub(super) const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED; \
-     SELECT pg_catalog.set_config('idle_in_transaction_session_timeout', '30s', true) \
-     WHERE pg_catalog.current_setting('idle_in_transaction_session_timeout') = '0' \
-         AND coalesce(pg_catalog.current_setting('transaction_timeout', true), '0') = '0'";
+/// The idle limit exceeds the transaction's by this much, so that a running worker reports the timeout itself.
+const IDLE_MARGIN: Duration = Duration::from_secs(5);
 
-/// Like [`BEGIN`], but fails on a leaked connection, and limits each statement. The server would otherwise finish one whose
+/// Begins a transaction that the server ends if its worker pauses. The session's own timeout wins if it is shorter.
+pub(super) fn begin(transaction_timeout: Duration) -> String {
+    let longest = transaction_timeout.max(DEFAULT_TRANSACTION_TIMEOUT);
+    let limit_pauses = lower_to(
+        "idle_in_transaction_session_timeout",
+        longest.saturating_add(IDLE_MARGIN),
+    );
+    format!("BEGIN ISOLATION LEVEL READ COMMITTED; {limit_pauses}")
+}
+
+/// Like [`begin`], but fails on a leaked connection, and limits each statement. The server would otherwise finish one whose
 /// connection is closed, and keep the transaction's locks until then.
-pub(super) fn begin_within(limit: Duration) -> SqlStr {
-    let ms = i32::try_from(limit.as_millis()).unwrap_or(i32::MAX);
+pub(super) fn begin_within(transaction_timeout: Duration, statement_timeout: Duration) -> SqlStr {
+    let limit_statements = lower_to("statement_timeout", statement_timeout);
     let statements = format!(
-        "{BEGIN}; {REFUSE_LEAK}; SELECT pg_catalog.set_config('statement_timeout', '{ms}', true) \
-         WHERE pg_catalog.current_setting('statement_timeout')::interval NOT BETWEEN '1 ms' AND '{ms} ms'"
+        "{}; {REFUSE_LEAK}; {limit_statements}",
+        begin(transaction_timeout)
     );
     AssertSqlSafe(statements).into_sql_str()
+}
+
+fn lower_to(setting: &str, limit: Duration) -> String {
+    let ms = i32::try_from(limit.as_millis()).unwrap_or(i32::MAX);
+    format!(
+        "SELECT pg_catalog.set_config('{setting}', '{ms}', true) \
+         WHERE pg_catalog.current_setting('{setting}')::interval NOT BETWEEN '1 ms' AND '{ms} ms'"
+    )
 }
 
 /// One limit for all steps of a `player_transaction`.

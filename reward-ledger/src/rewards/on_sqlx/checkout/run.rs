@@ -263,7 +263,8 @@ impl Run {
         } = self.checkout.clone();
         let (fence, connections) = (self.fence.clone(), &rewards.ledger.connections);
         let (name, token) = (resource_text(&fence.resource)?, fence.token.get().to_string());
-        let begin = connection.begin_with(begin_within(TRANSACTION_TIMEOUT));
+        let statements = begin_within(rewards.ledger.transaction_timeout, TRANSACTION_TIMEOUT);
+        let begin = connection.begin_with(statements);
         let Some(mut tx) = unless_leaked(begin.await)? else {
             return Ok(None);
         };

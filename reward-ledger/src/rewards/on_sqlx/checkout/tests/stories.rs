@@ -3,7 +3,11 @@
 //! - `inner_writes`: a sender and a friend have 500 gold each. In each place, the work spends 100 of the sender's, writes
 //!   for the friend on the ledger's main object, ignores that call's error, and then fails or returns. Both writes commit,
 //!   or neither. `gold_after` is the friend's gold if they do, which only Java allows.
-//! - `idle_limits`: the `idle_in_transaction_session_timeout` in each place, for a setting of the session.
+//! - `idle_limits`: the `idle_in_transaction_session_timeout` in each place, for a setting of the session. `timeout_ms`
+//!   is the ledger's transaction timeout, unless that has its default.
+//! - `hung_transactions`: a player has 500 gold. The work of a player's transaction spends 100, and then runs `sql` and
+//!   returns, or else never returns. The call fails with a retryable error. Unless it `may_have_applied`, the error names
+//!   the option, and a refund of the 500 succeeds, although it ends no transaction. A grant then gets the player's lease.
 //! - `stuck_gateways`: a charge outlasts its timeout, and the order's lease becomes free. The steps follow. The gateway
 //!   has a look-up lag of one minute, and `record` grants 500 gold. `is_stale` says whether the lease has had another holder
 //!   by the time of the reply, which only a caller in Java waits for.
@@ -41,6 +45,7 @@ struct Stories {
     new_order: String,
     inner_writes: InnerWrites,
     idle_limits: Vec<IdleLimit>,
+    hung_transactions: Vec<HungTransaction>,
     stuck_gateways: Vec<StuckGateway>,
 }
 
@@ -61,7 +66,16 @@ enum Place {
 #[derive(Deserialize)]
 struct IdleLimit {
     session: String,
+    timeout_ms: Option<u64>,
     transaction: String,
+}
+
+#[derive(Deserialize)]
+struct HungTransaction {
+    name: String,
+    timeout_ms: u64,
+    sql: Option<String>,
+    may_have_applied: bool,
 }
 
 #[derive(Deserialize)]
@@ -227,7 +241,10 @@ async fn a_write_on_the_main_object_never_commits_beside_its_transaction() {
             for player in &players {
                 assert_eq!(rewards.balance(player, "gold").await.unwrap(), 500, "{player}");
             }
-            let error = lease_core::error_chain(&*result.unwrap_err());
+            let error = result.unwrap_err();
+            let is_retryable = error.downcast_ref().is_some_and(RewardError::is_retryable);
+            assert!(fails || !is_retryable, "{place:?}: {error:?}");
+            let error = lease_core::error_chain(&*error);
             assert!(fails || error.contains("tx.rewards()"), "{error}");
         }
     }
@@ -235,17 +252,18 @@ async fn a_write_on_the_main_object_never_commits_beside_its_transaction() {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
-async fn the_ledgers_transactions_have_an_idle_limit_unless_the_session_has_one() {
+async fn the_ledgers_transactions_have_the_shorter_of_two_idle_limits() {
     let sale = Sale::open().await;
-    let rewards = &sale.shop.rewards;
-    for IdleLimit { session, transaction } in &STORIES.idle_limits {
+    for (case, limit) in STORIES.idle_limits.iter().enumerate() {
+        let (session, transaction) = (&limit.session, &limit.transaction);
+        let rewards = &with_timeout(&sale, limit.timeout_ms);
         let set = format!("SET idle_in_transaction_session_timeout = '{session}'");
         sqlx::raw_sql(AssertSqlSafe(set))
             .execute(&sale.pool)
             .await
             .unwrap();
         for &place in &STORIES.inner_writes.places {
-            let work = Work::new(rewards, place, format!("{place:?}-{session}"));
+            let work = Work::new(rewards, place, format!("{place:?}-{case}"));
             give_500(rewards, &work.sender).await;
             Box::pin(work.run(&sale)).await.unwrap();
             assert_eq!(*lock(&work.idle_limit), *transaction, "{place:?}");
@@ -253,6 +271,54 @@ async fn the_ledgers_transactions_have_an_idle_limit_unless_the_session_has_one(
             let after = sqlx::query_scalar::<_, String>(IDLE_LIMIT).fetch_one(&sale.pool);
             assert_eq!(after.await.unwrap(), *session);
         }
+    }
+}
+
+fn with_timeout(sale: &Sale, timeout_ms: Option<u64>) -> Rewards<SqlxLedger> {
+    let ledger = SqlxLedger::new(sale.pool.clone());
+    let ledger = match timeout_ms {
+        Some(ms) => ledger.transaction_timeout(Duration::from_millis(ms)),
+        None => ledger,
+    };
+    Rewards::new(ledger, sale.store.client())
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_hung_transaction_frees_its_player() {
+    let sale = Sale::open().await;
+    let rewards = &sale.shop.rewards;
+    for (case, story) in STORIES.hung_transactions.iter().enumerate() {
+        let (name, player) = (&story.name, &format!("hung-{case}"));
+        give_500(rewards, player).await;
+        let limited = with_timeout(&sale, Some(story.timeout_ms));
+        let hung = limited.player_transaction(player, async |tx| {
+            tx.rewards().spend(player, "sword", [("gold", 100)]).await?;
+            match story.sql.clone() {
+                Some(sql) => sqlx::raw_sql(AssertSqlSafe(sql)).execute(&mut **tx).await?,
+                None => std::future::pending().await,
+            };
+            Ok::<(), Cause>(())
+        });
+        let error = *Box::pin(hung)
+            .await
+            .unwrap_err()
+            .downcast::<RewardError>()
+            .unwrap();
+        assert!(error.is_retryable(), "{name}: {error:?}");
+        assert_eq!(error.may_have_applied(), story.may_have_applied, "{name}");
+        if !story.may_have_applied {
+            assert!(
+                error.to_string().contains("transaction_timeout"),
+                "{name}: {error}"
+            );
+            while let Err(error) = rewards.void_source(player, "refunded").await {
+                assert!(matches!(error, RewardError::Blocked { .. }), "{name}: {error:?}");
+            }
+        }
+        rewards.grant(player, "next", [("gold", 1)]).await.unwrap();
+        let gold = if story.may_have_applied { 501 } else { 1 };
+        assert_eq!(rewards.balance(player, "gold").await.unwrap(), gold, "{name}");
     }
 }
 
