@@ -129,16 +129,16 @@ test("behind PgBouncer, every call works, and no limit outlives its transaction"
     assert.deepEqual((await other.query(LIMITS)).rows, [{ statement: "0", idle: "0" }]);
 });
 
-test("a transaction limits its statements and its pauses, unless the role has its own limits", async (t) => {
+test("a transaction limits its statements and its pauses, unless the role has shorter limits", async (t) => {
     assert.deepEqual(await limitsOf(open(t, game.url)), { statement: "10s", idle: "30s" });
     assert.deepEqual(await limitsOf(open(t, game.url, { callTimeoutMs: 20_000 })), { statement: "20s", idle: "30s" });
     const url = await createRole(game);
     const alter = `ALTER USER "${new URL(url).username}" SET`;
     await game.pool.query(`${alter} statement_timeout = '7s'; ${alter} idle_in_transaction_session_timeout = '5min'`);
-    assert.deepEqual(await limitsOf(open(t, url)), { statement: "7s", idle: "5min" });
+    assert.deepEqual(await limitsOf(open(t, url)), { statement: "7s", idle: "30s" });
 });
 
-test("the role's transaction_timeout replaces the limit of pauses", async (t) => {
+test("the role's transaction_timeout does not lift the limit of pauses", async (t) => {
     const { rowCount } = await game.pool.query("SELECT FROM pg_settings WHERE name = 'transaction_timeout'");
     if (rowCount === 0) {
         t.skip("needs PostgreSQL 17");
@@ -146,7 +146,7 @@ test("the role's transaction_timeout replaces the limit of pauses", async (t) =>
     }
     const url = await createRole(game);
     await game.pool.query(`ALTER USER "${new URL(url).username}" SET transaction_timeout = '5min'`);
-    assert.deepEqual(await limitsOf(open(t, url)), { statement: "10s", idle: "0" });
+    assert.deepEqual(await limitsOf(open(t, url)), { statement: "10s", idle: "30s" });
 });
 
 test("no value travels in a statement's text", async (t) => {

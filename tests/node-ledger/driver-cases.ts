@@ -1,6 +1,7 @@
 // What `join`, `fence` and the option `begin` must do on every library.
 
 import assert from "node:assert/strict";
+import { EventEmitter, once } from "node:events";
 import { describe, test, type TestContext } from "node:test";
 
 import {
@@ -9,12 +10,13 @@ import {
     NoTransactionError,
     RolledBackError,
     StaleTokenError,
+    TransactionTimeoutError,
 } from "fence-client";
 import pg from "pg";
 
 import { type Driver, INSERT, type Joinable } from "./driver.js";
-import { client, credit, creditsOf, newId, outside, withPort } from "./fixture.js";
-import { APPROVING, createGame, createRole, fee, goldOf, newPlayers, quest, retried, sword, tally } from "./game.js";
+import { client, credit, creditsOf, newId, open, outside, withPort } from "./fixture.js";
+import { APPROVING, createGame, createRole, fee, goldOf, newPlayers, quest, retried, sword, tally, until } from "./game.js";
 
 type Connect = (url: string, max?: number) => Driver | Promise<Driver>;
 
@@ -307,6 +309,50 @@ function testBegin(connect: Connect): void {
     });
 }
 
+function testTimeLimits(connect: Connect, survivesTakeover: boolean): void {
+    for (const place of ["the transaction", "a savepoint"]) {
+        test(`begin: work that hangs in ${place} frees its player, and commits nothing when it resumes`, async (t) => {
+            const [{ driver, ledger }, player] = [await start(t, connect, game.url, 1), newId()];
+            const limited = open(t, game.url, { begin: driver.begin, transactionTimeoutMs: 300 });
+            const events = new EventEmitter();
+            const resumed = once(events, "resume");
+            let late: Promise<PromiseSettledResult<unknown>[]> = Promise.resolve([]);
+            const work = async (tx: LedgerTransaction<Joinable>) => {
+                await tx.grant(quest(player));
+                await driver.insert(tx.db, player);
+                await tx.query("SELECT set_config('idle_in_transaction_session_timeout', '0', true)");
+                if (place === "a savepoint") await driver.run(tx.db, "SAVEPOINT nested");
+                await resumed;
+                const write = async () => await driver.insert(tx.db, player);
+                return Promise.allSettled([write(), credit(tx, player), limited.grant(quest(player, "beside"))]);
+            };
+            await assert.rejects(limited.playerTransaction(player, (tx) => (late = work(tx))), TransactionTimeoutError);
+            await retried(() => plain.voidEvent({ player, event: "other", reason }));
+            await plain.grant(quest(player, "next"));
+
+            events.emit("resume");
+            assert(!(await late.catch(() => [])).some(({ status }) => status === "fulfilled"));
+            // This needs the library's only connection.
+            await pay({ driver, ledger }, WAYS.begin, player);
+            assert.deepEqual(await stateOf(player), [1000, 1]);
+        });
+    }
+
+    test("begin: the idle limit follows the option, and its error names that", { skip: !survivesTakeover }, async (t) => {
+        const [{ driver }, player] = [await start(t, connect), newId()];
+        const patient = open(t, game.url, { begin: driver.begin, transactionTimeoutMs: 115_000 });
+        const paused = patient.playerTransaction(player, async (tx) => {
+            const idle = "idle_in_transaction_session_timeout";
+            assert.deepEqual(await tx.query(`SELECT current_setting('${idle}') AS idle`), [{ idle: "2min" }]);
+            const [{ pid }] = await tx.query<{ pid: number }>(`SELECT pg_backend_pid() AS pid, set_config('${idle}', '50', true)`);
+            await until(async () => (await game.pool.query("SELECT FROM pg_stat_activity WHERE pid = $1", [pid])).rowCount === 0);
+            await driver.insert(tx.db, player);
+        });
+        await assert.rejects(paused, /transactionTimeoutMs/);
+        assert.deepEqual(await stateOf(player), [0, 0]);
+    });
+}
+
 export function testDriver(name: string, connect: Connect, { survivesTakeover = true, showsRollback = true } = {}): void {
     describe(name, () => {
         for (const [title, way] of Object.entries(WAYS)) testWay(connect, title, way);
@@ -317,5 +363,6 @@ export function testDriver(name: string, connect: Connect, { survivesTakeover = 
         testConnectionLimit(connect);
         testFences(connect, survivesTakeover);
         testBegin(connect);
+        testTimeLimits(connect, survivesTakeover);
     });
 }

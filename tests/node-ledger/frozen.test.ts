@@ -64,13 +64,14 @@ describe("with the default settings", { concurrency: true }, () => {
             state = "frozen";
             await until(() => state === "resumed");
         });
+        const timedOut = assert.rejects(frozen, { name: "TransactionTimeoutError", message: /25000 ms/ });
         await until(() => state === "frozen");
         const refund = retried(() => ledger.voidEvent({ player, event, reason: "refunded" }));
         const isRefunded = await within(60_000, refund);
         state = "resumed";
-        await Promise.allSettled([frozen, refund]);
+        await Promise.allSettled([timedOut, refund]);
         assert(isRefunded, "the refund is blocked");
-        await assert.rejects(frozen);
+        await timedOut;
         assert.equal(await goldOf(game, player), 0);
     });
 });

@@ -8,7 +8,7 @@ import { type Attempt, type CheckoutSettings, Ledger, type LedgerTransaction, ty
 import pg from "pg";
 
 import { client, newId, open } from "./fixture.js";
-import { APPROVING, createGame, goldOf, until } from "./game.js";
+import { APPROVING, createGame, goldOf, retried, until } from "./game.js";
 
 type Place = "player_transaction" | "price" | "record";
 type Write = "grant" | "spend" | "void_event" | "void_source" | "refund_part" | "player_transaction";
@@ -25,7 +25,8 @@ interface Stories {
     tables: string;
     new_order: string;
     inner_writes: { places: Place[]; gold_after: Record<Write, number> };
-    idle_limits: { session: string; transaction: string }[];
+    idle_limits: { session: string; timeout_ms?: number; transaction: string }[];
+    hung_transactions: { name: string; timeout_ms: number; sql?: string; may_have_applied: boolean }[];
     stuck_gateways: { name: string; steps: Step[]; gold: number }[];
 }
 
@@ -81,10 +82,11 @@ for (const place of stories.inner_writes.places) {
         });
     }
 
-    for (const { session, transaction } of stories.idle_limits) {
-        test(`${place} has an idle limit of ${transaction} if the session has ${session}`, async (t) => {
+    for (const { session, timeout_ms, transaction } of stories.idle_limits) {
+        test(`${place} has an idle limit of ${transaction} for ${session} and ${timeout_ms ?? "the default"}`, async (t) => {
             const setting = "idle_in_transaction_session_timeout";
-            const limited = open(t, { connectionString: game.url, options: `-c${setting}=${session}` });
+            const database = { connectionString: game.url, options: `-c${setting}=${session}` };
+            const limited = open(t, database, { transactionTimeoutMs: timeout_ms });
             const sender = await playerWith500();
             await spendIn(limited, place, sender, async (tx) => {
                 assert.deepEqual(await tx.query(`SHOW ${setting}`), [{ [setting]: transaction }]);
@@ -92,6 +94,22 @@ for (const place of stories.inner_writes.places) {
             assert.equal(await goldOf(game, sender), 400);
         });
     }
+}
+
+for (const { name, timeout_ms, sql, may_have_applied } of stories.hung_transactions) {
+    test(`a hung transaction frees its player: ${name}`, async (t) => {
+        const limited = open(t, game.url, { transactionTimeoutMs: timeout_ms, callTimeoutMs: 2 * timeout_ms });
+        const player = await playerWith500();
+        const hung = spendIn(limited, "player_transaction", player, (tx) => (sql ? tx.query(sql) : NEVER));
+        if (may_have_applied) {
+            await assert.rejects(hung, { name: "OutcomeUnknownError", retryable: true });
+        } else {
+            await assert.rejects(hung, { name: "TransactionTimeoutError", retryable: true, message: /transactionTimeoutMs/ });
+            await retried(() => ledger.voidSource({ sourceKey: player, reason: "refunded" }));
+        }
+        await ledger.grant({ player, event: "next", items: { gold: 1 } });
+        assert.equal(await goldOf(game, player), may_have_applied ? 501 : 1);
+    });
 }
 
 for (const { name, steps, gold } of stories.stuck_gateways) {

@@ -47,6 +47,12 @@ export class RolledBackError extends LedgerError {
     override readonly name = "RolledBackError";
 }
 
+/** The work of a player's transaction has outlasted `transactionTimeoutMs`. Nothing was committed. */
+export class TransactionTimeoutError extends LedgerError {
+    override readonly name = "TransactionTimeoutError";
+    override readonly retryable: boolean = true;
+}
+
 /** The call needs a transaction, which was never begun or has ended. */
 export class NoTransactionError extends LedgerError {
     override readonly name = "NoTransactionError";
@@ -108,6 +114,7 @@ shareAcrossCopies({
     TakeoverFailedError,
     SchemaError,
     RolledBackError,
+    TransactionTimeoutError,
     NoTransactionError,
     InsideTransactionError,
     WalletRejectedError,

@@ -45,6 +45,10 @@ const TLS_REMEDY =
     "add sslrootcert=FILE to the URL if a private CA signed its certificate, sslmode=no-verify to only encrypt, " +
     "or sslmode=disable on a trusted network";
 
+const IDLE_REMEDY =
+    "if the work paused for too long between two statements, raise the option transactionTimeoutMs; " +
+    "a shorter idle_in_transaction_session_timeout of the session still applies";
+
 const CAUSES_MAX = 6;
 /** The server ended the session: by a takeover or a shutdown, or after one of its two transaction timeouts. */
 const TERMINATED = /^(57P01|25P03|25P04)$/;
@@ -52,6 +56,8 @@ const CONNECTION_STATE = /^(08|57P)/;
 const CONNECTION_CODE = /^(ECONNRESET|EPIPE|CONNECTION_CLOSED|P1017)$/;
 /** These errors of pg and Prisma have no code. */
 const CONNECTION_MESSAGE = /Connection terminated|connection error and is not queryable|^ConnectionClosed$/;
+/** How pg, postgres.js and TypeORM refuse a statement after the end of their session. */
+const CLOSED_MESSAGE = /connection error and is not queryable|^write CONNECTION_CLOSED|runner (was )?already released/;
 /** The system gave up on an open socket. The same codes after `connect` would mean that nothing was sent. */
 const UNREACHABLE_MESSAGE = /^(read|write) (ETIMEDOUT|EHOSTUNREACH|ENETUNREACH)$|^SocketTimeout$/m;
 /** Prisma has rolled the transaction back after its own timeout. */
@@ -133,6 +139,14 @@ export function isSessionEnd(error: unknown): boolean {
 /** Programs test the driver's own error, so it is marked instead of replaced. */
 export function asRetryable<E>(error: E): E {
     return Object.assign(error as E & object, { retryable: true });
+}
+
+/** For a transaction that the ledger has begun. A library reports a session that ended while idle only as closed. */
+export function idleFailure(error: unknown): unknown {
+    if (error instanceof FenceError || !(error instanceof Error)) return error;
+    const isClosed = causesOf(error).some(({ message }) => CLOSED_MESSAGE.test(String(message)));
+    if (isClosed || serverErrorOf(error)?.state === "25P03") error.message += `; ${IDLE_REMEDY}`;
+    return error;
 }
 
 export function timeoutError(timeoutMs: number): OutcomeUnknownError {

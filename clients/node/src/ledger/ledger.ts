@@ -35,6 +35,7 @@ import type {
 } from "./rewards/types.js";
 import { Telemetry, type Trace } from "./telemetry.js";
 import { commitIdOf, confirmCommit } from "./transactions/commits.js";
+import { TRANSACTION_TIMEOUT_MS } from "./transactions/link.js";
 import { Runner } from "./transactions/runner.js";
 import type { Held } from "./transactions/scope.js";
 import { Transaction } from "./transactions/transaction.js";
@@ -67,6 +68,7 @@ const checkLedgerOptions = fields(
         insideTransaction: oneOf("refuse", "alone"),
         begin: callback,
         callTimeoutMs: range(1, 2 ** 31 - 1),
+        transactionTimeoutMs: range(1, 86_400_000),
         onMetric: callback,
     },
 );
@@ -112,7 +114,8 @@ export class Ledger<Db = LedgerConnection> implements AsyncDisposable {
         const pool = new Pool(config, config.max.capacity, callTimeoutMs);
         this.#database = new Database(pool, this.#telemetry, { schema, prepare });
         this.#admission = new Admission(options.insideTransaction, this.#telemetry);
-        const settings = { ttlMs, waitMs, begin, limit: config.max };
+        const { transactionTimeoutMs = TRANSACTION_TIMEOUT_MS } = options;
+        const settings = { ttlMs, waitMs, begin, limit: config.max, transactionTimeoutMs };
         this.#runner = new Runner(client, this.#database, this.#telemetry, settings);
         const leases = client ? new PlayerLeases(client, options) : undefined;
         this.#calls = new Calls(poolTarget(this.#database, leases, waitMs), this.#telemetry);
@@ -224,7 +227,10 @@ export class Ledger<Db = LedgerConnection> implements AsyncDisposable {
         return this.#admission.read(() => this.#calls.history(player, options));
     }
 
-    /** Like `transaction` under the player's lease. It also locks the player, so that even a void waits for it. */
+    /**
+     * Like `transaction` under the player's lease. It also locks the player, so that even a void waits for it. Work that
+     * outlasts `transactionTimeoutMs` is rolled back, and the call rejects with a `TransactionTimeoutError`.
+     */
     playerTransaction<T>(player: Id, work: PlayerWork<Db, T>): Promise<T>;
     playerTransaction<T>(player: Id, options: PlayerTransactionOptions | undefined, work: PlayerWork<Db, T>): Promise<T>;
     async playerTransaction<T>(player: Id, second: unknown, third?: unknown): Promise<T> {

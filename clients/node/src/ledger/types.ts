@@ -101,6 +101,11 @@ export interface LedgerOptions<Db = LedgerConnection> extends Pick<LeaseOptions,
     begin?: ((work: (db: Db) => Promise<unknown>) => PromiseLike<unknown>) | undefined;
     /** Limits each wait for the database, including a statement of a transaction's work. The default is 10,000. */
     callTimeoutMs?: number | undefined;
+    /**
+     * Limits the work of a `playerTransaction`. The default is 25,000. Every transaction that the ledger begins can pause
+     * between two statements for 5 s more than this, and at least 30 s, unless the session has a shorter timeout.
+     */
+    transactionTimeoutMs?: number | undefined;
     /** Called at the end of each grant, spend, void, partial refund and transaction. */
     onMetric?: ((metric: CallMetric) => void) | undefined;
 }

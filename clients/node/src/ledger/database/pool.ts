@@ -47,13 +47,18 @@ export class Pool {
         Promise.resolve(this.#pool).catch(() => undefined);
     }
 
-    /** Lends a connection to `work`. The wait for it is limited to `callTimeoutMs`. */
-    async use<T>(work: (connection: Connection) => Promise<T>): Promise<T> {
+    /** Lends a connection to `work`, which can release it early. The wait for it is limited to `callTimeoutMs`. */
+    async use<T>(work: (connection: Connection, release: () => void) => Promise<T>): Promise<T> {
         const loan = await this.#checkOut();
+        let isLent = true;
+        const release = (): void => {
+            if (isLent) this.#release(loan);
+            isLent = false;
+        };
         try {
-            return await work(loan.connection);
+            return await work(loan.connection, release);
         } finally {
-            this.#release(loan);
+            release();
         }
     }
 

@@ -30,6 +30,7 @@ class Attempt<T> {
     constructor(
         private readonly work: (link: JoinedLink) => Promise<T>,
         private readonly timeoutMs: number,
+        private readonly transactionTimeoutMs: number,
     ) {}
 
     /** Returns the library's error, if there is one. */
@@ -66,7 +67,7 @@ class Attempt<T> {
     }
 
     async #adopt(db: unknown): Promise<T> {
-        this.link = await JoinedLink.adopt(db, this.timeoutMs);
+        this.link = await JoinedLink.adopt(db, this.timeoutMs, this.transactionTimeoutMs);
         this.link.failure ??= this.#end;
         try {
             return await this.work(this.link);
@@ -76,7 +77,7 @@ class Attempt<T> {
     }
 }
 
-export function libraryTransactions(database: Database, begin: Begin): Transact {
+export function libraryTransactions(database: Database, begin: Begin, transactionTimeoutMs: number): Transact {
     const { pool } = database;
     let knownName: string | undefined;
     return async (work) => {
@@ -88,7 +89,7 @@ export function libraryTransactions(database: Database, begin: Begin): Transact 
             // A pooler's alias can move to another database.
             knownName = undefined;
             throw new TypeError(`the option begin must use the ledger's database ${name}, not ${String(link.databaseName)}`);
-        }, pool.callTimeoutMs);
+        }, pool.callTimeoutMs, transactionTimeoutMs);
         const failure = await attempt.run(begin);
         if (!attempt.result) throw beginFailure(failure);
         // The work's own error comes first. The library may also have given up before the work, which needs its lease.

@@ -7,6 +7,7 @@ import { type Library, libraryOf, NO_TRANSACTION } from "./libraries.js";
 import { limitColumns, type Link } from "./link.js";
 
 const READ_ID: Statement = { text: `SELECT ${TRANSACTION_ID}` };
+const FAIL = "SELECT current_setting('the_transaction_has_timed_out')";
 const HAS_WRITTEN =
     "the option begin must start a new transaction, but this one has already written; " +
     "to use a transaction that is open, call ledger.join";
@@ -40,10 +41,10 @@ export class JoinedLink implements Link {
     }
 
     /** For a transaction that the option `begin` has started. */
-    static async adopt(db: unknown, timeoutMs: number): Promise<JoinedLink> {
+    static async adopt(db: unknown, timeoutMs: number, transactionTimeoutMs: number): Promise<JoinedLink> {
         const link = new JoinedLink(db, await libraryOf(db), timeoutMs);
         const text = `SELECT txid_current_if_assigned()::text, ${TRANSACTION_ID}, current_database()::text,
-            ${limitColumns(timeoutMs)}`;
+            ${limitColumns(timeoutMs, transactionTimeoutMs)}`;
         const [earlierId, id, databaseName] = await link.#row({ text });
         if (earlierId) throw new TypeError(HAS_WRITTEN);
         link.id = id;
@@ -84,6 +85,17 @@ export class JoinedLink implements Link {
             if (isAbortedTransaction(error)) return false;
             throw error;
         }
+    }
+
+    /**
+     * The library cannot roll back yet: some would then run the work's later statements in autocommit mode, or in the
+     * connection's next transaction. So the connection stays with the work, in a new transaction that has failed.
+     */
+    async abandon(reason: Error): Promise<void> {
+        if (this.failure) return;
+        this.failure = reason;
+        const send = (text: string): Promise<unknown> => this.library.query({ text }, []);
+        await send("ROLLBACK AND CHAIN").then(() => send(FAIL)).catch(ignore);
     }
 
     /**

@@ -3,8 +3,10 @@
 import type { Result } from "../database/pg.js";
 import type { Send } from "../database/statements.js";
 
-/** How long a transaction may be idle, and how long the queue of transactions may make no progress. */
-export const IDLE_MS_MAX = 30_000;
+/** The default of `transactionTimeoutMs`. */
+export const TRANSACTION_TIMEOUT_MS = 25_000;
+/** The idle limit exceeds the transaction's by this much, so that a running worker reports the timeout itself. */
+const IDLE_MARGIN_MS = 5000;
 
 /** The way into one open transaction. */
 export interface Link {
@@ -24,6 +26,8 @@ export interface Link {
     update(text: string, values: unknown[]): Promise<number>;
     /** False if a statement has failed. Rejects if the transaction has ended. */
     canCommit(): boolean | Promise<boolean>;
+    /** Rolls back while the work is running, and makes its later statements fail. It never rejects. */
+    abandon(reason: Error): void | Promise<void>;
 }
 
 /** Runs `work` in a new transaction, and commits unless it rejects. It settles only after the work has. */
@@ -33,10 +37,12 @@ export type Transact = <T>(work: (link: Link) => Promise<T>) => Promise<T>;
  * Columns that limit the rest of a transaction, so that the server ends one whose client has frozen or given up.
  * The settings are local, because behind a pooler the session is shared.
  */
-export function limitColumns(callTimeoutMs: number): string {
-    return `CASE WHEN current_setting('statement_timeout')::interval NOT BETWEEN '1 ms' AND '${callTimeoutMs} ms'
-            THEN set_config('statement_timeout', '${callTimeoutMs}', true) END AS statement,
-        CASE WHEN current_setting('idle_in_transaction_session_timeout') = '0'
-                AND coalesce(current_setting('transaction_timeout', true), '0') = '0'
-            THEN set_config('idle_in_transaction_session_timeout', '${IDLE_MS_MAX}', true) END AS idle`;
+export function limitColumns(callTimeoutMs: number, transactionTimeoutMs: number): string {
+    const idleMs = Math.max(transactionTimeoutMs, TRANSACTION_TIMEOUT_MS) + IDLE_MARGIN_MS;
+    return `${lowerTo("statement_timeout", callTimeoutMs)}, ${lowerTo("idle_in_transaction_session_timeout", idleMs)}`;
+}
+
+function lowerTo(setting: string, ms: number): string {
+    return `CASE WHEN current_setting('${setting}')::interval NOT BETWEEN '1 ms' AND '${ms} ms'
+        THEN set_config('${setting}', '${ms}', true) END AS ${setting}`;
 }

@@ -30,6 +30,7 @@ class OwnLink implements Link {
 
     constructor(
         private readonly connection: Connection,
+        private readonly release: () => void,
         private readonly timeoutMs: number,
     ) {}
 
@@ -52,6 +53,11 @@ class OwnLink implements Link {
         if (this.connection.failure) throw this.connection.failure;
         this.#checkOpen();
         return this.connection.status === "T";
+    }
+
+    abandon(reason: Error): void {
+        this.connection.close(reason);
+        this.release();
     }
 
     /** If this fails, the pool closes the connection, which also rolls back. */
@@ -85,16 +91,16 @@ async function closeUnlessRestored(connection: Connection, settings: unknown, ti
     if (current !== settings) connection.close(new LedgerError("the work has changed the session's settings"));
 }
 
-export function ownTransactions(database: Database): Transact {
+export function ownTransactions(database: Database, transactionTimeoutMs: number): Transact {
     const { pool } = database;
     const timeoutMs = pool.callTimeoutMs;
-    const begin = `${BEGIN}; SELECT ${limitColumns(timeoutMs)}, ${HEAR_WARNINGS}; ${SETTINGS}; ${GUARD}`;
+    const begin = `${BEGIN}; SELECT ${limitColumns(timeoutMs, transactionTimeoutMs)}, ${HEAR_WARNINGS}; ${SETTINGS}; ${GUARD}`;
     return async (work) => {
         let committing: Link | undefined;
         try {
-            return await pool.use(async (connection) => {
+            return await pool.use(async (connection, release) => {
                 const settings = settingsIn(await connection.send(begin, undefined, timeoutMs));
-                const link = new OwnLink(connection, timeoutMs);
+                const link = new OwnLink(connection, release, timeoutMs);
                 const result = await work(link).catch(async (error: unknown) => {
                     await link.rollBack();
                     throw error;

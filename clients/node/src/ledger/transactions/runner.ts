@@ -5,7 +5,7 @@ import { checkOptions, LEASE_RULES, type LeaseOptions } from "../../options.js";
 import { fencesOf } from "../arguments.js";
 import type { ConnectionLimit } from "../connection-limit.js";
 import type { Database } from "../database/database.js";
-import { failureAfterLoss, statementFailure } from "../failures.js";
+import { failureAfterLoss, idleFailure, statementFailure } from "../failures.js";
 import { playerLease } from "../rewards/encoding.js";
 import type { Telemetry } from "../telemetry.js";
 import type { LedgerOptions } from "../types.js";
@@ -17,12 +17,14 @@ import { Restarts } from "./restarts.js";
 import { withWorkContext } from "./running-work.js";
 import { type Entry, failureUnder, type Held, Scope } from "./scope.js";
 import type { Seats } from "./seats.js";
+import { type RunWork, withTimeLimit } from "./time-limit.js";
 import { Transaction } from "./transaction.js";
 
 type Work<Db, T> = (tx: Transaction<Db>) => T | Promise<T>;
 
 interface Settings<Db> extends Pick<LedgerOptions<Db>, "ttlMs" | "waitMs" | "begin"> {
     readonly limit: ConnectionLimit;
+    readonly transactionTimeoutMs: number;
 }
 
 /** Runs work under leases and in transactions, for `Ledger` and its payments. */
@@ -37,8 +39,10 @@ export class Runner<Db> {
         private readonly telemetry: Telemetry,
         private readonly settings: Settings<Db>,
     ) {
-        const { begin, limit } = settings;
-        this.#transact = begin ? libraryTransactions(database, begin) : ownTransactions(database);
+        const { begin, limit, transactionTimeoutMs } = settings;
+        this.#transact = begin
+            ? libraryTransactions(database, begin, transactionTimeoutMs)
+            : ownTransactions(database, transactionTimeoutMs);
         this.#seats = limit.seats;
         this.#restarts = new Restarts(limit.longWaits, database.pool.callTimeoutMs);
     }
@@ -69,17 +73,22 @@ export class Runner<Db> {
         const fences = lease ? fencesOf(lease) : [];
         const locks = entry.player === undefined ? fences.map(({ name }) => name) : [playerLease(entry.player)];
         const statements = await this.database.schema.statements();
-        const attempt = (waitMs: number, onEntered: () => void): Promise<T> =>
+        const transact = (waitMs: number, onEntered: () => void, runWork: RunWork<T>): Promise<T> =>
             withWorkContext((runAsWork) =>
                 this.#transact(async (link) => {
                     const scope = new Scope(link, statements, lease);
                     await scope.enter(entry, waitMs);
                     onEntered();
-                    return scope.run(() => runAsWork(() => work(new Transaction(scope, this.telemetry))));
+                    const tx = new Transaction<Db>(scope, this.telemetry);
+                    return runWork(link, () => scope.run(() => runAsWork(() => work(tx))));
                 }),
             ).catch((error: unknown) => {
-                throw statementFailure(failureUnder(lease, error));
+                throw idleFailure(statementFailure(failureUnder(lease, error)));
             });
+        const attempt = (waitMs: number, onEntered: () => void): Promise<T> =>
+            entry.player === undefined
+                ? transact(waitMs, onEntered, (_, unlimited) => unlimited())
+                : withTimeLimit(this.settings.transactionTimeoutMs, (runWork) => transact(waitMs, onEntered, runWork));
         return this.#restarts.untilEntered(locks.join(), (...turn) => this.#seats.run(() => attempt(...turn)));
     }
 
