@@ -19,4 +19,11 @@ final class Arguments {
         }
         return duration;
     }
+
+    static Duration timeout(String name, Duration value) {
+        if (value == null || value.compareTo(Duration.ofMillis(100)) < 0 || value.compareTo(Duration.ofDays(1)) > 0) {
+            throw new IllegalArgumentException(name + " must be between 100 ms and one day, but is " + value);
+        }
+        return value;
+    }
 }

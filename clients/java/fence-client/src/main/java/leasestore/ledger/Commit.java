@@ -43,6 +43,8 @@ final class Commit implements Transactions.CommitWatch {
     private boolean isOwn;
     /** Null unless a fence at the start of a framework's transaction has selected them, which saves a round trip. */
     Facts earlyFacts;
+    /** Null unless this commits a player's transaction. */
+    TimeLimit timeLimit;
     private Runnable removeLimit = () -> {};
 
     Commit(Database database, Connection connection, Lease lease) {
@@ -68,6 +70,10 @@ final class Commit implements Transactions.CommitWatch {
 
     @Override
     public void beforeSend() {
+        if (timeLimit != null) {
+            timeLimit.stopWork();
+            timeLimit.throwIfLate(null);
+        }
         try {
             // The application can have caught the error of a statement since the facts were selected.
             if (Driver.transactionState(connection) != TransactionState.OPEN) {
@@ -92,6 +98,9 @@ final class Commit implements Transactions.CommitWatch {
 
     @Override
     public Optional<UnknownOutcomeException> afterFailure() {
+        if (timeLimit != null) {
+            timeLimit.stopWork();
+        }
         removeLimit.run();
         return physical != null && isLost() ? Optional.of(unknownOutcome(new LostReply())) : Optional.empty();
     }

@@ -22,9 +22,6 @@ final class Database {
     private static final Logger LOG = LoggerFactory.getLogger(Database.class);
     private static final Pattern SUPPORTED = Pattern.compile("postgres|enterprisedb", Pattern.CASE_INSENSITIVE);
     private static final String READ_COMMITTED = "SHOW transaction_isolation; SET TRANSACTION ISOLATION LEVEL READ COMMITTED";
-    /** The setting is local, because the pool is the application's. The session's own timeout wins. */
-    private static final String LIMIT_IDLE_TIME = "SELECT set_config('idle_in_transaction_session_timeout', '30s', true)"
-        + " WHERE current_setting('idle_in_transaction_session_timeout') = '0' AND coalesce(current_setting('transaction_timeout', true), '0') = '0'";
 
     final Transactions transactions;
     /** Null unless the user named the schema. */
@@ -196,8 +193,8 @@ final class Database {
     }
 
     /** Like {@link #useReadCommitted}, for a transaction that the ledger has begun. The server ends it if its worker pauses. */
-    void prepareOwn(Connection connection) throws SQLException {
-        prepare(connection, READ_COMMITTED + "; " + LIMIT_IDLE_TIME);
+    void prepareOwn(Connection connection, Duration transactionTimeout) throws SQLException {
+        prepare(connection, READ_COMMITTED + "; SELECT " + TimeLimit.limitPauses(transactionTimeout));
     }
 
     private void prepare(Connection connection, String statements) throws SQLException {

@@ -8,7 +8,6 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.UUID;
-import java.util.function.Consumer;
 import javax.sql.DataSource;
 import leasestore.client.FenceClient;
 import leasestore.client.Lease;
@@ -113,10 +112,15 @@ public final class Ledger {
 
     /** Sets how long a reward call, or the ledger's own commit, waits for a reply, 30 s by default. It then discards its connection and lease. */
     public Ledger callTimeout(Duration timeout) {
-        if (timeout == null || timeout.compareTo(Duration.ofMillis(100)) < 0 || timeout.compareTo(Duration.ofDays(1)) > 0) {
-            throw new IllegalArgumentException("the call timeout must be between 100 ms and one day, but is " + timeout);
-        }
-        return new Ledger(database.withCallTimeout(timeout), leases, options);
+        return new Ledger(database.withCallTimeout(Arguments.timeout("the call timeout", timeout)), leases, options);
+    }
+
+    /**
+     * Sets how long the work of a transaction that {@code playerTransaction} begins can take, 25 s by default. Every transaction that the
+     * ledger begins can pause between two statements for 5 s more than this, and at least 30 s, unless the session has a shorter timeout.
+     */
+    public Ledger transactionTimeout(Duration timeout) {
+        return with(options.withTransactionTimeout(Arguments.timeout("the transaction timeout", timeout)));
     }
 
     /** Sets the TTL of the leases. The default is the client's. */
@@ -375,7 +379,7 @@ public final class Ledger {
 
     /** Like {@link #transaction(String, LedgerWork)}, and fences all names. Claims are recorded under the first. */
     public <T, E extends Exception> T transaction(List<String> names, LedgerWork<T, E> work) throws E {
-        return database.metrics.measureTransaction(() -> acquireAndRun(names, tx -> {}, work));
+        return database.metrics.measureTransaction(() -> acquireAndRun(names, null, work));
     }
 
     /** Like {@link #transaction(String, LedgerWork)}, under a lease that the caller holds and releases. */
@@ -384,7 +388,10 @@ public final class Ledger {
         return database.metrics.measureTransaction(() -> run(Objects.requireNonNull(lease, "lease"), checked(work)));
     }
 
-    /** Like {@link #transaction(String, LedgerWork)}, under the player's lease. The player's grants, spends and voids wait for it. */
+    /**
+     * Like {@link #transaction(String, LedgerWork)}, under the player's lease. The player's grants, spends and voids wait for it.
+     * Work that outlasts the {@link #transactionTimeout} is rolled back and interrupted, and the call throws a retryable {@link LedgerException}.
+     */
     public <T, E extends Exception> T playerTransaction(String player, LedgerWork<T, E> work) throws E {
         return playerTransaction(player, playerLease(player), work);
     }
@@ -401,7 +408,8 @@ public final class Ledger {
 
     /** Like {@link #playerTransaction(String, LedgerWork)}, under a lease with the application's own name. */
     public <T, E extends Exception> T playerTransaction(String player, String leaseName, LedgerWork<T, E> work) throws E {
-        return database.metrics.measureTransaction(() -> acquireAndRun(Collections.singletonList(leaseName), tx -> tx.lockPlayer(player), work));
+        Text.checked("the player id", player);
+        return database.metrics.measureTransaction(() -> acquireAndRun(Collections.singletonList(leaseName), player, work));
     }
 
     /** Like {@link #playerTransaction(String, String, LedgerWork)}. */
@@ -492,27 +500,30 @@ public final class Ledger {
     }
 
     TransactionRun under(Lease lease) {
-        return new TransactionRun(database, lease);
+        return new TransactionRun(database, lease, options.transactionTimeout());
     }
 
     private Ledger with(LeaseOptions changed) {
         return new Ledger(database, rewards, leases, changed);
     }
 
-    private <T, E extends Exception> T acquireAndRun(List<String> names, Consumer<LedgerTransaction> locks, LedgerWork<T, E> unchecked) throws E {
+    /** The player is null unless this is a player's transaction. */
+    private <T, E extends Exception> T acquireAndRun(List<String> names, String player, LedgerWork<T, E> unchecked) throws E {
         LedgerWork<T, E> work = checked(unchecked);
         if (isInTransaction()) {
             Transactions.Joined open = database.transactions.join();
             ThreadLeases.Use use = PoolStalls.awaitLease(() -> leases.take(names, options.within(database.transactions)));
             open.afterCompletion(use::close);
             return under(use.lease()).inJoined(open, tx -> {
-                locks.accept(tx);
+                if (player != null) {
+                    tx.lockPlayer(player);
+                }
                 return work.run(tx);
             });
         }
         database.refuseBesideSpringTransaction();
         try (PendingLease<ThreadLeases.Use> pending = leases.pending(names, options)) {
-            return under(null).inNew(pending, locks, work);
+            return player == null ? under(null).inNew(pending, work) : under(null).inNewForPlayer(pending, player, work);
         }
     }
 

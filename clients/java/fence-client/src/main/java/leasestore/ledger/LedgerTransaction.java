@@ -77,9 +77,14 @@ public final class LedgerTransaction {
 
     /** Makes the player's grants, spends and voids wait for this transaction. Call it before reading the player's balance. */
     public void lockPlayer(String player) {
+        lockPlayer(player, "");
+    }
+
+    /** {@code moreColumns} starts with a comma, and saves a round trip. */
+    void lockPlayer(String player, String moreColumns) {
         Text.checked("the player id", player);
         try {
-            rows("SELECT " + limited(checkedSchema().quoted() + ".ledger_lock_player(?::text)"), null, row -> null, player);
+            rows("SELECT " + limited(checkedSchema().quoted() + ".ledger_lock_player(?::text)") + moreColumns, null, row -> null, player);
         } catch (SQLException error) {
             throw database.translate(error, lease);
         }

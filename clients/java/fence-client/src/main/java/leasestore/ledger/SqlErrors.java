@@ -91,8 +91,8 @@ final class SqlErrors {
             case "55000" -> SETUP.contains(String.valueOf(constraint(cause))) ? new SchemaException(messageAndHint(cause), error) : null;
             case "25P02" -> new RolledBackException(
                 "a statement failed and its exception was caught, so PostgreSQL rolls the transaction back; catch it outside the transaction", error);
-            case "25P03" -> new LedgerException("the transaction was rolled back, because it was idle for too long; the limit is the role's "
-                + "idle_in_transaction_session_timeout, or else 30 s", error);
+            case "25P03" -> new LedgerException("the transaction was rolled back, because it was idle for too long; Ledger.transactionTimeout, "
+                + "or lease-store.ledger.transaction-timeout, raises this limit, unless the session has a shorter idle_in_transaction_session_timeout", error);
             default -> null;
         });
     }

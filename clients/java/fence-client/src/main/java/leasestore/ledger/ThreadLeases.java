@@ -14,9 +14,13 @@ import leasestore.client.UnknownOutcomeException;
 
 /** Acquires the leases of a ledger's calls, or reuses those that the thread holds. */
 final class ThreadLeases {
-    /** One call's use of a lease. Closing it releases the lease if that call acquired it. */
-    record Use(Lease lease, Runnable release) implements AutoCloseable {
+    /** One call's use of a lease. Closing it releases the lease if that call acquired it. {@code releaseNow} does not wait for nested calls. */
+    record Use(Lease lease, Runnable release, Runnable releaseNow) implements AutoCloseable {
         static final Use UNFENCED = new Use(null, () -> {});
+
+        Use(Lease lease, Runnable release) {
+            this(lease, release, release);
+        }
 
         @Override
         public void close() {
@@ -137,6 +141,9 @@ final class ThreadLeases {
     private Use hold(Use acquired) {
         var held = new HeldLease(client, acquired.lease(), acquired::close);
         held.open();
-        return new Use(acquired.lease(), held::close);
+        return new Use(acquired.lease(), held::close, () -> {
+            held.close();
+            acquired.close();
+        });
     }
 }

@@ -2,7 +2,7 @@ package leasestore.ledger;
 
 import java.sql.Connection;
 import java.sql.SQLException;
-import java.util.function.Consumer;
+import java.time.Duration;
 import java.util.function.Supplier;
 import leasestore.client.Lease;
 import leasestore.client.LeaseLostException;
@@ -15,6 +15,9 @@ final class TransactionRun {
     private static final Logger LOG = LoggerFactory.getLogger(TransactionRun.class);
 
     private final Database database;
+    private final Duration timeout;
+    /** Null unless this begins a player's transaction. */
+    private TimeLimit timeLimit;
     /** Null in a transaction without a lease, and while its lease is pending. */
     private Lease lease;
     /** Null until the transaction is joined, or its work has ended. */
@@ -23,7 +26,12 @@ final class TransactionRun {
     private Exception closeFailure;
 
     TransactionRun(Database database, Lease lease) {
+        this(database, lease, TimeLimit.DEFAULT);
+    }
+
+    TransactionRun(Database database, Lease lease, Duration timeout) {
         this.database = database;
+        this.timeout = timeout;
         this.lease = lease;
     }
 
@@ -32,9 +40,26 @@ final class TransactionRun {
         return runOwned(this::begin, new LockWait(database, tx -> tx.takeOver(allowStale)), allowStale, work);
     }
 
-    /** Runs the work in a new transaction, under a lease that is yet to be acquired. {@code locks} follows the fence, and may be repeated. */
-    <T, E extends Exception> T inNew(PendingLease<ThreadLeases.Use> pending, Consumer<LedgerTransaction> locks, LedgerWork<T, E> work) throws E {
-        return runOwned(() -> begin(pending), new LockWait(database, tx -> locks.accept(tx.takeOver(false))), false, work);
+    /** Runs the work in a new transaction, under a lease that is yet to be acquired. */
+    <T, E extends Exception> T inNew(PendingLease<ThreadLeases.Use> pending, LedgerWork<T, E> work) throws E {
+        return runOwned(() -> begin(pending), new LockWait(database, tx -> tx.takeOver(false)), false, work);
+    }
+
+    /** The same with the player locked, and within the time limit. */
+    <T, E extends Exception> T inNewForPlayer(PendingLease<ThreadLeases.Use> pending, String player, LedgerWork<T, E> work) throws E {
+        timeLimit = new TimeLimit(timeout);
+        var locks = new LockWait(database, tx -> tx.takeOver(false).lockPlayer(player, ", " + timeLimit.limitStatements()));
+        try {
+            return runOwned(() -> begin(pending), locks, false, tx -> {
+                timeLimit.start(tx.connection(), pending.get().releaseNow());
+                return work.run(tx);
+            });
+        } catch (Exception error) {
+            timeLimit.throwIfLate(error);
+            throw error;
+        } finally {
+            timeLimit.close();
+        }
     }
 
     /** Runs one call that needs no lease in a new transaction. */
@@ -111,7 +136,7 @@ final class TransactionRun {
             transaction = database.leaks.begin(isSingleCall);
             Connection connection = transaction.connection();
             ServerPreparation.disableUnlessDirect(transaction, connection);
-            database.prepareOwn(connection);
+            database.prepareOwn(connection, timeout);
             isReady = true;
             return transaction;
         } catch (SQLException error) {
@@ -234,6 +259,7 @@ final class TransactionRun {
         }
         transaction.flush();
         commit = new Commit(database, connection, lease);
+        commit.timeLimit = timeLimit;
         commit.prepareOwn(tx.commitFacts);
         transaction.commit(allowStale, commit);
         return result;
@@ -275,6 +301,9 @@ final class TransactionRun {
 
     /** A failure here must hide neither a committed result nor the work's exception. */
     private void close(Transactions.Owned transaction) {
+        if (timeLimit != null) {
+            timeLimit.stopWork();
+        }
         try {
             transaction.close();
         } catch (SQLException | RuntimeException error) {

@@ -1,6 +1,7 @@
 package leasestore.ledger;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -31,11 +32,14 @@ import tools.jackson.databind.json.JsonMapper;
 /** Runs the stories that the Rust and Node.js clients also pass. Rust's stories.rs describes their format. */
 @EnabledIfEnvironmentVariable(named = "JDBC_URL", matches = ".+")
 class StoriesTest extends LedgerFixture {
-    record Stories(String tables, String newOrder, InnerWrites innerWrites, List<IdleLimit> idleLimits, List<StuckGateway> stuckGateways) {}
+    record Stories(String tables, String newOrder, InnerWrites innerWrites, List<IdleLimit> idleLimits, List<HungTransaction> hungTransactions,
+                   List<StuckGateway> stuckGateways) {}
 
     record InnerWrites(List<String> places, Map<String, Long> goldAfter) {}
 
-    record IdleLimit(String session, String transaction) {}
+    record IdleLimit(String session, Long timeoutMs, String transaction) {}
+
+    record HungTransaction(String name, long timeoutMs, String sql, boolean mayHaveApplied) {}
 
     record StuckGateway(String name, List<Step> steps, long gold, boolean isStale) {}
 
@@ -118,11 +122,12 @@ class StoriesTest extends LedgerFixture {
     }
 
     @Test
-    void theLedgersTransactionsHaveAnIdleLimitUnlessTheSessionHasOne() throws Exception {
+    void theLedgersTransactionsHaveTheShorterOfTwoIdleLimits() throws Exception {
         for (IdleLimit limit : STORIES.idleLimits()) {
             try (var single = newPool(1)) {
                 single.setConnectionInitSql("SET idle_in_transaction_session_timeout = '" + limit.session() + "'");
-                Ledger limited = Ledger.create(client, single).schema(schema.name());
+                Ledger plain = Ledger.create(client, single).schema(schema.name());
+                Ledger limited = limit.timeoutMs() == null ? plain : plain.transactionTimeout(Duration.ofMillis(limit.timeoutMs()));
                 for (String place : STORIES.innerWrites().places()) {
                     String sender = playerWith500();
                     spendIn(limited, place, sender, tx -> assertEquals(List.of(limit.transaction()), tx.query(IDLE_LIMIT, row -> row.getString(1))));
@@ -137,12 +142,10 @@ class StoriesTest extends LedgerFixture {
     }
 
     @Test
-    void aTransactionTimeoutAlsoReplacesTheIdleLimit() {
-        // A server before PostgreSQL 17 lacks the setting, and keeps the idle limit.
-        String expected = value("SELECT current_setting('transaction_timeout', true)") == null ? "30s" : "0";
+    void aTransactionTimeoutOfPostgres17DoesNotLiftTheIdleLimit() {
         try (var single = newPool(1)) {
             single.setConnectionInitSql("SELECT set_config(name, '80s', false) FROM pg_settings WHERE name = 'transaction_timeout'");
-            assertEquals(List.of(expected), Ledger.withoutStore(single).withoutLease(tx -> tx.query(IDLE_LIMIT, row -> row.getString(1))));
+            assertEquals(List.of("30s"), Ledger.withoutStore(single).withoutLease(tx -> tx.query(IDLE_LIMIT, row -> row.getString(1))));
         }
     }
 
@@ -153,8 +156,37 @@ class StoriesTest extends LedgerFixture {
             tx.update("SET LOCAL idle_in_transaction_session_timeout = '50ms'");
             WalletFixture.start(() -> ledger.voidSource(player, "refunded")).join();
         }));
-        assertTrue(error.isRetryable() && error.getMessage().contains("idle_in_transaction_session_timeout"), error::toString);
+        assertTrue(error.isRetryable() && error.getMessage().contains("Ledger.transactionTimeout"), error::toString);
         assertEquals(0, gold(player));
+    }
+
+    static Stream<Named<HungTransaction>> hungTransactions() {
+        return STORIES.hungTransactions().stream().map(story -> Named.of(story.name(), story));
+    }
+
+    @ParameterizedTest
+    @MethodSource("hungTransactions")
+    void aHungTransactionFreesItsPlayer(HungTransaction story) {
+        String player = playerWith500();
+        Duration timeout = Duration.ofMillis(story.timeoutMs());
+        Ledger limited = ledger.transactionTimeout(timeout).callTimeout(timeout.multipliedBy(2));
+        var error = assertThrows(RuntimeException.class, () -> limited.playerTransaction(player, tx -> {
+            tx.spend(Spend.of(player, "sword").cost("gold", 100));
+            if (story.sql() == null) {
+                new CountDownLatch(1).await();
+            }
+            try (var statement = tx.connection().createStatement()) {
+                return statement.execute(story.sql());
+            }
+        }));
+        assertFalse(Thread.currentThread().isInterrupted());
+        assertEquals(story.mayHaveApplied(), error instanceof UnknownOutcomeException, error::toString);
+        if (!story.mayHaveApplied()) {
+            assertTrue(((LedgerException) error).isRetryable() && error.getMessage().contains("Ledger.transactionTimeout"), error::toString);
+            ledger.voidSource(player, "refunded");
+        }
+        ledger.grant(Grant.of(player, "next").item("gold", 1));
+        assertEquals(story.mayHaveApplied() ? 501 : 1, gold(player));
     }
 
     static Stream<Named<StuckGateway>> stuckGateways() {

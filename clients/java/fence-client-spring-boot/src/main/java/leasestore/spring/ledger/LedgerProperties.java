@@ -8,7 +8,7 @@ import org.springframework.boot.context.properties.bind.DefaultValue;
 
 /** The properties under {@code lease-store.ledger}. Those without a default are null unless they are set. */
 @ConfigurationProperties("lease-store.ledger")
-record LedgerProperties(String schema, Duration waitUpTo, Duration callTimeout, Boolean shareStatements,
+record LedgerProperties(String schema, Duration waitUpTo, Duration callTimeout, Duration transactionTimeout, Boolean shareStatements,
                         @DefaultValue("fail") WhenStoreUnavailable whenStoreUnavailable, boolean allowOpenTransactions,
                         @DefaultValue("false") String flyway, @DefaultValue("1m") Duration finishPaymentsEvery) {
     boolean namesLedger() {
@@ -20,6 +20,7 @@ record LedgerProperties(String schema, Duration waitUpTo, Duration callTimeout, 
         configured = schema == null ? configured : configured.schema(schema);
         configured = waitUpTo == null ? configured : configured.waitUpTo(waitUpTo);
         configured = callTimeout == null ? configured : configured.callTimeout(callTimeout);
+        configured = transactionTimeout == null ? configured : configured.transactionTimeout(transactionTimeout);
         return shareStatements == null ? configured : configured.shareStatements(shareStatements);
     }
 }

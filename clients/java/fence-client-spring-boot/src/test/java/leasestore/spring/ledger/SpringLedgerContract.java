@@ -26,6 +26,7 @@ import leasestore.ledger.Grant;
 import leasestore.ledger.Ledger;
 import leasestore.ledger.LedgerException;
 import leasestore.ledger.LedgerTransaction;
+import leasestore.ledger.LedgerWork;
 import leasestore.ledger.NoTransactionException;
 import leasestore.ledger.PaymentAttempt;
 import leasestore.ledger.Price;
@@ -111,6 +112,8 @@ abstract class SpringLedgerContract {
     @RegisterExtension
     static final LeaseStoreExtension STORE = new LeaseStoreExtension();
 
+    private static final Duration BRIEF = Duration.ofMillis(300);
+
     final String schema = "test_" + UUID.randomUUID().toString().replace("-", "");
     ConfigurableApplicationContext context;
     Ledger ledger;
@@ -126,6 +129,7 @@ abstract class SpringLedgerContract {
     void start() {
         context = new SpringApplicationBuilder(Application.class).properties(
             "lease-store.addresses=" + STORE.address(), "lease-store.ledger.schema=" + schema,
+            "lease-store.ledger.transaction-timeout=115s",
             "spring.datasource.url=" + System.getenv("JDBC_URL"), "spring.datasource.hikari.schema=" + schema,
             "spring.datasource.hikari.maximum-pool-size=2", "spring.autoconfigure.exclude=" + excluded()).run();
         ledger = context.getBean(Ledger.class);
@@ -178,6 +182,72 @@ abstract class SpringLedgerContract {
         annotated.inTransaction(grants);
         assertEquals(2, gold());
         assertThrows(NoTransactionException.class, () -> annotated.underOrderLease("1", grants));
+    }
+
+    @Test
+    void thePropertyRaisesTheIdleLimit() {
+        assertEquals("2min", ledger.playerTransaction(1, tx -> jdbc.sql("SHOW idle_in_transaction_session_timeout").query(String.class).single()));
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"work", "nested lease", "beforeCommit"})
+    void aHungTransactionFreesItsPlayerAndCommitsNothing(String place) {
+        Runnable hang = () -> {
+            addGold();
+            awaitNextHolder("lock:order-1");
+            addGold();
+        };
+        var error = assertThrows(LedgerException.class, () -> ledger.transactionTimeout(BRIEF).playerTransaction(1, "lock:order-1", tx -> {
+            switch (place) {
+                case "work" -> hang.run();
+                case "nested lease" -> annotated.underOrderLease("1", hang);
+                default -> TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+                    @Override
+                    public void beforeCommit(boolean readOnly) {
+                        hang.run();
+                    }
+                });
+            }
+            return null;
+        }));
+        assertTrue(error.isRetryable() && error.getMessage().contains("lease-store.ledger.transaction-timeout"), error::toString);
+        assertFalse(Thread.currentThread().isInterrupted());
+        assertEquals(0, gold());
+    }
+
+    @Test
+    void aCallbackThatHangsAfterTheCommitFreesItsPlayerAndKeepsTheResult() {
+        ledger.transactionTimeout(Duration.ofSeconds(3)).playerTransaction(1, tx -> {
+            TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+                @Override
+                public void afterCommit() {
+                    awaitNextHolder(Ledger.playerLease(1));
+                }
+            });
+            return addGold();
+        });
+        assertEquals(1, gold());
+    }
+
+    @Test
+    void theTimeLimitEndsNeitherTheCallersLeaseNorItsTransaction() {
+        Ledger limited = ledger.transactionTimeout(BRIEF);
+        LedgerWork<Long, InterruptedException> slow = tx -> {
+            Thread.sleep(2 * BRIEF.toMillis());
+            return addGold();
+        };
+        annotated.underOrderLease("1", () -> {
+            assertThrows(LedgerException.class, () -> limited.playerTransaction(1, "lock:order-1", slow));
+            assertTrue(Leases.current().isValid());
+        });
+        assertEquals(0, gold());
+        annotated.inTransaction(() -> assertDoesNotThrow(() -> limited.playerTransaction(1, "wallet", slow)));
+        assertEquals(1, gold());
+    }
+
+    /** Waits, despite an interrupt, until another thread has had the lease and locked player 1. */
+    private void awaitNextHolder(String lease) {
+        CompletableFuture.runAsync(() -> ledger.playerTransaction(1, lease, tx -> null), task -> new Thread(task).start()).join();
     }
 
     @Test
