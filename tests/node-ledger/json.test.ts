@@ -5,6 +5,7 @@ import { test, type TestContext } from "node:test";
 import { inspect } from "node:util";
 
 import { Queue, QueueEvents, Worker } from "bullmq";
+import Fastify from "fastify";
 import { type Attempt, type CallMetric, Ledger } from "fence-client";
 
 import { client, newId } from "./fixture.js";
@@ -129,4 +130,21 @@ test("a card's token is in no result's JSON or log line, but the gateway gets it
         assert(text.includes(order) && !text.includes(data), text);
     }
     assert.deepEqual(new Set([paid.attempt?.data, ...sent]), new Set([data]));
+});
+
+test("Fastify writes an amount whose schema is a string, and fails after the sale if that has alternatives", async () => {
+    const sell = async (gold: object): Promise<[status: number, body: unknown, gold: number]> => {
+        const [app, player] = [Fastify(), newId()];
+        await ledger.grant(quest(player));
+        const response = { 200: { type: "object", properties: { gold } } };
+        app.post("/sword", { schema: { response } }, async () => {
+            const { balances } = await ledger.spend({ player, event: "sword", cost: { gold: 100 } });
+            return { gold: balances?.gold };
+        });
+        const reply = await app.inject({ method: "POST", url: "/sword" });
+        return [reply.statusCode, reply.json<{ gold?: unknown }>().gold, await goldOf(game, player)];
+    };
+    assert.deepEqual(await sell({ type: "string" }), [200, "400", 400]);
+    assert.deepEqual(await sell({ anyOf: [{ type: "string" }, { type: "integer" }] }), [500, undefined, 400]);
+    assert.deepEqual(await sell({ type: ["string", "null"] }), [500, undefined, 400]);
 });
