@@ -52,7 +52,7 @@ public final class EntityCheck implements Integrator {
                 Object result = Hibernate.unproxy(event.getResult());
                 BiPredicate<PersistenceContext, EntityEntry> overwrites =
                     (context, entry) -> isUnchecked(entry.getPersister()) && entry.isExistsInDatabase() && !EntityReads.wasInserted(result);
-                if (LoadedEntities.contains(copy)) {
+                if (LoadedEntities.of(copy.getClass()).contains(copy)) {
                     check(copy, result, overwrites, EntityCheck::refusal);
                 } else if (EntityReads.wasReadByMerge(result)) {
                     check(copy, result, overwrites, EntityCheck::unreadRowRefusal);
@@ -117,7 +117,7 @@ public final class EntityCheck implements Integrator {
     /** The other types are never refused, so their queries are spared the cost. */
     private static void noteLoaded(Object entity, EntityPersister type) {
         if (isUnchecked(type)) {
-            LoadedEntities.add(entity);
+            LoadedEntities.of(entity.getClass()).add(entity);
         }
     }
 
