@@ -133,8 +133,6 @@ impl FromStr for NewNode {
 struct Cluster {
     cluster_id: String,
     health: String,
-    /// A node of 0.9.0 does not report it.
-    #[serde(default)]
     hold_off_ms: u64,
     node: u64,
     leader: Option<u64>,
@@ -408,7 +406,7 @@ mod tests {
     #[test]
     fn the_table_names_the_leader_and_shows_what_is_known_of_each_node() {
         let cluster = json!({
-            "cluster_id": "a", "health": "healthy", "node": 1, "leader": 1, "term": 3,
+            "cluster_id": "a", "health": "healthy", "hold_off_ms": 0, "node": 1, "leader": 1, "term": 3,
             "members": [
                 {"node": 1, "address": null, "role": "voter", "lacks": null, "heard_ms_ago": null,
                  "condition": ""},
