@@ -48,7 +48,7 @@ pub(super) enum Intent {
     /// Only this accepts a missing ledger: an empty one passes every audit, and pays every reward again.
     Import,
     Write,
-    /// This also accepts an unfinished import on sled, and an older schema on PostgreSQL.
+    /// This also accepts an unfinished import on sled.
     Read,
 }
 

@@ -231,8 +231,6 @@ async fn an_upgrade_gives_the_outbox_only_to_a_database_without_a_wallet() {
     let store = database().await;
     execute(&store, &read_dump("0.9.0/postgres")).await.unwrap();
     execute(&store, "SELECT ledger_set_wallet(NULL)").await.unwrap();
-    let before = run(&store, &["export"]).stdout;
-    assert!(before.contains(r#""outbox":"on""#), "{before}");
     done(&run(&store, &["migrate"]), "up to date");
     assert_uses_outbox(&store);
 }

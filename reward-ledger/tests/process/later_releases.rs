@@ -245,11 +245,10 @@ pub(crate) async fn upgraded_database(release: &str) -> String {
     upgraded_dump(&format!("{release}/postgres")).await
 }
 
-/// Loads and upgrades a database, whose export must be the same before and after.
+/// Loads and upgrades a database, whose export must then be the one that its release wrote.
 pub(crate) async fn upgraded_dump(name: &str) -> String {
     let (store, export) = (database().await, format!("{name}.jsonl"));
     execute(&store, &read_dump(name)).await.unwrap();
-    assert_same_export(&store, &export);
     assert_eq!(run(&store, &["migrate"]).code, Some(0));
     assert_same_export(&store, &export);
     store

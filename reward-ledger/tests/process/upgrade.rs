@@ -11,7 +11,7 @@ use crate::database;
 use crate::period_report::assert_report_sums;
 use crate::program::{Serving, run};
 use crate::spellings::{claim, is_refused_for, pay};
-use crate::sql_files::read_dump;
+use crate::sql_files::{installer, read_dump};
 use crate::stores::on_each_store;
 
 fn fixture(name: &str) -> PathBuf {
@@ -220,16 +220,20 @@ async fn a_database_is_migrated_by_its_owner_and_served_without_new_grants() {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
-async fn rows_that_a_running_old_process_writes_after_the_migration_are_covered() {
+async fn payments_that_the_sql_file_left_without_order_keys_are_not_missed() {
     let store = old_database().await;
+    execute(&store, &installer()).await.unwrap();
+    let of_order = ["payments", "--order", "order-1"];
+    for command in [&of_order[..], &["audit"]] {
+        let exit = run(&store, command);
+        let names_remedy = exit.stderr.contains("0.1.0") && exit.stderr.contains("reward-ledger migrate");
+        assert!(exit.code == Some(1) && names_remedy, "{exit:?}");
+    }
     assert_eq!(run(&store, &["migrate"]).code, Some(0));
-    let service = Serving::start(&store);
-    assert_eq!(claim(&service, 42, "s34:player-42:Rank-4").0, 201);
-    // 0.1.0 leaves the new columns null.
-    let unkeyed = "UPDATE reward_claim SET event_key = NULL; UPDATE payment_attempt SET order_key = NULL";
-    execute(&store, unkeyed).await.unwrap();
-    is_refused_for(&service, 42, "s34:player-42:rank-4", "s34:player-42:Rank-4");
-    old_rows_are_protected(&service);
+    for attempt in ["pay-1", "pay-2"] {
+        crate::done(&run(&store, &of_order), attempt);
+    }
+    has_double_payments(&store);
 }
 
 /// Written by `migration-5/generate`.

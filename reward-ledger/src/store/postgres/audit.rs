@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::decode::{Decoded, Fields, columns, part_of};
+use super::decode::{Decoded, Fields, part_of};
 use super::lookup::Found;
 use super::pool::Pool;
 use super::scan::{Pages, Scan, Source, logged};
@@ -15,42 +15,20 @@ use crate::store::{
     ClaimEntry, Entry, Inspection, LedgerEntry, OutboxEntry, PaymentEntry, ReversalEntry, StoreFuture, Table,
     TablePages, WalletDifferences, corrupt,
 };
-use crate::types::{ClaimId, Debt, InvalidField, OrderId, PlayerId, WalletDifference};
+use crate::types::{ClaimId, Debt, PlayerId, WalletDifference};
 
-const UNKEYED: &str = "SELECT DISTINCT order_id FROM payment_attempt WHERE order_key IS NULL";
-const SET_KEYS: &str = "SELECT set_config('reward.order_ids', $1::text[]::text, true), \
-     set_config('reward.order_keys', $2::text[]::text, true)";
 /// A cursor's query has no parameters, so the user's text is passed in a setting.
 const SET_BALANCES: &str = "SELECT set_config('reward.balances', $1, true)";
-/// The query's last two columns and its function, each from the given migration on. An audit does not upgrade the ledger.
-const FINDINGS: [(i32, &str); 3] = [
-    (
-        16,
-        "equals_debt, (SELECT reward_forgives_debts()) FROM reward_wallet_gaps",
-    ),
-    (15, "is_forgiven, false FROM reward_wallet_findings"),
-    (13, "false, false FROM reward_wallet_differences"),
-];
+const WALLET_DIFFERENCES: &str = "SELECT player, item, wallet::text, ledger::text, wallet_rows::bigint, equals_debt, \
+     (SELECT reward_forgives_debts()) FROM reward_wallet_gaps(current_setting('reward.balances'), NULL)";
 const KEPT_DIFFERENCES: &str =
     "SELECT player, item, wallet::text, ledger::text, 1::bigint, false, false FROM reward_kept_differences()";
 
-/// Opens the snapshot. Payments of 0.1.0 have no order key, SQL cannot compute it, and an audit cannot write it, so it is
-/// passed in settings of the transaction.
-async fn begin(reads: Arc<Pool>) -> Result<Scan, StoreError> {
-    let scan = Scan::begin(reads).await?;
-    let link = &scan.session.link;
-    let set_keys = async {
-        let orders = link.select(UNKEYED, &[], |row| row.get::<String>()).await?;
-        let params = columns!(orders, |it| [it.as_str(), OrderId::canonical_of(it)]);
-        link.rows("index order ids", SET_KEYS, &params).await
-    };
-    scan.session.watch(set_keys).await.map_err(logged)?;
-    Ok(scan)
-}
-
 pub(super) async fn inspect(reads: Arc<Pool>) -> Result<Inspection<'static>, StoreError> {
-    let mut scan = begin(reads).await?;
+    let mut scan = Scan::begin(reads).await?;
     let session = &scan.session;
+    let has_keys = session.watch(payments::check_order_keys(&session.link));
+    has_keys.await.map_err(logged)?;
     let fault = session
         .watch(sequence::fault(&session.link))
         .await
@@ -62,14 +40,11 @@ pub(super) async fn inspect(reads: Arc<Pool>) -> Result<Inspection<'static>, Sto
     let keeps_balances = session.watch(settings::has_kept_wallet(&session.link));
     let keeps_balances = keeps_balances.await.map_err(logged)?;
     let payments = format!(
-        "SELECT {}, count(*) FILTER (WHERE status <> 'failed') OVER (PARTITION BY coalesce(order_key, computed)), \
+        "SELECT {}, count(*) FILTER (WHERE status <> 'failed') OVER (PARTITION BY order_key), \
            token, reset_from, reset_at_ms, reset_reason \
-         FROM payment_attempt p LEFT JOIN resource_fence USING (resource) \
-         LEFT JOIN unnest(current_setting('reward.order_ids')::text[], current_setting('reward.order_keys')::text[]) \
-           AS unkeyed (id, computed) ON unkeyed.id = order_id ORDER BY attempt_id",
+         FROM payment_attempt p LEFT JOIN resource_fence USING (resource) ORDER BY attempt_id",
         payments::COLUMNS
     );
-    let payments = payments::on_any_schema(&session.link, &payments);
     let sources: [Source<Entry>; 5] = [
         (include_str!("sql/audit_claims.sql").into(), |row| {
             Table::Claims.entry(claim(row))
@@ -105,21 +80,11 @@ pub(super) async fn wallet_differences(
 ) -> Result<WalletDifferences, StoreError> {
     let mut scan = Scan::begin(reads).await?;
     let link = &scan.session.link;
-    let Some((_, findings)) = FINDINGS.iter().find(|(first, _)| link.has_migration(*first)) else {
-        return Err(StoreError::Field(InvalidField::Format {
-            what: "wallet",
-            problem: "can be audited only after the ledger is upgraded; run `reward-ledger migrate`",
-        }));
-    };
     scan.session
         .watch(link.rows("read the wallet", SET_BALANCES, &[&balances]))
         .await
         .map_err(logged)?;
-    let query = format!(
-        "SELECT player, item, wallet::text, ledger::text, wallet_rows::bigint, \
-           {findings}(current_setting('reward.balances'), NULL)"
-    );
-    let pages = scan.pages(vec![(query, difference)]);
+    let pages = scan.pages(vec![(WALLET_DIFFERENCES.into(), difference)]);
     Ok(WalletDifferences(Box::new(pages)))
 }
 

@@ -30,8 +30,6 @@ const PATIENCE: Duration = Duration::from_secs(10);
 pub struct PostgresConfig {
     pub(super) servers: Servers,
     pub(super) pooler: Pooler,
-    /// The first migration that the ledger lacks. Only a store that reads leaves any pending.
-    pub(super) first_pending: Option<i32>,
     pub(super) options: PostgresConfigBuilder,
 }
 
@@ -208,7 +206,6 @@ impl PostgresConfigBuilder {
         Ok(PostgresConfig {
             servers: Servers::new(&info, self.access, self.patience)?,
             pooler: Pooler::default(),
-            first_pending: None,
             options: self,
         })
     }

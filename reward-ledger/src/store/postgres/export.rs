@@ -4,7 +4,6 @@ use lease_core::LeaseName;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::decode::{Decoded, Fields, INCONSISTENT};
-use super::link::Link;
 use super::lookup::Found;
 use super::scan::{Pages, Scan, Source};
 use super::{payments, reversals};
@@ -34,7 +33,7 @@ impl Snapshot for PostgresSnapshot {
             .take_if(|(of, pages)| *of != table || !pages.reaches(after.as_ref()));
         let (_, pages) = self
             .reading
-            .get_or_insert_with(|| (table, self.scan.pages(sources(&self.scan.session.link, table))));
+            .get_or_insert_with(|| (table, self.scan.pages(sources(table))));
         Box::pin(async move {
             let (rows, next) = pages.page(after.as_ref()).await?;
             Ok(ArchivePage { rows, next })
@@ -42,7 +41,7 @@ impl Snapshot for PostgresSnapshot {
     }
 }
 
-fn sources(link: &Link, table: ArchiveTable) -> Vec<Source<Archived>> {
+fn sources(table: ArchiveTable) -> Vec<Source<Archived>> {
     match table {
         ArchiveTable::Fences => vec![(FENCES.into(), fence)],
         ArchiveTable::Claims => vec![
@@ -62,7 +61,6 @@ fn sources(link: &Link, table: ArchiveTable) -> Vec<Source<Archived>> {
                 "SELECT {} FROM payment_attempt p ORDER BY attempt_id",
                 payments::COLUMNS
             );
-            let query = payments::on_any_schema(link, &query);
             vec![(query, |row| payments::read(row).map(Archived::Payment))]
         }
     }

@@ -39,7 +39,6 @@ pub(super) struct Link {
     pub(super) patience: Duration,
     /// Sent with every `BEGIN`.
     settings: String,
-    first_pending: Option<i32>,
     pooler: Pooler,
     /// By their texts.
     prepared: Mutex<HashMap<String, Prepared>>,
@@ -73,7 +72,6 @@ impl Link {
             connection: Box::pin(config.servers.connect()).await?,
             patience: config.options.patience,
             settings: settings(config),
-            first_pending: config.first_pending,
             pooler: config.pooler.clone(),
             prepared: Mutex::default(),
         })
@@ -82,13 +80,6 @@ impl Link {
     /// Applies what opening the ledger has added to the configuration.
     pub(super) fn configure(&mut self, config: &PostgresConfig) {
         self.settings = settings(config);
-        self.first_pending = config.first_pending;
-    }
-
-    /// Commands that only read do not upgrade a ledger, so a read must check this before it uses an object that is newer than
-    /// [`OLDEST_READABLE`](super::migrations::OLDEST_READABLE).
-    pub(super) fn has_migration(&self, version: i32) -> bool {
-        self.first_pending.is_none_or(|pending| version < pending)
     }
 
     /// Starts a transaction with [`BEGIN`] or [`BEGIN_READING`], in which rows are found by their indexes.

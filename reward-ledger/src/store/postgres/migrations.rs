@@ -14,8 +14,6 @@ pub(super) use crate::store::installer::{MIGRATIONS, Migration};
 
 /// The expression in the installer that names the schema.
 const NAMED_SCHEMA: &str = "nullif(current_setting('reward.schema', true), '')";
-/// The last migration of 0.2.0. A ledger that has it can be read without an upgrade.
-pub(super) const OLDEST_READABLE: i32 = 7;
 
 /// The statement that applies those of `migrations` that the ledger in `schema` lacks.
 pub(super) fn installer(migrations: &[Migration], schema: Option<&str>) -> String {

@@ -263,8 +263,7 @@ async fn begin_snapshot(
 }
 
 async fn standing(link: &Link) -> Result<Vec<Standing>, TransactionError> {
-    let query = payments::on_any_schema(link, include_str!("sql/status.sql"));
-    let counters = link.select(&query, &[], |row| {
+    let counters = link.select(include_str!("sql/status.sql"), &[], |row| {
         Ok(Standing {
             last: row.id()?,
             outbox_open: row.count()?,

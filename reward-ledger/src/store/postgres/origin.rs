@@ -35,8 +35,6 @@ const FORGET: &str = "UPDATE reward_origin SET identity = 'null', confirmed_ms =
 /// Returns a row if a primary withholds its timeline, which is the only sign of a recovery.
 const LACKS_TIMELINE: &str =
     "SELECT WHERE NOT pg_is_in_recovery() AND reward_identity() -> 'timeline' IS NULL";
-/// The migration that added `reward_origin`.
-const MIGRATION: i32 = 8;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Origin {
@@ -128,9 +126,6 @@ pub(super) async fn detection_warning(link: &Link) -> Result<Option<&'static str
 
 /// A warning for readers, while rows that are in doubt do not show it yet.
 pub(super) async fn warning(link: &Link) -> Result<Option<String>, TransactionError> {
-    if !link.has_migration(MIGRATION) {
-        return Ok(None);
-    }
     let upto = match read(link).await? {
         Origin::Trusted => return Ok(None),
         Origin::Restored(upto) => upto,

@@ -162,7 +162,6 @@ impl Event<'_> {
         let key = self.order.canonical();
         let seen = fences::raise(link, self.resource, None).await?;
         link.rows("lock an order", LOCK_ORDER, &[&key]).await?;
-        payments::fill_order_key(link, &key).await?;
         let resource = format!("\\x{}", hex::encode(self.resource.as_bytes()));
         self.fields.extend([
             ("order_key", Some(key)),

@@ -13,19 +13,10 @@ pub(super) const COLUMNS: &str = "attempt_id, status, found_at_ms, found_by_toke
      order_id, p.resource, fencing_token, currency, amount, started_at_ms, \
      order_in_kind, gateway, reference, data, pending, resend_until_ms, charged_amount, recording, closed_reason, \
      extra_charges";
-/// The migration that adds the details.
-const DETAILS_MIGRATION: i32 = 11;
-const UNKEYED: &str = "SELECT attempt_id, order_id FROM payment_attempt WHERE order_key IS NULL LIMIT $1";
+const CHECK_KEYS: &str = "SELECT FROM reward_check_order_keys()";
+const UNKEYED: &str = "SELECT attempt_id, order_id FROM payment_attempt WHERE order_key IS NULL LIMIT 2000";
 const SET_KEYS: &str = "UPDATE payment_attempt p SET order_key = n.order_key \
      FROM unnest($1::text[], $2::text[]) AS n (attempt_id, order_key) WHERE p.attempt_id = n.attempt_id RETURNING true";
-
-/// Lets a query of the attempts run on a ledger without their details.
-pub(super) fn on_any_schema(link: &Link, query: &str) -> String {
-    match link.has_migration(DETAILS_MIGRATION) {
-        true => query.to_owned(),
-        false => [include_str!("sql/older_payments.sql"), query].concat(),
-    }
-}
 
 /// The attempts that `rest`, which follows `WHERE`, selects.
 pub(super) async fn select(
@@ -34,7 +25,7 @@ pub(super) async fn select(
     params: Params<'_>,
 ) -> Result<Vec<PaymentAttempt>, TransactionError> {
     let text = format!("SELECT {COLUMNS} FROM payment_attempt p WHERE {rest}");
-    link.select(&on_any_schema(link, &text), params, read).await
+    link.select(&text, params, read).await
 }
 
 pub(super) async fn by_id(
@@ -44,13 +35,15 @@ pub(super) async fn by_id(
     Ok(select(link, "attempt_id = $1", &[&attempt.as_str()]).await?.pop())
 }
 
-/// Oldest first. Rows that 0.1.0 has written since a store last opened have no key, so they are all read.
+/// Fails if an attempt has no order key, because a lookup by order would miss it. [`fill_order_keys`] is the remedy.
+pub(super) async fn check_order_keys(link: &Link) -> Result<(), TransactionError> {
+    link.rows("read payments", CHECK_KEYS, &[]).await.map(drop)
+}
+
+/// Oldest first.
 pub(super) async fn of_order(link: &Link, order: &OrderId) -> Result<Vec<PaymentAttempt>, TransactionError> {
-    let rest =
-        format!("order_key = $1 UNION ALL SELECT {COLUMNS} FROM payment_attempt p WHERE order_key IS NULL");
-    let key = order.canonical();
-    let mut attempts = select(link, &rest, &[&key]).await?;
-    attempts.retain(|it| it.order.canonical() == key);
+    check_order_keys(link).await?;
+    let mut attempts = select(link, "order_key = $1", &[&order.canonical()]).await?;
     attempts.sort_by_key(|it| (it.started_at, it.attempt.clone()));
     Ok(attempts)
 }
@@ -75,12 +68,12 @@ pub(super) async fn find(
     ))
 }
 
-/// Stores the canonical order id in rows written by 0.1.0. Lookups are correct without it, but read all such rows.
+/// Stores the canonical order id in rows written by 0.1.0. SQL cannot compute it, so no migration does.
 pub(super) async fn fill_order_keys(link: &Link) -> Result<(), TransactionError> {
     let action = "index order ids";
     loop {
         link.begin(BEGIN).await?;
-        let keys = missing_keys(link, 2_000).await?;
+        let keys = link.select(UNKEYED, &[], missing_key).await?;
         if keys.is_empty() {
             return link.roll_back().await;
         }
@@ -96,21 +89,9 @@ pub(super) async fn fill_order_keys(link: &Link) -> Result<(), TransactionError>
     }
 }
 
-/// The same for one order, because the SQL functions find its attempts only by their key.
-pub(super) async fn fill_order_key(link: &Link, key: &str) -> Result<(), TransactionError> {
-    let mut keys = missing_keys(link, i64::MAX).await?;
-    keys.retain(|it| it.1 == key);
-    if !keys.is_empty() {
-        let params = columns!(keys, |it| [&it.0, &it.1]);
-        link.rows("index an order id", SET_KEYS, &params).await?;
-    }
-    Ok(())
-}
-
-/// Attempt ids with their orders' keys.
-async fn missing_keys(link: &Link, rows_max: i64) -> Result<Vec<(String, String)>, TransactionError> {
-    let read = |row: &mut Fields<'_>| Ok((row.get()?, OrderId::canonical_of(row.get()?)));
-    link.select(UNKEYED, &[&rows_max], read).await
+/// An attempt's id and its order's key.
+fn missing_key(row: &mut Fields<'_>) -> Decoded<(String, String)> {
+    Ok((row.get()?, OrderId::canonical_of(row.get()?)))
 }
 
 /// Reads [`COLUMNS`].

@@ -1,7 +1,7 @@
 //! The checks that run when a store opens, and around the migrations that install it.
 
 use super::link::{BEGIN_READING, Link};
-use super::migrations::{MIGRATIONS, OLDEST_READABLE};
+use super::migrations::MIGRATIONS;
 use super::{Access, OpenPostgresError, PostgresConfig, migrations, privileges, schema};
 
 const SETTINGS: &str = "SELECT current_setting('fsync'), current_setting('synchronous_commit'), current_setting('server_encoding')";
@@ -12,7 +12,7 @@ const PUBLIC_CREATE: &str = "SELECT format('REVOKE CREATE ON SCHEMA %I FROM PUBL
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
-    /// Changes no table or function. A missing ledger is refused, and so is an older one, unless it is only read.
+    /// Changes no table or function. A missing ledger is refused, and so is an older one.
     Open,
     /// Creates or upgrades the ledger.
     Install,
@@ -41,12 +41,10 @@ pub(super) async fn run(
     link.roll_back().await?;
 
     let pending = migrations::pending(link, config, MIGRATIONS).await?;
-    let is_readable = |pending: i32| config.access() == Access::ReadOnly && pending > OLDEST_READABLE;
     match pending.first().map(|migration| migration.version) {
         Some(_) if purpose == Purpose::Install => migrations::apply(link, config, MIGRATIONS).await?,
-        Some(pending) if !is_readable(pending) => return Err(OpenPostgresError::Older { pending }),
-        first_pending => {
-            config.first_pending = first_pending;
+        Some(pending) => return Err(OpenPostgresError::Older { pending }),
+        None => {
             // Otherwise the installer gives this warning.
             if let Some(warning) = ledgers.warning {
                 tracing::warn!("{warning}");

@@ -76,8 +76,8 @@ pub(super) async fn check(
     if missing.is_empty() {
         return Ok(());
     }
-    // No grant helps a role that cannot apply a pending migration. A reader needs only the schema of 0.2.0.
-    let functions = Vec::from_iter(objects::functions().filter(|name| writes || *name == "ledger_fence"));
+    // No grant helps a role that cannot apply a pending migration.
+    let functions = Vec::from_iter(objects::functions());
     if let Some(latest) = MIGRATIONS.last()
         && !link
             .rows(action, NEEDS_OWNER, &[&schema, &functions])

@@ -7,10 +7,6 @@ use super::transaction_error::TransactionError;
 use crate::store::corrupt;
 use crate::types::{PlayerIdType, Settings};
 
-/// The migration that creates `reward_setting`.
-const MIGRATION: i32 = 10;
-/// The migration that introduces the setting `outbox`.
-const OUTBOX_MIGRATION: i32 = 24;
 const ACTION: &str = "change a setting";
 /// `key_origin` describes this database, so it must not move with an export. See `sql/functions/calls/dumps.sql`.
 const SELECT: &str = "SELECT name, value FROM reward_setting WHERE name <> 'key_origin'";
@@ -29,9 +25,6 @@ const CHECK_GUARD: &str = "SELECT FROM reward_check_guarded(reward_wallet())";
 const KEPT_WALLET: &str = "reward_credit_kept_balances";
 
 async fn stored(link: &Link) -> Result<BTreeMap<String, String>, TransactionError> {
-    if !link.has_migration(MIGRATION) {
-        return Ok(BTreeMap::new());
-    }
     let rows = link.select(SELECT, &[], |row| Ok((row.get()?, row.get()?)));
     rows.await.map(BTreeMap::from_iter)
 }
@@ -58,9 +51,6 @@ pub(super) async fn read(link: &Link) -> Result<Settings, TransactionError> {
         Settings::try_from(values).map_err(|error| corrupt("setting", "player_id_type", error))?;
     if is_kept {
         settings.keep_balances();
-    }
-    if !link.has_migration(OUTBOX_MIGRATION) {
-        settings.default_to_outbox();
     }
     Ok(settings)
 }

@@ -1,13 +1,10 @@
-//! Runs the manual's SQL for kept balances with the guide's roles, and upgrades such a ledger under waiting calls.
+//! Runs the manual's SQL for kept balances with the guide's roles.
 
 use reward_ledger::testing::server::{PostgresServer, execute};
-use tokio::task::JoinSet;
 
-use super::migration_locks::Transaction;
 use super::transactions_page::blocks;
-use super::{empty_database, run, sql, wait_for_value};
+use super::{run, sql};
 use crate::done;
-use crate::sql_files::read_dump;
 
 const GUIDE: &str = include_str!("../../../../docs/ledger/postgres.md");
 const MAINTENANCE: &str = include_str!("../../../../docs/reference/ledger-postgres.md");
@@ -180,53 +177,4 @@ async fn the_join_and_the_ranking_find_every_spelling() {
     game.follow(index).await;
     let plan = sql(&game.owner, &format!("EXPLAIN {ranking}")).await.concat();
     assert!(plan.contains("using gold_ranking"), "{plan}");
-}
-
-/// Only the last release may run during an upgrade. The void of this one needs a dropped function, and fails whole.
-#[tokio::test]
-#[ignore = "needs PostgreSQL"]
-async fn calls_of_0_7_that_wait_for_the_upgrade_change_each_balance_at_most_once() {
-    let server = PostgresServer::shared().await;
-    let name = empty_database(server).await;
-    let (owner, worker) = (server.uri("postgres", &name), server.uri(&name, &name));
-    sql(&owner, &read_dump("0.7.0/kept-balances")).await;
-    let role = format!(
-        "CREATE ROLE {name} LOGIN; GRANT USAGE ON SCHEMA ledger TO {name};
-         GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA ledger TO {name}"
-    );
-    sql(&owner, &role).await;
-    let installer = run(&owner, "migrate --print --schema ledger").stdout;
-    let upgrade = Transaction::begin(&owner, &format!("{installer} SELECT 1"));
-
-    let mut calls = JoinSet::new();
-    for (uri, call) in [
-        (
-            &worker,
-            r#"grant(46, 'quest', '{"gold": 25, "gems": 1}', unfenced => true)"#,
-        ),
-        (&owner, r#"grant(47, 'quest', '{"gold": 150}', unfenced => true)"#),
-        (&worker, r#"spend(46, 'shop:9', '{"gold": 7}', unfenced => true)"#),
-        (&worker, r#"spend(47, 'shop:9', '{"gold": 7}', unfenced => true)"#),
-        (
-            &worker,
-            "void_event(46, 'shop:1', 'returned', wait => '1 minute')",
-        ),
-    ] {
-        let (uri, query) = (uri.clone(), format!("SELECT outcome FROM ledger.ledger_{call}"));
-        calls.spawn(async move {
-            execute(&uri, &query)
-                .await
-                .map_or("refused".to_owned(), |it| it.concat())
-        });
-    }
-    let waiting = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'advisory'";
-    wait_for_value(&owner, waiting, "5").await;
-    upgrade.send("COMMIT");
-
-    let mut outcomes = calls.join_all().await;
-    outcomes.sort();
-    assert_eq!(outcomes, ["applied", "applied", "applied", "refused", "refused"]);
-    let gold = "SELECT balance FROM ledger.ledger_kept_balances WHERE item = 'gold' ORDER BY player";
-    assert_eq!(sql(&owner, gold).await, ["418", "-250", "50"]);
-    done(&run(&owner, "audit"), "the wallet was checked");
 }

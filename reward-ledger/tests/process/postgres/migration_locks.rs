@@ -201,14 +201,18 @@ async fn an_upgrade_locks_no_guarded_table() {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
-async fn an_upgrade_from_0_8_0_does_not_wait_for_a_transaction_that_has_read_a_claim() {
+async fn an_upgrade_drops_the_old_trigger_only_if_it_need_not_wait() {
     let server = PostgresServer::shared().await;
-    let owner = server.uri("postgres", &empty_database(server).await);
-    sql(&owner, &read_dump("0.8.0/postgres")).await;
-    let reader = Transaction::begin(&owner, "SELECT status FROM ledger_get(44, 'credited')");
-    migrate(&owner, "public").await;
-    reader.send(&format!("{}; COMMIT", sql_claim(101)));
-    wait_for_value(&owner, "SELECT balance FROM wallet WHERE player = '101'", "5").await;
+    let triggers = "SELECT count(*) FROM pg_trigger WHERE tgname = 'reward_claim_of_older_process'";
+    for (statement, left) in [("SELECT count(*) FROM reward_claim", "1"), ("SELECT 1", "0")] {
+        let owner = server.uri("postgres", &empty_database(server).await);
+        sql(&owner, &read_dump("0.8.0/postgres")).await;
+        let open = Transaction::begin(&owner, statement);
+        migrate(&owner, "public").await;
+        assert_eq!(sql(&owner, triggers).await, [left]);
+        open.send(&format!("{}; COMMIT", sql_claim(101)));
+        wait_for_value(&owner, "SELECT balance FROM wallet WHERE player = '101'", "5").await;
+    }
 }
 
 /// Each call starts in the definitions of the last release, and continues after they were replaced.
@@ -217,11 +221,14 @@ async fn an_upgrade_from_0_8_0_does_not_wait_for_a_transaction_that_has_read_a_c
 async fn a_call_that_waited_for_the_upgrade_succeeds() {
     let server = PostgresServer::shared().await;
     let owner = server.uri("postgres", &empty_database(server).await);
-    sql(&owner, &read_dump("0.9.0/postgres")).await;
+    sql(&owner, &read_dump("0.10.0/postgres")).await;
     let purchase =
         r#"SELECT ledger_grant(102, 'pack', '{"gold": 500}', unfenced => true, source_key => 'pi_102')"#;
     sql(&owner, &format!("SELECT ledger_mark_restored(); {purchase}")).await;
     let upgrade = Transaction::begin(&owner, &(installer() + "SELECT 1"));
+    // The upgrade does not lock the claims against their readers.
+    let read = "SET lock_timeout = '10s'; SELECT status FROM ledger_get(102, 'pack')";
+    assert_eq!(sql(&owner, read).await, ["granted"]);
     let mut calls = tokio::task::JoinSet::new();
     for (call, expected) in [
         (

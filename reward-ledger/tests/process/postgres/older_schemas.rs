@@ -1,4 +1,4 @@
-//! Only `migrate` upgrades an older ledger. Other commands read it or refuse it.
+//! Only `migrate` upgrades an older ledger. Other commands refuse it.
 
 use reward_ledger::{Ledger, OpenPostgresError};
 use test_servers::sweep::sample;
@@ -12,7 +12,7 @@ const VERSION: &str = "SELECT max(version) FROM reward_migration";
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
-async fn reads_do_not_upgrade_a_ledger() {
+async fn reads_refuse_an_older_ledger_until_it_is_migrated() {
     let server = PostgresServer::shared().await;
     let sheet = tempfile::NamedTempFile::new().unwrap();
     let rows =
@@ -33,15 +33,24 @@ async fn reads_do_not_upgrade_a_ledger() {
         ("fence get lock:42", "7"),
         ("outbox list --all", "grant/42/"),
     ];
-    for (dump, version) in sample(1, [(DUMP_0_2_0, "7"), (DUMP_0_3_0, "9"), (DUMP_0_4_0, "12")]) {
+    for dump in sample(1, [DUMP_0_2_0, DUMP_0_3_0, DUMP_0_4_0, "0.10.0/postgres"]) {
         let name = empty_database(server).await;
         let (owner, reader) = (server.uri("postgres", &name), server.uri(&name, &name));
         sql(&owner, &format!("CREATE ROLE {name} LOGIN; {}", read_dump(dump))).await;
+        let version = sql(&owner, VERSION).await;
+        for (line, _) in reads {
+            fails(
+                run(&owner, line),
+                &["older than this program", "reward-ledger migrate"],
+            );
+        }
+        fails(run(&reader, "audit"), &["reward-ledger migrate"]);
+        assert_eq!(sql(&owner, VERSION).await, version);
+
+        done(&run(&owner, "migrate"), "up to date");
         for (line, expected) in reads {
             done(&run(&owner, line), expected);
-            assert_eq!(sql(&owner, VERSION).await, [version], "{line}");
         }
-        fails(run(&owner, "audit --wallet wallet"), &["reward-ledger migrate"]);
         super::apply_remedy(&owner, &fails(run(&reader, "audit"), &["GRANT SELECT"])).await;
         done(&run(&reader, "audit"), "no violation");
         done(&run(&reader, "history 42"), "pack");
@@ -72,16 +81,4 @@ async fn writers_refuse_an_older_ledger_until_it_is_migrated() {
     assert_eq!(sql(&owner, VERSION).await, ["12"]);
     done(&run(&owner, "migrate"), "up to date");
     done(&run(&owner, &claim(101)), "applied");
-}
-
-#[tokio::test]
-#[ignore = "needs PostgreSQL"]
-async fn a_ledger_older_than_0_2_0_is_exported_once_it_is_migrated() {
-    let server = PostgresServer::shared().await;
-    let owner = server.uri("postgres", &empty_database(server).await);
-    sql(&owner, &read_dump("migration-5/postgres")).await;
-    fails(run(&owner, "export"), &["reward-ledger migrate"]);
-    assert_eq!(sql(&owner, VERSION).await, ["5"]);
-    done(&run(&owner, "migrate"), "up to date");
-    done(&run(&owner, "export"), "receipt");
 }

@@ -3,11 +3,9 @@
 use reward_ledger::testing::server::execute;
 use reward_ledger::{Ledger, PostgresStore};
 
-use super::migrate::DUMP_0_5_0;
 use super::shop::{ALLOW_SPENDS, GOLD, shop};
 use super::{PostgresServer, Service, apply_remedy, empty_database, fails, run, sql, wait_for_value};
 use crate::program::Exit;
-use crate::sql_files::read_dump;
 use crate::{done, refused};
 
 const CLEAN: &str = "the wallet was checked";
@@ -254,18 +252,4 @@ async fn rows_that_a_policy_hides_are_an_error_and_no_difference() {
     sql(&store, "ALTER TABLE reward_claim ENABLE ROW LEVEL SECURITY").await;
     let in_sql = execute(&reader, "SELECT ledger_audit_wallet('wallet')").await;
     assert!(format!("{in_sql:?}").contains("row-level security"), "{in_sql:?}");
-}
-
-#[tokio::test]
-#[ignore = "needs PostgreSQL"]
-async fn the_wallet_of_0_5_0_is_audited_without_an_upgrade() {
-    let server = PostgresServer::shared().await;
-    let store = server.uri("postgres", &empty_database(server).await);
-    sql(&store, &read_dump(DUMP_0_5_0)).await;
-    let exit = audit(&store, "wallet");
-    assert!(exit.stderr.contains("player 45 has 100"), "{exit:#?}");
-    assert_eq!(
-        sql(&store, "SELECT max(version) FROM reward_migration").await,
-        ["14"]
-    );
 }

@@ -4,7 +4,7 @@ SELECT w.attempt_id, w.fence_token, w.outcome, w.seen, w.receipt_shown, w.fields
 FROM claim_answer w JOIN claim_attempt a USING (attempt_id)
 LEFT JOIN reward_claim c ON c.player_id = a.player_id AND c.reward_event_id = a.reward_event_id
 UNION ALL
--- As reward_derived_attempt, which an older ledger lacks.
+-- As reward_derived_attempt.
 SELECT c.attempt_id, coalesce(c.fence_token, 0), 'accepted', NULL, NULL, NULL, c.recorded_at_ms,
     c.resource, c.player_id, c.reward_event_id, c.item, c.amount, {claim}
 FROM reward_claim c

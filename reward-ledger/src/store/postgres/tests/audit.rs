@@ -89,8 +89,8 @@ async fn whatever_is_spoiled_by_hand_is_found_by_its_check() {
             &["F1"],
         ),
         (
-            "INSERT INTO payment_attempt (attempt_id, order_id, status, resource, fencing_token, currency, amount, \
-               started_at_ms, active_key) SELECT n, 'order-1', 'READY', 'lock'::bytea, 1, 'EUR', 1, 0, 'active' \
+            "INSERT INTO payment_attempt (attempt_id, order_id, order_key, status, resource, fencing_token, currency, \
+               amount, started_at_ms, active_key) SELECT n, 'order-1', 'order-1', 'READY', 'lock'::bytea, 1, 'EUR', 1, 0, 'active' \
                FROM unnest(ARRAY['a', 'b']) AS n",
             &["F1", "payment"],
         ),
@@ -142,7 +142,7 @@ async fn the_audit_does_not_trust_derived_columns() {
         (
             "INSERT INTO payment_attempt (attempt_id, order_id, order_key, status, resource, fencing_token, currency, \
                amount, started_at_ms, active_key) SELECT *, 'READY', 'lock:reward:1'::bytea, 1, 'EUR', 1, 0, 'active' \
-               FROM (VALUES ('a', 'order-1', 'order-1'), ('b', 'Order-1', NULL)) AS spellings",
+               FROM (VALUES ('a', 'order-1', 'order-1'), ('b', 'Order-1', 'order-1')) AS spellings",
             &["payment"],
         ),
     ] {

@@ -24,7 +24,7 @@ const CALLS: [&str; 15] = [
     r#"ledger_call('{"call": "get", "source_key": "pi_@"}')"#,
     r#"ledger_call('{"call": "get", "source_key": "never_@"}')"#,
     "ledger_void_source_key('pi_@', 'r')",
-    "ledger_try_refund('void', source_key => 'ch_@', reason => 'r')",
+    r#"ledger_call('{"call": "void", "source_key": "ch_@", "reason": "r"}')"#,
     r#"ledger_grant(7, 'pass:@', '{"gold": 10}', unfenced => true, source_key => 'sub_@', source_once => false)"#,
     "ledger_void_source_key('sub_@', 'r')",
     "ledger_get(7, 'Pack:@')",

@@ -55,7 +55,7 @@ async fn every_write_locks_its_player_before_its_source_key() {
             "voided",
         ),
         (
-            "SELECT outcome FROM ledger_try_refund('retry_owed', source_key => 'pass')",
+            r#"SELECT ledger_call('{"call": "retry_owed", "source_key": "pass"}') ->> 'outcome'"#,
             "retried",
         ),
     ] {
@@ -114,8 +114,7 @@ async fn the_retry_of_a_dead_letter_locks_its_player_before_its_row() {
         ("UPDATE wallet SET balance = 600", ""),
     ];
     expect(&holder, &steps).await;
-    let collect =
-        "SELECT player_id FROM ledger_try_refund('retry_owed', source_key => 'pi_1', wait => '20 ms')";
+    let collect = r#"SELECT ledger_call('{"call": "retry_owed", "source_key": "pi_1", "wait": "20 ms"}') ->> 'player_id'"#;
     let retry = ledger.retry_delivery(ClaimId::new(2));
     let _refused = waits_for_the_player_first(&holder, collect, retry).await.unwrap();
     assert_eq!(run(&holder, BALANCES).await, "gold 100");

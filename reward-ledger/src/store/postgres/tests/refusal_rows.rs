@@ -1,4 +1,4 @@
-//! `ledger_try_grant` and `ledger_try_refund`, whose refusals leave the caller's transaction usable.
+//! `ledger_try_grant` and the refunds of `ledger_call`, whose refusals leave the caller's transaction usable.
 
 use super::application::{opened, run};
 use super::balances::{AS_GAME, KEPT, keeping};
@@ -7,8 +7,8 @@ use super::job::{expect, race};
 use super::spend::{AUDIT, BALANCES, BUY, NEVER_NEGATIVE, shop};
 use crate::{RewardError, Rewards};
 
-const RETRY: &str =
-    "SELECT entries, delivery, balances FROM ledger_try_refund('retry_owed', source_key => 'pi_1')";
+const RETRY: &str = r#"SELECT r ->> 'reversals', r ->> 'delivery', r -> 'balances'
+    FROM ledger_call('{"call": "retry_owed", "source_key": "pi_1"}') r"#;
 
 /// A grant or spend of player 7 under the token 5.
 fn grant(fields: &str) -> String {
@@ -16,8 +16,9 @@ fn grant(fields: &str) -> String {
     format!("SELECT coalesce(error_code, outcome) FROM ledger_try_grant('{request}')")
 }
 
-fn refund(arguments: &str) -> String {
-    format!("SELECT coalesce(error_code, outcome) FROM ledger_try_refund({arguments}, reason => 'refund')")
+fn refund(call: &str, fields: &str) -> String {
+    let request = format!(r#"{{"call": "{call}", "reason": "refund", {fields}}}"#);
+    format!("SELECT coalesce(r ->> 'error_code', r ->> 'outcome') FROM ledger_call('{request}') r")
 }
 
 fn gift(event: &str, gold: u32) -> String {
@@ -28,11 +29,12 @@ fn gift(event: &str, gold: u32) -> String {
 #[ignore = "needs PostgreSQL"]
 async fn a_refusal_keeps_the_earlier_writes_of_its_transaction() {
     let (_, ledger, session) = shop().await;
-    let part = "'refund_part', source_key => 'pi_1', refunded => 1, price => 10";
+    let part = r#""source_key": "pi_1", "refunded": 1, "price": 10"#;
+    let pack = r#""player_id": 7, "reward_event_id": "pack""#;
     let steps = [
         ("ALTER TABLE wallet ADD CHECK (item <> 'curse'); BEGIN", ""),
         (&gift("first", 30), "applied"),
-        (&refund(part), "applied"),
+        (&refund("refund_part", part), "applied"),
         (&gift("first", 31), "FN003"),
         (&gift("quest:undefined", 1), "23514"),
         (
@@ -44,11 +46,14 @@ async fn a_refusal_keeps_the_earlier_writes_of_its_transaction() {
             &grant(r#""event": "a", "cost": {"amount": 1, "from": ["gold"]}"#),
             "55000",
         ),
-        (&refund(&part.replace("pi_1", "pi_2")), "FN012"),
-        (&refund(&part.replace("10", "0")), "23514"),
-        (&refund("'void', '7', 's:player-8:a'"), "23514"),
-        (&refund("'void', '7', 'pack', 'pi_1'"), "23514"),
-        (&refund("'forgive', '7', 'pack'"), "23514"),
+        (&refund("refund_part", &part.replace("pi_1", "pi_2")), "FN012"),
+        (&refund("refund_part", &part.replace("10", "0")), "23514"),
+        (&refund("void", &pack.replace("pack", "s:player-8:a")), "23514"),
+        (
+            &refund("void", &format!(r#"{pack}, "source_key": "pi_1""#)),
+            "23514",
+        ),
+        (&refund("forgive", pack), "23514"),
         ("COMMIT", ""),
         (BALANCES, "gold 480"),
         (AUDIT, ""),
@@ -91,17 +96,23 @@ async fn an_ordered_cost_reports_its_split() {
 async fn a_void_names_its_player_and_the_events_that_it_reversed() {
     let (_, _ledger, session) = keeping().await;
     let void = |subject| {
-        format!("SELECT player_id, event_id, events FROM ledger_try_refund('void', {subject}, reason => 'r')")
+        let request = format!(r#"{{"call": "void", "reason": "r", {subject}}}"#);
+        format!(
+            "SELECT r ->> 'player_id', r ->> 'reward_event_id', r -> 'events' FROM ledger_call('{request}') r"
+        )
     };
     let pass = r#"SELECT count(*) FROM unnest('{a,b,c}'::text[]) tier,
         ledger_grant('ann', tier, '{"gems": 1, "gold": 2}', unfenced => true, source_key => 'pass', source_once => false)"#;
     let steps = [
         (AS_GAME, ""),
         (pass, "3"),
-        (&void("'ann', 'b'"), r#"ann b ["b"]"#),
-        (&void("source_key => 'pass'"), r#"ann a ["a", "c"]"#),
-        (&void("source_key => 'pass'"), "ann a []"),
-        (&void("source_key => 'unpaid'"), "null null []"),
+        (
+            &void(r#""player_id": "ann", "reward_event_id": "b""#),
+            r#"ann b ["b"]"#,
+        ),
+        (&void(r#""source_key": "pass""#), r#"ann a ["a", "c"]"#),
+        (&void(r#""source_key": "pass""#), "ann a []"),
+        (&void(r#""source_key": "unpaid""#), "null null []"),
         ("SELECT sum(balance) FROM ledger_kept_balances('ann')", "0"),
     ];
     expect(&session, &steps).await;
@@ -115,18 +126,21 @@ async fn an_owed_refund_is_collected_once_when_the_wallet_can_pay() {
         (NEVER_NEGATIVE, ""),
         (&BUY.replace("100", "450"), "applied"),
         (
-            &refund("'refund_part', source_key => 'pi_1', refunded => 2, price => 5"),
+            &refund(
+                "refund_part",
+                r#""source_key": "pi_1", "refunded": 2, "price": 5"#,
+            ),
             "applied",
         ),
-        (&refund("'void', source_key => 'pi_1'"), "reversed"),
-        (RETRY, "2 dead_letter null"),
+        (&refund("void", r#""source_key": "pi_1""#), "reversed"),
+        (RETRY, "2 dead_letter {}"),
         (&gift("a", 200), "applied"),
         (RETRY, r#"2 dead_letter {"gold": "50"}"#),
         ("SELECT amount FROM ledger_owed()", "-300"),
         (&gift("b", 700), "applied"),
     ];
     expect(&session, &steps).await;
-    assert_eq!(race(&url, RETRY, RETRY).await, "0 wallet null");
+    assert_eq!(race(&url, RETRY, RETRY).await, "0 wallet {}");
     expect(&session, &[(BALANCES, "axe 1, gold 450"), (AUDIT, "")]).await;
     is_sound(&ledger).await;
 }
@@ -150,7 +164,8 @@ async fn a_client_can_check_the_schema_and_the_guard_as_it_starts() {
 #[ignore = "needs PostgreSQL"]
 async fn only_a_wallet_retries_an_owed_refund() {
     let (_, ledger, session) = opened().await;
-    let retry = "SELECT error_code, error_constraint FROM ledger_try_refund('retry_owed', '7', 'pack')";
+    let retry = r#"SELECT r ->> 'error_code', r ->> 'error_constraint'
+        FROM ledger_call('{"call": "retry_owed", "player_id": 7, "reward_event_id": "pack"}') r"#;
     assert_eq!(run(&session, retry).await, "55000 kept_balances");
     let refused = Rewards::unfenced(ledger).retry_owed_event(7, "pack").await;
     assert!(

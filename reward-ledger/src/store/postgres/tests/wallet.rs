@@ -191,7 +191,7 @@ async fn registration_credits_nothing_twice() {
 #[ignore = "needs PostgreSQL"]
 async fn a_grant_that_never_reached_the_wallet_is_not_debited() {
     let (_, ledger, session) = opened().await;
-    let retry = "SELECT entries, delivery FROM ledger_try_refund('retry_owed', source_key => 'pi_1')";
+    let retry = r#"SELECT r ->> 'reversals', r ->> 'delivery' FROM ledger_call('{"call": "retry_owed", "source_key": "pi_1"}') r"#;
     let steps = [
         (PURCHASE, "applied outbox null"),
         ("UPDATE reward_outbox SET in_doubt = true, first_sent_ms = 1", ""),
