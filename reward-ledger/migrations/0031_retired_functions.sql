@@ -5,3 +5,9 @@ DROP FUNCTION IF EXISTS
     ledger_record_paid(bigint, text, jsonb, jsonb, text),
     ledger_record_paid(text, text, jsonb, jsonb, text),
     ledger_record_paid(uuid, text, jsonb, jsonb, text);
+
+-- ledger_call replaces these.
+DROP FUNCTION IF EXISTS
+    ledger_try_get(text, text),
+    ledger_try_kept_balances(text),
+    ledger_try_refund(text, text, text, text, text, bigint, bigint, interval);

@@ -642,11 +642,6 @@ LANGUAGE sql IMMUTABLE AS $$ SELECT CASE WHEN reward_is_cost(item) THEN -amount 
 CREATE OR REPLACE FUNCTION reward_spend_field(is_cost boolean) RETURNS bytea
 LANGUAGE sql IMMUTABLE AS $$ SELECT CASE WHEN is_cost THEN decode('06000101', 'hex') ELSE decode('06000102', 'hex') END $$;
 
-CREATE OR REPLACE FUNCTION reward_is_of_spend(receipt bytea) RETURNS boolean
-LANGUAGE sql IMMUTABLE AS $$
-    SELECT substr(receipt, length(receipt) - 3) IN (reward_spend_field(true), reward_spend_field(false))
-$$;
-
 CREATE OR REPLACE FUNCTION reward_spend_claim(r reward_request, is_cost boolean) RETURNS reward_request
 LANGUAGE plpgsql IMMUTABLE AS $$
 BEGIN
@@ -687,95 +682,6 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION reward_part_field() RETURNS bytea
-LANGUAGE sql IMMUTABLE AS $$ SELECT decode('06000103', 'hex') $$;
-
-CREATE OR REPLACE FUNCTION reward_is_part(receipt bytea) RETURNS boolean
-LANGUAGE sql IMMUTABLE AS $$ SELECT substr(receipt, length(receipt) - 3) = decode('06000103', 'hex') $$;
-
-CREATE OR REPLACE FUNCTION reward_may_have_parts(receipt bytea) RETURNS boolean
-LANGUAGE sql IMMUTABLE AS $$ SELECT get_byte(receipt, length(receipt) - 1) = 5 $$;
-
-CREATE OR REPLACE FUNCTION reward_part_prefix(purchase bigint) RETURNS text
-LANGUAGE sql IMMUTABLE AS $$ SELECT 'refund ' || purchase::text || ' ' $$;
-
-CREATE OR REPLACE FUNCTION reward_parts_of(player bigint, purchase bigint) RETURNS TABLE (claim_id bigint, amount bigint)
-LANGUAGE sql STABLE AS $$
-    SELECT claim_id, amount FROM reward_claim
-    WHERE player_id = player AND reward_event_id > reward_part_prefix(purchase) AND reward_event_id < reward_part_prefix(purchase) || ':'
-        AND reward_is_part(receipt)
-    ORDER BY length(reward_event_id), reward_event_id
-$$;
-
-CREATE OR REPLACE FUNCTION reward_parts_sum(player bigint, purchase bigint, receipt bytea) RETURNS bigint
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    IF NOT reward_may_have_parts(receipt) THEN
-        RETURN 0;
-    END IF;
-    RETURN (SELECT coalesce(sum(amount), 0) FROM reward_parts_of(player, purchase));
-END
-$$;
-
-CREATE OR REPLACE FUNCTION reward_part_ids(claims bigint[]) RETURNS bigint[]
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN ARRAY(
-        SELECT p.claim_id FROM reward_claim c, reward_parts_of(c.player_id, c.claim_id) p
-        WHERE c.claim_id = ANY (claims) AND reward_may_have_parts(c.receipt));
-END
-$$;
-
-CREATE OR REPLACE FUNCTION reward_refunded(claims bigint[]) RETURNS jsonb
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN (
-        SELECT jsonb_object_agg(c.item, taken::text)
-        FROM reward_claim c, reward_parts_sum(c.player_id, c.claim_id, c.receipt) taken
-        WHERE c.claim_id = ANY (claims) AND taken > 0 AND (SELECT true FROM reward_reversal v WHERE v.claim_id = c.claim_id) IS NULL);
-END
-$$;
-
-CREATE OR REPLACE FUNCTION reward_check_takes_parts(wallet text, event text) RETURNS void
-LANGUAGE plpgsql AS $$
-BEGIN
-    IF (wallet = reward_wallet_setting('wallet_spends')) IS NOT true THEN
-        RAISE 'the event % was refunded in part, so taking it back needs kept balances, or a wallet function that is registered '
-            'with spends => true', event USING ERRCODE = '55000', CONSTRAINT = 'spends';
-    END IF;
-END
-$$;
-
-CREATE OR REPLACE FUNCTION reward_parts_to_return(player bigint, purchase bigint, event text, OUT parts bigint[])
-LANGUAGE plpgsql AS $$
-BEGIN
-    parts := ARRAY(SELECT claim_id FROM reward_parts_of(player, purchase));
-    IF parts = '{}' THEN
-        RETURN;
-    END IF;
-    PERFORM reward_check_takes_parts(reward_wallet(), event);
-    IF reward_outbox_state(purchase) <> 'delivered' THEN
-        RAISE 'the event % was refunded in part, but its grant is not delivered; resolve the grant first', event USING ERRCODE = 'FN008';
-    END IF;
-END
-$$;
-
-CREATE OR REPLACE FUNCTION reward_check_refund(wallet text, id bigint, claim reward_claim) RETURNS void
-LANGUAGE plpgsql AS $$
-BEGIN
-    IF reward_is_of_spend(claim.receipt) THEN
-        PERFORM reward_check_spends(wallet), reward_check_spend_reversed(claim);
-    ELSIF NOT reward_is_part(claim.receipt) THEN
-        PERFORM reward_check_takes_parts(wallet, claim.reward_event_id) WHERE reward_part_ids(ARRAY[claim.claim_id]) <> '{}';
-    ELSIF id <> claim.claim_id THEN
-        RAISE 'a partial refund is reversed only with its purchase; void the source key'
-            USING ERRCODE = 'FN003', CONSTRAINT = 'reward_event_id';
-    ELSE
-        PERFORM reward_check_takes_parts(wallet, reward_receipt_metadata(claim.receipt) ->> 'event');
-    END IF;
-END
-$$;
-
 CREATE OR REPLACE FUNCTION reward_receipt_text(what text, value text, min_bytes integer, max_bytes integer) RETURNS bytea
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
@@ -792,6 +698,18 @@ BEGIN
     RETURN int2send(length(bytes)::smallint) || bytes;
 END
 $$;
+
+CREATE OR REPLACE FUNCTION reward_receipt_kind(receipt bytea) RETURNS text
+LANGUAGE sql IMMUTABLE AS $$
+    SELECT CASE substr(receipt, length(receipt) - 3)
+        WHEN decode('06000101', 'hex') THEN 'spend'
+        WHEN decode('06000102', 'hex') THEN 'spend'
+        WHEN decode('06000103', 'hex') THEN 'partial_refund'
+        ELSE 'grant' END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_is_of_spend(receipt bytea) RETURNS boolean
+LANGUAGE sql IMMUTABLE AS $$ SELECT reward_receipt_kind(receipt) = 'spend' $$;
 
 CREATE OR REPLACE FUNCTION reward_receipt_extras(receipt bytea, OUT source_key text, OUT source_once boolean, OUT bundle integer)
 LANGUAGE plpgsql IMMUTABLE AS $$
@@ -900,6 +818,95 @@ BEGIN
         || CASE WHEN r.attempt IS NULL THEN decode('0000', 'hex')
             ELSE reward_receipt_text('attempt id', r.attempt COLLATE "default", 1, 128) END
         || tagged;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_part_field() RETURNS bytea
+LANGUAGE sql IMMUTABLE AS $$ SELECT decode('06000103', 'hex') $$;
+
+CREATE OR REPLACE FUNCTION reward_is_part(receipt bytea) RETURNS boolean
+LANGUAGE sql IMMUTABLE AS $$ SELECT reward_receipt_kind(receipt) = 'partial_refund' $$;
+
+CREATE OR REPLACE FUNCTION reward_may_have_parts(receipt bytea) RETURNS boolean
+LANGUAGE sql IMMUTABLE AS $$ SELECT get_byte(receipt, length(receipt) - 1) = 5 $$;
+
+CREATE OR REPLACE FUNCTION reward_part_prefix(purchase bigint) RETURNS text
+LANGUAGE sql IMMUTABLE AS $$ SELECT 'refund ' || purchase::text || ' ' $$;
+
+CREATE OR REPLACE FUNCTION reward_parts_of(player bigint, purchase bigint) RETURNS TABLE (claim_id bigint, amount bigint)
+LANGUAGE sql STABLE AS $$
+    SELECT claim_id, amount FROM reward_claim
+    WHERE player_id = player AND reward_event_id > reward_part_prefix(purchase) AND reward_event_id < reward_part_prefix(purchase) || ':'
+        AND reward_is_part(receipt)
+    ORDER BY length(reward_event_id), reward_event_id
+$$;
+
+CREATE OR REPLACE FUNCTION reward_parts_sum(player bigint, purchase bigint, receipt bytea) RETURNS bigint
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF NOT reward_may_have_parts(receipt) THEN
+        RETURN 0;
+    END IF;
+    RETURN (SELECT coalesce(sum(amount), 0) FROM reward_parts_of(player, purchase));
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_part_ids(claims bigint[]) RETURNS bigint[]
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN ARRAY(
+        SELECT p.claim_id FROM reward_claim c, reward_parts_of(c.player_id, c.claim_id) p
+        WHERE c.claim_id = ANY (claims) AND reward_may_have_parts(c.receipt));
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_refunded(claims bigint[]) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (
+        SELECT jsonb_object_agg(c.item, taken::text)
+        FROM reward_claim c, reward_parts_sum(c.player_id, c.claim_id, c.receipt) taken
+        WHERE c.claim_id = ANY (claims) AND taken > 0 AND (SELECT true FROM reward_reversal v WHERE v.claim_id = c.claim_id) IS NULL);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_check_takes_parts(wallet text, event text) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF (wallet = reward_wallet_setting('wallet_spends')) IS NOT true THEN
+        RAISE 'the event % was refunded in part, so taking it back needs kept balances, or a wallet function that is registered '
+            'with spends => true', event USING ERRCODE = '55000', CONSTRAINT = 'spends';
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_parts_to_return(player bigint, purchase bigint, event text, OUT parts bigint[])
+LANGUAGE plpgsql AS $$
+BEGIN
+    parts := ARRAY(SELECT claim_id FROM reward_parts_of(player, purchase));
+    IF parts = '{}' THEN
+        RETURN;
+    END IF;
+    PERFORM reward_check_takes_parts(reward_wallet(), event);
+    IF reward_outbox_state(purchase) <> 'delivered' THEN
+        RAISE 'the event % was refunded in part, but its grant is not delivered; resolve the grant first', event USING ERRCODE = 'FN008';
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_check_refund(wallet text, id bigint, claim reward_claim) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF reward_is_of_spend(claim.receipt) THEN
+        PERFORM reward_check_spends(wallet), reward_check_spend_reversed(claim);
+    ELSIF NOT reward_is_part(claim.receipt) THEN
+        PERFORM reward_check_takes_parts(wallet, claim.reward_event_id) WHERE reward_part_ids(ARRAY[claim.claim_id]) <> '{}';
+    ELSIF id <> claim.claim_id THEN
+        RAISE 'a partial refund is reversed only with its purchase; void the source key'
+            USING ERRCODE = 'FN003', CONSTRAINT = 'reward_event_id';
+    ELSE
+        PERFORM reward_check_takes_parts(wallet, reward_receipt_metadata(claim.receipt) ->> 'event');
+    END IF;
 END
 $$;
 
@@ -4134,143 +4141,6 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION ledger_internal_refunded_events(by_source boolean, subject text, event text, reversals bigint,
-    OUT player_id text, OUT event_id text, OUT events jsonb, OUT size ledger_number)
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(size), 0)).schema || ', pg_temp', true);
-    claims bigint[];
-    first  record;
-BEGIN
-    IF by_source THEN
-        SELECT * INTO first FROM reward_claim WHERE redeemed_source = subject;
-    ELSE
-        claims := reward_claims_of_event(subject, event);
-        SELECT * INTO first FROM reward_claim WHERE claim_id = claims[1];
-    END IF;
-    player_id := coalesce(first.player_text, first.player_id::text);
-    event_id := first.reward_event_id;
-    IF reversals = 0 THEN
-        events := '[]';
-    ELSIF NOT by_source OR (reward_receipt_extras(first.receipt)).source_once THEN
-        events := jsonb_build_array(reward_bundle_event(event_id, (reward_receipt_extras(first.receipt)).bundle));
-    ELSE
-        claims := reward_claims_of_subject(by_source, subject, event);
-        SELECT coalesce(jsonb_agg(reversed.event ORDER BY reversed.oldest), '[]') INTO events FROM (
-            SELECT reward_bundle_event(c.reward_event_id, (reward_receipt_extras(c.receipt)).bundle), min(c.claim_id) FROM reward_claim c
-            WHERE c.claim_id = ANY (ARRAY(
-                SELECT v.claim_id FROM reward_reversal v WHERE v.claim_id = ANY (claims) ORDER BY v.reversal_id + 0 DESC LIMIT reversals))
-            GROUP BY 1) reversed (event, oldest);
-    END IF;
-    size := jsonb_array_length(events);
-END
-$$;
-
-CREATE OR REPLACE FUNCTION reward_run_refund(operation text, player text, event text, source_key text, reason text, refunded bigint,
-    price bigint, wait interval, path text, OUT outcome text, OUT entries bigint, OUT delivery text, OUT balances jsonb,
-    OUT problem text, OUT player_id text, OUT event_id text, OUT events jsonb)
-LANGUAGE plpgsql AS $$
-DECLARE
-    by_source boolean := num_nonnulls(player, event) = 0;
-    subject   pg_catalog.text := coalesce(source_key, player);
-    reversals bigint := 0;
-    named     pg_catalog.record;
-    -- As in ledger_internal_grant, for a session that makes no grants.
-    ballast   integer := octet_length(repeat(repeat(' ', 1024), 512));
-BEGIN
-    IF NOT by_source AND (source_key IS NOT NULL OR operation = 'refund_part') THEN
-        RAISE 'pass a player and an event, or a source key; a partial refund needs the source key' USING ERRCODE = '23514';
-    ELSIF operation = 'void' THEN
-        SELECT * INTO outcome, entries, delivery, balances, problem FROM reward_refund(by_source, subject, event, reason, wait, path);
-        reversals := entries;
-    ELSIF operation = 'refund_part' THEN
-        SELECT * INTO outcome, entries, delivery, balances, problem FROM reward_refund_share(source_key, refunded, price, reason, wait, path);
-        reversals := CASE refunded WHEN price THEN entries ELSE 0 END;
-    ELSIF operation = 'retry_owed' THEN
-        SELECT 'retried', * INTO outcome, entries, delivery, balances, problem FROM reward_retry_owed(by_source, subject, event, wait, path);
-    ELSE
-        RAISE 'the operation must be void, refund_part or retry_owed' USING ERRCODE = '23514';
-    END IF;
-    named := ledger_internal_refunded_events(by_source, subject, event, reversals);
-    player_id := named.player_id;
-    event_id := named.event_id;
-    events := named.events;
-END
-$$;
-
-CREATE OR REPLACE FUNCTION ledger_try_refund(operation text, player text DEFAULT NULL, event text DEFAULT NULL,
-    source_key text DEFAULT NULL, reason text DEFAULT NULL, refunded bigint DEFAULT NULL, price bigint DEFAULT NULL,
-    wait interval DEFAULT '5 seconds',
-    OUT outcome text, OUT entries ledger_number, OUT delivery text, OUT balances jsonb, OUT problem text,
-    OUT player_id text, OUT event_id text, OUT events jsonb, OUT error_code text, OUT error_message text, OUT error_constraint text)
-LANGUAGE plpgsql AS $$
-DECLARE
-    path   text := current_setting('search_path');
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(entries), 0)).schema || ', pg_temp', true);
-    hint   text;
-BEGIN
-    BEGIN
-        SELECT * INTO outcome, entries, delivery, balances, problem, player_id, event_id, events
-        FROM reward_run_refund(operation, player, event, source_key, reason, refunded, price, wait, path);
-    EXCEPTION WHEN OTHERS THEN
-        IF NOT reward_is_refusal(SQLSTATE) THEN
-            RAISE;
-        END IF;
-        GET STACKED DIAGNOSTICS hint = PG_EXCEPTION_HINT, error_constraint = CONSTRAINT_NAME;
-        SELECT 'refused', SQLSTATE, concat_ws('. ', SQLERRM, nullif(hint, '')), nullif(error_constraint, '')
-        INTO outcome, error_code, error_message, error_constraint;
-    END;
-    unused := set_config('search_path', path, true);
-END
-$$;
-
-CREATE OR REPLACE FUNCTION ledger_try_get(player text, event text)
-RETURNS TABLE (status text, claim_id ledger_number, items jsonb, source_key text, metadata jsonb, granted_at_ms bigint,
-    delivery text, reason text, error_code text, error_message text, error_constraint text)
-LANGUAGE plpgsql AS $$
-DECLARE
-    path   text := current_setting('search_path');
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
-    hint   text;
-BEGIN
-    BEGIN
-        RETURN QUERY SELECT *, NULL::text, NULL::text, NULL::text FROM ledger_get(player, event);
-    EXCEPTION WHEN OTHERS THEN
-        IF NOT reward_is_refusal(SQLSTATE) THEN
-            RAISE;
-        END IF;
-        GET STACKED DIAGNOSTICS hint = PG_EXCEPTION_HINT, error_constraint = CONSTRAINT_NAME;
-        SELECT SQLSTATE, concat_ws('. ', SQLERRM, nullif(hint, '')), nullif(error_constraint, '')
-        INTO error_code, error_message, error_constraint;
-        RETURN NEXT;
-    END;
-    unused := set_config('search_path', path, true);
-END
-$$;
-
-CREATE OR REPLACE FUNCTION ledger_try_kept_balances(player text)
-RETURNS TABLE (item text, balance ledger_number, error_code text, error_message text, error_constraint text)
-LANGUAGE plpgsql AS $$
-DECLARE
-    path   text := current_setting('search_path');
-    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(balance), 0)).schema || ', pg_temp', true);
-    hint   text;
-BEGIN
-    BEGIN
-        RETURN QUERY SELECT *, NULL::text, NULL::text, NULL::text FROM ledger_kept_balances(player);
-    EXCEPTION WHEN OTHERS THEN
-        IF NOT reward_is_refusal(SQLSTATE) THEN
-            RAISE;
-        END IF;
-        GET STACKED DIAGNOSTICS hint = PG_EXCEPTION_HINT, error_constraint = CONSTRAINT_NAME;
-        SELECT SQLSTATE, concat_ws('. ', SQLERRM, nullif(hint, '')), nullif(error_constraint, '')
-        INTO error_code, error_message, error_constraint;
-        RETURN NEXT;
-    END;
-    unused := set_config('search_path', path, true);
-END
-$$;
-
 CREATE OR REPLACE FUNCTION reward_guard_keys(relation regclass) RETURNS TABLE (key oid, column_name text, is_primary boolean)
 LANGUAGE sql STABLE AS $$
     SELECT indexrelid, attname::text, indisprimary FROM pg_index JOIN pg_attribute ON attrelid = indrelid AND attnum > 0
@@ -5011,12 +4881,8 @@ $$;
 
 CREATE OR REPLACE FUNCTION reward_history_kind(receipt bytea, is_reversal boolean) RETURNS text
 LANGUAGE sql IMMUTABLE AS $$
-    SELECT CASE
-        WHEN substr(receipt, length(receipt) - 3) IN (decode('06000101', 'hex'), decode('06000102', 'hex'))
-            THEN CASE WHEN is_reversal THEN 'spend_reversal' ELSE 'spend' END
-        WHEN is_reversal THEN 'reversal'
-        WHEN substr(receipt, length(receipt) - 3) = decode('06000103', 'hex') THEN 'partial_refund'
-        ELSE 'grant' END
+    SELECT CASE WHEN NOT is_reversal THEN reward_receipt_kind(receipt)
+        WHEN reward_receipt_kind(receipt) = 'spend' THEN 'spend_reversal' ELSE 'reversal' END
 $$;
 
 DO $$
@@ -5032,15 +4898,17 @@ CREATE OR REPLACE VIEW ledger_history AS
         entry.created_at,
         (reward_receipt_extras(claim.receipt)).source_key,
         reversal.claim_id AS reverses,
-        coalesce(reversal.reason, CASE WHEN reward_is_part(claim.receipt) THEN reward_receipt_metadata(claim.receipt) ->> 'reason' END)
+        coalesce(reversal.reason,
+            CASE WHEN reward_receipt_kind(claim.receipt) = 'partial_refund' THEN reward_receipt_metadata(claim.receipt) ->> 'reason' END)
             AS reason,
         -- A return is applied with the reversal of its purchase.
-        coalesce(CASE WHEN reversal.claim_id IS NOT NULL AND reward_is_part(claim.receipt)
+        coalesce(CASE WHEN reversal.claim_id IS NOT NULL AND reward_receipt_kind(claim.receipt) = 'partial_refund'
             THEN (SELECT rest.state FROM reward_reversal v JOIN reward_outbox rest ON rest.claim_id = v.reversal_id
                 WHERE v.claim_id = split_part(claim.reward_event_id, ' ', 2)::bigint)
             ELSE outbox.state END = 'delivered', true) AS applied,
         entry.player_id AS player_key,
-        reward_history_kind(claim.receipt, reversal.claim_id IS NOT NULL) AS kind
+        CASE WHEN reversal.claim_id IS NULL THEN reward_receipt_kind(claim.receipt)
+            WHEN reward_receipt_kind(claim.receipt) = 'spend' THEN 'spend_reversal' ELSE 'reversal' END AS kind
     FROM reward_ledger entry
     JOIN reward_claim claim ON (claim.player_id, claim.reward_event_id) = (entry.player_id, entry.reward_event_id)
     LEFT JOIN reward_reversal reversal ON reversal.reversal_id = entry.id
@@ -6400,6 +6268,68 @@ BEGIN
     ELSIF request - fields - '{call,wait}'::text[] <> '{}' THEN
         RAISE 'the call % has only the fields %', request ->> 'call', array_to_string(fields, ', ') USING ERRCODE = '23514';
     END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_internal_refunded_events(by_source boolean, subject text, event text, reversals bigint,
+    OUT player_id text, OUT event_id text, OUT events jsonb, OUT size ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(size), 0)).schema || ', pg_temp', true);
+    claims bigint[];
+    first  record;
+BEGIN
+    IF by_source THEN
+        SELECT * INTO first FROM reward_claim WHERE redeemed_source = subject;
+    ELSE
+        claims := reward_claims_of_event(subject, event);
+        SELECT * INTO first FROM reward_claim WHERE claim_id = claims[1];
+    END IF;
+    player_id := coalesce(first.player_text, first.player_id::text);
+    event_id := first.reward_event_id;
+    IF reversals = 0 THEN
+        events := '[]';
+    ELSIF NOT by_source OR (reward_receipt_extras(first.receipt)).source_once THEN
+        events := jsonb_build_array(reward_bundle_event(event_id, (reward_receipt_extras(first.receipt)).bundle));
+    ELSE
+        claims := reward_claims_of_subject(by_source, subject, event);
+        SELECT coalesce(jsonb_agg(reversed.event ORDER BY reversed.oldest), '[]') INTO events FROM (
+            SELECT reward_bundle_event(c.reward_event_id, (reward_receipt_extras(c.receipt)).bundle), min(c.claim_id) FROM reward_claim c
+            WHERE c.claim_id = ANY (ARRAY(
+                SELECT v.claim_id FROM reward_reversal v WHERE v.claim_id = ANY (claims) ORDER BY v.reversal_id + 0 DESC LIMIT reversals))
+            GROUP BY 1) reversed (event, oldest);
+    END IF;
+    size := jsonb_array_length(events);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_run_refund(operation text, player text, event text, source_key text, reason text, refunded bigint,
+    price bigint, wait interval, path text, OUT outcome text, OUT entries bigint, OUT delivery text, OUT balances jsonb,
+    OUT problem text, OUT player_id text, OUT event_id text, OUT events jsonb)
+LANGUAGE plpgsql AS $$
+DECLARE
+    by_source boolean := num_nonnulls(player, event) = 0;
+    subject   pg_catalog.text := coalesce(source_key, player);
+    reversals bigint := 0;
+    named     pg_catalog.record;
+    -- As in ledger_internal_grant, for a session that makes no grants.
+    ballast   integer := octet_length(repeat(repeat(' ', 1024), 512));
+BEGIN
+    IF NOT by_source AND (source_key IS NOT NULL OR operation = 'refund_part') THEN
+        RAISE 'pass a player and an event, or a source key; a partial refund needs the source key' USING ERRCODE = '23514';
+    ELSIF operation = 'void' THEN
+        SELECT * INTO outcome, entries, delivery, balances, problem FROM reward_refund(by_source, subject, event, reason, wait, path);
+        reversals := entries;
+    ELSIF operation = 'refund_part' THEN
+        SELECT * INTO outcome, entries, delivery, balances, problem FROM reward_refund_share(source_key, refunded, price, reason, wait, path);
+        reversals := CASE refunded WHEN price THEN entries ELSE 0 END;
+    ELSE
+        SELECT 'retried', * INTO outcome, entries, delivery, balances, problem FROM reward_retry_owed(by_source, subject, event, wait, path);
+    END IF;
+    named := ledger_internal_refunded_events(by_source, subject, event, reversals);
+    player_id := named.player_id;
+    event_id := named.event_id;
+    events := named.events;
 END
 $$;
 

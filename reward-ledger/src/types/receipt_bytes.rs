@@ -30,6 +30,8 @@ const METADATA: u8 = 4;
 /// No value.
 const SOURCE_ONCE: u8 = 5;
 /// The [`SpendPart`], in one byte. Releases without spends reject the tag as trailing bytes.
+///
+/// [`ClaimSummary::read`], `reward_receipt_kind` and `reward_may_have_parts` assume that no tag follows this one.
 const SPEND: u8 = 6;
 /// What stands in the token's place where there is none: no issuer gives out token 0.
 const NO_TOKEN: u64 = 0;

@@ -15,18 +15,14 @@ BEGIN
 END
 $$;
 
--- As EntryKind, from the last field of the claim's receipt. The view calls this, so it must call no other function of the ledger.
+-- The EntryKind of a claim, or of its reversal. The view repeats this expression.
 CREATE OR REPLACE FUNCTION reward_history_kind(receipt bytea, is_reversal boolean) RETURNS text
 LANGUAGE sql IMMUTABLE AS $$
-    SELECT CASE
-        WHEN substr(receipt, length(receipt) - 3) IN (decode('06000101', 'hex'), decode('06000102', 'hex'))
-            THEN CASE WHEN is_reversal THEN 'spend_reversal' ELSE 'spend' END
-        WHEN is_reversal THEN 'reversal'
-        WHEN substr(receipt, length(receipt) - 3) = decode('06000103', 'hex') THEN 'partial_refund'
-        ELSE 'grant' END
+    SELECT CASE WHEN NOT is_reversal THEN reward_receipt_kind(receipt)
+        WHEN reward_receipt_kind(receipt) = 'spend' THEN 'spend_reversal' ELSE 'reversal' END
 $$;
 
--- A view runs under its reader's search path, so it cannot call the functions of spends.sql, which call each other.
+-- A view runs under its reader's search path, so it cannot call a function that calls another of the ledger.
 DO $$
 DECLARE
     is_new boolean := to_regclass('ledger_history') IS NULL;
@@ -40,15 +36,17 @@ CREATE OR REPLACE VIEW ledger_history AS
         entry.created_at,
         (reward_receipt_extras(claim.receipt)).source_key,
         reversal.claim_id AS reverses,
-        coalesce(reversal.reason, CASE WHEN reward_is_part(claim.receipt) THEN reward_receipt_metadata(claim.receipt) ->> 'reason' END)
+        coalesce(reversal.reason,
+            CASE WHEN reward_receipt_kind(claim.receipt) = 'partial_refund' THEN reward_receipt_metadata(claim.receipt) ->> 'reason' END)
             AS reason,
         -- A return is applied with the reversal of its purchase.
-        coalesce(CASE WHEN reversal.claim_id IS NOT NULL AND reward_is_part(claim.receipt)
+        coalesce(CASE WHEN reversal.claim_id IS NOT NULL AND reward_receipt_kind(claim.receipt) = 'partial_refund'
             THEN (SELECT rest.state FROM reward_reversal v JOIN reward_outbox rest ON rest.claim_id = v.reversal_id
                 WHERE v.claim_id = split_part(claim.reward_event_id, ' ', 2)::bigint)
             ELSE outbox.state END = 'delivered', true) AS applied,
         entry.player_id AS player_key,
-        reward_history_kind(claim.receipt, reversal.claim_id IS NOT NULL) AS kind
+        CASE WHEN reversal.claim_id IS NULL THEN reward_receipt_kind(claim.receipt)
+            WHEN reward_receipt_kind(claim.receipt) = 'spend' THEN 'spend_reversal' ELSE 'reversal' END AS kind
     FROM reward_ledger entry
     JOIN reward_claim claim ON (claim.player_id, claim.reward_event_id) = (entry.player_id, entry.reward_event_id)
     LEFT JOIN reward_reversal reversal ON reversal.reversal_id = entry.id

@@ -21,6 +21,70 @@ BEGIN
 END
 $$;
 
+-- The first grant of an event or a source key, and the events of its newest `reversals`. `size` is the number of those events.
+CREATE OR REPLACE FUNCTION ledger_internal_refunded_events(by_source boolean, subject text, event text, reversals bigint,
+    OUT player_id text, OUT event_id text, OUT events jsonb, OUT size ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := @ENTER_SCHEMA_OF(size)@;
+    claims bigint[];
+    first  record;
+BEGIN
+    IF by_source THEN
+        SELECT * INTO first FROM reward_claim WHERE redeemed_source = subject;
+    ELSE
+        claims := reward_claims_of_event(subject, event);
+        SELECT * INTO first FROM reward_claim WHERE claim_id = claims[1];
+    END IF;
+    player_id := coalesce(first.player_text, first.player_id::text);
+    event_id := first.reward_event_id;
+    IF reversals = 0 THEN
+        events := '[]';
+    ELSIF NOT by_source OR (reward_receipt_extras(first.receipt)).source_once THEN
+        events := jsonb_build_array(reward_bundle_event(event_id, (reward_receipt_extras(first.receipt)).bundle));
+    ELSE
+        claims := reward_claims_of_subject(by_source, subject, event);
+        SELECT coalesce(jsonb_agg(reversed.event ORDER BY reversed.oldest), '[]') INTO events FROM (
+            SELECT reward_bundle_event(c.reward_event_id, (reward_receipt_extras(c.receipt)).bundle), min(c.claim_id) FROM reward_claim c
+            WHERE c.claim_id = ANY (ARRAY(
+                SELECT v.claim_id FROM reward_reversal v WHERE v.claim_id = ANY (claims) ORDER BY v.reversal_id + 0 DESC LIMIT reversals))
+            GROUP BY 1) reversed (event, oldest);
+    END IF;
+    size := jsonb_array_length(events);
+END
+$$;
+
+-- `operation` is void, refund_part or retry_owed.
+CREATE OR REPLACE FUNCTION reward_run_refund(operation text, player text, event text, source_key text, reason text, refunded bigint,
+    price bigint, wait interval, path text, OUT outcome text, OUT entries bigint, OUT delivery text, OUT balances jsonb,
+    OUT problem text, OUT player_id text, OUT event_id text, OUT events jsonb)
+LANGUAGE plpgsql AS $$
+DECLARE
+    by_source boolean := num_nonnulls(player, event) = 0;
+    subject   pg_catalog.text := coalesce(source_key, player);
+    reversals bigint := 0;
+    named     pg_catalog.record;
+    -- As in ledger_internal_grant, for a session that makes no grants.
+    ballast   integer := octet_length(repeat(repeat(' ', 1024), 512));
+BEGIN
+    IF NOT by_source AND (source_key IS NOT NULL OR operation = 'refund_part') THEN
+        RAISE 'pass a player and an event, or a source key; a partial refund needs the source key' USING ERRCODE = '23514';
+    ELSIF operation = 'void' THEN
+        SELECT * INTO outcome, entries, delivery, balances, problem FROM reward_refund(by_source, subject, event, reason, wait, path);
+        reversals := entries;
+    ELSIF operation = 'refund_part' THEN
+        SELECT * INTO outcome, entries, delivery, balances, problem FROM reward_refund_share(source_key, refunded, price, reason, wait, path);
+        reversals := CASE refunded WHEN price THEN entries ELSE 0 END;
+    ELSE
+        SELECT 'retried', * INTO outcome, entries, delivery, balances, problem FROM reward_retry_owed(by_source, subject, event, wait, path);
+    END IF;
+    named := ledger_internal_refunded_events(by_source, subject, event, reversals);
+    player_id := named.player_id;
+    event_id := named.event_id;
+    events := named.events;
+END
+$$;
+
 CREATE OR REPLACE FUNCTION reward_refund_json(request jsonb, path text, OUT result jsonb)
 LANGUAGE plpgsql AS $$
 DECLARE

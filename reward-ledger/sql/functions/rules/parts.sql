@@ -10,9 +10,8 @@
 CREATE OR REPLACE FUNCTION reward_part_field() RETURNS bytea
 LANGUAGE sql IMMUTABLE AS $$ SELECT decode('06000103', 'hex') $$;
 
--- The view ledger_history calls this, so it must call no other function of the ledger.
 CREATE OR REPLACE FUNCTION reward_is_part(receipt bytea) RETURNS boolean
-LANGUAGE sql IMMUTABLE AS $$ SELECT substr(receipt, length(receipt) - 3) = decode('06000103', 'hex') $$;
+LANGUAGE sql IMMUTABLE AS $$ SELECT reward_receipt_kind(receipt) = 'partial_refund' $$;
 
 -- Saves most lookups of parts. Only a claim with source_once can have any, and that tag is the last byte of its receipt.
 CREATE OR REPLACE FUNCTION reward_may_have_parts(receipt bytea) RETURNS boolean

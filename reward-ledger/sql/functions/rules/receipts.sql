@@ -18,6 +18,21 @@ BEGIN
 END
 $$;
 
+-- The EntryKind of a claim, from the last field of its receipt. No other field can end in these bytes, because texts have no
+-- control characters. The view ledger_history calls this under its reader's search path, so it must call no other function of
+-- the ledger.
+CREATE OR REPLACE FUNCTION reward_receipt_kind(receipt bytea) RETURNS text
+LANGUAGE sql IMMUTABLE AS $$
+    SELECT CASE substr(receipt, length(receipt) - 3)
+        WHEN decode('06000101', 'hex') THEN 'spend'
+        WHEN decode('06000102', 'hex') THEN 'spend'
+        WHEN decode('06000103', 'hex') THEN 'partial_refund'
+        ELSE 'grant' END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_is_of_spend(receipt bytea) RETURNS boolean
+LANGUAGE sql IMMUTABLE AS $$ SELECT reward_receipt_kind(receipt) = 'spend' $$;
+
 -- The optional fields of a receipt that decisions depend on.
 CREATE OR REPLACE FUNCTION reward_receipt_extras(receipt bytea, OUT source_key text, OUT source_once boolean, OUT bundle integer)
 LANGUAGE plpgsql IMMUTABLE AS $$

@@ -17,14 +17,9 @@ LANGUAGE sql IMMUTABLE AS $$ SELECT replace(item, reward_cost_prefix(), '') $$;
 CREATE OR REPLACE FUNCTION reward_wallet_amount(item text, amount bigint) RETURNS bigint
 LANGUAGE sql IMMUTABLE AS $$ SELECT CASE WHEN reward_is_cost(item) THEN -amount ELSE amount END $$;
 
--- The last field of each receipt of a spend. No other field can end in these bytes.
+-- The last field of each receipt of a spend.
 CREATE OR REPLACE FUNCTION reward_spend_field(is_cost boolean) RETURNS bytea
 LANGUAGE sql IMMUTABLE AS $$ SELECT CASE WHEN is_cost THEN decode('06000101', 'hex') ELSE decode('06000102', 'hex') END $$;
-
-CREATE OR REPLACE FUNCTION reward_is_of_spend(receipt bytea) RETURNS boolean
-LANGUAGE sql IMMUTABLE AS $$
-    SELECT substr(receipt, length(receipt) - 3) IN (reward_spend_field(true), reward_spend_field(false))
-$$;
 
 -- Makes a claim part of a spend. A receipt with optional fields has version 2.
 CREATE OR REPLACE FUNCTION reward_spend_claim(r reward_request, is_cost boolean) RETURNS reward_request

@@ -1,16 +1,14 @@
 -- For each id of a claim or reversal: the claim, its outbox row, its reversal and the reversal's outbox row, and if that is a
--- dead letter the sum of the claim's parts. An older schema has no function for those.
+-- dead letter the sum of the claim's parts.
 -- The rows keep the order of the ids. LIMIT makes each join a lookup by key, also in a plan that was made for empty tables.
 SELECT c.receipt, granted.*, v.reversal_id, v.at_ms, v.reason, reversed.*,
     CASE WHEN reversed.state = 'dead' THEN (
         SELECT sum(p.amount)::bigint FROM reward_claim p
         WHERE p.player_id = c.player_id AND p.reward_event_id > 'refund ' || c.claim_id || ' '
-            AND p.reward_event_id < 'refund ' || c.claim_id || ' :' AND substr(p.receipt, length(p.receipt) - 3) = decode('06000103', 'hex')
+            AND p.reward_event_id < 'refund ' || c.claim_id || ' :' AND reward_receipt_kind(p.receipt) = 'partial_refund'
     ) END,
     wanted.*
 FROM ({ids}) wanted (id)
--- From migration 8 on, the column of reward_outbox_pruned hides this one.
-CROSS JOIN (SELECT false AS credited) before_migration_8
 LEFT JOIN LATERAL (
     SELECT * FROM reward_claim
     WHERE claim_id = coalesce((SELECT claim_id FROM reward_reversal WHERE reversal_id = wanted.id), wanted.id) LIMIT 1

@@ -16,15 +16,15 @@ FROM (
             -- It ends with the player's text id, whose tag and length no text can contain. This only saves time.
             WHEN get_byte(receipt, length(receipt) - octet_length(player_text) - 3) = 1
                 AND get_byte(receipt, length(receipt) - octet_length(player_text) - 2) = 0 THEN 'grant'
-            ELSE CASE substr(receipt, length(receipt) - 3)
-                WHEN decode('06000101', 'hex') THEN 'cost'
-                WHEN decode('06000102', 'hex') THEN 'exchange'
-                WHEN decode('06000103', 'hex') THEN 'partial refund'
+            ELSE CASE reward_receipt_kind(receipt)
+                WHEN 'spend' THEN CASE WHEN starts_with(item, E'cost\t') THEN 'cost' ELSE 'exchange' END
+                WHEN 'partial_refund' THEN 'partial refund'
                 ELSE CASE WHEN redeemed_source IS NOT NULL OR substr(receipt, key_at, 1) = decode('02', 'hex')
                     THEN 'purchase' ELSE 'grant' END
                 END
             END AS kind,
-            CASE WHEN $4::text IS NULL AND sign = 1 AND substr(receipt, length(receipt) - 3) <> decode('06000103', 'hex') THEN NULL
+            CASE WHEN $4::text IS NULL AND sign = 1 AND NOT (starts_with(item, E'cost\t') AND reward_receipt_kind(receipt) = 'partial_refund')
+                THEN NULL
             WHEN redeemed_source IS NOT NULL THEN redeemed_source
             WHEN substr(receipt, key_at, 1) = decode('02', 'hex')
                 THEN convert_from(substr(receipt, key_at + 3, 256 * get_byte(receipt, key_at) + get_byte(receipt, key_at + 1)), 'UTF8')

@@ -1,10 +1,10 @@
 -- The sums of the claims under a player's key, and the negative sums of their reversals. Each comes with the ids of its dead
 -- letters that can be owed: the parts of partial refunds, and the reversals of other claims.
 --
--- An older schema has no functions for costs. The last byte of a cost's receipt is its SpendPart.
+-- spend_part is the number of a cost's SpendPart.
 WITH claim AS NOT MATERIALIZED (
     SELECT claim_id, player_id, player_text, item, amount,
-        CASE WHEN starts_with(item, E'cost\t') THEN get_byte(receipt, length(receipt) - 1) END AS spend_part
+        CASE WHEN starts_with(item, E'cost\t') THEN CASE reward_receipt_kind(receipt) WHEN 'partial_refund' THEN 3 ELSE 1 END END AS spend_part
     FROM reward_claim
 )
 SELECT c.player_text, replace(c.item, E'cost\t', '') AS item, c.spend_part::smallint, sum(c.amount)::text,

@@ -255,3 +255,19 @@ async fn a_wallet_that_stops_at_zero_does_not_sell_for_less() {
     assert_eq!(result, "FN008 wallet_function");
     assert_eq!(run(&session, BALANCES).await, "gold 500");
 }
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn the_server_inlines_the_functions_that_read_a_kind() {
+    let (_, _ledger, session) = shop().await;
+    let plan = run(
+        &session,
+        "EXPLAIN VERBOSE SELECT reward_is_part(receipt), reward_is_of_spend(receipt), \
+           reward_history_kind(receipt, amount > 5) FROM reward_claim",
+    )
+    .await;
+    assert!(plan.contains("substr(receipt"), "{plan}");
+    for name in ["reward_receipt_kind", "reward_is_", "reward_history_kind"] {
+        assert!(!plan.contains(name), "{plan}");
+    }
+}
