@@ -247,7 +247,8 @@ public final class Checkout {
         ledger.database().refuseBesideSpringTransaction();
         if (ledger.isInTransaction()) {
             throw new IllegalStateException("a payment cannot run inside a transaction, because its attempt must be committed before the charge; "
-                + "call it after that transaction has committed, or move the transaction's writes into the record callback, which commits them together");
+                + "call it after that transaction has committed, or move the transaction's writes into the record callback,"
+                + " which commits them together");
         }
     }
 }

@@ -369,7 +369,8 @@ public final class LedgerTransaction {
 
     /** A transaction's first statement saves the search for the ledger, if the search path is still the same. Returns whether it has fenced. */
     private boolean fenceWithoutSearch(String name, boolean allowStale, Duration timeout) throws SQLException {
-        Database.Found only = Driver.transactionState(connection) == Driver.TransactionState.IDLE ? database.onlyFound(connection).orElse(null) : null;
+        boolean isFirst = Driver.transactionState(connection) == Driver.TransactionState.IDLE;
+        Database.Found only = isFirst ? database.onlyFound(connection).orElse(null) : null;
         try {
             if (only != null && fence(only.schema(), only.searchPath(), name, allowStale, timeout)) {
                 schema = only.schema();
