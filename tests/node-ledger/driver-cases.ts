@@ -338,6 +338,34 @@ function testTimeLimits(connect: Connect, survivesTakeover: boolean): void {
         });
     }
 
+    test("begin: a limit that falls in a nested transaction leaves the pool usable, and commits nothing", async (t) => {
+        const [{ driver, ledger }, player] = [await start(t, connect, game.url, 1), newId()];
+        const { nest } = driver;
+        if (!nest) {
+            t.skip("the library has no nested transactions");
+            return;
+        }
+        const limited = open(t, game.url, { begin: driver.begin, transactionTimeoutMs: 1000 });
+        const events = new EventEmitter();
+        const resumed = once(events, "resume");
+        let late: Promise<unknown> = Promise.resolve();
+        const work = async (db: Joinable) =>
+            await nest(db, async (nested) => {
+                await driver.insert(nested, player);
+                await resumed;
+                await driver.insert(nested, player);
+            });
+        await assert.rejects(limited.playerTransaction(player, (tx) => (late = work(tx.db))), TransactionTimeoutError);
+        await retried(() => plain.voidEvent({ player, event: "other", reason }));
+
+        events.emit("resume");
+        await assert.rejects(late);
+        // These need the library's only connection.
+        await driver.run(driver.root, "SELECT 1");
+        await pay({ driver, ledger }, WAYS.begin, player);
+        assert.deepEqual(await stateOf(player), [500, 1]);
+    });
+
     test("begin: the idle limit follows the option, and its error names that", { skip: !survivesTakeover }, async (t) => {
         const [{ driver }, player] = [await start(t, connect), newId()];
         const patient = open(t, game.url, { begin: driver.begin, transactionTimeoutMs: 115_000 });

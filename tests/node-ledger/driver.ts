@@ -15,6 +15,8 @@ export interface Driver<Transaction = Joinable> {
     readonly insert: (transaction: Transaction, subject: string) => PromiseLike<unknown>;
     /** Runs a statement through the library's own API. */
     readonly run: (transaction: Transaction, text: string) => PromiseLike<unknown>;
+    /** Runs `work` in the library's own nested transaction, if it has that. */
+    readonly nest?: (transaction: Transaction, work: (nested: Transaction) => Promise<unknown>) => PromiseLike<unknown>;
     readonly close: () => Promise<void>;
 }
 

@@ -13,7 +13,7 @@ import { PrismaPg as Prisma6Pg } from "prisma-adapter-pg-6";
 import { DataSource } from "typeorm";
 
 import { type Driver, driver, INSERT } from "./driver.js";
-import { PrismaClient } from "./generated/client.js";
+import { type Prisma, PrismaClient } from "./generated/client.js";
 import { PrismaClient as Prisma6Client } from "./generated-6/client.js";
 
 const credit = pgTable("credit", { subject: text() });
@@ -27,6 +27,7 @@ export const DRIVERS: Record<string, (url: string, max?: number) => Driver | Pro
             begin: (work) => sql.begin(work),
             insert: (tx, subject) => tx`INSERT INTO credit ${tx({ subject })}`,
             run: (tx, text) => tx.unsafe(text),
+            nest: (tx, work) => tx.savepoint(work),
             close: () => sql.end({ timeout: 0 }),
         });
     },
@@ -37,6 +38,7 @@ export const DRIVERS: Record<string, (url: string, max?: number) => Driver | Pro
             begin: (work) => sql.begin(work),
             insert: (tx, subject) => tx.unsafe(INSERT, [subject]),
             run: (tx, text) => tx.unsafe(text),
+            nest: (tx, work) => tx.savepoint(work),
             close: () => sql.end({ timeout: 0 }),
         });
     },
@@ -47,6 +49,7 @@ export const DRIVERS: Record<string, (url: string, max?: number) => Driver | Pro
             begin: (work) => db.transaction(work),
             insert: (tx, subject) => tx.transaction((nested) => nested.insert(credit).values({ subject })),
             run: (tx, text) => tx.execute(text),
+            nest: (tx, work) => tx.transaction(work),
             close: () => db.$client.end(),
         });
     },
@@ -57,6 +60,7 @@ export const DRIVERS: Record<string, (url: string, max?: number) => Driver | Pro
             begin: (work) => db.transaction(work),
             insert: (tx, subject) => tx.insert(credit).values({ subject }),
             run: (tx, text) => tx.execute(text),
+            nest: (tx, work) => tx.transaction(work),
             close: () => db.$client.end({ timeout: 0 }),
         });
     },
@@ -72,11 +76,12 @@ export const DRIVERS: Record<string, (url: string, max?: number) => Driver | Pro
     },
     "Prisma 7"(connectionString, max) {
         const prisma = new PrismaClient({ adapter: new PrismaPg({ connectionString, max }) });
-        return driver<Pick<PrismaClient, "credit" | "$queryRawUnsafe">>({
+        return driver<Prisma.TransactionClient>({
             root: prisma,
             begin: (work) => prisma.$transaction(work, PRISMA_LIMITS),
             insert: (tx, subject) => tx.credit.create({ data: { subject } }),
             run: (tx, text) => tx.$queryRawUnsafe(text),
+            nest: (tx, work) => tx.$transaction(work),
             close: () => prisma.$disconnect(),
         });
     },
@@ -87,6 +92,7 @@ export const DRIVERS: Record<string, (url: string, max?: number) => Driver | Pro
             begin: (work) => db.transaction(work),
             insert: (tx, subject) => tx("credit").insert({ subject }),
             run: (tx, text) => tx.raw(text),
+            nest: (tx, work) => tx.transaction(work),
             close: () => db.destroy(),
         });
     },
@@ -109,6 +115,7 @@ export const DRIVERS: Record<string, (url: string, max?: number) => Driver | Pro
             begin: (work) => dataSource.transaction(work),
             insert: (manager, subject) => manager.query(INSERT, [subject]),
             run: (manager, text) => manager.query(text),
+            nest: (manager, work) => manager.transaction(work),
             close: () => dataSource.destroy(),
         });
     },

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { onPg } from "./driver.js";
 import { newId, open, relayTo } from "./fixture.js";
 import { createGame, fee, goldOf, quest, retried, until } from "./game.js";
 import { Pair } from "./postgres-pair.js";
@@ -51,6 +52,25 @@ describe("with the default settings", { concurrency: true }, () => {
         await pair.run("promote");
         assert(await within(30_000, Promise.all(calls)), "the calls are stuck");
         assert.deepEqual(await pair.goldOf(players), Array(14).fill(500));
+    });
+
+    test("work that hangs past its limit keeps a library's session for less than a minute", async (t) => {
+        const game = await createGame();
+        const driver = onPg(game.url);
+        const ledger = open(t, game.url, { begin: driver.begin, transactionTimeoutMs: 3000 });
+        let pid: number | undefined;
+        let isResumed = false;
+        const hung = ledger.playerTransaction(newId(), async (tx) => {
+            [{ pid }] = await tx.query<{ pid: number }>("SELECT pg_backend_pid() AS pid");
+            await until(() => isResumed);
+        });
+        await assert.rejects(hung, { name: "TransactionTimeoutError" });
+        assert(pid, "the work did not start");
+        const isGone = async () => (await game.pool.query("SELECT FROM pg_stat_activity WHERE pid = $1", [pid])).rowCount === 0;
+        const hasEnded = await within(60_000, until(async () => isResumed || isGone()));
+        isResumed = true;
+        await driver.close();
+        assert(hasEnded, "the session is still open");
     });
 
     test("a worker that freezes in a transaction blocks a refund for less than a minute", async (t) => {

@@ -7,8 +7,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { Ledger, TransactionTimeoutError } from "fence-client";
 
-import { client, credit, creditsOf, ledger, newId, open, outside, url } from "./fixture.js";
-import { retried } from "./game.js";
+import { onPg } from "./driver.js";
+import { client, credit, creditsOf, ledger, newId, open, outside, pool, url } from "./fixture.js";
+import { retried, until } from "./game.js";
 
 const NEVER = new Promise<never>(() => undefined);
 const BRIEF = { transactionTimeoutMs: 100 };
@@ -67,7 +68,20 @@ test("the idle limit's error names the option, and keeps its code", async () => 
         await outside(() => retried(() => ledger.playerTransaction(player, () => undefined)));
         await tx.query("SELECT");
     });
-    await assert.rejects(paused, { code: "25P03", retryable: true, message: /transactionTimeoutMs/ });
+    await assert.rejects(paused, { code: "25P03", retryable: true, message: /paused for too long.*transactionTimeoutMs/ });
+});
+
+test("a session that an operator has ended is not blamed on the idle limit", async (t) => {
+    const driver = onPg(url);
+    t.after(driver.close);
+    const ended = open(t, url, { begin: driver.begin }).withoutLease(async (tx) => {
+        const [{ pid }] = await tx.query<{ pid: number }>("SELECT pg_backend_pid() AS pid");
+        await pool.query("SELECT pg_terminate_backend($1)", [pid]);
+        await until(async () => (await pool.query("SELECT FROM pg_stat_activity WHERE pid = $1", [pid])).rowCount === 0);
+        await tx.query("SELECT").catch(() => undefined);
+        await tx.query("SELECT");
+    });
+    await assert.rejects(ended, /one possible cause is the idle limit/);
 });
 
 test("the limit is between 1 ms and a day", () => {

@@ -46,8 +46,9 @@ const TLS_REMEDY =
     "or sslmode=disable on a trusted network";
 
 const IDLE_REMEDY =
-    "if the work paused for too long between two statements, raise the option transactionTimeoutMs; " +
+    "the work paused for too long between two statements, so raise the option transactionTimeoutMs; " +
     "a shorter idle_in_transaction_session_timeout of the session still applies";
+const CLOSED_HINT = "one possible cause is the idle limit, which the option transactionTimeoutMs raises";
 
 const CAUSES_MAX = 6;
 /** The server ended the session: by a takeover or a shutdown, or after one of its two transaction timeouts. */
@@ -145,7 +146,8 @@ export function asRetryable<E>(error: E): E {
 export function idleFailure(error: unknown): unknown {
     if (error instanceof FenceError || !(error instanceof Error)) return error;
     const isClosed = causesOf(error).some(({ message }) => CLOSED_MESSAGE.test(String(message)));
-    if (isClosed || serverErrorOf(error)?.state === "25P03") error.message += `; ${IDLE_REMEDY}`;
+    if (serverErrorOf(error)?.state === "25P03") error.message += `; ${IDLE_REMEDY}`;
+    else if (isClosed) error.message += `; ${CLOSED_HINT}`;
     return error;
 }
 

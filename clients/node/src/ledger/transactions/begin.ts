@@ -30,7 +30,7 @@ class Attempt<T> {
     constructor(
         private readonly work: (link: JoinedLink) => Promise<T>,
         private readonly timeoutMs: number,
-        private readonly transactionTimeoutMs: number,
+        private readonly limits: string,
     ) {}
 
     /** Returns the library's error, if there is one. */
@@ -67,7 +67,7 @@ class Attempt<T> {
     }
 
     async #adopt(db: unknown): Promise<T> {
-        this.link = await JoinedLink.adopt(db, this.timeoutMs, this.transactionTimeoutMs);
+        this.link = await JoinedLink.adopt(db, this.timeoutMs, this.limits);
         this.link.failure ??= this.#end;
         try {
             return await this.work(this.link);
@@ -77,7 +77,7 @@ class Attempt<T> {
     }
 }
 
-export function libraryTransactions(database: Database, begin: Begin, transactionTimeoutMs: number): Transact {
+export function libraryTransactions(database: Database, begin: Begin, limits: string): Transact {
     const { pool } = database;
     let knownName: string | undefined;
     return async (work) => {
@@ -89,7 +89,7 @@ export function libraryTransactions(database: Database, begin: Begin, transactio
             // A pooler's alias can move to another database.
             knownName = undefined;
             throw new TypeError(`the option begin must use the ledger's database ${name}, not ${String(link.databaseName)}`);
-        }, pool.callTimeoutMs, transactionTimeoutMs);
+        }, pool.callTimeoutMs, limits);
         const failure = await attempt.run(begin);
         if (!attempt.result) throw beginFailure(failure);
         // The work's own error comes first. The library may also have given up before the work, which needs its lease.

@@ -4,7 +4,7 @@ import { columnsOf, type Send, type Statement, TRANSACTION_ID } from "../databas
 import { NoTransactionError } from "../errors.js";
 import { isAbortedTransaction, timeoutError } from "../failures.js";
 import { type Library, libraryOf, NO_TRANSACTION } from "./libraries.js";
-import { limitColumns, type Link } from "./link.js";
+import type { Link } from "./link.js";
 
 const READ_ID: Statement = { text: `SELECT ${TRANSACTION_ID}` };
 const FAIL = "SELECT current_setting('the_transaction_has_timed_out')";
@@ -30,6 +30,7 @@ export class JoinedLink implements Link {
         readonly db: unknown,
         private readonly library: Library,
         private readonly timeoutMs: number,
+        private readonly limits = "",
     ) {}
 
     /** For a transaction that the application commits. */
@@ -41,10 +42,9 @@ export class JoinedLink implements Link {
     }
 
     /** For a transaction that the option `begin` has started. */
-    static async adopt(db: unknown, timeoutMs: number, transactionTimeoutMs: number): Promise<JoinedLink> {
-        const link = new JoinedLink(db, await libraryOf(db), timeoutMs);
-        const text = `SELECT txid_current_if_assigned()::text, ${TRANSACTION_ID}, current_database()::text,
-            ${limitColumns(timeoutMs, transactionTimeoutMs)}`;
+    static async adopt(db: unknown, timeoutMs: number, limits: string): Promise<JoinedLink> {
+        const link = new JoinedLink(db, await libraryOf(db), timeoutMs, limits);
+        const text = `SELECT txid_current_if_assigned()::text, ${TRANSACTION_ID}, current_database()::text, ${limits}`;
         const [earlierId, id, databaseName] = await link.#row({ text });
         if (earlierId) throw new TypeError(HAS_WRITTEN);
         link.id = id;
@@ -89,13 +89,19 @@ export class JoinedLink implements Link {
 
     /**
      * The library cannot roll back yet: some would then run the work's later statements in autocommit mode, or in the
-     * connection's next transaction. So the connection stays with the work, in a new transaction that has failed.
+     * connection's next transaction. So the connection is closed, or stays with the work in a new transaction that has failed.
      */
     async abandon(reason: Error): Promise<void> {
         if (this.failure) return;
         this.failure = reason;
-        const send = (text: string): Promise<unknown> => this.library.query({ text }, []);
-        await send("ROLLBACK AND CHAIN").then(() => send(FAIL)).catch(ignore);
+        await (this.library.discard?.() ?? this.#replaceTransaction()).catch(ignore);
+    }
+
+    /** The new transaction fails in a savepoint, because the failure would otherwise undo its idle limit. */
+    async #replaceTransaction(): Promise<void> {
+        for (const text of ["ROLLBACK AND CHAIN", `SELECT ${this.limits}`, "SAVEPOINT ledger_timeout", FAIL]) {
+            await this.library.query({ text }, []);
+        }
     }
 
     /**

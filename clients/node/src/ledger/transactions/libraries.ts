@@ -19,6 +19,8 @@ export interface Library {
     isBusy?(): boolean;
     /** Set if the library may neither refuse a statement after its ROLLBACK, nor show that it has sent one. */
     readonly hidesRollback?: boolean;
+    /** Closes the connection, and frees its place in the pool. It is for a library that cannot outlive its savepoints. */
+    discard?(): Promise<unknown>;
 }
 
 /** Each library has some of these members. Only a pool has those that are `unknown`. */
@@ -41,6 +43,7 @@ interface Shapes {
     queryRunner?: unknown;
     isTransactionActive: boolean;
     connect(): Promise<unknown>;
+    release(): Promise<void>;
     // pg
     query(query: string | Statement, values: unknown[]): Promise<unknown>;
     on?(event: "error", listener: () => void): unknown;
@@ -100,6 +103,14 @@ function pg(client: Shapes): Library {
     return library;
 }
 
+/** If a nested transaction has lost its savepoint, TypeORM never sends ROLLBACK, and pools the connection in its transaction. */
+async function typeOrm(runner: Shapes): Promise<Library> {
+    const client = (await runner.connect()) as Shapes & { end(): Promise<void> };
+    const library = pg(client);
+    library.discard = () => Promise.all([client.end(), runner.release()]);
+    return library;
+}
+
 /** Also true for Drizzle on postgres.js. */
 export function isPostgresJs(transaction: unknown): boolean {
     const client = (transaction as Partial<Shapes> | undefined)?.session?.client ?? transaction;
@@ -122,7 +133,7 @@ export async function libraryOf(transaction: unknown): Promise<Library> {
         return libraryOf(await open(db.isTransaction && !db.isCompleted()).client.acquireConnection());
     }
     if (has("getRepository")) return libraryOf(open(db.queryRunner).queryRunner);
-    if (has("isTransactionActive")) return libraryOf(await open(db.isTransactionActive).connect());
+    if (has("isTransactionActive")) return typeOrm(open(db.isTransactionActive));
     if (has("query") && !has("orm")) return pg(open(!has("totalCount")));
     if (typeof transaction === "function") {
         const query = transaction as QueryFunction;

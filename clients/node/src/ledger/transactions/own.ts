@@ -6,7 +6,7 @@ import { lastResult, type Result } from "../database/pg.js";
 import { columnsOf, type Send } from "../database/statements.js";
 import { LedgerError, RolledBackError } from "../errors.js";
 import { failedCommit } from "./commits.js";
-import { limitColumns, type Link, type Transact } from "./link.js";
+import type { Link, Transact } from "./link.js";
 
 /** The server's own timeout gets this long to arrive, because it keeps the connection and proves the rollback. */
 const REPLY_MS = 1000;
@@ -91,10 +91,10 @@ async function closeUnlessRestored(connection: Connection, settings: unknown, ti
     if (current !== settings) connection.close(new LedgerError("the work has changed the session's settings"));
 }
 
-export function ownTransactions(database: Database, transactionTimeoutMs: number): Transact {
+export function ownTransactions(database: Database, limits: string): Transact {
     const { pool } = database;
     const timeoutMs = pool.callTimeoutMs;
-    const begin = `${BEGIN}; SELECT ${limitColumns(timeoutMs, transactionTimeoutMs)}, ${HEAR_WARNINGS}; ${SETTINGS}; ${GUARD}`;
+    const begin = `${BEGIN}; SELECT ${limits}, ${HEAR_WARNINGS}; ${SETTINGS}; ${GUARD}`;
     return async (work) => {
         let committing: Link | undefined;
         try {

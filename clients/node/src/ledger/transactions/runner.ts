@@ -11,13 +11,13 @@ import type { Telemetry } from "../telemetry.js";
 import type { LedgerOptions } from "../types.js";
 import { libraryTransactions } from "./begin.js";
 import { JoinedLink } from "./joined.js";
-import type { Transact } from "./link.js";
+import { limitColumns, type Transact } from "./link.js";
 import { ownTransactions } from "./own.js";
 import { Restarts } from "./restarts.js";
 import { withWorkContext } from "./running-work.js";
 import { type Entry, failureUnder, type Held, Scope } from "./scope.js";
 import type { Seats } from "./seats.js";
-import { type RunWork, withTimeLimit } from "./time-limit.js";
+import { runWithin } from "./time-limit.js";
 import { Transaction } from "./transaction.js";
 
 type Work<Db, T> = (tx: Transaction<Db>) => T | Promise<T>;
@@ -40,9 +40,8 @@ export class Runner<Db> {
         private readonly settings: Settings<Db>,
     ) {
         const { begin, limit, transactionTimeoutMs } = settings;
-        this.#transact = begin
-            ? libraryTransactions(database, begin, transactionTimeoutMs)
-            : ownTransactions(database, transactionTimeoutMs);
+        const limits = limitColumns(database.pool.callTimeoutMs, transactionTimeoutMs);
+        this.#transact = begin ? libraryTransactions(database, begin, limits) : ownTransactions(database, limits);
         this.#seats = limit.seats;
         this.#restarts = new Restarts(limit.longWaits, database.pool.callTimeoutMs);
     }
@@ -73,23 +72,22 @@ export class Runner<Db> {
         const fences = lease ? fencesOf(lease) : [];
         const locks = entry.player === undefined ? fences.map(({ name }) => name) : [playerLease(entry.player)];
         const statements = await this.database.schema.statements();
-        const transact = (waitMs: number, onEntered: () => void, runWork: RunWork<T>): Promise<T> =>
-            withWorkContext((runAsWork) =>
-                this.#transact(async (link) => {
-                    const scope = new Scope(link, statements, lease);
-                    await scope.enter(entry, waitMs);
-                    onEntered();
-                    const tx = new Transaction<Db>(scope, this.telemetry);
-                    return runWork(link, () => scope.run(() => runAsWork(() => work(tx))));
-                }),
-            ).catch((error: unknown) => {
+        const limitMs = entry.player === undefined ? undefined : this.settings.transactionTimeoutMs;
+        const transact = (waitMs: number, onEntered: () => void): Promise<T> =>
+            new Promise<T>((resolve, reject) => {
+                withWorkContext((runAsWork) =>
+                    this.#transact(async (link) => {
+                        const scope = new Scope(link, statements, lease);
+                        await scope.enter(entry, waitMs);
+                        onEntered();
+                        const tx = new Transaction<Db>(scope, this.telemetry);
+                        return runWithin(limitMs, link, () => scope.run(() => runAsWork(() => work(tx))), reject);
+                    }),
+                ).then(resolve, reject);
+            }).catch((error: unknown) => {
                 throw idleFailure(statementFailure(failureUnder(lease, error)));
             });
-        const attempt = (waitMs: number, onEntered: () => void): Promise<T> =>
-            entry.player === undefined
-                ? transact(waitMs, onEntered, (_, unlimited) => unlimited())
-                : withTimeLimit(this.settings.transactionTimeoutMs, (runWork) => transact(waitMs, onEntered, runWork));
-        return this.#restarts.untilEntered(locks.join(), (...turn) => this.#seats.run(() => attempt(...turn)));
+        return this.#restarts.untilEntered(locks.join(), (...turn) => this.#seats.run(() => transact(...turn)));
     }
 
     /** Uses a transaction that the caller has begun. */
