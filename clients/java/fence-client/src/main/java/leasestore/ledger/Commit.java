@@ -70,9 +70,8 @@ final class Commit implements Transactions.CommitWatch {
 
     @Override
     public void beforeSend() {
-        if (timeLimit != null) {
-            timeLimit.stopWork();
-            timeLimit.throwIfLate(null);
+        if (timeLimit != null && !timeLimit.stopWork()) {
+            throw new RolledBackException("the commit was not sent", null);
         }
         try {
             // The application can have caught the error of a statement since the facts were selected.

@@ -28,6 +28,7 @@ final class Database {
     final Schema named;
     final Metrics metrics;
     final Duration callTimeout;
+    final Duration transactionTimeout;
     final boolean allowsOpenTransactions;
     /** Shared with the ledgers that options derive from this one, so that they warn once in all. */
     private final FailoverSettings failoverSettings;
@@ -56,38 +57,44 @@ final class Database {
     private volatile Boolean plain;
 
     Database(Transactions transactions) {
-        this(Objects.requireNonNull(transactions, "transactions"), null, new Metrics(List.of()), Duration.ofSeconds(30), null, false, new FailoverSettings());
+        this(Objects.requireNonNull(transactions, "transactions"), null, new Metrics(List.of()), Duration.ofSeconds(30), TimeLimit.DEFAULT,
+            null, false, new FailoverSettings());
     }
 
-    private Database(Transactions transactions, Schema named, Metrics metrics, Duration callTimeout, Boolean sharing,
-                     boolean allowsOpenTransactions, FailoverSettings failoverSettings) {
+    private Database(Transactions transactions, Schema named, Metrics metrics, Duration callTimeout, Duration transactionTimeout,
+                     Boolean sharing, boolean allowsOpenTransactions, FailoverSettings failoverSettings) {
         this.transactions = transactions;
         this.named = named;
         this.metrics = metrics;
         this.callTimeout = callTimeout;
+        this.transactionTimeout = transactionTimeout;
         this.sharing = sharing;
         this.allowsOpenTransactions = allowsOpenTransactions;
         this.failoverSettings = failoverSettings;
     }
 
     Database withSchema(Schema schema) {
-        return new Database(transactions, schema, metrics, callTimeout, sharing, allowsOpenTransactions, failoverSettings);
+        return new Database(transactions, schema, metrics, callTimeout, transactionTimeout, sharing, allowsOpenTransactions, failoverSettings);
     }
 
     Database withListener(LedgerListener listener) {
-        return new Database(transactions, named, metrics.with(listener), callTimeout, sharing, allowsOpenTransactions, failoverSettings);
+        return new Database(transactions, named, metrics.with(listener), callTimeout, transactionTimeout, sharing, allowsOpenTransactions, failoverSettings);
     }
 
     Database withCallTimeout(Duration timeout) {
-        return new Database(transactions, named, metrics, timeout, sharing, allowsOpenTransactions, failoverSettings);
+        return new Database(transactions, named, metrics, timeout, transactionTimeout, sharing, allowsOpenTransactions, failoverSettings);
+    }
+
+    Database withTransactionTimeout(Duration timeout) {
+        return new Database(transactions, named, metrics, callTimeout, timeout, sharing, allowsOpenTransactions, failoverSettings);
     }
 
     Database withSharing(boolean share) {
-        return new Database(transactions, named, metrics, callTimeout, share, allowsOpenTransactions, failoverSettings);
+        return new Database(transactions, named, metrics, callTimeout, transactionTimeout, share, allowsOpenTransactions, failoverSettings);
     }
 
     Database withOpenTransactions(boolean allow) {
-        return new Database(transactions, named, metrics, callTimeout, sharing, allow, failoverSettings);
+        return new Database(transactions, named, metrics, callTimeout, transactionTimeout, sharing, allow, failoverSettings);
     }
 
     /** Returns whether another thread may send this thread's statement. */
@@ -193,7 +200,7 @@ final class Database {
     }
 
     /** Like {@link #useReadCommitted}, for a transaction that the ledger has begun. The server ends it if its worker pauses. */
-    void prepareOwn(Connection connection, Duration transactionTimeout) throws SQLException {
+    void prepareOwn(Connection connection) throws SQLException {
         prepare(connection, READ_COMMITTED + "; SELECT " + TimeLimit.limitPauses(transactionTimeout));
     }
 

@@ -2,10 +2,9 @@ package leasestore.ledger;
 
 import java.time.Duration;
 
-/** How a ledger acquires leases, and how long it keeps them. A null TTL is the client's default, and a null maximum hold is unlimited. */
-record LeaseOptions(Duration ttl, Duration maxWait, WhenStoreUnavailable whenUnavailable, Duration maxHold, boolean allowsEarlierReads,
-                    Duration transactionTimeout) {
-    static final LeaseOptions DEFAULT = new LeaseOptions(null, Duration.ofSeconds(30), WhenStoreUnavailable.FAIL, null, false, TimeLimit.DEFAULT);
+/** How a ledger acquires leases. A null TTL is the client's default, and a null maximum hold is unlimited. */
+record LeaseOptions(Duration ttl, Duration maxWait, WhenStoreUnavailable whenUnavailable, Duration maxHold, boolean allowsEarlierReads) {
+    static final LeaseOptions DEFAULT = new LeaseOptions(null, Duration.ofSeconds(30), WhenStoreUnavailable.FAIL, null, false);
 
     /** Ends the wait at the timeout of the thread's transaction. */
     LeaseOptions within(Transactions transactions) {
@@ -17,26 +16,22 @@ record LeaseOptions(Duration ttl, Duration maxWait, WhenStoreUnavailable whenUna
     }
 
     LeaseOptions waiting(Duration wait) {
-        return new LeaseOptions(ttl, wait, whenUnavailable, maxHold, allowsEarlierReads, transactionTimeout);
+        return new LeaseOptions(ttl, wait, whenUnavailable, maxHold, allowsEarlierReads);
     }
 
     LeaseOptions holdingAtMost(Duration limit) {
-        return new LeaseOptions(ttl, maxWait, whenUnavailable, limit, allowsEarlierReads, transactionTimeout);
+        return new LeaseOptions(ttl, maxWait, whenUnavailable, limit, allowsEarlierReads);
     }
 
     LeaseOptions withTtl(Duration time) {
-        return new LeaseOptions(time, maxWait, whenUnavailable, maxHold, allowsEarlierReads, transactionTimeout);
+        return new LeaseOptions(time, maxWait, whenUnavailable, maxHold, allowsEarlierReads);
     }
 
     LeaseOptions withOutageAction(WhenStoreUnavailable action) {
-        return new LeaseOptions(ttl, maxWait, action, maxHold, allowsEarlierReads, transactionTimeout);
+        return new LeaseOptions(ttl, maxWait, action, maxHold, allowsEarlierReads);
     }
 
     LeaseOptions allowingEarlierReads() {
-        return new LeaseOptions(ttl, maxWait, whenUnavailable, maxHold, true, transactionTimeout);
-    }
-
-    LeaseOptions withTransactionTimeout(Duration timeout) {
-        return new LeaseOptions(ttl, maxWait, whenUnavailable, maxHold, allowsEarlierReads, timeout);
+        return new LeaseOptions(ttl, maxWait, whenUnavailable, maxHold, true);
     }
 }

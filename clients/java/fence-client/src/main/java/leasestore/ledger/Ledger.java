@@ -120,7 +120,7 @@ public final class Ledger {
      * ledger begins can pause between two statements for 5 s more than this, and at least 30 s, unless the session has a shorter timeout.
      */
     public Ledger transactionTimeout(Duration timeout) {
-        return with(options.withTransactionTimeout(Arguments.timeout("the transaction timeout", timeout)));
+        return new Ledger(database.withTransactionTimeout(Arguments.timeout("the transaction timeout", timeout)), leases, options);
     }
 
     /** Sets the TTL of the leases. The default is the client's. */
@@ -500,7 +500,7 @@ public final class Ledger {
     }
 
     TransactionRun under(Lease lease) {
-        return new TransactionRun(database, lease, options.transactionTimeout());
+        return new TransactionRun(database, lease);
     }
 
     private Ledger with(LeaseOptions changed) {

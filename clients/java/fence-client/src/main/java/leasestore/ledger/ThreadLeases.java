@@ -14,7 +14,10 @@ import leasestore.client.UnknownOutcomeException;
 
 /** Acquires the leases of a ledger's calls, or reuses those that the thread holds. */
 final class ThreadLeases {
-    /** One call's use of a lease. Closing it releases the lease if that call acquired it. {@code releaseNow} does not wait for nested calls. */
+    /**
+     * One call's use of a lease. Closing it releases the lease if that call acquired it. {@code releaseNow} does not wait for nested
+     * calls. The thread still finds the lease until it closes the use, so that late work cannot acquire it again.
+     */
     record Use(Lease lease, Runnable release, Runnable releaseNow) implements AutoCloseable {
         static final Use UNFENCED = new Use(null, () -> {});
 
@@ -141,9 +144,6 @@ final class ThreadLeases {
     private Use hold(Use acquired) {
         var held = new HeldLease(client, acquired.lease(), acquired::close);
         held.open();
-        return new Use(acquired.lease(), held::close, () -> {
-            held.close();
-            acquired.close();
-        });
+        return new Use(acquired.lease(), held::close, acquired::close);
     }
 }

@@ -9,8 +9,8 @@ import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 /**
- * The time limit of a player's transaction, whose work runs in the caller's thread. At the limit, another thread releases the lease.
- * Unless the commit has been sent, it first closes the connection and interrupts the caller.
+ * The time limit of a player's transaction, whose work runs in the caller's thread. If the work is still running at the limit,
+ * another thread closes the connection, interrupts the caller and releases the lease.
  */
 final class TimeLimit implements AutoCloseable {
     static final Duration DEFAULT = Duration.ofSeconds(25);
@@ -21,7 +21,7 @@ final class TimeLimit implements AutoCloseable {
     private final Duration limit;
     private final Thread caller = Thread.currentThread();
     private final CompletableFuture<Void> ended = new CompletableFuture<>();
-    private CompletableFuture<Void> released = ended;
+    private CompletableFuture<Void> released = CompletableFuture.completedFuture(null);
     private long startedAt;
     /** Null before the work, and after {@link #stopWork}. The pool may then lend the connection to another thread. */
     private Connection connection;
@@ -52,43 +52,42 @@ final class TimeLimit implements AutoCloseable {
         connection = ofWork;
         startedAt = System.nanoTime();
         released = ended.orTimeout(limit.toNanos(), TimeUnit.NANOSECONDS).exceptionallyAsync(timeout -> {
-            abort();
-            release.run();
+            if (abort()) {
+                release.run();
+            }
             return null;
         }, LedgerThreads.POOL);
     }
 
-    /** Runs in the caller's thread, before a commit or rollback. It reads the clock, because the timer can be late. */
-    synchronized void stopWork() {
+    /** Runs in the caller's thread, before a commit or rollback. Returns whether the work was in time, by the clock: the timer can be late. */
+    synchronized boolean stopWork() {
         if (connection != null) {
             connection = null;
+            ended.complete(null);
             isLate = System.nanoTime() - startedAt >= limit.toNanos();
             if (hasInterrupted) {
                 Thread.interrupted();
             }
         }
+        return !isLate;
     }
 
-    /** The work's own exception may be null. */
     void throwIfLate(Exception ofWork) {
         if (isLate) {
             var error = new LedgerException(problem(), null);
-            if (ofWork != null) {
-                error.addSuppressed(ofWork);
-            }
+            error.addSuppressed(ofWork);
             throw error;
         }
     }
 
     @Override
     public void close() {
-        ended.complete(null);
         released.join();
     }
 
-    private synchronized void abort() {
+    private synchronized boolean abort() {
         if (connection == null) {
-            return;
+            return false;
         }
         LOG.warn("{}; interrupting the thread {}", problem(), caller.getName());
         try {
@@ -98,6 +97,7 @@ final class TimeLimit implements AutoCloseable {
         }
         hasInterrupted = !caller.isInterrupted();
         caller.interrupt();
+        return true;
     }
 
     private String problem() {

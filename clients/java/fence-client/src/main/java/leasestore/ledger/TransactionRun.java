@@ -2,7 +2,6 @@ package leasestore.ledger;
 
 import java.sql.Connection;
 import java.sql.SQLException;
-import java.time.Duration;
 import java.util.function.Supplier;
 import leasestore.client.Lease;
 import leasestore.client.LeaseLostException;
@@ -15,7 +14,6 @@ final class TransactionRun {
     private static final Logger LOG = LoggerFactory.getLogger(TransactionRun.class);
 
     private final Database database;
-    private final Duration timeout;
     /** Null unless this begins a player's transaction. */
     private TimeLimit timeLimit;
     /** Null in a transaction without a lease, and while its lease is pending. */
@@ -26,12 +24,7 @@ final class TransactionRun {
     private Exception closeFailure;
 
     TransactionRun(Database database, Lease lease) {
-        this(database, lease, TimeLimit.DEFAULT);
-    }
-
-    TransactionRun(Database database, Lease lease, Duration timeout) {
         this.database = database;
-        this.timeout = timeout;
         this.lease = lease;
     }
 
@@ -47,7 +40,7 @@ final class TransactionRun {
 
     /** The same with the player locked, and within the time limit. */
     <T, E extends Exception> T inNewForPlayer(PendingLease<ThreadLeases.Use> pending, String player, LedgerWork<T, E> work) throws E {
-        timeLimit = new TimeLimit(timeout);
+        timeLimit = new TimeLimit(database.transactionTimeout);
         var locks = new LockWait(database, tx -> tx.takeOver(false).lockPlayer(player, ", " + timeLimit.limitStatements()));
         try {
             return runOwned(() -> begin(pending), locks, false, tx -> {
@@ -136,7 +129,7 @@ final class TransactionRun {
             transaction = database.leaks.begin(isSingleCall);
             Connection connection = transaction.connection();
             ServerPreparation.disableUnlessDirect(transaction, connection);
-            database.prepareOwn(connection, timeout);
+            database.prepareOwn(connection);
             isReady = true;
             return transaction;
         } catch (SQLException error) {

@@ -15,8 +15,11 @@ import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.FutureTask;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Consumer;
+import leasestore.client.FenceClient;
 import leasestore.client.Lease;
+import leasestore.client.LeaseHeldException;
 import leasestore.junit.LeaseStoreExtension;
 import leasestore.ledger.Checkout;
 import leasestore.ledger.ConflictException;
@@ -216,16 +219,34 @@ abstract class SpringLedgerContract {
     }
 
     @Test
-    void aCallbackThatHangsAfterTheCommitFreesItsPlayerAndKeepsTheResult() {
-        ledger.transactionTimeout(Duration.ofSeconds(3)).playerTransaction(1, tx -> {
+    void lateWorkCannotAcquireItsLeaseAgain() {
+        var isFree = new AtomicBoolean();
+        assertThrows(LedgerException.class, () -> ledger.transactionTimeout(BRIEF).playerTransaction(1, tx -> {
+            awaitNextHolder(Ledger.playerLease(1));
+            Thread.interrupted();
+            assertThrows(RuntimeException.class, () -> ledger.playerTransaction(1, nested -> addGold()));
+            isFree.set(isLeaseFree());
+            return null;
+        }));
+        assertTrue(isFree.get());
+        assertEquals(0, gold());
+    }
+
+    @Test
+    void aCallbackAfterTheCommitKeepsTheLeasePastTheLimit() {
+        Duration limit = Duration.ofSeconds(3);
+        var isFree = new AtomicBoolean(true);
+        ledger.transactionTimeout(limit).playerTransaction(1, tx -> {
             TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
                 @Override
                 public void afterCommit() {
-                    awaitNextHolder(Ledger.playerLease(1));
+                    assertDoesNotThrow(() -> Thread.sleep(limit.plusSeconds(1).toMillis()));
+                    isFree.set(isLeaseFree());
                 }
             });
             return addGold();
         });
+        assertFalse(isFree.get());
         assertEquals(1, gold());
     }
 
@@ -243,6 +264,15 @@ abstract class SpringLedgerContract {
         assertEquals(0, gold());
         annotated.inTransaction(() -> assertDoesNotThrow(() -> limited.playerTransaction(1, "wallet", slow)));
         assertEquals(1, gold());
+    }
+
+    private boolean isLeaseFree() {
+        try {
+            context.getBean(FenceClient.class).lease(Ledger.playerLease(1)).failFast().acquire().close();
+            return true;
+        } catch (LeaseHeldException held) {
+            return false;
+        }
     }
 
     /** Waits, despite an interrupt, until another thread has had the lease and locked player 1. */
