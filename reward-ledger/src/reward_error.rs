@@ -78,8 +78,9 @@ pub enum RewardError {
     #[error("the lease store is unavailable; grants and spends fail until it is back")]
     LeaseStoreUnavailable,
     /// A checkout's call failed in your `price` or `record`, or after it had called the gateway. The buyer may have been
-    /// charged. A repeated call, or `finish_abandoned`, continues the payment.
-    #[error("the payment is not finished, and the buyer may have been charged; repeat the call")]
+    /// charged. If the error [is retryable](Self::is_retryable), a repeated call or `finish_abandoned` continues the payment.
+    /// Otherwise `record` has written beside its transaction, and must be corrected first.
+    #[error("the payment is not finished, and the buyer may have been charged")]
     PaymentUnfinished(#[source] Box<dyn std::error::Error + Send + Sync>),
     /// The ledger's store failed.
     #[error(transparent)]
@@ -104,9 +105,7 @@ impl RewardError {
             | Self::LeaseStoreUnavailable => true,
             // A write beside the transaction is refused again until `record` changes.
             Self::PaymentUnfinished(cause) => {
-                let first: &(dyn std::error::Error + 'static) = &**cause;
-                let mut causes = std::iter::successors(Some(first), |&cause| cause.source());
-                !causes.any(|cause| matches!(cause.downcast_ref(), Some(Self::Invalid { problem }) if problem == INNER_WRITE))
+                !matches!(cause.downcast_ref(), Some(Self::Invalid { problem }) if problem == INNER_WRITE)
             }
             #[cfg(feature = "leases")]
             Self::Lease(error) => error.is_retryable(),
@@ -114,7 +113,8 @@ impl RewardError {
         }
     }
 
-    /// Returns whether the call may have been applied despite the error. If so, repeat it.
+    /// Returns whether the call may have been applied despite the error. If so, repeat it, provided that the error
+    /// [is retryable](Self::is_retryable).
     #[must_use]
     pub const fn may_have_applied(&self) -> bool {
         matches!(self, Self::PaymentUnfinished(_))

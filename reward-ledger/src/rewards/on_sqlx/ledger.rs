@@ -105,7 +105,8 @@ impl SqlxLedger {
     /// its wait for a connection to its commit. Default: 25 s.
     ///
     /// Every transaction that the ledger begins can pause between two statements for 5 s more than this, and at least 30 s.
-    /// A shorter `idle_in_transaction_session_timeout` of the session still applies.
+    /// A shorter `idle_in_transaction_session_timeout` of the session still applies. Each transaction of a checkout can take
+    /// 5 s more than this, and at least 60 s.
     #[must_use]
     pub fn transaction_timeout(self, limit: Duration) -> Self {
         Self {

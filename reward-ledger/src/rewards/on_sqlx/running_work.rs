@@ -18,6 +18,7 @@ struct Work {
 }
 
 /// Runs `work`, and fails if it was refused a write. Work that ignores the refusal would commit without that write.
+/// The refusal also replaces the work's own error, which may hide that a retry cannot help.
 pub(super) async fn run<T, E: From<RewardError>>(
     ledger: Arc<Connections>,
     work: impl Future<Output = Result<T, E>>,
@@ -26,11 +27,11 @@ pub(super) async fn run<T, E: From<RewardError>>(
     let own = Arc::new(Work { ledger, was_refused });
     let mut running = RUNNING.try_with(Vec::clone).unwrap_or_default();
     running.push(Arc::clone(&own));
-    let value = RUNNING.scope(running, work).await?;
+    let result = RUNNING.scope(running, work).await;
     if own.was_refused.load(Ordering::Relaxed) {
         return Err(refusal().into());
     }
-    Ok(value)
+    result
 }
 
 /// Refuses a write that comes from the work of this ledger.

@@ -16,6 +16,13 @@ use crate::reward_error::RewardError;
 pub(super) const DEFAULT_TRANSACTION_TIMEOUT: Duration = Duration::from_secs(25);
 /// The idle limit exceeds the transaction's by this much, so that a running worker reports the timeout itself.
 const IDLE_MARGIN: Duration = Duration::from_secs(5);
+/// The shortest limit of a checkout's transaction.
+const CHECKOUT_TIMEOUT_MIN: Duration = Duration::from_secs(60);
+
+/// Covers the application's statements, so that a frozen server cannot keep the order's lease.
+pub(super) fn checkout_timeout(transaction_timeout: Duration) -> Duration {
+    CHECKOUT_TIMEOUT_MIN.max(transaction_timeout.saturating_add(IDLE_MARGIN))
+}
 
 /// Begins a transaction that the server ends if its worker pauses. The session's own timeout wins if it is shorter.
 pub(super) fn begin(transaction_timeout: Duration) -> String {

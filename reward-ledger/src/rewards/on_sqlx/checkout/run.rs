@@ -22,7 +22,7 @@ use crate::rewards::on_sqlx::connections::bounded;
 use crate::rewards::on_sqlx::leaks::{only_leaks, unless_leaked};
 use crate::rewards::on_sqlx::replication::BEFORE_COMMIT;
 use crate::rewards::on_sqlx::statements::{classify, fetch, raised};
-use crate::rewards::on_sqlx::time_limits::begin_within;
+use crate::rewards::on_sqlx::time_limits::{begin_within, checkout_timeout};
 use crate::rewards::on_sqlx::{running_work, transaction};
 use crate::store::sql_calls::{decode, failure, resource_text};
 
@@ -30,8 +30,6 @@ use crate::store::sql_calls::{decode, failure, resource_text};
 const TAKE_OVER: &str =
     "ledger_take_over($1, $2::bigint, allow_stale => $3::boolean) highest, LATERAL (SELECT highest)";
 const STEP: &str = "ledger_payment_step($1, $2::bigint, $3::jsonb)";
-/// Covers the application's statements, so that a frozen server cannot keep the order's lease.
-const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a gateway call continues after its timeout. This is the shortest grace period.
 const LATE_REPLY_MAX: Duration = Duration::from_mins(15);
 
@@ -228,6 +226,7 @@ impl Run {
 
     async fn transact(&mut self, request: &Request) -> Result<Decision, Cause> {
         let connections = Arc::clone(&self.checkout.rewards.ledger.connections);
+        let limit = checkout_timeout(self.checkout.rewards.ledger.transaction_timeout);
         for _ in 0..connections.tries() {
             let mut held = bounded(Box::pin(connections.connect_outside_transaction())).await?;
             // The pool's hooks may have selected another tenant, whose order of the same id must not be charged.
@@ -238,7 +237,7 @@ impl Run {
                 return Err("nothing was started, because the call was dropped".into());
             }
             let transaction = Box::pin(self.transact_on(&mut held.connection, request));
-            let result = timeout(TRANSACTION_TIMEOUT, transaction).await;
+            let result = timeout(limit, transaction).await;
             let result = result.unwrap_or_else(|elapsed| Err(failure(Certainty::Unknown, elapsed).into()));
             held.is_reusable = result
                 .as_ref()
@@ -263,8 +262,8 @@ impl Run {
         } = self.checkout.clone();
         let (fence, connections) = (self.fence.clone(), &rewards.ledger.connections);
         let (name, token) = (resource_text(&fence.resource)?, fence.token.get().to_string());
-        let statements = begin_within(rewards.ledger.transaction_timeout, TRANSACTION_TIMEOUT);
-        let begin = connection.begin_with(statements);
+        let limit = rewards.ledger.transaction_timeout;
+        let begin = connection.begin_with(begin_within(limit, checkout_timeout(limit)));
         let Some(mut tx) = unless_leaked(begin.await)? else {
             return Ok(None);
         };

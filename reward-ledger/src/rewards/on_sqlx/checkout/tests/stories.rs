@@ -32,6 +32,7 @@ use crate::{
 
 const ORDER: &str = "order-7";
 const IDLE_LIMIT: &str = "SHOW idle_in_transaction_session_timeout";
+const STATEMENT_LIMIT: &str = "SHOW statement_timeout";
 
 static STORIES: LazyLock<Stories> = LazyLock::new(|| {
     let text = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/stories.json"));
@@ -122,6 +123,7 @@ struct Work {
     write: Option<&'static str>,
     fails: bool,
     idle_limit: Arc<Mutex<String>>,
+    statement_limit: Arc<Mutex<String>>,
 }
 
 impl Work {
@@ -133,6 +135,7 @@ impl Work {
             write: None,
             fails: false,
             idle_limit: Arc::default(),
+            statement_limit: Arc::default(),
         }
     }
 
@@ -164,8 +167,10 @@ impl Work {
     }
 
     async fn finish(&self, connection: &mut PgConnection) -> Result<(), Cause> {
-        let idle_limit = sqlx::query_scalar(IDLE_LIMIT).fetch_one(connection).await?;
+        let idle_limit = sqlx::query_scalar(IDLE_LIMIT).fetch_one(&mut *connection).await?;
         *lock(&self.idle_limit) = idle_limit;
+        let statement_limit = sqlx::query_scalar(STATEMENT_LIMIT).fetch_one(connection).await?;
+        *lock(&self.statement_limit) = statement_limit;
         if let Some(write) = self.write {
             let _ignored = Box::pin(self.write_beside(write)).await;
         }
@@ -243,9 +248,9 @@ async fn a_write_on_the_main_object_never_commits_beside_its_transaction() {
             }
             let error = result.unwrap_err();
             let is_retryable = error.downcast_ref().is_some_and(RewardError::is_retryable);
-            assert!(fails || !is_retryable, "{place:?}: {error:?}");
+            assert!(!is_retryable, "{place:?}: {error:?}");
             let error = lease_core::error_chain(&*error);
-            assert!(fails || error.contains("tx.rewards()"), "{error}");
+            assert!(error.contains("tx.rewards()"), "{error}");
         }
     }
 }
@@ -271,6 +276,19 @@ async fn the_ledgers_transactions_have_the_shorter_of_two_idle_limits() {
             let after = sqlx::query_scalar::<_, String>(IDLE_LIMIT).fetch_one(&sale.pool);
             assert_eq!(after.await.unwrap(), *session);
         }
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn the_option_raises_the_limit_of_a_checkouts_transaction() {
+    let sale = Sale::open().await;
+    for (timeout_ms, limit) in [(None, "1min"), (Some(115_000), "2min")] {
+        let rewards = &with_timeout(&sale, timeout_ms);
+        let work = Work::new(rewards, Place::Record, format!("buyer-{limit}"));
+        give_500(rewards, &work.sender).await;
+        Box::pin(work.run(&sale)).await.unwrap();
+        assert_eq!(*lock(&work.statement_limit), limit);
     }
 }
 
