@@ -231,10 +231,11 @@ pub(super) async fn fill(
 ) -> Result<Ended, Failure> {
     super::operator::log_direct_write();
     let rows = work.await;
+    // Also without new rows: the run that copied them may have ended before it could say this.
     #[cfg(feature = "postgres")]
     let held = match rows {
-        Ok(1..) => held_rows(ledger).await?,
-        Ok(0) | Err(_) => 0,
+        Ok(_) => held_rows(ledger).await?,
+        Err(_) => 0,
     };
     let closed = ledger.close().await;
     let rows = rows?;

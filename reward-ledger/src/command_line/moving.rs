@@ -44,12 +44,13 @@ pub(super) async fn move_to_postgres(args: MoveArgs, common: &Common) -> Result<
 
 /// If the source kept the balances, the target refuses every entry until it has computed them.
 async fn keep_balances(target: &Ledger) -> Result<(), Failure> {
-    if !target.settings().await?.keeps_balances() {
+    let settings = target.settings().await?;
+    if !settings.keeps_balances() {
         return Ok(());
     }
     match target.keep_balances().await {
         Ok(()) => {}
-        Err(SettingError::Refused { problem }) => {
+        Err(SettingError::Refused { problem }) if settings.values().contains_key("wallet") => {
             say_progress(&format!(
                 "{problem}; to put the balances into its table, call ledger_fill_wallet"
             ));

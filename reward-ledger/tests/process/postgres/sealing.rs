@@ -11,7 +11,7 @@ use super::moving::wallet_sql;
 use super::{ADVISORY_LOCKS, PostgresServer, Service, claim, command, fails, run, sql, wait_for_value};
 use crate::later_releases::{RELEASES, unpack};
 use crate::program::Exit;
-use crate::{database, database_name, done, ledger_in_own_schema, rows};
+use crate::{database, database_name, done, ledger_in_own_schema, refused, rows};
 
 const SEALED: &str = "was sealed";
 const UNFINISHED: &str = "was not finished";
@@ -125,6 +125,36 @@ async fn a_move_leaves_a_registered_wallet_to_be_filled() {
     done(&move_to(&target, &source), "no rows were left");
     let gold = "SELECT balance FROM wallet WHERE player = 46 AND item = 'gold'";
     assert_eq!(sql(&target, gold).await, ["400"]);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_move_fails_until_it_has_computed_the_balances() {
+    let ((_dir, source), target) = (source(), ledger_in_own_schema().await);
+    let refuse = "CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS
+            $$ BEGIN RAISE 'not today' USING ERRCODE = '55000', CONSTRAINT = 'settings'; END $$;
+        CREATE TRIGGER refuse BEFORE INSERT ON ledger.reward_kept_balance FOR EACH ROW EXECUTE FUNCTION refuse()";
+    sql(&target, refuse).await;
+    let said = fails(move_to(&target, &source), &["but not the balances", "not today"]);
+    assert!(!said.contains("ledger_fill_wallet"), "{said}");
+    sql(&target, "DROP FUNCTION refuse CASCADE").await;
+    done(&move_to(&target, &source), "no rows were left");
+    assert_has_gold(&target).await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn every_run_of_a_move_warns_of_the_rows_that_wait_for_an_operator() {
+    let (dir, target) = (tempfile::tempdir().unwrap(), ledger_in_own_schema().await);
+    let source = format!("sled:{}/old", dir.path().display());
+    done(&run(&source, "create --outbox"), "");
+    done(&run(&source, &claim(7)), "applied");
+    sql(&target, wallet_sql()).await;
+    for _ in 0..2 {
+        refused(&move_to(&target, &source), "not in the wallet: 1;");
+    }
+    done(&run(&target, "outbox retry 1 --reason unpaid"), "credited");
+    done(&move_to(&target, &source), "no rows were left");
 }
 
 #[tokio::test]

@@ -99,13 +99,14 @@ async fn an_imported_pending_row_waits_for_an_operator() {
     ] {
         done(&run(&format!("sled:{dir}/old"), &line), "");
     }
-    refused(
-        &run(&store, &format!("import --from {dir}/export")),
-        "not in the wallet: 1;",
-    );
+    let import = || run(&store, &format!("import --from {dir}/export"));
+    for _ in 0..2 {
+        refused(&import(), "not in the wallet: 1;");
+    }
     refused(&run(&store, "outbox retry 1"), "held");
     assert_eq!(sql(&store, TOTAL).await, ["0"]);
     done(&run(&store, "outbox retry 1 --reason unpaid"), "credited");
+    done(&import(), "0 rows imported");
     assert_eq!(sql(&store, TOTAL).await, ["500"]);
 }
 
