@@ -193,10 +193,15 @@ pub(super) async fn payments(args: PaymentsArgs, common: &Common) -> Result<Ende
 
 pub(super) fn describe(it: &PaymentAttempt, now: UnixMillis) -> String {
     let state = it.label(now);
+    // The ledger does not know whether an amount in usd counts dollars or cents.
     let mut parts = vec![format!(
-        "{}: {} {} for order {}; {state}",
-        it.attempt, it.amount, it.currency, it.order
+        "{}: {} in the gateway's unit (such as cents)",
+        it.attempt, it.amount
     )];
+    if !it.currency.as_str().is_empty() {
+        parts.push(format!("currency {}", it.currency));
+    }
+    parts.push(format!("order {}; {state}", it.order));
     parts.extend(it.details.gateway.iter().map(|name| format!("gateway {name}")));
     parts.extend(it.details.reference.iter().map(|id| format!("reference {id}")));
     parts.extend(

@@ -77,7 +77,7 @@ pub(super) async fn void(args: VoidArgs, common: &Common) -> Result<Ended, Failu
     {
         return common.refuse(&format!(
             "{key} is already voided, but the purchase was granted again as {later}, so nothing was changed; if the \
-             seller has refunded it again, repeat the command with that source key"
+             seller has refunded it again, repeat the command with that source key; otherwise nothing is left to do"
         ));
     }
     let settings = ledger.settings().await?;

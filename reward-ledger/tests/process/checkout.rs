@@ -76,8 +76,8 @@ fn charge_two(service: &Serving) {
 
 #[tokio::test]
 async fn a_charge_is_listed_until_it_is_recorded_or_closed() {
-    const LINE: &str =
-        "1: 499 usd for order topup:1; unrecorded, gateway stripe, reference pi_1, charged 199, started at ";
+    const LINE: &str = "1: 499 in the gateway's unit (such as cents), currency usd, order topup:1; unrecorded, \
+        gateway stripe, reference pi_1, charged 199, started at ";
     const UNRECORDED: [&str; 3] = ["payments", "--status", "unrecorded"];
     on_each_store(|store| {
         let dir = tempfile::tempdir().unwrap();

@@ -87,7 +87,9 @@ async fn a_void_of_a_purchase_that_was_granted_again_is_refused_and_names_the_la
         );
 
         for more in ["", " --refunded 3 --price 10", " --before-grant"] {
-            refused(&void(more), &format!("granted again as {key}:v2,"));
+            let stale = void(more);
+            refused(&stale, &format!("granted again as {key}:v2,"));
+            refused(&stale, "otherwise nothing is left to do");
         }
         done(
             &run(&format!("totals {player}")),
