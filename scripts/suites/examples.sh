@@ -60,6 +60,10 @@ run_browser() {
     EXAMPLE_SECONDS_MAX=$BROWSER_SECONDS_MAX bounded python3 -B tests/browser/dashboard.py "$PAGES"
     printf '\n>>> the console of a ledger, in chromium\n'
     EXAMPLE_SECONDS_MAX=$BROWSER_SECONDS_MAX bounded python3 -B tests/browser/console.py "$PAGES"
+    need_postgres "it has the wallet function" || return 0
+    printf '\n>>> the dead letters of a wallet function, in the console\n'
+    EXAMPLE_SECONDS_MAX=$BROWSER_SECONDS_MAX bounded "$LEASE_TEST_PROGRAMS/with-servers" --postgres \
+        python3 -B tests/browser/console_wallet.py
 }
 
 bounded() {

@@ -12,6 +12,7 @@ import urllib.parse
 
 from console_page import enter_token, expect, paste, press, rows, search, texts, visit, wait_for_view
 from console_remedies import (
+    a_discarded_grant_stays_in_doubt,
     a_purchase_says_what_became_of_its_refund,
     every_command_of_a_dead_letter_works,
     every_command_of_a_payment_works,
@@ -66,6 +67,15 @@ def the_overview_sums_each_item(opened: Browser, service: Service) -> None:
     expect(texts(opened, ".legend")[1], "Grants +500 Purchases +1,000 Spends -1,150 Refunds -1,000")
     visit(opened, service, "#from=2020-01-01&to=2020-01-31", "Overview")
     wait_for_text(opened, "#view", "no entries in this period")
+
+
+def the_overview_shows_adopted_entries(opened: Browser) -> None:
+    with empty_ledger("--trust-local-users") as service:
+        service.grant(42, "opening-balance", {"gold": 700}, metadata={"ledger.adopted": "true"})
+        visit(opened, service, "", "Overview")
+        expect(texts(opened, ".legend"), ["Adopted +700"])
+        bar = "getComputedStyle(document.querySelector('rect.adopted'))"
+        assert opened.evaluate(f"{bar}.getPropertyValue('--series')"), "the bar has no color"
 
 
 def a_search_finds_each_meaning_of_an_id(opened: Browser, service: Service) -> None:
@@ -238,6 +248,10 @@ def the_shown_commands_resolve_payments(opened: Browser, pictures: pathlib.Path)
         commands = texts(opened, "code")
         press(opened, "Show other unfinished payments (2)")
         wait_for("they are listed", lambda: texts(opened, ".badge")[3:] == ["unrecorded", "pending"])
+        expect(texts(opened, "h2")[0], "Unfinished payments")
+        payments = text_of(opened, "section")
+        parts = ["These need an operator", "a-3", "These need no operator yet", "a-4"]
+        expect(sorted(parts, key=payments.index), parts)
         expect(texts(opened, "code"), commands)
         look_at(opened, service, pictures, {"payments": ("", "Overview")})
 
@@ -346,6 +360,8 @@ def main() -> None:
             every_command_of_a_dead_letter_works,
             every_command_of_a_payment_works,
             a_purchase_says_what_became_of_its_refund,
+            a_discarded_grant_stays_in_doubt,
+            the_overview_shows_adopted_entries,
             tokens_are_checked_and_forgotten,
             back_does_not_sign_in_again,
             it_works_without_tokens,

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from console_page import expect, paste, texts, visit
 from driver import Browser
-from ledgers import Service, Target, empty_ledger, ledger_with_target
+from ledgers import Service, Target, empty_ledger, ledger_with_target, run
 from page import wait_for
 
 PLAYER, GOLD = 42, 100
@@ -88,76 +88,132 @@ FAILED: dict[str, object] = {"result": "failed", "note": "card_declined"}
 TOO_LITTLE = {**APPROVED, "amount": 999}
 
 
+@dataclass(frozen=True)
+class Remedy:
+    # The words by which an operator chooses the command.
+    words: str
+    # The attempt's charges that stand at the gateway, once those words are true.
+    charges: int
+
+
+ACCEPT = Remedy("If the gateway has charged it, and you accept the amount", 1)
+KEEP_ONE = Remedy(
+    "If you accept the amount of pi_1, keep that charge, refund pi_2 unless you already have", 1
+)
+UNCHARGED = Remedy("If it was not charged, or you have refunded all of its charges", 0)
+NEVER_CHARGED = Remedy("Only if it was never charged", 0)
+SUPERSEDED = Remedy("Refund what this one has charged unless you already have", 0)
+UNFULFILLABLE = Remedy("Only if it can never be fulfilled, refund it", 0)
+
+
 @dataclass
 class Payment:
     state: str
     reports: list[dict[str, object]]
-    # For each value of --as on the card, the attempt's state after that command.
-    commands: dict[str, str]
+    # For each command of the card, the attempt's state after it.
+    commands: dict[Remedy, str]
     # The reports of the order's next attempt, which precede the last report of the first.
     next_attempt: list[dict[str, object]] | None = None
+    # Whether the buyer has the gold in the end, after trying to pay once more.
+    is_sold: bool = True
 
 
-UNFULFILLED = {"approved": "unrecorded", "failed": "failed"}
+PENDING: dict[str, object] = {"result": "pending"}
+UNFULFILLED = {ACCEPT: "unrecorded", UNCHARGED: "failed"}
 PAYMENTS = [
     Payment("approved", [FULFILLED], {}),
     Payment("failed", [FAILED], {}),
-    Payment("pending", [{"result": "pending"}], {}),
-    Payment("unknown", [{"result": "unknown"}], {}),
+    Payment("pending", [PENDING], {}, is_sold=False),
+    Payment("unknown", [{"result": "unknown"}], {}, is_sold=False),
+    Payment("closed", [APPROVED], {}, is_sold=False),
     Payment("expired", [], UNFULFILLED),
     Payment("mismatched", [TOO_LITTLE], UNFULFILLED),
-    Payment("mismatched", [TOO_LITTLE, SECOND_CHARGE], UNFULFILLED),
-    Payment("unrecorded", [APPROVED], {"closed": "closed"}),
+    Payment("mismatched", [TOO_LITTLE, SECOND_CHARGE], {KEEP_ONE: "unrecorded", UNCHARGED: "failed"}),
+    Payment("unrecorded", [APPROVED], {UNFULFILLABLE: "closed"}, is_sold=False),
     Payment("contradicted", [APPROVED, FAILED], UNFULFILLED),
     Payment("contradicted", [FAILED, APPROVED], UNFULFILLED),
-    Payment("contradicted", [FULFILLED, FAILED], {"approved": "approved", "failed": "failed"}),
-    Payment("contradicted", [FULFILLED, TOO_LITTLE], {"approved": "approved", "failed": "failed"}),
-    Payment("contradicted", [FULFILLED, SECOND_CHARGE], {"approved": "approved"}),
-    Payment("contradicted", [APPROVED, SECOND_CHARGE], {"approved": "unrecorded"}),
-    Payment("contradicted", [FAILED, SECOND_CHARGE], {"failed": "failed"}, [FULFILLED]),
-    Payment("contradicted", [FAILED, SECOND_CHARGE], {"failed": "failed"}, [{"result": "pending"}]),
+    Payment("contradicted", [FULFILLED, FAILED], {ACCEPT: "approved", NEVER_CHARGED: "failed"}),
+    Payment("contradicted", [FULFILLED, TOO_LITTLE], {ACCEPT: "approved", NEVER_CHARGED: "failed"}),
+    Payment("contradicted", [FULFILLED, SECOND_CHARGE], {KEEP_ONE: "approved"}),
+    Payment("contradicted", [APPROVED, SECOND_CHARGE], {KEEP_ONE: "unrecorded"}),
+    Payment("contradicted", [FAILED, SECOND_CHARGE], {SUPERSEDED: "failed"}, [FULFILLED]),
+    Payment("contradicted", [FAILED, SECOND_CHARGE], {SUPERSEDED: "failed"}, [PENDING], is_sold=False),
 ]
 
 
-def play(service: Service, case: Payment) -> int:
-    """Returns the gold that the order has granted."""
+def play(service: Service, case: Payment) -> bool:
+    """Returns whether the order was fulfilled."""
     if case.next_attempt:
         service.pay("order-1", "a-1", *case.reports[:-1])
         service.pay("order-1", "a-2", *case.next_attempt)
         service.report("order-1", "a-1", case.reports[-1])
     else:
         service.pay("order-1", "a-1", *case.reports)
-    if FULFILLED not in case.reports + (case.next_attempt or []):
-        return 0
-    grant(service)
-    return GOLD
+    if case.state == "closed":
+        service.post("payments/order-1/a-1/close", reason="refunded")
+    is_fulfilled = FULFILLED in case.reports + (case.next_attempt or [])
+    if is_fulfilled:
+        grant(service)
+    return is_fulfilled
 
 
-def shown_results(opened: Browser) -> list[str]:
-    words = " ".join(texts(opened, "code")).split()
-    return [word.removeprefix("--as=") for word in words if word.startswith("--as=")]
+def check_out_again(service: Service) -> int:
+    """The buyer tries to pay once more, and the game fulfills whatever is due. Returns the new charges."""
+    is_started = service.start("order-1", "a-3", (201, 409), 86_400_000) == 201
+    if is_started:
+        service.report("order-1", "a-3", {**APPROVED, "reference": "pi_3"})
+    for attempt in service.get("payments?status=unrecorded")["attempts"]:
+        service.grant(PLAYER, f"fulfilled:{attempt['attempt_id']}", {"gold": GOLD})
+    return int(is_started)
+
+
+def follow(opened: Browser, service: Service, remedy: Remedy) -> None:
+    """Runs the command that the card shows under the remedy's words."""
+    shown = zip(texts(opened, "div:has(> .command)"), texts(opened, "code"), strict=True)
+    [command] = [command for purpose, command in shown if remedy.words in purpose]
+    done = paste(opened, service, command, reference="pi_1", reason="checked")
+    assert done.returncode == 0, (remedy, done)
+    if remedy == NEVER_CHARGED:
+        refund(service)
 
 
 def every_command_of_a_payment_works(opened: Browser) -> None:
     for case in PAYMENTS:
-        for result in case.commands or [""]:
+        remedies: list[Remedy | None] = [*case.commands]
+        for remedy in remedies or [None]:
             with empty_ledger("--trust-local-users") as service:
-                gold = play(service, case)
+                is_fulfilled = play(service, case)
                 visit(opened, service, "#order=order-1", "Order")
                 assert f"Attempt a-1 {case.state}" in texts(opened, "h3"), (case, texts(opened, "h3"))
-                expect((case, shown_results(opened)), (case, list(case.commands)))
+                expect((case, len(texts(opened, "code"))), (case, len(case.commands)))
                 # An operator who has refunded a charge of a fulfilled order must not be told to fail it.
-                assert not (gold and "you have refunded" in texts(opened, "#view")[0]), case
-                expect(texts(opened, "dd a[href^='#purchase']"), ["pi_1"] if gold else [])
-                if not result:
-                    continue
-                done = paste(opened, service, f"--as={result}", reference="pi_1", reason="checked")
-                assert done.returncode == 0, (case, done)
-                visit(opened, service, "#order=order-1", "Order")
-                assert f"Attempt a-1 {case.commands[result]}" in texts(opened, "h3"), (case, result)
-                expect(service.get(f"players/{PLAYER}/balances/gold")["balance"], str(gold))
-                can_be_charged = result == "failed" and not case.next_attempt
-                service.start("order-1", "a-3", (201,) if can_be_charged else (409,))
+                assert not (is_fulfilled and "you have refunded" in texts(opened, "#view")[0]), case
+                expect(texts(opened, "dd a[href^='#purchase']"), ["pi_1"] if is_fulfilled else [])
+                charges = int(is_fulfilled)
+                if remedy:
+                    follow(opened, service, remedy)
+                    visit(opened, service, "#order=order-1", "Order")
+                    assert f"Attempt a-1 {case.commands[remedy]}" in texts(opened, "h3"), (case, remedy)
+                    charges = remedy.charges + (case.next_attempt or []).count(FULFILLED)
+                charges += check_out_again(service)
+                gold = int(service.get(f"players/{PLAYER}/balances/gold")["balance"])
+                sales = int(case.is_sold)
+                expect((case, remedy, charges, gold), (case, remedy, sales, sales * GOLD))
+
+
+def a_discarded_grant_stays_in_doubt(opened: Browser) -> None:
+    for reply, status, note in (
+        ("hide", "discarded, may be applied", "discarded, may be applied"),
+        ("refuse", "delivery discarded", "discarded"),
+    ):
+        with ledger_with_target(Target(iter([reply]))) as service:
+            grant(service)
+            settle(service)
+            discard_grant(service)
+            visit(opened, service, "#purchase=pi_1", "Purchase")
+            expect(texts(opened, ".badge"), [status, note])
+            history = run(service.home, "history", str(PLAYER), f"--store={service.url}")
+            assert history.rstrip().endswith(f"  {note}"), history
 
 
 def a_purchase_says_what_became_of_its_refund(opened: Browser) -> None:

@@ -41,7 +41,7 @@ class Service:
         with urllib.request.urlopen(request, timeout=WITHIN_S) as reply:
             return json.load(reply)
 
-    def post(self, path: str, expected: tuple[int, ...] = (200, 201), /, **body: object) -> None:
+    def post(self, path: str, expected: tuple[int, ...] = (200, 201), /, **body: object) -> int:
         request = urllib.request.Request(f"{self.url}/v1/{path}", json.dumps(body).encode(), HEADERS)
         try:
             reply = urllib.request.urlopen(request, timeout=WITHIN_S)
@@ -49,6 +49,7 @@ class Service:
             reply = refusal
         with reply:
             assert reply.status in expected, (path, body, reply.read())
+            return int(reply.status)
 
     def grant(self, player: int, event: str, items: dict[str, int], **more: object) -> None:
         amounts = {item: str(amount) for item, amount in items.items()}
@@ -58,10 +59,10 @@ class Service:
         trade = {"cost": {"gold": gold}, "items": {item: 1}}
         self.post("spends", (201,), player_id=player, reward_event_id=event, unfenced=True, **trade)
 
-    def start(self, order: str, attempt: str, expected: tuple[int, ...], key_lifetime_ms: int = 0) -> None:
+    def start(self, order: str, attempt: str, expected: tuple[int, ...], key_lifetime_ms: int = 0) -> int:
         gateway = {"name": "stripe", "key_lifetime_ms": key_lifetime_ms}
         terms = {"resource": "lock:orders", "fence_token": 1, "currency": "usd", "amount": 1999}
-        self.post("payments", expected, order_id=order, attempt_id=attempt, gateway=gateway, **terms)
+        return self.post("payments", expected, order_id=order, attempt_id=attempt, gateway=gateway, **terms)
 
     def report(self, order: str, attempt: str, report: dict[str, object]) -> None:
         ids = urllib.parse.urlencode({"order_id": order, "attempt_id": attempt})
@@ -82,8 +83,8 @@ class Service:
         self.process.wait(WITHIN_S)
 
 
-def run(home: pathlib.Path, *words: str) -> None:
-    subprocess.run([PROGRAM, *words], cwd=home, check=True, stdout=subprocess.DEVNULL, env=QUIET)
+def run(home: pathlib.Path, *words: str) -> str:
+    return subprocess.check_output([PROGRAM, *words], cwd=home, env=QUIET, text=True)
 
 
 @contextlib.contextmanager

@@ -79,12 +79,12 @@ fn rows(entry: &StatementEntry, time: &str) -> Vec<Vec<String>> {
     let kind = json!(entry.kind);
     Vec::from_iter(entry.items.iter().map(|(item, amount)| {
         let balance = entry.balances.as_ref().and_then(|balances| balances.get(item));
-        let notes = [
-            (&entry.discarded, "discarded"),
-            (&entry.in_doubt, "may be applied"),
-            (&entry.unapplied, "not applied"),
-        ];
-        let note = notes.iter().find(|(items, _)| items.contains(item));
+        let note = match (entry.discarded.contains(item), entry.in_doubt.contains(item)) {
+            (true, true) => Some("discarded, may be applied"),
+            (true, false) => Some("discarded"),
+            (false, true) => Some("may be applied"),
+            (false, false) => entry.unapplied.contains(item).then_some("not applied"),
+        };
         let cells = [
             Some(time),
             kind.as_str(),
@@ -94,7 +94,7 @@ fn rows(entry: &StatementEntry, time: &str) -> Vec<Vec<String>> {
             balance.map(String::as_str),
             entry.source_key.as_deref(),
             entry.reason.as_deref(),
-            note.map(|(_, note)| *note),
+            note,
         ];
         Vec::from(cells.map(|cell| cell.unwrap_or_default().to_owned()))
     }))

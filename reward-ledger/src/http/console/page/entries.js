@@ -39,10 +39,10 @@ const details = (entry) =>
  * What became of an item that is not known to have reached the balance.
  * @type {(entry: Entry, item: string) => string | false}
  */
-const fate = ({ discarded, in_doubt, unapplied }, item) =>
-    (discarded.includes(item) && "discarded") ||
-    (in_doubt.includes(item) && "may be applied") ||
-    (unapplied.includes(item) && "not applied");
+const fate = ({ discarded, in_doubt, unapplied }, item) => {
+    if (discarded.includes(item)) return in_doubt.includes(item) ? "discarded, may be applied" : "discarded";
+    return (in_doubt.includes(item) && "may be applied") || (unapplied.includes(item) && "not applied");
+};
 
 /** @type {(entry: Entry, item: string, amount: string) => Element} */
 const change = (entry, item, amount) => {

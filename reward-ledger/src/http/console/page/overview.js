@@ -5,7 +5,7 @@ import { barChart } from "./charts.js";
 import { deadLetters } from "./dead-letters.js";
 import { field, filterForm, itemName, make, note, signed, time } from "./elements.js";
 import { loading, section } from "./loading.js";
-import { paymentProblems } from "./payments.js";
+import { unfinishedPayments } from "./payments.js";
 
 /** @import { Child, Column, ReportRow, View } from "./types.js" */
 
@@ -20,6 +20,7 @@ const COLUMNS = [
     ["spends", "Spends"],
     ["refunds", "Refunds"],
     ["reversals", "Reversals"],
+    ["adopted", "Adopted"],
 ];
 
 /** @type {(unixMs: number) => string} */
@@ -67,7 +68,7 @@ export const overview = (period) => {
     const to = period.get("to") ?? day(Date.now());
     const form = filterForm({}, field("From (UTC)", "from", "date", from), field("To", "to", "date", to));
     const content = [
-        section("Payments that need an operator", loading(paymentProblems)),
+        section("Unfinished payments", loading(unfinishedPayments)),
         section("Dead letters", loading(deadLetters)),
         section(
             "Items by day",

@@ -1,4 +1,4 @@
-// Payment attempts: those of an order, and those that need an operator.
+// Payment attempts: those of an order, and the unfinished ones.
 
 import { get, unless } from "./api.js";
 import { caseCard, command } from "./commands.js";
@@ -44,12 +44,15 @@ const commands = ({ state, attempt, blocked_by }) => {
         ];
     }
     if (blocked_by) {
-        const purpose = `The order has another attempt, ${blocked_by}. Refund what this one has charged, and fail it:`;
+        const purpose =
+            `The order has another attempt, ${blocked_by}. ` +
+            "Refund what this one has charged unless you already have, and fail it:";
         return [resolve(purpose, "failed")];
     }
     const approve = resolve(
         extra_charges
-            ? `Keep the charge ${reference}, refund ${extra_charges.join(", ")}, and approve it:`
+            ? `If you accept the amount of ${reference}, keep that charge, refund ${extra_charges.join(", ")} ` +
+                  "unless you already have, and approve the attempt:"
             : "If the gateway has charged it, and you accept the amount, approve it:",
         "approved",
     );
@@ -107,13 +110,17 @@ const someCards = async (payments) => {
 };
 
 /** @type {() => Promise<Child[]>} */
-export const paymentProblems = async () => {
+export const unfinishedPayments = async () => {
     const { attempts, others, unlisted } = await get("payment-states");
     const omitted = BigInt(unlisted) - BigInt(others.length);
     // A fresh approval is unrecorded for a moment, which is no reason to close it.
-    const showOthers = () => someCards(others.map((it) => ({ ...it, needs_operator: false })));
+    const showOthers = async () => [
+        note("These need no operator yet:"),
+        ...(await someCards(others.map((it) => ({ ...it, needs_operator: false })))),
+    ];
     return [
-        ...(attempts.length > 0 ? await someCards(attempts) : [note("None.")]),
+        note(attempts.length > 0 ? "These need an operator:" : "None needs an operator."),
+        ...(await someCards(attempts)),
         others.length > 0 && more(`Show other unfinished payments (${others.length})`, showOthers),
         omitted > 0n && note(`Newer unfinished payments that are not listed: ${number(omitted)}.`),
     ];

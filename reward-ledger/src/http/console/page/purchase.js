@@ -18,6 +18,7 @@ const status = ({ voided, player_id, entries }) => {
     if (voided) return badge(player_id === null ? "voided before any grant" : "refunded", "bad");
     const grants = entries.filter((entry) => entry.kind === "grant");
     if (grants.some(isOpen)) return badge("delivery not confirmed", "bad");
+    if (grants.some((grant) => grant.in_doubt.length > 0)) return badge("discarded, may be applied", "waits");
     if (grants.some((grant) => grant.discarded.length > 0)) return badge("delivery discarded", "waits");
     if (grants.length < entries.length) return badge("has refunds", "waits");
     return badge("granted", "good");

@@ -77,7 +77,7 @@ export interface Payment {
     };
 }
 
-export type Column = "grants" | "purchases" | "exchanges" | "spends" | "refunds" | "reversals";
+export type Column = "grants" | "purchases" | "exchanges" | "spends" | "refunds" | "reversals" | "adopted";
 export type ReportRow = { day: string; item: string } & Record<Column, string>;
 
 /** The reply of each route below /v1/. */
