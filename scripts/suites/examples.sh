@@ -32,23 +32,26 @@ first_reward() (
     done
 )
 
+# The programs in tests/examples import tests/clients/cluster.py.
+EXAMPLE_TEST=(env "PYTHONPATH=$PWD/tests/clients" python3 -B)
+
 tutorial() {
     need_python "it runs the tutorial" || return 0
     printf '\n>>> docs/start/tutorial.md\n'
-    PATH=$LEASE_TEST_PROGRAMS:$PATH python3 -B tests/clients/tutorial_page.py
+    PATH=$LEASE_TEST_PROGRAMS:$PATH "${EXAMPLE_TEST[@]}" tests/examples/tutorial_page.py
 }
 
 shop() {
     need_python "it sends the shop's requests" || return 0
     printf '\n>>> the shop, with dropped requests and kills\n'
-    bounded python3 -B tests/clients/shop.py "$LEASE_TEST_PROGRAMS/examples/shop"
+    bounded "${EXAMPLE_TEST[@]}" tests/examples/shop.py "$LEASE_TEST_PROGRAMS/examples/shop"
     need_postgres "the shop moves to it" && need curl curl "the page's commands use it" || return 0
     printf '\n>>> the shop, with the same requests on sled and on PostgreSQL\n'
     bounded "$LEASE_TEST_PROGRAMS/with-servers" --shared-postgres \
-        python3 -B tests/clients/shop_requests.py "$LEASE_TEST_PROGRAMS/examples/shop"
+        "${EXAMPLE_TEST[@]}" tests/examples/shop_requests.py "$LEASE_TEST_PROGRAMS/examples/shop"
     printf '\n>>> docs/ledger/sled.md, under traffic\n'
     PATH=$LEASE_TEST_PROGRAMS:$LEASE_TEST_PROGRAMS/examples:$PATH \
-        bounded with-servers --shared-postgres python3 -B tests/clients/sled_page.py
+        bounded with-servers --shared-postgres "${EXAMPLE_TEST[@]}" tests/examples/sled_page.py
 }
 
 # A node's dashboard and the ledger's console in a browser: narrow and wide, light and dark.

@@ -15,7 +15,7 @@ run_lint() {
 # The suite clients lints the clients themselves, and their tests.
 run_tools() {
     need_targets lint
-    scripts/suites/clients --lint
+    scripts/suites/libraries --lint
     need_node "it runs ESLint" && need_python "it runs mypy" || return 0
     benches/whole-job/build --lint
     tests/clients/lint
@@ -52,7 +52,7 @@ run_doctests() {
 
 # The part of the suite clients that the default run includes.
 main_job() {
-    scripts/suites/fence-clients --only main node java
+    scripts/suites/clients --only main node java
     with_packed_client tests/node-ledger/launch --main
 }
 
@@ -66,14 +66,14 @@ run_clients() {
 }
 
 java_beside_node() {
-    start_job java scripts/suites/fence-clients --only library java
-    scripts/suites/fence-clients --only library node
+    start_job java scripts/suites/clients --only library java
+    scripts/suites/clients --only library node
     with_packed_client tests/node-ledger/launch --pg
     finish_job java
 }
 
 run_drivers() {
-    scripts/suites/fence-clients --only tests node java
+    scripts/suites/clients --only tests node java
     with_packed_client tests/node-ledger/launch
     with_packed_client examples/workers/run
 }
@@ -87,7 +87,7 @@ with_packed_client() {
 }
 
 run_scenarios() {
-    scripts/suites/fence-clients --only scenarios
+    scripts/suites/clients --only scenarios
 }
 
 run_ledger() {
@@ -105,7 +105,7 @@ run_mysql() {
 }
 
 run_libraries() {
-    scripts/suites/clients
+    scripts/suites/libraries
     if need_java "the migration example needs it"; then
         clients/java/test --from-redis
     fi

@@ -1,7 +1,7 @@
 """Runs the project's own clients through the same faults, all at once on three nodes.
 
 Each client is given as NAME=COMMAND, where COMMAND starts a driver as described in driver.py.
-scripts/suites/fence-clients builds the drivers and calls this program.
+scripts/suites/clients builds the drivers and calls this program.
 """
 
 import argparse

@@ -56,7 +56,7 @@
   </dependencies>
 
   <profiles>
-    <!-- Collects the class path of ScenarioDriver, for scripts/suites/fence-clients. -->
+    <!-- Collects the class path of ScenarioDriver, for scripts/suites/clients. -->
     <profile>
       <id>scenarios</id>
       <build>

@@ -1,7 +1,7 @@
 //! Redis clients and lock libraries for Rust. Each acquires, contends for, extends, loses and releases locks. It does
 //! so on a single node, and through a follower of three nodes whose leader is killed while locks are held.
 //!
-//! `scripts/suites/clients` tests the libraries of other languages.
+//! `scripts/suites/libraries` tests the libraries of other languages.
 
 mod fred;
 mod redis_rs;

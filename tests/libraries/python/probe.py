@@ -1,4 +1,4 @@
-"""The failover probe for redis-py; see ../failover.py."""
+"""The failover probe for redis-py; see tests/clients/failover.py."""
 
 import os
 import time

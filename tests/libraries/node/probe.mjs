@@ -1,4 +1,4 @@
-// The failover probe for ioredis, ioredis6 or node-redis, as the argument says; see ../failover.py.
+// The failover probe for ioredis, ioredis6 or node-redis, as the argument says; see tests/clients/failover.py.
 
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";

@@ -1,6 +1,6 @@
 //! L18: the database must not hang under reads and writes from many threads.
 //!
-//! The default run is short. The full run is `LEDGER_SOAK_SECONDS=1800 cargo test -p tests --test scenarios -- l18`.
+//! The default run is short. The full run is `LEDGER_SOAK_SECONDS=1800 cargo test -p tests --test rewards -- l18`.
 
 use std::time::Duration;
 

@@ -66,7 +66,7 @@ final class Checks {
 
     /** The client address of each node in LEASE_NODES. */
     static List<String> nodes() {
-        String nodes = Objects.requireNonNull(System.getenv("LEASE_NODES"), "LEASE_NODES is not set; use scripts/suites/clients");
+        String nodes = Objects.requireNonNull(System.getenv("LEASE_NODES"), "LEASE_NODES is not set; use scripts/suites/libraries");
         return nodes.strip().lines().map(line -> line.split(" ")[0]).toList();
     }
 

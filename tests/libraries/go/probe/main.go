@@ -1,4 +1,4 @@
-// The failover probe for go-redis; see ../../failover.py.
+// The failover probe for go-redis; see tests/clients/failover.py.
 package main
 
 import (

@@ -1,4 +1,4 @@
-"""Installs, lints and tests the clients of the given languages. scripts/suites/clients calls it."""
+"""Installs, lints and tests the clients of the given languages. scripts/suites/libraries calls it."""
 
 import os
 import re
@@ -96,13 +96,14 @@ def prepare_go():
 
 def lint_python_and_node():
     tools = Path(call(ROOT / "scripts/suites/targets").splitlines()[-1])
-    call(tools / "python/bin/ruff", "check", "--no-cache", ".")
-    call(tools / "python/bin/ruff", "format", "--no-cache", "--check", ".")
+    options = ["--no-cache", "--config", "ruff.toml", ".", "../examples", HERE]
+    call(tools / "python/bin/ruff", "check", *options, cwd=ROOT / "tests/clients")
+    call(tools / "python/bin/ruff", "format", "--check", *options, cwd=ROOT / "tests/clients")
     eslint = ["env", f"NODE_PATH={tools}/node/node_modules", tools / "node/node_modules/.bin/eslint"]
     console = "reward-ledger/src/http/console/page"
     call(tools / "node/node_modules/.bin/tsc", "--project", console, cwd=ROOT)
     dashboard = "lease-store/src/server/admin/dashboard/page"
-    sources = ["tests/clients/node", "examples/workers", dashboard, console]
+    sources = ["tests/libraries/node", "examples/workers", dashboard, console]
     call(*eslint, "--max-warnings=0", "--config", HERE / "node/eslint.config.cjs", *sources, cwd=ROOT)
 
 
