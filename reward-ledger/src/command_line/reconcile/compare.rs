@@ -77,7 +77,7 @@ pub(super) fn compare<'a>(
             row: None,
             purchase: Some(purchase),
             entry: Some(entry),
-            detail: entry.reason.clone().unwrap_or_default(),
+            detail: with_delivery(entry, entry.reason.as_deref().unwrap_or_default()),
         };
         // A later grant under a shared key is no sale. A numbered key replaces the key before it, after a refund.
         let is_explained = match number.checked_sub(1).and_then(|before| chain.get(before)) {
@@ -203,8 +203,18 @@ fn missing_return<'a>(
         row: Some(*row),
         purchase: Some(last),
         entry: Some(refund),
-        detail: "the seller has undone the refund".to_owned(),
+        detail: with_delivery(refund, "the seller has undone the refund"),
     })
+}
+
+/// A refund that is owed or was forgiven has taken nothing, so a new grant would pay twice.
+fn with_delivery(entry: &StatementEntry, detail: &str) -> String {
+    let note = match (entry.unapplied.is_empty(), entry.in_doubt.is_empty()) {
+        (false, _) => "recorded, but not applied",
+        (true, false) => "may not be applied",
+        (true, true) => "",
+    };
+    Vec::from_iter([note, detail].into_iter().filter(|it| !it.is_empty())).join("; ")
 }
 
 fn of_seller<'a>(

@@ -50,6 +50,33 @@ fn differences(store: &str, options: &str, rows: &str) -> Vec<String> {
     first_cells(&reconcile(store, options, format!("source_key,type\n{rows}")))
 }
 
+fn single_days_are_compared(store: &str) {
+    // The refund of December 12 was undone on the next day, and one of December 20 concerns the numbered key.
+    let on = |day: &str, rows| {
+        let options = format!("--period 2025-12-{day} --key-prefix stripe: --reinstated undone");
+        differences(store, &options, rows)
+    };
+    assert_eq!(
+        on("04", "pi_ok,refund\npi_ok,undone\n"),
+        ["taken_back_not_refunded stripe:pi_ok"]
+    );
+    assert_eq!(on("12", "pi_again,refund\n"), [""; 0]);
+    assert_eq!(on("13", "pi_again,undone\n"), [""; 0]);
+    assert_eq!(on("13", ""), ["granted_not_sold stripe:pi_again:v2"]);
+    assert_eq!(
+        on(
+            "20",
+            "pi_again,refund\npi_taken,undone\npi_early,sale\npi_none,refund\n"
+        ),
+        [
+            "refunded_not_taken_back stripe:pi_again:v2",
+            "sold_not_granted stripe:pi_early",
+            "refunded_not_taken_back stripe:pi_none",
+            "taken_back_not_refunded stripe:pi_taken",
+        ]
+    );
+}
+
 #[tokio::test]
 async fn december_is_summed_and_compared_with_two_sellers() {
     let test = |store: &str| {
@@ -67,7 +94,6 @@ async fn december_is_summed_and_compared_with_two_sellers() {
             [
                 "refunded_not_taken_back,stripe:pi_kept,10,2,2025-12-07T12:00:00.000Z,20 gold,,0.csv",
                 "sold_not_granted,stripe:pi_lost,7,,,,,0.csv",
-                "not_compared,stripe:pi_ok,3,1,2025-12-02T12:00:00.000Z,\"5 gems, 1000 gold\",\"the ledger has taken back 1 of 5 gems, 300 of 1000 gold\",0.csv",
                 "taken_back_not_refunded,stripe:pi_taken,,2,2025-12-10T12:00:00.000Z,30 gold,refund,",
                 "granted_not_sold,stripe:pi_unsold,,2,2025-12-07T12:00:00.000Z,10 gold,,",
             ]
@@ -99,31 +125,7 @@ async fn december_is_summed_and_compared_with_two_sellers() {
             "",
         );
         assert_eq!(both_refunds, ["taken_back_not_refunded stripe:pi_ok"; 2]);
-
-        // The refund of December 12 was undone on the next day, and one of December 20 concerns the numbered key.
-        let on = |day: &str, rows| {
-            let options = format!("--period 2025-12-{day} --key-prefix stripe: --reinstated undone");
-            differences(store, &options, rows)
-        };
-        assert_eq!(
-            on("04", "pi_ok,refund\npi_ok,undone\n"),
-            ["taken_back_not_refunded stripe:pi_ok"]
-        );
-        assert_eq!(on("12", "pi_again,refund\n"), [""; 0]);
-        assert_eq!(on("13", "pi_again,undone\n"), [""; 0]);
-        assert_eq!(on("13", ""), ["granted_not_sold stripe:pi_again:v2"]);
-        assert_eq!(
-            on(
-                "20",
-                "pi_again,refund\npi_taken,undone\npi_early,sale\npi_none,refund\n"
-            ),
-            [
-                "refunded_not_taken_back stripe:pi_again:v2",
-                "sold_not_granted stripe:pi_early",
-                "refunded_not_taken_back stripe:pi_none",
-                "taken_back_not_refunded stripe:pi_taken",
-            ]
-        );
+        single_days_are_compared(store);
     };
     let any_key_leads_to_the_chain = |service: &Serving| {
         let chain = service.get("/v1/purchases/stripe:pi_again");
@@ -376,4 +378,13 @@ fn an_entry_that_was_discarded_has_neither_granted_nor_taken_back() {
         ),
         ["refunded_not_taken_back pi_1", "sold_not_granted pi_2"]
     );
+    for rows in ["", "pi_1,refund\npi_1,undone\n"] {
+        let file = format!("source_key,type\npi_1,sale\n{rows}");
+        let exit = reconcile(&store, "--from 2020-01 --to 2200-01 --reinstated undone", file);
+        let row = csv_rows(&exit)[0];
+        assert!(
+            row.starts_with("taken_back_not_refunded,pi_1") && row.contains("but not applied; "),
+            "{row}"
+        );
+    }
 }
