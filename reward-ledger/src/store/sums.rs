@@ -71,7 +71,7 @@ pub struct Sums {
     /// The first millisecond of each span, in order.
     starts: Vec<UnixMillis>,
     /// The report's period, in which purchases are counted. One span may precede it.
-    counted: Period,
+    pub(super) counted: Period,
     /// The store adds only the entries whose source key starts with this.
     pub(super) key_start: Option<String>,
     spans: Vec<HashMap<String, Changes>>,

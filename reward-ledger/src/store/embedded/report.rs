@@ -73,7 +73,7 @@ impl Reading {
             amount: sign * i128::from(claim.amount),
             refunded_key: is_refund.then_some(key),
         });
-        if reversed_at.is_some() || claim.is_adopted {
+        if reversed_at.is_some() || claim.is_adopted || !self.sums.counted.contains(claim.recorded_at) {
             return;
         }
         match claim.is_first_grant {

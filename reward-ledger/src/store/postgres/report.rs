@@ -21,7 +21,13 @@ pub(super) async fn sum(reads: Arc<Pool>, mut sums: Sums) -> Result<Sums, StoreE
     let (link, period) = (&session.link, sums.period());
     let starts = Vec::from_iter(sums.starts().iter().copied().map(millis));
     let key_start = sums.key_start.clone();
-    let params: Params<'_> = &[&millis(period.from), &millis(period.to), &starts, &key_start];
+    let params: Params<'_> = &[
+        &millis(period.from),
+        &millis(period.to),
+        &starts,
+        &key_start,
+        &millis(sums.counted.from),
+    ];
     let summed = session.watch(async {
         link.run("read the ledger", PLANNING).await?;
         for row in link

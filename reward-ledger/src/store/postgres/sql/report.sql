@@ -1,27 +1,26 @@
 -- The sums of the claims that were recorded from $1 to $2, and the negative sums of those that were reversed then. They are
--- grouped by item, by ClaimKind, and by the span of time, whose starts are $3. Refunds are also grouped by their source key.
--- Unless $4 is null, only source keys that start with it count.
+-- grouped by item, by ClaimKind, and by the span of time, whose starts are $3. Refunds from $5 on are also grouped by their
+-- source key. Unless $4 is null, only source keys that start with it count.
 --
 -- The receipt's bytes are read as in types/receipt_bytes.rs, because reward_receipt_extras is too slow for every row.
-SELECT ($3::bigint[])[span], replace(item, E'cost\t', ''), kind, is_adopted, (sign * amount)::text, refunded_key,
+SELECT ($3::bigint[])[span], replace(item, E'cost\t', ''),
+    CASE kind WHEN 'spend' THEN CASE WHEN starts_with(item, E'cost\t') THEN 'cost' ELSE 'exchange' END
+        WHEN 'partial_refund' THEN 'partial refund' ELSE kind END,
+    is_adopted, (sign * amount)::text, refunded_key,
     CASE WHEN sign = 1 AND NOT is_adopted THEN first_grants END
 FROM (
     SELECT width_bucket(at_ms, $3) AS span, item, sign, kind, sum(amount) AS amount,
         position(decode('04000e', 'hex') || 'ledger.adopted' || decode('0004', 'hex') || 'true' IN receipt) > 0 AS is_adopted,
         count(redeemed_source) AS first_grants,
-        CASE WHEN (kind, sign) IN (('purchase', -1), ('partial refund', 1)) THEN source_key END AS refunded_key
+        CASE WHEN at_ms >= $5 AND (kind, sign) IN (('purchase', -1), ('partial_refund', 1)) THEN source_key END AS refunded_key
     FROM (
         SELECT at_ms, sign, item, amount, receipt, redeemed_source,
             CASE WHEN get_byte(receipt, 0) = 1 THEN 'grant'
             -- It ends with the player's text id, whose tag and length no text can contain. This only saves time.
             WHEN get_byte(receipt, length(receipt) - octet_length(player_text) - 3) = 1
                 AND get_byte(receipt, length(receipt) - octet_length(player_text) - 2) = 0 THEN 'grant'
-            ELSE CASE reward_receipt_kind(receipt)
-                WHEN 'spend' THEN CASE WHEN starts_with(item, E'cost\t') THEN 'cost' ELSE 'exchange' END
-                WHEN 'partial_refund' THEN 'partial refund'
-                ELSE CASE WHEN redeemed_source IS NOT NULL OR substr(receipt, key_at, 1) = decode('02', 'hex')
-                    THEN 'purchase' ELSE 'grant' END
-                END
+            ELSE coalesce(nullif(reward_receipt_kind(receipt), 'grant'),
+                CASE WHEN redeemed_source IS NOT NULL OR substr(receipt, key_at, 1) = decode('02', 'hex') THEN 'purchase' ELSE 'grant' END)
             END AS kind,
             CASE WHEN $4::text IS NULL AND sign = 1 AND NOT (starts_with(item, E'cost\t') AND reward_receipt_kind(receipt) = 'partial_refund')
                 THEN NULL
