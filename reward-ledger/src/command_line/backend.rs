@@ -12,13 +12,12 @@ use crate::event_id::RewardEventId;
 use crate::json::{self, Fields, Response, merged};
 use crate::ledger::{ClaimFilter, CountedReversals, Ledger, Reversals, VoidSubject};
 use crate::limits::QUERY_ROWS_MAX;
-use crate::reward_error::RewardError;
 use crate::rewards::{Problem, RemoteLedger, RewardBackend, Rewards};
 use crate::store::{
     Amended, ClaimRecord, Cursor, Deliveries, OutboxQuery, PaymentQuery, Payments, Pruned, Records,
 };
 use crate::types::{
-    AttemptId, Bundle, ClaimId, Delivery, FenceState, Item, OrderId, PartialRefund, PaymentAttempt, PlayerId,
+    AttemptId, Bundle, ClaimId, Delivery, FenceState, OrderId, PartialRefund, PaymentAttempt, PlayerId,
     PlayerIdType, Reason, Settings,
 };
 
@@ -221,9 +220,16 @@ impl Backend {
 
     /// The purchases under a source key and its numbered keys, in order.
     pub(super) async fn purchases(&self, key: &str) -> Result<Vec<json::Purchase>, Failure> {
-        let remote = remote!(self, ledger => json::all(&ledger.purchase_chain(key).await?));
-        let chain = get(remote, "purchases/-", &json!({ "source_key": key })).await??;
-        Ok(serde_json::from_value::<json::PurchaseChain>(chain.into_value())?.purchases)
+        let chains = self.purchase_chains(&[key.to_owned()]).await?;
+        Ok(chains.into_iter().flat_map(|it| it.purchases).collect())
+    }
+
+    /// The same for at most [`BATCH_CLAIMS_MAX`](crate::limits::BATCH_CLAIMS_MAX) keys.
+    pub(super) async fn purchase_chains(&self, keys: &[String]) -> Result<Vec<json::PurchaseChain>, Failure> {
+        let remote =
+            remote!(self, ledger => json::PurchaseChains::from(ledger.purchase_chains(keys).await?).chains);
+        let chains = post(remote, "purchases", &json!({ "source_keys": keys })).await??;
+        Ok(serde_json::from_value::<json::PurchaseChains>(chains.into_value())?.chains)
     }
 
     /// Why an event that has no claim was voided, if it was.
@@ -232,24 +238,9 @@ impl Backend {
         player: PlayerId,
         event: &RewardEventId,
     ) -> Result<Option<String>, Failure> {
-        let record = match self {
-            Self::Local(ledger) => {
-                Rewards::unfenced(ledger.clone())
-                    .get(player, event.as_str())
-                    .await
-            }
-            Self::Remote(remote) => {
-                Rewards::unfenced(remote.clone())
-                    .get(player, event.as_str())
-                    .await
-            }
-        };
-        match record {
-            Err(RewardError::Invalid { .. }) => Ok(None),
-            record => Ok(record?
-                .filter(|it| it.claim_id.is_none())
-                .and_then(|it| it.reason)),
-        }
+        let remote = remote!(self, ledger => ledger.void_reason(player, event).await?);
+        let missing = get(remote, "claims/-/-", &claim_ids(player, event)).await?.err();
+        Ok(missing.and_then(|problem| Some(problem.body.get("void_reason")?.as_str()?.to_owned())))
     }
 
     /// A [`json::VoidResult`], or why the void was refused.
@@ -286,21 +277,6 @@ impl Backend {
         match self {
             Self::Local(ledger) => refund_part(ledger, refund).await,
             Self::Remote(remote) => refund_part(remote, refund).await,
-        }
-    }
-
-    pub(super) async fn balance(&self, player: PlayerId, item: &Item) -> Result<i64, RewardError> {
-        match self {
-            Self::Local(ledger) => {
-                Rewards::unfenced(ledger.clone())
-                    .balance(player, item.as_str())
-                    .await
-            }
-            Self::Remote(remote) => {
-                Rewards::unfenced(remote.clone())
-                    .balance(player, item.as_str())
-                    .await
-            }
         }
     }
 

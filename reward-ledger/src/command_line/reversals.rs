@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
-use futures_util::{StreamExt as _, stream};
 use serde_json::Value;
 
 use super::backend::Backend;
@@ -17,9 +16,6 @@ use crate::ledger::{ClaimFilter, CountedReversals, Selected, VoidSubject};
 use crate::reward_error::RewardError;
 use crate::rewards::Problem;
 use crate::types::{ClaimId, Item, PartialRefund, PlayerId, Reason, Receipt, Reversal};
-
-/// Balances that are read at once.
-const BALANCE_READS: usize = 8;
 
 pub(super) const OWED: &str = "still owed";
 pub(super) const OWED_REMEDY: &str =
@@ -119,7 +115,7 @@ struct Listing {
     /// The items of bundles that the players keep.
     left: BTreeSet<ClaimId>,
     /// The balances that the claims concern, each with what a dry run has yet to take from it.
-    balances: BTreeMap<(PlayerId, Item), i128>,
+    balances: BTreeMap<(PlayerId, Item), (Option<i64>, i128)>,
 }
 
 impl Listing {
@@ -138,7 +134,9 @@ impl Listing {
             }
             self.count(outcome, receipt.item(), claim.rest());
             let key = (receipt.player().canonical(), receipt.item().clone());
-            *self.balances.entry(key).or_default() += if claim.reversal.is_none() { claim.rest() } else { 0 };
+            let (balance, due) = self.balances.entry(key).or_default();
+            *balance = claim.balance;
+            *due += if claim.reversal.is_none() { claim.rest() } else { 0 };
             for item in left {
                 let rest = rest_of(ledger, item).await?;
                 words += &format!("\nleft in bundle: {}", with_rest(item, rest));
@@ -165,13 +163,8 @@ impl Listing {
         } else {
             "in debt"
         };
-        let reads = stream::iter(&self.balances).map(|((player, item), due)| async move {
-            let balance = ledger.balance(*player, item).await;
-            balance.map(|balance| (player, item, i128::from(balance) - due))
-        });
-        let mut reads = std::pin::pin!(reads.buffered(BALANCE_READS));
-        while let Some(read) = reads.next().await {
-            let (player, item, balance) = read?;
+        for ((player, item), (balance, due)) in &self.balances {
+            let balance = i128::from(balance.ok_or("the ledger could not read the balances")?) - due;
             if balance < 0 {
                 say_progress(&format!("{label}: player {player} with {balance} {item}"));
             }

@@ -324,13 +324,20 @@ impl ClaimPath {
 /// Get a claim with its delivery and reversal
 #[utoipa::path(
     get, path = "/v1/claims/{player_id}/{reward_event_id}", operation_id = "getClaim", params(ClaimPath),
-    responses((status = 200, description = "The claim", body = json::ClaimRecord), (status = 404)),
+    responses(
+        (status = 200, description = "The claim", body = json::ClaimRecord),
+        (status = 404, description = "There is no claim; void_reason is set if the event was voided before any grant"),
+    ),
 )]
 pub(super) async fn record(state: State, Path(path): Path) -> Reply {
     let (player, event) = ClaimPath::ids(path)?;
-    let record = state.ledger.record(player, &event);
-    let record = record.await?.ok_or_else(|| Problem::not_found("claim"))?;
-    ok(json::ClaimRecord::from(&record))
+    if let Some(record) = state.ledger.record(player, &event).await? {
+        return ok(json::ClaimRecord::from(&record));
+    }
+    Err(match state.ledger.void_reason(player, &event).await? {
+        Some(reason) => Problem::not_found("claim").with(serde_json::json!({ "void_reason": reason })),
+        None => Problem::not_found("claim"),
+    })
 }
 
 #[derive(Deserialize, ToSchema)]

@@ -52,7 +52,7 @@ async fn every_file_that_the_page_names_is_served_without_a_token() {
 }
 
 #[tokio::test]
-async fn without_tokens_a_page_can_post_only_the_consoles_query() {
+async fn without_tokens_a_page_can_post_only_queries() {
     for access in [Access::LoopbackOnly, Access::Everybody] {
         let service = open(access).await;
         let (_, api) = service.get("/openapi.json").await;
@@ -64,7 +64,7 @@ async fn without_tokens_a_page_can_post_only_the_consoles_query() {
                 admitted.push(path.as_str());
             }
         }
-        assert_eq!(admitted, ["/v1/statements"]);
+        assert_eq!(admitted, ["/v1/purchases", "/v1/statements"]);
     }
 }
 

@@ -332,6 +332,7 @@ static API: LazyLock<Api> = LazyLock::new(|| {
         .routes(routes!(rewards::history))
         .routes(routes!(statements::statement))
         .routes(routes!(statements::purchase_chain))
+        .routes(routes!(statements::purchase_chains))
         .routes(routes!(claims::record))
         .routes(routes!(reversals::covered))
         .routes(routes!(wallet::check))

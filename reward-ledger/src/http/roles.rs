@@ -23,6 +23,7 @@ const SUPPORT_ROUTES: &[(&str, &str)] = &[
     ("GET", "/v1/payment-states"),
     ("GET", "/v1/players/{player_id}/balances"),
     ("GET", "/v1/players/{player_id}/totals"),
+    ("POST", "/v1/purchases"),
     ("GET", "/v1/purchases/{source_key}"),
     ("GET", "/v1/report"),
     ("GET", "/v1/report/purchases"),

@@ -1,8 +1,13 @@
 //! A player's statement, and a purchase with its refunds.
 
+use serde::Deserialize;
+use utoipa::ToSchema;
+
 use super::request::{Json, Path, ok};
 use super::{Reply, State};
-use crate::json;
+use crate::json::{self, BadField};
+use crate::limits::BATCH_CLAIMS_MAX;
+use crate::store::only;
 
 /// Get a page of a player's operations, newest first, with the balances that each left
 ///
@@ -22,7 +27,29 @@ pub(super) async fn statement(state: State, Json(body): Json) -> Reply {
 )]
 pub(super) async fn purchase_chain(state: State, Path(mut path): Path) -> Reply {
     let json::SourceKey(key) = path.get("source_key")?;
-    ok(json::PurchaseChain::from(
-        state.ledger.purchase_chain(&key).await?,
+    let chain = only(state.ledger.purchase_chains(&[key]).await?)?;
+    ok(json::PurchaseChain::from(chain))
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct PurchasesRequest {
+    #[schema(max_items = 256)]
+    source_keys: Vec<json::SourceKey>,
+}
+
+/// Get several purchases by their source keys. It changes nothing
+#[utoipa::path(post, path = "/v1/purchases", operation_id = "getPurchases", request_body = PurchasesRequest, responses(
+    (status = 200, description = "One chain per key", body = json::PurchaseChains),
+))]
+pub(super) async fn purchase_chains(state: State, Json(body): Json) -> Reply {
+    let PurchasesRequest { source_keys } = body.read()?;
+    if source_keys.len() > BATCH_CLAIMS_MAX {
+        let problem = format!("must have at most {BATCH_CLAIMS_MAX} keys");
+        return Err(BadField::new("source_keys", problem).into());
+    }
+    let keys = Vec::from_iter(source_keys.into_iter().map(|key| key.0));
+    ok(json::PurchaseChains::from(
+        state.ledger.purchase_chains(&keys).await?,
     ))
 }

@@ -202,6 +202,9 @@ impl Response for Selected {
             refunded: fields
                 .get::<Option<Count>>("refunded")?
                 .map_or(0, |it| it.0.into()),
+            balance: fields
+                .get::<Option<super::SignedAmount>>("balance")?
+                .map(|it| it.0),
             left_in_bundle: match fields.has("left_in_bundle") {
                 true => fields.objects("left_in_bundle")?,
                 false => Vec::new(),

@@ -40,6 +40,6 @@ pub(crate) use scalars::*;
 pub(crate) use shapes::*;
 #[cfg(feature = "server")]
 pub(crate) use statement::{Purchase, StatementEntry};
-pub(crate) use statement::{PurchaseChain, Statement, StatementRequest};
+pub(crate) use statement::{PurchaseChain, PurchaseChains, Statement, StatementRequest};
 pub(crate) use support::*;
 pub(crate) use unique::Raw;

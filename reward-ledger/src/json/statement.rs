@@ -113,6 +113,12 @@ objects! {
     }
 
     #[derive(Deserialize)]
+    struct PurchaseChains from chains: Vec<Vec<ledger::Purchase>> {
+        /// In the order of the keys
+        chains: Vec<PurchaseChain> = chains.into_iter().map(Into::into).collect(),
+    }
+
+    #[derive(Deserialize)]
     struct PurchaseChain from chain: Vec<ledger::Purchase> {
         /// The first purchase, and then those with :v2, :v3 and so on appended, as far as they were granted or voided
         purchases: Vec<Purchase> = all(&chain),

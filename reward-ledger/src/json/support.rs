@@ -153,6 +153,8 @@ objects! {
         reversal: Option<Reversal> = claim.reversal.as_ref().map(Into::into),
         /// What partial refunds had taken before, so that the reversal takes only the rest; omitted if zero
         refunded?: String = unless_zero(claim.refunded),
+        /// The player's balance of the item after this page; omitted unless the ledger keeps the balances
+        balance?: String = claim.balance.map(|balance| balance.to_string()),
         /// What has not been taken back; omitted if nothing is owed
         owed?: Vec<Owed> = Owed::among(&claim.reversal),
         /// The other items of the claim's bundle that the player keeps; omitted if there are none

@@ -10,6 +10,7 @@ mod payments;
 mod payouts;
 #[cfg(feature = "service")]
 mod purchase_chain;
+mod purchase_claims;
 mod receipts;
 #[cfg(feature = "service")]
 mod report;

@@ -129,7 +129,7 @@ impl Ledger {
         use crate::core::reversal::{Gate, gate};
 
         let receipt = &row.receipt;
-        let has_parts = receipt.is_partial_refund() || !self.parts(receipt).await?.is_empty();
+        let has_parts = receipt.is_partial_refund() || !self.parts(vec![receipt]).await?.is_empty();
         if has_parts {
             let settings = self.settings().await?;
             if settings.uses_outbox() || !(settings.keeps_balances() || self.store().can_call_wallet()) {

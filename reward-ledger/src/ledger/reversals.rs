@@ -1,6 +1,6 @@
 //! Reversals of the claims that match a filter.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use super::{ClaimFilter, Ledger};
@@ -8,7 +8,7 @@ use crate::core::{ReversalOutcome, refund};
 use crate::error::StoreError;
 use crate::limits::QUERY_ROWS_MAX;
 use crate::store::{ClaimRecord, Cursor, Records, ReversalRequest};
-use crate::types::{InvalidField, Reason, Receipt, Reversal, UnixMillis};
+use crate::types::{InvalidField, PartialRefund, Reason, Receipt, Reversal, UnixMillis};
 
 /// The years 2001 to 2286 in Unix milliseconds. A time in another unit, or a date written as digits, is outside.
 const PLAUSIBLE_MILLIS: Range<u64> = 1_000_000_000_000..10_000_000_000_000;
@@ -46,6 +46,8 @@ pub(crate) struct Selected {
     pub(crate) reversal: Option<Reversal>,
     /// What partial refunds had taken of it before.
     pub(crate) refunded: i128,
+    /// The player's balance of its item after its page, if the ledger keeps the balances and could read them.
+    pub(crate) balance: Option<i64>,
     /// Whether it was already reversed before this call.
     pub(crate) was_reversed: bool,
     /// The other items of its bundle that the player keeps, because they are not reversed and do not match the filter.
@@ -76,6 +78,7 @@ impl From<ClaimRecord> for Selected {
             was_reversed: record.reversal.is_some(),
             reversal: record.reversal,
             refunded: 0,
+            balance: None,
             left_in_bundle: Vec::new(),
         }
     }
@@ -202,12 +205,34 @@ impl Ledger {
         for page in claims.chunks_mut(QUERY_ROWS_MAX) {
             self.reverse_page(&is_left, reason, page).await?;
             // No part can be added after the reversal.
-            for claim in page {
-                let parts = self.parts(&claim.receipt).await?;
-                claim.refunded = refund::taken(&Vec::from_iter(parts.into_iter().map(|part| part.receipt)));
+            let mut parts = BTreeMap::<_, Vec<_>>::new();
+            for part in self.parts(page.iter().map(|it| &it.receipt).collect()).await? {
+                let receipt = part.record.receipt;
+                parts
+                    .entry(PartialRefund::claim_of(receipt.event()))
+                    .or_default()
+                    .push(receipt);
             }
+            for claim in page.iter_mut() {
+                claim.refunded = parts
+                    .get(&Some(claim.receipt.claim_id()))
+                    .map_or(0, |it| refund::taken(it));
+            }
+            self.read_balances(page).await;
         }
         Ok(())
+    }
+
+    /// The reversals are done, so a failure only leaves the balances unknown.
+    async fn read_balances(&self, claims: &mut [Selected]) {
+        let wanted = claims
+            .iter()
+            .map(|it| (it.receipt.player(), it.receipt.item().clone()));
+        let balances = self.store.item_balances(wanted.collect()).await;
+        let balances = balances.inspect_err(|error| tracing::warn!(%error, "could not read the balances"));
+        for (claim, balance) in claims.iter_mut().zip(balances.into_iter().flatten().flatten()) {
+            claim.balance = Some(balance);
+        }
     }
 
     async fn reverse_page(

@@ -9,9 +9,7 @@ use crate::limits::QUERY_ROWS_MAX;
 use crate::store::{ClaimRecord, Cursor, ItemTotal, Query, Records, bundle_events};
 #[cfg(feature = "service")]
 use crate::types::VoidSubject;
-use crate::types::{
-    ClaimId, HistoryPage, Item, PartialRefund, PlayerId, Receipt, UnixMillis, check_source_key,
-};
+use crate::types::{ClaimId, HistoryPage, Item, PlayerId, Receipt, UnixMillis, check_source_key};
 
 /// Pages without a match after which a search returns an empty page, which bounds the time of one call.
 pub(super) const EMPTY_PAGES_MAX: usize = 32;
@@ -189,6 +187,20 @@ impl Ledger {
         }
     }
 
+    /// Why an event was voided before any grant, if it was.
+    #[cfg(feature = "service")]
+    pub(crate) async fn void_reason(
+        &self,
+        player: PlayerId,
+        event: &RewardEventId,
+    ) -> Result<Option<String>, StoreError> {
+        let player = self.resolve(player).await?;
+        let void = self.store.event_void(player, event.of(player)).await?;
+        Ok(void
+            .filter(|it| it.player.is(player))
+            .map(|it| it.reason.to_string()))
+    }
+
     /// The grant that redeemed a source key, unless it is of another player than the given one.
     async fn first_grant(&self, key: &str, player: Option<PlayerId>) -> Result<Option<Receipt>, StoreError> {
         let player = match player {
@@ -202,40 +214,9 @@ impl Ledger {
         Ok(first.filter(|first| player.is_none_or(|player| first.player().is(player))))
     }
 
-    /// The items of a claim's bundle, and their parts. No other claim can have a source key that pays once.
     async fn purchase(&self, first: &Receipt) -> Result<Vec<ClaimRecord>, StoreError> {
-        let mut records = Vec::new();
-        for (event, _) in bundle_events(first)? {
-            let Some(item) = self.spelled(first.player(), event).await? else {
-                continue;
-            };
-            records.extend(self.parts(&item.receipt).await?);
-            records.push(item);
-        }
-        Ok(records)
-    }
-
-    /// What partial refunds have taken of a claim, oldest first.
-    pub(super) async fn parts(&self, claim: &Receipt) -> Result<Vec<ClaimRecord>, StoreError> {
-        let mut parts = Vec::new();
-        while claim.source_once() && !claim.is_spend() {
-            let event = PartialRefund::part_event(claim, parts.len() + 1)?;
-            match self.spelled(claim.player(), event).await? {
-                Some(part) => parts.push(part),
-                None => break,
-            }
-        }
-        Ok(parts)
-    }
-
-    /// The claim with exactly this spelling of an event id.
-    async fn spelled(
-        &self,
-        player: PlayerId,
-        event: RewardEventId,
-    ) -> Result<Option<ClaimRecord>, StoreError> {
-        let record = self.store.record(player, event.clone()).await?;
-        Ok(record.filter(|record| record.receipt.event().as_str() == event.as_str()))
+        let claims = self.purchase_claims(&[first]).await?;
+        Ok(claims.into_iter().map(|it| it.record).collect())
     }
 
     /// Returns a page of a player's entries, newest first.

@@ -7,7 +7,7 @@ use lease_core::Fence;
 
 use crate::ledger::Ledger;
 use crate::reward_error::RewardError;
-use crate::store::PartialRefundRequest;
+use crate::store::{PartialRefundRequest, only};
 use crate::types::{
     Amounts, AttemptId, Authority, Bundle, ClaimId, HistoryPage, InvalidClaim, Item, PartialRefund,
     PartialRefundResult, PlayerId, Reason, RewardRecord, RewardResult, VoidResult, VoidSubject,
@@ -120,7 +120,10 @@ impl Calls for Ledger {
     }
 
     fn balance(&self, player: PlayerId, item: Item) -> Call<'_, i64> {
-        Box::pin(async move { self.store().balance(self.resolve(player).await?, item).await? })
+        Box::pin(async move {
+            let wanted = vec![(self.resolve(player).await?, item)];
+            Ok(only(self.store().item_balances(wanted).await??)?)
+        })
     }
 
     fn balances(&self, player: PlayerId) -> Call<'_, Amounts> {

@@ -1,5 +1,6 @@
 //! What a store reads of a player's entries.
 
+use super::ClaimRecord;
 use crate::types::{Amounts, ClaimId, HistoryEntry, Receipt, Unconfirmed};
 
 /// One row of the ledger: a claim or its reversal.
@@ -11,6 +12,15 @@ pub struct HistoryLine {
     pub claim: Receipt,
     /// `None` once it is known to have reached the balance.
     pub unconfirmed: Option<Unconfirmed>,
+}
+
+/// A claim, with what its lines of a history need.
+#[derive(Debug, PartialEq, Eq)]
+pub struct ClaimLines {
+    /// The claim.
+    pub record: ClaimRecord,
+    /// `None` unless it has a reversal that is not known to have reached the balance.
+    pub reversal_unconfirmed: Option<Unconfirmed>,
 }
 
 /// A place in a player's history.

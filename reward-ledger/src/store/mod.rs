@@ -55,7 +55,7 @@ pub(crate) use self::embedded::sled::tests::corrupt::tamper;
 pub use self::embedded::sled::{SledConfig, SledConfigBuilder, SledStore};
 #[cfg(all(feature = "sled", any(test, feature = "test-util")))]
 pub use self::embedded::testing::SimulatedStore;
-pub(crate) use self::history::{HistoryLine, HistoryPosition};
+pub(crate) use self::history::{ClaimLines, HistoryLine, HistoryPosition};
 pub(crate) use self::inspection::{
     ClaimEntry, Entry, Inspection, LedgerEntry, OutboxEntry, PaymentEntry, TablePages,
 };
@@ -164,9 +164,13 @@ pub trait Store: Sealed + fmt::Debug + Send + Sync + 'static {
     #[doc(hidden)]
     fn rest_of_bundles(&self, receipts: Vec<Receipt>) -> StoreFuture<'_, Vec<Vec<Receipt>>>;
 
-    /// Returns the void of a source key.
+    /// Returns, for each source key, its void and the grant that redeemed it.
     #[doc(hidden)]
-    fn source_void(&self, source_key: String) -> StoreFuture<'_, Option<SourceVoid>>;
+    fn sources(&self, keys: Vec<String>) -> StoreFuture<'_, Vec<(Option<SourceVoid>, Option<Receipt>)>>;
+
+    /// Returns the void that an event got before any grant. It can be that of another player with the same key.
+    #[doc(hidden)]
+    fn event_void(&self, player: PlayerId, event: RewardEventId) -> StoreFuture<'_, Option<Void>>;
 
     /// Returns the grant that redeemed a source key.
     #[doc(hidden)]
@@ -174,6 +178,10 @@ pub trait Store: Sealed + fmt::Debug + Send + Sync + 'static {
 
     /// Returns a claim with its delivery and reversal. The event id may have any spelling.
     fn record(&self, player: PlayerId, event: RewardEventId) -> StoreFuture<'_, Option<ClaimRecord>>;
+
+    /// Returns the claims that have exactly these spellings of their event ids.
+    #[doc(hidden)]
+    fn spelled(&self, events: Vec<(PlayerId, RewardEventId)>) -> StoreFuture<'_, Vec<ClaimLines>>;
 
     /// Returns the next page of matching claims, with at most `rows_max` rows.
     fn find(&self, query: Query, after: Option<Cursor>, rows_max: usize) -> StoreFuture<'_, Records>;
@@ -214,7 +222,7 @@ pub trait Store: Sealed + fmt::Debug + Send + Sync + 'static {
     fn reward(&self, subject: VoidSubject) -> StoreFuture<'_, Decided<Option<RewardRecord>>>;
 
     #[doc(hidden)]
-    fn balance(&self, player: PlayerId, item: Item) -> StoreFuture<'_, Decided<i64>>;
+    fn item_balances(&self, wanted: Vec<(PlayerId, Item)>) -> StoreFuture<'_, Decided<Vec<i64>>>;
 
     #[doc(hidden)]
     fn balances(&self, player: PlayerId) -> StoreFuture<'_, Decided<Amounts>>;

@@ -12,14 +12,15 @@ use serde_json::json;
 
 use self::compare::{Coverage, Difference, Finding, compare, is_adopted};
 use self::seller::{LayoutArgs, Report, SellerRows};
-use super::backend::{Backend, get, remote};
+use super::backend::Backend;
 use super::grid::{Grid, GridArgs, Heading};
 use super::output::{counted, say_progress, say_warning};
 use super::period::PeriodArgs;
 use super::report::key_start;
 use super::{BadArguments, Common, Ended, Failure, Intent, each_page};
-use crate::json::{self, PurchaseChain};
+use crate::json;
 use crate::ledger::{Moment, Purchase};
+use crate::limits::BATCH_CLAIMS_MAX;
 use crate::store::ClaimRecord;
 use crate::types::{Period, Zone};
 
@@ -76,14 +77,18 @@ pub(super) async fn reconcile(args: ReconcileArgs, common: &Common) -> Result<En
     let mut grid = args.grid.start(common, &HEADINGS);
     let (mut differences, mut not_compared) = (0_u64, 0_u64);
     let no_rows = SellerRows::default();
-    for key in keys.iter().copied() {
-        let rows = report.get(key).unwrap_or(&no_rows);
-        let is_only_sold = !rows.sold.is_empty() && rows.refunded.is_empty() && rows.reinstated.is_empty();
-        if is_only_sold && recorded.granted.contains(key) && !recorded.others.contains(key) {
-            continue;
-        }
-        let chain = ledger.purchase_chain(key).await?;
-        for finding in compare(rows, &chain.purchases, coverage) {
+    let rows_of = |key: &str| report.get(key).unwrap_or(&no_rows);
+    let is_only_sold = |key: &str| {
+        let rows = rows_of(key);
+        let has_refund = !(rows.refunded.is_empty() && rows.reinstated.is_empty());
+        !rows.sold.is_empty()
+            && !has_refund
+            && recorded.granted.contains(key)
+            && !recorded.others.contains(key)
+    };
+    let wanted = Vec::from_iter(keys.iter().copied().filter(|key| !is_only_sold(key)).cloned());
+    for (key, chain) in wanted.iter().zip(chains(ledger, &wanted).await?) {
+        for finding in compare(rows_of(key), &chain.purchases, coverage) {
             let key = finding.purchase.map_or(key, |it| &it.source_key.0);
             if coverage.has_at_edge(&finding) {
                 say_warning(&format!(
@@ -121,6 +126,14 @@ pub(super) async fn reconcile(args: ReconcileArgs, common: &Common) -> Result<En
     })
 }
 
+async fn chains(ledger: &Backend, keys: &[String]) -> Result<Vec<json::PurchaseChain>, Failure> {
+    let mut chains = Vec::new();
+    for page in keys.chunks(BATCH_CLAIMS_MAX) {
+        chains.extend(ledger.purchase_chains(page).await?);
+    }
+    Ok(chains)
+}
+
 /// The source keys of a period's entries, without their numbers.
 #[derive(Default)]
 struct Recorded {
@@ -139,29 +152,26 @@ impl Recorded {
             each_page(async |after| {
                 let page = ledger.purchases_in(moment, period, after).await?;
                 for record in &page.records {
-                    recorded.add(ledger, prefix, moment, record).await?;
+                    recorded.add(prefix, moment, record);
                 }
                 Ok(page.next)
             })
             .await?;
         }
+        let is_numbered = |key: &String| Purchase::unnumbered(key) != key;
+        let numbered = Vec::from_iter(recorded.others.extract_if(.., is_numbered));
+        let firsts = chains(ledger, &numbered).await?.into_iter();
+        let firsts = firsts.filter_map(|chain| chain.purchases.into_iter().next());
+        recorded.others.extend(firsts.map(|it| it.source_key.0));
         Ok(recorded)
     }
 
-    async fn add(
-        &mut self,
-        ledger: &Backend,
-        prefix: &str,
-        moment: Moment,
-        record: &ClaimRecord,
-    ) -> Result<(), Failure> {
+    fn add(&mut self, prefix: &str, moment: Moment, record: &ClaimRecord) {
         let Some(key) = record.receipt.source_key().filter(|key| key.starts_with(prefix)) else {
-            return Ok(());
+            return;
         };
-        if Purchase::unnumbered(key) != key {
-            let first = ledger.purchase_chain(key).await?.purchases.into_iter().next();
-            self.others.extend(first.map(|it| it.source_key.0));
-        } else if matches!(moment, Moment::Recorded)
+        if Purchase::unnumbered(key) == key
+            && matches!(moment, Moment::Recorded)
             && !record.receipt.is_partial_refund()
             && record.progress.is_delivered()
         {
@@ -172,7 +182,6 @@ impl Recorded {
         } else {
             self.others.insert(key.to_owned());
         }
-        Ok(())
     }
 
     /// A report of another period, or keys in another form, would list every purchase as a difference.
@@ -214,12 +223,4 @@ fn add(grid: &mut Grid<'_>, key: &str, finding: &Finding<'_>, zone: &Zone) -> st
         file,
     ];
     grid.add(result, [Vec::from(cells.map(Option::unwrap_or_default))])
-}
-
-impl Backend {
-    async fn purchase_chain(&self, key: &str) -> Result<PurchaseChain, Failure> {
-        let remote = remote!(self, ledger => ledger.purchase_chain(key).await?.into());
-        let chain = get(remote, "purchases/-", &json!({ "source_key": key })).await??;
-        Ok(serde_json::from_value(chain.into_value())?)
-    }
 }

@@ -2,15 +2,17 @@
 
 use super::rows::Rows;
 use super::transaction::{
-    claim_of, join_delivery, join_record, listed_outbox_row, listed_payment, read_reversal,
+    claim_of, find_receipt, join_delivery, join_record, listed_outbox_row, listed_payment, read_reversal,
 };
 use crate::error::StorageFailure;
+use crate::event_id::RewardEventId;
 use crate::limits::QUERY_ROWS_MAX;
 use crate::store::outbox_records::SubjectRow;
 use crate::store::schema::{Index, Key, Range, Row, Tables as _};
 use crate::store::totals::Totals;
 use crate::store::{
-    ClaimRecord, Cursor, Deliveries, HistoryLine, OutboxQuery, PaymentQuery, Payments, Query, Records,
+    ClaimLines, ClaimRecord, Cursor, Deliveries, HistoryLine, OutboxQuery, PaymentQuery, Payments, Query,
+    Records,
 };
 use crate::types::{AttemptId, ClaimId, HistoryEntry, PlayerId};
 
@@ -98,6 +100,31 @@ pub(crate) fn history(
         });
     }
     Ok(entries)
+}
+
+pub(crate) fn spelled(
+    rows: &dyn Rows,
+    events: &[(PlayerId, RewardEventId)],
+) -> Result<Vec<ClaimLines>, StorageFailure> {
+    let mut claims = Vec::new();
+    for (player, event) in events {
+        let receipt = find_receipt(rows, *player, event)?;
+        let Some(receipt) = receipt.filter(|it| it.event().as_str() == event.as_str()) else {
+            continue;
+        };
+        let record = join_record(rows, receipt)?;
+        let reversal = record
+            .reversal
+            .as_ref()
+            .map(|it| rows.outbox(it.id))
+            .transpose()?;
+        let reversal_unconfirmed = reversal.flatten().and_then(|row| row.progress().unconfirmed());
+        claims.push(ClaimLines {
+            record,
+            reversal_unconfirmed,
+        });
+    }
+    Ok(claims)
 }
 
 /// The matches among the next `rows_max` payment attempts. Unresolved and unrecorded ones share an index, but

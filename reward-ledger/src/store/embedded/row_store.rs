@@ -13,6 +13,7 @@ use super::read_ahead::read_ahead;
 use super::rows::Rows;
 use super::transaction::{
     Transaction, find_receipt, join_record, read_fence_state, read_payments, read_receipt, read_source_void,
+    read_void,
 };
 use super::{known, pages, queries, report};
 use crate::core::{
@@ -23,11 +24,11 @@ use crate::error::StorageFailure;
 use crate::event_id::RewardEventId;
 use crate::store::totals::Totals;
 use crate::store::{
-    AmendRequest, Amended, Archived, Backlog, BatchRequest, ClaimRecord, Cursor, Decided, Deliveries, Entry,
-    Health, HistoryLine, HistoryPosition, ImportStart, ImportState, Inspection, ItemPage, ItemTotal,
-    LeaseRequest, LeasedRows, OutboxQuery, PartialRefundRequest, PaymentQuery, Payments, PruneRequest,
-    Pruned, Query, Records, ResetRequest, Restored, ReversalRequest, Sealed, SettleRequest, Snapshot,
-    Standing, Store, StoreFuture, Sums, Table, TablePages, split_failure,
+    AmendRequest, Amended, Archived, Backlog, BatchRequest, ClaimLines, ClaimRecord, Cursor, Decided,
+    Deliveries, Entry, Health, HistoryLine, HistoryPosition, ImportStart, ImportState, Inspection, ItemPage,
+    ItemTotal, LeaseRequest, LeasedRows, OutboxQuery, PartialRefundRequest, PaymentQuery, Payments,
+    PruneRequest, Pruned, Query, Records, ResetRequest, Restored, ReversalRequest, Sealed, SettleRequest,
+    Snapshot, Standing, Store, StoreFuture, Sums, Table, TablePages, split_failure,
 };
 use crate::types::{
     Amounts, AttemptId, Claim, ClaimId, FenceState, Item, OrderId, PartialRefundResult, PaymentAttempt,
@@ -159,8 +160,19 @@ impl<S: RowStore> Store for S {
         self.query(move |it| known::items(it.rows(), before.min(it.last_number().next())))
     }
 
-    fn source_void(&self, source_key: String) -> StoreFuture<'_, Option<SourceVoid>> {
-        self.query(move |it| read_source_void(it.rows(), &source_key))
+    fn sources(&self, keys: Vec<String>) -> StoreFuture<'_, Vec<(Option<SourceVoid>, Option<Receipt>)>> {
+        self.query(move |it| {
+            let source = |key: &String| Ok((read_source_void(it.rows(), key)?, it.first_grant(key)?));
+            keys.iter().map(source).collect()
+        })
+    }
+
+    fn spelled(&self, events: Vec<(PlayerId, RewardEventId)>) -> StoreFuture<'_, Vec<ClaimLines>> {
+        self.query(move |it| queries::spelled(it.rows(), &events))
+    }
+
+    fn event_void(&self, player: PlayerId, event: RewardEventId) -> StoreFuture<'_, Option<Void>> {
+        self.query(move |it| read_void(it.rows(), player, &event))
     }
 
     fn first_grant(&self, source_key: String) -> StoreFuture<'_, Option<Receipt>> {
@@ -436,8 +448,13 @@ impl<S: RowStore> Store for S {
         })
     }
 
-    fn balance(&self, player: PlayerId, item: Item) -> StoreFuture<'_, Decided<i64>> {
-        self.query(move |it| it.balance(player, &item))
+    fn item_balances(&self, wanted: Vec<(PlayerId, Item)>) -> StoreFuture<'_, Decided<Vec<i64>>> {
+        self.query(move |it| {
+            wanted
+                .iter()
+                .map(|(player, item)| it.balance(*player, item))
+                .collect()
+        })
     }
 
     fn balances(&self, player: PlayerId) -> StoreFuture<'_, Decided<Amounts>> {

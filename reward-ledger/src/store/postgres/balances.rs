@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::decode::column;
-use super::link::{BEGIN, Link};
+use super::decode::columns;
+use super::link::{BEGIN, Link, Params};
 use super::pool::{Mode, Pool};
 use super::rewards::raised_refusal;
 use super::transaction_error::{TransactionError, is_lock_timeout};
@@ -15,40 +15,30 @@ use crate::store::{Backlog, Decided};
 use crate::types::{Amounts, Item, PlayerId};
 
 /// The service's role may be unable to call the public function.
-const SELECT: &str = "SELECT item, balance::bigint FROM reward_balances($1, $2)";
+const ALL: &str = "SELECT item, balance::bigint FROM reward_balances($1, NULL)";
+const OF_ITEMS: &str = "SELECT coalesce((SELECT balance::bigint FROM reward_balances(player, wanted.item)), 0) \
+     FROM unnest($1::text[], $2::text[]) wanted (player, item)";
 const KEEP: &str = "SELECT FROM ledger_keep_balances()";
 const KEEP_AND_CREDIT: &str = "SELECT FROM ledger_keep_balances(pending => 'credit')";
 const REBUILD: &str = "SELECT reward_begin(true); SELECT reward_rebuild_balances()";
 
-pub(super) async fn one(
+pub(super) async fn of_items(
     link: &Link,
-    (player, item): &(PlayerId, Item),
-) -> Result<Decided<i64>, TransactionError> {
-    let found = select(link, *player, Some(item.as_str())).await?;
-    Ok(found.map(|balances| balances.into_values().next().unwrap_or(0)))
+    wanted: &[(PlayerId, Item)],
+) -> Result<Decided<Vec<i64>>, TransactionError> {
+    let params = columns!(wanted, |it| [it.0.to_string(), it.1.as_str()]);
+    decided(link.select(OF_ITEMS, &params, |row| row.get()).await)
 }
 
 pub(super) async fn all(link: &Link, player: &PlayerId) -> Result<Decided<Amounts>, TransactionError> {
-    select(link, *player, None).await
+    let params: Params<'_> = &[&player.to_string()];
+    let rows = link.select(ALL, params, |row| Ok((row.get()?, row.get()?))).await;
+    decided(rows.map(Amounts::from_iter))
 }
 
-async fn select(
-    link: &Link,
-    player: PlayerId,
-    item: Option<&str>,
-) -> Result<Decided<Amounts>, TransactionError> {
-    let rows = match link
-        .rows("read balances", SELECT, &[&player.to_string(), &item])
-        .await
-    {
-        Ok(rows) => rows,
-        Err(error) => return raised_refusal(&error).map(Err).ok_or(error),
-    };
-    let mut balances = Amounts::new();
-    for row in &rows {
-        balances.insert(column(row, 0)?, column(row, 1)?);
-    }
-    Ok(Ok(balances))
+fn decided<T>(read: Result<T, TransactionError>) -> Result<Decided<T>, TransactionError> {
+    read.map(Ok)
+        .or_else(|error| raised_refusal(&error).map(Err).ok_or(error))
 }
 
 pub(super) async fn keep(store: &PostgresStore, backlog: Backlog) -> Result<(), StoreError> {

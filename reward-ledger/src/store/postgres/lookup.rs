@@ -7,7 +7,7 @@ use super::{balances, settings};
 use crate::core::delivery;
 use crate::event_id::RewardEventId;
 use crate::store::schema::{Index, Key};
-use crate::store::{ClaimRecord, Cursor, HistoryLine, HistoryPosition, Query, Records, corrupt};
+use crate::store::{ClaimLines, ClaimRecord, Cursor, HistoryLine, HistoryPosition, Query, Records, corrupt};
 use crate::types::{
     ClaimId, Delivery, DeliveryProgress, DeliveryState, Doubt, HistoryEntry, Note, PlayerId, PublisherId,
     Reason, Receipt, Reversal,
@@ -207,6 +207,26 @@ pub(super) async fn record(
         .filter(|found| found.is_of(wanted.0))
         .map(Found::record)
         .transpose()?)
+}
+
+pub(super) async fn spelled(
+    link: &Link,
+    events: &[(PlayerId, RewardEventId)],
+) -> Result<Vec<ClaimLines>, TransactionError> {
+    let mut claims = Vec::new();
+    for (found, (player, event)) in Found::by_event(link, events).await?.into_iter().zip(events) {
+        let spelling = found.receipt.as_ref().map(|it| it.event().as_str());
+        if found.is_of(*player) && spelling == Some(event.as_str()) {
+            claims.push(ClaimLines {
+                reversal_unconfirmed: found
+                    .reversal_progress
+                    .as_ref()
+                    .and_then(DeliveryProgress::unconfirmed),
+                record: found.record()?,
+            });
+        }
+    }
+    Ok(claims)
 }
 
 /// A player's entries commit in the order of their ids, so no later one can be below the newest of this snapshot.

@@ -24,11 +24,11 @@ use crate::error::StoreError;
 use crate::event_id::RewardEventId;
 use crate::mutex::lock;
 use crate::store::{
-    AmendRequest, Amended, Archived, Backlog, BatchRequest, ClaimRecord, Cursor, Decided, Deliveries, Health,
-    HistoryLine, HistoryPosition, ImportStart, ImportState, Inspection, LeaseRequest, LeasedRows,
-    OutboxQuery, PartialRefundRequest, PaymentQuery, Payments, PruneRequest, Pruned, Query, Records,
-    ResetRequest, Restored, ReversalRequest, Sealed, SettleRequest, Snapshot, Standing, Store, StoreFuture,
-    Sums, WalletDifferences, only,
+    AmendRequest, Amended, Archived, Backlog, BatchRequest, ClaimLines, ClaimRecord, Cursor, Decided,
+    Deliveries, Health, HistoryLine, HistoryPosition, ImportStart, ImportState, Inspection, LeaseRequest,
+    LeasedRows, OutboxQuery, PartialRefundRequest, PaymentQuery, Payments, PruneRequest, Pruned, Query,
+    Records, ResetRequest, Restored, ReversalRequest, Sealed, SettleRequest, Snapshot, Standing, Store,
+    StoreFuture, Sums, WalletDifferences, only,
 };
 use crate::types::{
     Amounts, AttemptId, Claim, ClaimId, FenceState, Item, OrderId, PartialRefundResult, PaymentAttempt,
@@ -60,7 +60,9 @@ impl Store for PostgresStore {
         wallet_players(players: Vec<PlayerId>) -> Vec<PlayerId> = Read, super::wallet_players::of_payout;
         knows_players(players: Vec<PlayerId>) -> Vec<bool> = Read, super::known::players;
         items(before: ClaimId) -> crate::store::ItemPage = Read, super::known::items;
-        source_void(source_key: String) -> Option<SourceVoid> = Read, reversals::source_void;
+        sources(keys: Vec<String>) -> Vec<(Option<SourceVoid>, Option<Receipt>)> = Read, reversals::sources;
+        spelled(events: Vec<(PlayerId, RewardEventId)>) -> Vec<ClaimLines> = Read, lookup::spelled;
+        event_void(player: PlayerId, event: RewardEventId) -> Option<Void> = Read, reversals::event_void;
         first_grant(source_key: String) -> Option<Receipt> = Read, reversals::first_grant;
         record(player: PlayerId, event: RewardEventId) -> Option<ClaimRecord> = Read, lookup::record;
         find(query: Query, after: Option<Cursor>, rows_max: usize) -> Records = Read, lookup::find;
@@ -90,7 +92,7 @@ impl Store for PostgresStore {
             Write, rewards::refund_part;
         retry_owed(subject: VoidSubject) -> Decided<VoidResult> = Write, rewards::retry_owed;
         reward(subject: VoidSubject) -> Decided<Option<RewardRecord>> = Read, rewards::get;
-        balance(player: PlayerId, item: Item) -> Decided<i64> = Read, balances::one;
+        item_balances(wanted: Vec<(PlayerId, Item)>) -> Decided<Vec<i64>> = Read, balances::of_items;
         balances(player: PlayerId) -> Decided<Amounts> = Read, balances::all;
         history_end(player: PlayerId) -> HistoryPosition = Read, lookup::history_end;
         history(player: PlayerId, before: ClaimId, rows_max: usize) -> Vec<HistoryLine> =

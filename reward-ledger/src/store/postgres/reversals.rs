@@ -10,10 +10,11 @@ use super::outbox;
 use super::transaction_error::TransactionError;
 use crate::core::{ReversalOutcome, SourceVoidOutcome, VoidOutcome, reversal};
 use crate::error::StorageFailure;
+use crate::event_id::RewardEventId;
 use crate::store::records::{SOURCE_VOID_PLAYER, VoidRow, source_void_key};
 use crate::store::rules::bundle_events;
 use crate::store::{ArchivedClaim, ReversalRequest, corrupt};
-use crate::types::{ClaimId, Reason, Receipt, Reversal, SourceVoid, UnixMillis, Void};
+use crate::types::{ClaimId, PlayerId, Reason, Receipt, Reversal, SourceVoid, UnixMillis, Void};
 
 pub(super) const VOIDS: &str =
     "SELECT player_id, event_key, player_text, reward_event_id, at_ms, reason FROM reward_void";
@@ -136,12 +137,8 @@ async fn reverse_all(
 }
 
 pub(super) async fn void(link: &Link, void: &Void) -> Result<VoidOutcome, TransactionError> {
-    let key = void.player.key();
-    lock_players(link, vec![key]).await?;
-    let earlier = match stored_void(link, key, void.event.canonical()).await? {
-        Some(ArchivedClaim::Voided(earlier)) => Some(earlier),
-        Some(_) | None => None,
-    };
+    lock_players(link, vec![void.player.key()]).await?;
+    let earlier = event_void(link, &(void.player, void.event.clone())).await?;
     let found = Found::by_event(link, &[(void.player, void.event.clone())])
         .await?
         .pop();
@@ -184,10 +181,40 @@ async fn lock_players(link: &Link, keys: Vec<i64>) -> Result<(), TransactionErro
     link.rows(LOCK_ACTION, LOCK_PLAYERS, &[&subjects]).await.map(drop)
 }
 
-pub(super) async fn source_void(link: &Link, key: &str) -> Result<Option<SourceVoid>, TransactionError> {
+pub(super) async fn sources(
+    link: &Link,
+    keys: &[String],
+) -> Result<Vec<(Option<SourceVoid>, Option<Receipt>)>, TransactionError> {
+    // LIMIT makes each a lookup by key, and the rows keep the order of the keys.
+    let select = format!(
+        "SELECT (SELECT receipt FROM reward_claim WHERE redeemed_source = source_key), v.player_id IS NOT NULL, v.* FROM unnest($1::text[], $2::text[]) wanted (source_key, void_key) \
+         LEFT JOIN LATERAL ({VOIDS} WHERE player_id = $3 AND event_key = void_key LIMIT 1) v ON true"
+    );
+    let void_keys = Vec::from_iter(keys.iter().map(|key| source_void_key(key)));
+    link.select(&select, &[&keys, &void_keys, &SOURCE_VOID_PLAYER], |row| {
+        let first = row.receipt()?;
+        Ok(match row.get::<bool>()?.then(|| read_void(row)).transpose()? {
+            Some(ArchivedClaim::SourceVoided(void)) => (Some(void), first),
+            Some(_) | None => (None, first),
+        })
+    })
+    .await
+}
+
+async fn source_void(link: &Link, key: &str) -> Result<Option<SourceVoid>, TransactionError> {
     let stored = stored_void(link, SOURCE_VOID_PLAYER, &source_void_key(key)).await?;
     Ok(match stored {
         Some(ArchivedClaim::SourceVoided(void)) => Some(void),
+        Some(_) | None => None,
+    })
+}
+
+pub(super) async fn event_void(
+    link: &Link,
+    (player, event): &(PlayerId, RewardEventId),
+) -> Result<Option<Void>, TransactionError> {
+    Ok(match stored_void(link, player.key(), event.canonical()).await? {
+        Some(ArchivedClaim::Voided(void)) => Some(void),
         Some(_) | None => None,
     })
 }

@@ -193,7 +193,11 @@ fn can_be_read(store: &str) {
         ("get 1 s34:player-1:rank-3", "gold"),
         ("fence get lock:1", "7"),
         ("outbox list --all", "grant/1/"),
+        ("find --player 1 --event missing", ""),
+        ("find --source-key missing", ""),
+        ("reverse --player 1 --dry-run", "would-reverse"),
     ] {
         done(&run(store, line), expected);
     }
+    assert_eq!(run(store, "get 1 missing").code, Some(3));
 }

@@ -25,7 +25,8 @@ pub(crate) use payments::{listed_payment, read_payments};
 pub(crate) use read::read_first_spelling;
 pub(crate) use read::{
     claim_of, find_receipt, is_applied, join_delivery, join_record, join_reversal, listed_outbox_row,
-    read_fence_state, read_receipt, read_redeemer, read_reversal, read_source_void, read_void_against,
+    read_fence_state, read_receipt, read_redeemer, read_reversal, read_source_void, read_void,
+    read_void_against,
 };
 
 use self::settings::Lifecycle;
