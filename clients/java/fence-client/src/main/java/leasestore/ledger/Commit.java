@@ -25,8 +25,13 @@ final class Commit implements Transactions.CommitWatch {
     static final class LostReply extends SQLException {
         private static final long serialVersionUID = 1;
 
-        LostReply() {
-            super("the connection was lost or timed out", "08006");
+        /** The reason is null unless the server has sent one. */
+        LostReply(SQLException reason) {
+            super("the connection was lost or timed out", "08006", reason);
+        }
+
+        SQLException reason() {
+            return getCause() instanceof SQLException ofServer ? ofServer : this;
         }
     }
 
@@ -78,7 +83,8 @@ final class Commit implements Transactions.CommitWatch {
             if (Driver.transactionState(connection) != TransactionState.OPEN) {
                 prepare(selectFacts());
             } else if (!isOwn) {
-                prepare(earlyFacts == null ? selectFacts() : earlyFacts);
+                // The application can also have hidden the warning of an unconfirmed commit, which the select shows again.
+                prepare(earlyFacts == null || earlyFacts.serverRun != null ? selectFacts() : earlyFacts);
             }
             physical = Objects.requireNonNullElse(Driver.connection(connection), connection);
             if (isOwn) {
@@ -101,7 +107,11 @@ final class Commit implements Transactions.CommitWatch {
             timeLimit.stopWork();
         }
         removeLimit.run();
-        return physical != null && isLost() ? Optional.of(unknownOutcome(new LostReply())) : Optional.empty();
+        if (physical == null || !isLost()) {
+            return Optional.empty();
+        }
+        SQLException reason = Driver.lastError(physical).filter(SqlErrors::sessionEnded).orElse(null);
+        return Optional.of(unknownOutcome(new LostReply(reason)));
     }
 
     /** The driver reports success when PostgreSQL turns a COMMIT into a rollback. In such a transaction, this query fails. */

@@ -1,9 +1,11 @@
 package leasestore.ledger;
 
+import java.lang.reflect.Field;
 import java.lang.reflect.Method;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.sql.Wrapper;
+import java.util.Optional;
 
 /** Reaches pgJDBC behind a pool's wrappers. It uses reflection, because the client depends on no driver. */
 final class Driver {
@@ -22,6 +24,20 @@ final class Driver {
     /** Returns the driver's own connection, or null. */
     static Connection connection(Connection wrapper) throws SQLException {
         return (Connection) unwrap(wrapper, GET_TRANSACTION_STATE);
+    }
+
+    /**
+     * Returns the server's error in the current transaction of the driver's own connection, even a closed one. Spring does not pass
+     * a failed commit's exception to its listeners. The driver's field is private, so no outcome may depend on it.
+     */
+    static Optional<SQLException> lastError(Connection driver) {
+        try {
+            Object executor = driver.getClass().getMethod("getQueryExecutor").invoke(driver);
+            Field error = executor.getClass().getDeclaredField("transactionFailCause");
+            return error.trySetAccessible() && error.get(executor) instanceof SQLException found ? Optional.of(found) : Optional.empty();
+        } catch (ReflectiveOperationException otherDriver) {
+            return Optional.empty();
+        }
     }
 
     /** Returns the object that has the method, or null. */

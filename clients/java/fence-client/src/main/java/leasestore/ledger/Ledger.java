@@ -371,7 +371,8 @@ public final class Ledger {
      * @throws IllegalStateException if a Spring transaction began before the lease, unless {@link #allowEarlierReads} was called
      * @throws LeaseHeldException if another holder kept the lease for the whole wait
      * @throws StaleTokenException if a later holder has taken over
-     * @throws UnknownOutcomeException if the reply to the acquire or the commit was lost, or the wait for a synchronous standby was canceled
+     * @throws UnknownOutcomeException if the reply to the acquire was lost, the wait for a synchronous standby was canceled, or the
+     *     reply to the commit was lost, unless PostgreSQL confirms the rollback
      */
     public <T, E extends Exception> T transaction(String name, LedgerWork<T, E> work) throws E {
         return transaction(Collections.singletonList(name), work);

@@ -276,8 +276,12 @@ final class TransactionRun {
         if (error instanceof LedgerException) {
             return error;
         }
-        RuntimeException fallback = isLostReply ? new LedgerException("the connection was lost, and the transaction was rolled back", error.getCause()) : error;
-        return SqlErrors.recognize(error, lease).map(RuntimeException.class::cast).orElse(fallback);
+        if (isLostReply) {
+            SQLException reason = ((Commit.LostReply) error.getCause()).reason();
+            return SqlErrors.recognize(reason, lease)
+                .orElseGet(() -> new LedgerException("the transaction was rolled back: " + reason.getMessage(), reason));
+        }
+        return SqlErrors.recognize(error, lease).map(RuntimeException.class::cast).orElse(error);
     }
 
     /** "committed" is not taken as proof: after a failover, the id can belong to another transaction. */

@@ -32,6 +32,7 @@ import leasestore.ledger.PaymentAttempt;
 import leasestore.ledger.Price;
 import leasestore.ledger.Spend;
 import leasestore.spring.Fixtures;
+import leasestore.spring.WithLease;
 import leasestore.spring.ledger.SpringTransactions;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
@@ -40,6 +41,10 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.TestFactory;
 import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
 import org.junit.jupiter.api.extension.RegisterExtension;
+import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
+import org.springframework.boot.builder.SpringApplicationBuilder;
+import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.context.annotation.Import;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DataSourceTransactionManager;
 import org.springframework.jdbc.datasource.SingleConnectionDataSource;
@@ -47,6 +52,7 @@ import org.springframework.orm.jpa.JpaTransactionManager;
 import org.springframework.orm.jpa.LocalContainerEntityManagerFactoryBean;
 import org.springframework.orm.jpa.vendor.HibernateJpaVendorAdapter;
 import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.annotation.Transactional;
 import org.springframework.transaction.event.TransactionPhase;
 import org.springframework.transaction.support.TransactionTemplate;
 
@@ -93,6 +99,19 @@ class CanceledWaitTest {
         }
     }
 
+    @EnableAutoConfiguration
+    @Import(Visits.class)
+    static class Application {}
+
+    static class Visits {
+        @WithLease(name = "lock:player-#{#player}", waitUpTo = "1m")
+        @Transactional
+        public void addQuietly(long player, JdbcTemplate jdbc) {
+            jdbc.execute("SET LOCAL client_min_messages = error");
+            jdbc.update("INSERT INTO visit VALUES (?)", player);
+        }
+    }
+
     @RegisterExtension
     static final LeaseStoreExtension STORE = new LeaseStoreExtension();
 
@@ -100,6 +119,7 @@ class CanceledWaitTest {
     private static final Map<String, String> CHARGES = new ConcurrentHashMap<>();
     private static PostgresPair pair;
     private static Ledger ledger;
+    private static ConfigurableApplicationContext application;
     private static Case stalledAtItsRecord;
     private static List<String> chargedBeforeTheFailover;
     /** What the transactional event listeners of all calls have reported. */
@@ -117,6 +137,7 @@ class CanceledWaitTest {
         addSpring("JDBC", new DataSourceTransactionManager(pool));
         addSpring("JPA", jpa(pool, "DELAYED_ACQUISITION_AND_HOLD"));
         addSpring("JPA that releases its connection", jpa(pool, "DELAYED_ACQUISITION_AND_RELEASE_AFTER_TRANSACTION"));
+        addLeasedMethod(pair.pool(2, "targetServerType=primary"));
         addPayments(() -> {
             if (!stalled) {
                 pair.run("stall");
@@ -140,6 +161,7 @@ class CanceledWaitTest {
     @AfterAll
     static void stop() {
         pair.close();
+        application.close();
     }
 
     @TestFactory
@@ -187,6 +209,13 @@ class CanceledWaitTest {
         add("playerTransaction on " + name, 500, player -> bean.playerTransaction(player, tx -> Listeners.reportTo(HEARD, tx.grant(quest(player)))));
         add("grant that joins " + name, 500,
             player -> new TransactionTemplate(manager).execute(status -> Listeners.reportTo(HEARD, bean.grant(quest(player)))));
+    }
+
+    private static void addLeasedMethod(DataSource pool) {
+        application = new SpringApplicationBuilder(Application.class)
+            .initializers(context -> context.getBeanFactory().registerSingleton("dataSource", pool))
+            .run("--lease-store.addresses=" + STORE.address(), "--lease-store.ledger.schema=ledger");
+        add("a leased method that hides warnings", 0, player -> application.getBean(Visits.class).addQuietly(player, new JdbcTemplate(pool)));
     }
 
     /** An order has the id of its player. */

@@ -8,6 +8,7 @@ import jakarta.persistence.EntityManager;
 import java.util.List;
 import java.util.UUID;
 import java.util.stream.IntStream;
+import javax.sql.DataSource;
 import leasestore.ledger.Ledger;
 import leasestore.ledger.LedgerException;
 import leasestore.ledger.RolledBackException;
@@ -19,11 +20,14 @@ import org.junit.jupiter.api.extension.AfterAllCallback;
 import org.junit.jupiter.api.extension.BeforeAllCallback;
 import org.junit.jupiter.api.extension.RegisterExtension;
 import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.context.support.GenericApplicationContext;
 import org.springframework.dao.DataAccessException;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DriverManagerDataSource;
+import org.springframework.jdbc.support.JdbcTransactionManager;
 
 /** The default fence adds one round trip, and still makes the checks that could have had their own. */
 @EnabledIfEnvironmentVariable(named = "JDBC_URL", matches = ".+")
@@ -85,16 +89,23 @@ class FenceRoundTripsTest extends ShopFixture {
         assertEquals(100, remaining());
     }
 
-    @Test
-    void aSessionThatEndsAfterTheLastStatementIsKnownToHaveRolledBack() {
-        JdbcTemplate joined = context.getBean(JdbcTemplate.class);
-        LedgerException error = assertThrows(LedgerException.class, () -> service.transactional(id, () -> {
-            int backend = joined.queryForObject("UPDATE stock SET remaining = 0 WHERE id = ? RETURNING pg_backend_pid()", Integer.class, id);
-            jdbc.queryForList("SELECT pg_terminate_backend(?)", backend);
-            Fixtures.await(() -> jdbc.queryForList("SELECT pid FROM pg_stat_activity WHERE pid = ?", backend).isEmpty());
-        }));
-        assertTrue(error.isRetryable());
-        assertEquals(100, remaining());
+    @ParameterizedTest
+    @CsvSource({"57P01, false", "57P01, true", "25P03, false", "25P03, true"})
+    void aSessionThatEndsAfterTheLastStatementIsKnownToHaveRolledBack(String state, boolean usesJpa) {
+        boolean timesOut = state.equals("25P03");
+        try (var shop = usesJpa ? withOneConnection("") : withoutJpa()) {
+            JdbcTemplate joined = shop.getBean(JdbcTemplate.class);
+            LedgerException error = assertThrows(LedgerException.class, () -> shop.getBean(Service.class).transactional(id, () -> {
+                int backend = joined.queryForObject("UPDATE stock SET remaining = 0 WHERE id = ? RETURNING pg_backend_pid()", Integer.class, id);
+                joined.execute(timesOut ? "SET LOCAL idle_in_transaction_session_timeout = 1" : "SELECT 1");
+                jdbc.queryForList("SELECT pg_terminate_backend(?) WHERE NOT ?", backend, timesOut);
+                Fixtures.await(() -> jdbc.queryForList("SELECT pid FROM pg_stat_activity WHERE pid = ?", backend).isEmpty());
+            }));
+            assertEquals(state, error.sqlState());
+            Fixtures.assertContains(timesOut ? "lease-store.ledger.transaction-timeout" : "administrator command", error.getMessage());
+            assertTrue(error.isRetryable());
+            assertEquals(100, remaining());
+        }
     }
 
     private static void administer(String sql) {
@@ -107,6 +118,12 @@ class FenceRoundTripsTest extends ShopFixture {
             "spring.datasource.hikari.data-source-properties.socketFactory=" + CountingSockets.class.getName()).run();
         shop.getBean(Ledger.class);
         return shop;
+    }
+
+    private ConfigurableApplicationContext withoutJpa() {
+        return application().initializers((GenericApplicationContext shop) ->
+            shop.registerBean("transactionManager", JdbcTransactionManager.class, () -> new JdbcTransactionManager(shop.getBean(DataSource.class))))
+            .run("--lease-store.ledger.schema=" + schema);
     }
 
     private List<String> fences(String ledgerSchema) {
