@@ -25,8 +25,9 @@ import org.hibernate.persister.entity.EntityPersister;
 import org.hibernate.service.spi.SessionFactoryServiceRegistry;
 
 /**
- * Refuses to save an entity that was not read under the lease, because that could overwrite the previous holder's update. Hibernate
- * finds this class as a service. The events' {@code getSession} is avoided, because its type differs between Hibernate 6 and 7.
+ * Refuses to save an entity that was loaded before the lease, or a new object for an existing row that was not read under it. Either
+ * could overwrite the previous holder's update. Hibernate finds this class as a service. The events' {@code getSession} is avoided,
+ * because its type differs between Hibernate 6 and 7.
  */
 public final class EntityCheck implements Integrator {
     private static final boolean NO_VETO = false;
@@ -52,9 +53,8 @@ public final class EntityCheck implements Integrator {
                 Object result = Hibernate.unproxy(event.getResult());
                 BiPredicate<PersistenceContext, EntityEntry> overwrites =
                     (context, entry) -> isUnchecked(entry.getPersister()) && entry.isExistsInDatabase() && !EntityReads.wasInserted(result);
-                if (LoadedEntities.of(copy.getClass()).contains(copy)) {
-                    check(copy, result, overwrites, EntityCheck::refusal);
-                } else if (EntityReads.wasReadByMerge(result)) {
+                check(copy, result, overwrites.and((context, entry) -> LoadedEntities.of(copy.getClass()).contains(copy)), EntityCheck::refusal);
+                if (EntityReads.wasReadByMerge(result)) {
                     check(copy, result, overwrites, EntityCheck::unreadRowRefusal);
                 } else {
                     // The application has built the copy, as a mapper does, from the row that the session already had.

@@ -16,9 +16,10 @@ import java.lang.annotation.Target;
  * </pre>
  *
  * <p>The lease is acquired before the method's transaction begins, and released after it has ended. A call that would join its
- * caller's transaction is refused, and so is saving an entity that was not read under the lease. Once the lease is lost, every
- * transaction on this thread rolls back at its commit, with a {@link leasestore.client.LeaseLostException}. A process can pause
- * after this check, so writes that are not {@linkplain #fenced fenced} still need the token.
+ * caller's transaction is refused. So is saving an entity that was loaded before the lease, or a new object for an existing row
+ * that the transaction has not read. Once the lease is lost, every transaction on this thread rolls back at its commit, with a
+ * {@link leasestore.client.LeaseLostException}. A process can pause after this check, so writes that are not
+ * {@linkplain #fenced fenced} still need the token.
  *
  * <p>If the method returns a {@code CompletionStage}, the lease is kept until it completes. Other results that can work
  * after the return, such as a stream or a plain {@code Future}, are refused.
