@@ -104,8 +104,8 @@ public final class EntityCheck implements Integrator {
     private static IllegalStateException unreadRowRefusal(EntityEntry entry, Lease lease) {
         return new IllegalStateException(("a new object of type %s has the id of an existing row, which was not read under the lease %s in this"
             + " transaction, so saving it could overwrite the previous holder's update. This happens if save or saveAll gets new objects with natural"
-            + " keys, as in a job's second run. Read the rows first, with findById or findAllById, in the transaction that saves them."
-            + " If the lease does not protect them, %s")
+            + " keys, as in a job's second run. Load the entities first, with findById or findAllById, and save them in the same"
+            + " @Transactional method; a projection does not count. If the lease does not protect them, %s")
             .formatted(entry.getEntityName(), String.join(", ", lease.names()), EntityReads.WAIVER));
     }
 
