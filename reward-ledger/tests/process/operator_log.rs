@@ -2,11 +2,11 @@
 
 use std::fs;
 
-use crate::archive::sled;
 use crate::done;
+use crate::export::import::sled;
 use crate::frameworks::Logged;
+use crate::payout::sheets::pay;
 use crate::program::program;
-use crate::sheets::pay;
 
 /// Each command, and a part of the service's log entry for it.
 const COMMANDS: [(&str, &str); 9] = [

@@ -4,8 +4,8 @@ use reward_ledger::testing::server::installed_or_skip;
 use test_servers::sweep::sample;
 
 use crate::done;
-use crate::later_releases::fixture;
 use crate::program::run;
+use crate::releases::later_releases::fixture;
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Store {

@@ -3,11 +3,11 @@
 use reward_ledger::testing::server::execute;
 use reward_ledger::{Ledger, PostgresStore};
 
-use super::migration_locks::Transaction;
 use super::{
     ADVISORY_LOCKS, PostgresServer, claim, command, empty_database, fails, run, sql, wait_for_value,
 };
 use crate::done;
+use crate::migrate::locks::Transaction;
 use crate::sql_files::{installer, read};
 
 const LEDGERS: &str = "SELECT schemaname FROM pg_tables WHERE tablename = 'reward_claim' ORDER BY 1";

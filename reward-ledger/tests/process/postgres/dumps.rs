@@ -2,10 +2,10 @@
 
 use reward_ledger::testing::server::{PostgresServer, execute};
 
-use super::migration_locks::Transaction;
 use super::restores::{shell, step};
 use super::{claim, own_server, run, sql};
 use crate::done;
+use crate::migrate::locks::Transaction;
 
 const RUNBOOK: &str = include_str!("../../../../docs/ledger/backups.md");
 

@@ -2,12 +2,12 @@
 
 use reward_ledger::testing::server::execute;
 
-use super::migrate::assert_problem;
 use super::restores::shell;
 use super::shop::{GOLD, WALLET, shop};
 use super::transactions_page::blocks;
 use super::{PostgresServer, claim, empty_database, fails, run, sql};
 use crate::done;
+use crate::migrate::options::assert_problem;
 use crate::sql_files::read_dump;
 
 const SPENDING: &str = include_str!("../../../../docs/ledger/spending.md");

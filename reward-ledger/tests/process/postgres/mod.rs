@@ -7,31 +7,21 @@ mod dumps;
 mod guard_waivers;
 mod health;
 mod kept_balances;
-mod migrate;
-mod migration_locks;
-mod moving;
-mod older_schemas;
 mod other_ledgers;
 mod owed;
 mod owed_parts;
-mod payouts;
 mod pending_grants;
 mod poolers;
-mod repairs;
 mod replication;
 pub(crate) mod restores;
-mod retired;
 mod roles;
-mod sealing;
-mod settings;
 mod shared_statements;
-mod shop;
+pub(crate) mod shop;
 mod spends;
 mod startup;
 mod tls;
-mod transactions_page;
+pub(crate) mod transactions_page;
 mod wallet;
-mod wallet_audit;
 mod wallet_registration;
 
 use std::process::Command;
@@ -42,31 +32,31 @@ use reward_ledger::testing::server::{PostgresServer, execute};
 use crate::done;
 use crate::program::{Exit, SOON, Serving, program, run_to_end};
 
-const ADVISORY_LOCKS: &str = "SELECT count(*) FROM pg_locks JOIN pg_database d ON d.oid = database \
+pub(crate) const ADVISORY_LOCKS: &str = "SELECT count(*) FROM pg_locks JOIN pg_database d ON d.oid = database \
      WHERE locktype = 'advisory' AND datname = current_database()";
 
-async fn own_server() -> PostgresServer {
+pub(crate) async fn own_server() -> PostgresServer {
     PostgresServer::start(&[]).await.unwrap()
 }
 
 /// Creates an empty database and returns its name.
-async fn empty_database(server: &PostgresServer) -> String {
+pub(crate) async fn empty_database(server: &PostgresServer) -> String {
     crate::database_name(&server.database().await).to_owned()
 }
 
-async fn sql(uri: &str, text: &str) -> Vec<String> {
+pub(crate) async fn sql(uri: &str, text: &str) -> Vec<String> {
     execute(uri, text).await.unwrap()
 }
 
 /// Changes a server setting, and waits until new sessions have it.
-async fn configure(server: &PostgresServer, name: &str, value: &str) {
+pub(crate) async fn configure(server: &PostgresServer, name: &str, value: &str) {
     let admin = server.url("postgres");
     sql(&admin, &format!("ALTER SYSTEM SET {name} = '{value}'")).await;
     sql(&admin, "SELECT pg_reload_conf()").await;
     wait_for_value(&admin, &format!("SHOW {name}"), value).await;
 }
 
-async fn wait_until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
+pub(crate) async fn wait_until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     let poll = async {
         while !holds().await {
             tokio::time::sleep(Duration::from_millis(20)).await;
@@ -76,12 +66,12 @@ async fn wait_until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     assert!(waited.is_ok(), "timed out waiting for: {what}");
 }
 
-async fn wait_for_value(uri: &str, query: &str, value: &str) {
+pub(crate) async fn wait_for_value(uri: &str, query: &str, value: &str) {
     wait_until(query, async || sql(uri, query).await == [value]).await;
 }
 
 /// A command line, whose leading `NAME=value` words are its whole environment.
-fn command(store: &str, line: &str) -> Command {
+pub(crate) fn command(store: &str, line: &str) -> Command {
     let words: Vec<_> = line.split_whitespace().collect();
     let variables: Vec<_> = words.iter().map_while(|word| word.split_once('=')).collect();
     let mut command = program(store, &words[variables.len()..]);
@@ -89,12 +79,12 @@ fn command(store: &str, line: &str) -> Command {
     command
 }
 
-fn run(store: &str, line: &str) -> Exit {
+pub(crate) fn run(store: &str, line: &str) -> Exit {
     run_to_end(command(store, line))
 }
 
 /// The command line that claims a reward for a player.
-fn claim(player: u32) -> String {
+pub(crate) fn claim(player: u32) -> String {
     format!(
         "claim --resource lock:{player} --fence-token 7 --player {player} --event s34:player-{player}:rank-3 \
          --item gold --amount 500 --attempt try-{player}"
@@ -103,7 +93,7 @@ fn claim(player: u32) -> String {
 
 /// Asserts that the command failed with all these texts, and returns its error output.
 #[track_caller]
-fn fails(exit: Exit, texts: &[&str]) -> String {
+pub(crate) fn fails(exit: Exit, texts: &[&str]) -> String {
     assert!(
         exit.code == Some(1) && texts.iter().all(|text| exit.stderr.contains(text)),
         "{texts:?}: {exit:#?}"
@@ -112,17 +102,17 @@ fn fails(exit: Exit, texts: &[&str]) -> String {
 }
 
 /// Runs the SQL that an error message recommends.
-async fn apply_remedy(owner: &str, message: &str) {
+pub(crate) async fn apply_remedy(owner: &str, message: &str) {
     sql(owner, message.split_once("run:\n").unwrap().1).await;
 }
 
 /// A service and its log.
-struct Service {
-    http: Serving,
+pub(crate) struct Service {
+    pub(crate) http: Serving,
 }
 
 impl Service {
-    fn start(store: &str, options: &str) -> Self {
+    pub(crate) fn start(store: &str, options: &str) -> Self {
         let command = command(store, &format!("serve --listen 127.0.0.1:0 {options}"));
         Self {
             http: Serving::spawn(command),
@@ -130,7 +120,7 @@ impl Service {
     }
 
     /// The same claim as [`claim`], over HTTP.
-    fn claim(&self, player: u32) -> (u16, String) {
+    pub(crate) fn claim(&self, player: u32) -> (u16, String) {
         let body = format!(
             r#"{{"resource": "lock:{player}", "fence_token": "7", "player_id": "{player}", "amount": "500",
                 "item": "gold", "reward_event_id": "s34:player-{player}:rank-3", "attempt_id": "try-{player}"}}"#
@@ -139,7 +129,7 @@ impl Service {
     }
 
     /// Sends a concurrent claim for each player, and asserts that all are granted.
-    fn grants_all(&self, players: std::ops::Range<u32>) {
+    pub(crate) fn grants_all(&self, players: std::ops::Range<u32>) {
         let responses: Vec<_> = std::thread::scope(|scope| {
             let claims: Vec<_> = players
                 .map(|player| scope.spawn(move || self.claim(player)))
@@ -171,11 +161,11 @@ impl Service {
         }
     }
 
-    fn log(&self) -> String {
+    pub(crate) fn log(&self) -> String {
         self.http.process.said()
     }
 
-    async fn wait_for_log(&self, text: &str) {
+    pub(crate) async fn wait_for_log(&self, text: &str) {
         wait_until(text, async || self.log().contains(text)).await;
     }
 

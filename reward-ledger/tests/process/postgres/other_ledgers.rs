@@ -2,7 +2,7 @@
 
 use super::{PostgresServer, claim, fails, run, sql};
 use crate::done;
-use crate::sheets::pay;
+use crate::payout::sheets::pay;
 
 const ROWS: &str = "1,season-34,gold,500\nD5A3F0C19B7E2468,season-34,gold,500";
 const REFUSAL: [&str; 2] = ["schema \"ledger\" has already granted", "--separate-ledger"];

@@ -6,7 +6,7 @@ use test_servers::sweep::sample;
 
 use super::shop::{GOLD, shop};
 use super::{Service, fails, run, sql};
-use crate::spellings::post;
+use crate::claim::spellings::post;
 use crate::{done, refused};
 
 /// The first 60 players spend too much to pay a refund.

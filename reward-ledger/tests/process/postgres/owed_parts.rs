@@ -5,7 +5,7 @@ use test_servers::sweep::sample;
 
 use super::shop::{ALLOW_SPENDS, GOLD, shop};
 use super::{Service, run, sql};
-use crate::spellings::post;
+use crate::claim::spellings::post;
 use crate::{done, refused};
 
 const OWED: &str = "SELECT id || ': ' || amount FROM ledger_owed()";

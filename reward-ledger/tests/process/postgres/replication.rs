@@ -78,7 +78,7 @@ async fn a_payout_rerun_waits_for_the_standby() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("payout.csv");
     std::fs::write(&file, "player_id,reward_event_id,item,amount\n1,rank,gold,500\n").unwrap();
-    let stated = crate::sheets::stated("1,rank,gold,500");
+    let stated = crate::payout::sheets::stated("1,rank,gold,500");
     let payout = format!(
         "payout {} --resource lock --fence-token 7 {stated}",
         file.display()

@@ -11,11 +11,11 @@ pub(super) const WALLET: &str = "
         RETURNING balance
     $$;
     SELECT ledger_set_wallet('credit', guarded => false)";
-pub(super) const ALLOW_SPENDS: &str = "SELECT ledger_set_wallet('credit', spends => true)";
-pub(super) const GOLD: &str = "SELECT coalesce(sum(balance), 0) FROM wallet WHERE item = 'gold'";
+pub(crate) const ALLOW_SPENDS: &str = "SELECT ledger_set_wallet('credit', spends => true)";
+pub(crate) const GOLD: &str = "SELECT coalesce(sum(balance), 0) FROM wallet WHERE item = 'gold'";
 
 /// Players from 1 to `players` have 500 gold each, from the event `pack` with the source key `pi_PLAYER`.
-pub(super) async fn shop(players: u32) -> String {
+pub(crate) async fn shop(players: u32) -> String {
     let store = crate::postgres_ledger().await;
     sql(&store, WALLET).await;
     let grants = format!(

@@ -1,7 +1,7 @@
 //! The commands and the service on a ledger with spends.
 
-use super::payouts::payout;
 use super::{Service, run, sql};
+use crate::payout::wallet::payout;
 use crate::{done, refused};
 
 const WALLET: &str = "CREATE TABLE wallet (item text PRIMARY KEY, balance bigint CHECK (balance >= 0)); \

@@ -7,7 +7,7 @@ use crate::{created, done};
 #[ignore = "needs PostgreSQL"]
 fn a_jdbc_url_is_named_as_the_cause_before_the_options_that_need_postgres() {
     let exit = run("jdbc:postgresql://127.0.0.1/postgres", "migrate --schema ledger");
-    crate::archive::fails(&exit, 2, "--store: expected");
+    crate::export::import::fails(&exit, 2, "--store: expected");
 }
 
 #[tokio::test]

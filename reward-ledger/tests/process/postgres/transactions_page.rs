@@ -17,7 +17,7 @@ const IDLE_TRANSACTIONS: &str =
     "SELECT count(*) FROM pg_stat_activity WHERE state = 'idle in transaction' AND backend_xid IS NOT NULL";
 
 /// All SQL blocks between a heading and the next one.
-pub(super) fn blocks<const N: usize>(page: &'static str, heading: &str) -> [&'static str; N] {
+pub(crate) fn blocks<const N: usize>(page: &'static str, heading: &str) -> [&'static str; N] {
     let (_, rest) = page.split_once(&format!("# {heading}\n")).unwrap();
     let section = rest.split("\n#").next().unwrap();
     let starts = section.split("```sql\n").skip(1);

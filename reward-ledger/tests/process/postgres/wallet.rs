@@ -1,7 +1,7 @@
 //! The commands and the service on a ledger with a wallet function.
 
-use super::payouts::payout;
 use super::{Service, claim, fails, run, sql};
+use crate::payout::wallet::payout;
 use crate::program::Exit;
 use crate::{done, refused};
 
@@ -113,7 +113,7 @@ async fn an_imported_pending_row_waits_for_an_operator() {
 /// The store treats any claim that takes more than a second as slow, and queues it behind the locked player's.
 mod timed {
     use super::{REGISTER, TOTAL, done, fails, ledger_and_wallet, pay_all, run, sql};
-    use crate::postgres::migration_locks::Transaction;
+    use crate::migrate::locks::Transaction;
 
     #[tokio::test]
     #[ignore = "needs PostgreSQL"]

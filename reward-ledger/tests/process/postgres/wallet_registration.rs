@@ -1,10 +1,10 @@
 //! The registered wallet function is found in a copy and in another schema, and is missed when it is gone.
 
-use super::migrate::assert_problem;
 use super::restores::shell;
 use super::shop::{GOLD, WALLET, shop};
 use super::{PostgresServer, claim, empty_database, run, sql};
 use crate::done;
+use crate::migrate::options::assert_problem;
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
@@ -38,7 +38,7 @@ async fn each_schemas_ledger_uses_its_own_wallet() {
     let sheet = scratch.path().join("payout.csv");
     let rows = "1,spring,gold,70\n2,spring,gold,30\n";
     std::fs::write(&sheet, format!("player_id,reward_event_id,item,amount\n{rows}")).unwrap();
-    let stated = crate::sheets::stated(rows);
+    let stated = crate::payout::sheets::stated(rows);
     let payout = format!(
         "payout {} --resource season --fence-token 1 {stated}",
         sheet.display()

@@ -4,9 +4,9 @@ use serde_json::{Value, json};
 
 use super::fails;
 use crate::done;
-use crate::reversals::{gold, on_each_backend};
-use crate::sheets::{on_stores_and_service, with_file};
-use crate::voids::with_balances;
+use crate::payout::sheets::{on_stores_and_service, with_file};
+use crate::reverse::{gold, on_each_backend};
+use crate::void::with_balances;
 
 #[tokio::test]
 async fn get_and_find_show_every_item_of_a_bundle() {
@@ -32,7 +32,7 @@ async fn get_and_find_show_every_item_of_a_bundle() {
 #[tokio::test]
 async fn an_expected_reward_may_be_any_item_of_a_bundle() {
     on_stores_and_service(|store| {
-        done(&crate::reversals::command(store, &(gold("1", "pack") + " --also gems=5")), "applied");
+        done(&crate::reverse::command(store, &(gold("1", "pack") + " --also gems=5")), "applied");
         let audit = |lines: &[Value]| {
             let lines = Vec::from_iter(lines.iter().map(Value::to_string));
             with_file(store, "audit --expected", &lines.join("\n"))

@@ -4,10 +4,10 @@ use serde_json::{Value, json};
 
 use super::december::on_each_december;
 use super::{csv_rows, fails};
+use crate::claim::spellings::post;
 use crate::done;
 use crate::program::{Serving, run};
-use crate::reversals::{command, gold, on_each_backend};
-use crate::spellings::post;
+use crate::reverse::{command, gold, on_each_backend};
 
 const HISTORY: [&str; 11] = [
     "2026-01-05T12:00:00.000Z,reversal,buy:stripe:pi_ok,gems,-4,0,stripe:pi_ok,refund,",

@@ -9,8 +9,8 @@ use crate::done;
 use crate::frameworks::Logged;
 use crate::outside::{Mood, Outside};
 use crate::program::{Exit, Serving};
-use crate::reversals::{command, gold};
-use crate::voids::with_balances;
+use crate::reverse::{command, gold};
+use crate::void::with_balances;
 
 const STRIPE: &str = "--period 2025-12 --key-column payment_intent_id --key-prefix stripe: --type-column reporting_category \
      --sold charge --refunded refund,dispute --reinstated refund_failure,dispute_reversal --ignore fee";

@@ -1,8 +1,8 @@
 //! An operator resolves payments from the command line.
 
+use crate::claim::spellings::pay;
 use crate::program::Serving;
-use crate::reversals::command;
-use crate::spellings::pay;
+use crate::reverse::command;
 use crate::stores::on_each_store;
 use crate::{done, refused};
 

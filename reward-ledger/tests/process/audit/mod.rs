@@ -1,0 +1,5 @@
+//! The command `audit`.
+
+mod inputs;
+mod outside_records;
+mod wallet;

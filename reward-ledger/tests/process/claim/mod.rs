@@ -1,0 +1,4 @@
+//! Claims, on the command line and over HTTP.
+
+mod rules;
+pub(crate) mod spellings;

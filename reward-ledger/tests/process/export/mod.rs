@@ -1,0 +1,4 @@
+//! The commands `export`, `verify` and `import`.
+
+mod backups;
+pub(crate) mod import;

@@ -1,0 +1,7 @@
+//! The command `migrate`.
+
+pub(crate) mod locks;
+mod older_schemas;
+pub(crate) mod options;
+mod repairs;
+mod retired_functions;

@@ -1,0 +1,4 @@
+//! The command `move`.
+
+mod balances;
+mod sealing;
