@@ -20,7 +20,7 @@ NOT_CORE_MODULES=(
 # It then runs these: the ledger's main job on PostgreSQL, and the store's tests that `audit::` matches too.
 CORE_ADDITIONS=(
     store::postgres::tests::{checkout,grant,rewards,spend,takeover,wallet}::
-    rewards::wallet_tests:: the_cases_hold_over_http_on_postgres server::access::audit::
+    rewards::tests::wallet:: the_cases_hold_over_http_on_postgres server::access::audit::
 )
 # Most tests spend much of their time waiting for processes, leases or disks.
 TEST_THREADS=${RUST_TEST_THREADS:-$(($(getconf _NPROCESSORS_ONLN) * 3))}

@@ -68,8 +68,8 @@ async fn the_guides_code_grants_a_reward() {
     let page = include_str!("../../docs/start/rust.md");
     let tested = concat!(
         include_str!("rust_guide.rs"),
-        include_str!("../../reward-ledger/src/rewards/on_sqlx/guide_tests.rs"),
-        include_str!("../../reward-ledger/src/rewards/on_sqlx/backend_tests.rs"),
+        include_str!("../../reward-ledger/src/rewards/on_sqlx/tests/guide.rs"),
+        include_str!("../../reward-ledger/src/rewards/on_sqlx/tests/backend.rs"),
         include_str!("../../reward-ledger/src/rewards/on_sqlx/checkout/tests/guide.rs")
     );
     for block in page.split("```rust\n").skip(1) {

@@ -73,7 +73,7 @@ const TLS: Confined = Confined {
         "lease-tls/",
         "reward-ledger/src/store/postgres/",
         "reward-ledger/src/http_client.rs",
-        "reward-ledger/src/http/tests.rs",
+        "reward-ledger/src/http/tests/mod.rs",
         "reward-ledger/tests/",
     ],
 };

@@ -1,4 +1,4 @@
-//! Every client has every call of `ledger_call`, with the same fields. `http/sql_tests.rs`, in the ledger, shows that the
+//! Every client has every call of `ledger_call`, with the same fields. `http/tests/sql.rs`, in the ledger, shows that the
 //! function returns the HTTP API's objects.
 
 use std::collections::BTreeSet;

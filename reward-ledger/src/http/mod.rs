@@ -9,58 +9,33 @@
 
 mod access;
 mod audits;
-#[cfg(test)]
-mod bent_tests;
 mod bulk;
 mod claims;
 mod connections;
-#[cfg(test)]
-mod connections_tests;
 mod console;
-#[cfg(test)]
-mod console_tests;
 mod fences;
-#[cfg(test)]
-mod golden_tests;
 mod known;
 mod metrics;
 mod openapi;
 mod outbox;
-#[cfg(test)]
-mod outbox_tests;
 mod payment_states;
 mod payments;
 #[cfg(feature = "server")]
 mod payouts;
 mod problem;
-#[cfg(test)]
-mod query_tests;
 mod report;
-#[cfg(test)]
-#[cfg(all(feature = "sled", feature = "postgres"))]
-mod report_tests;
 mod request;
-#[cfg(test)]
-mod request_tests;
 mod reversals;
 mod rewards;
-#[cfg(test)]
-#[cfg(all(feature = "sled", feature = "postgres"))]
-mod rewards_tests;
 mod roles;
 mod search;
 mod settings;
-#[cfg(test)]
-#[cfg(all(feature = "postgres", feature = "sled"))]
-mod sql_tests;
 mod stalls;
 mod statements;
 #[cfg(test)]
 mod tests;
 mod wallet;
 mod whole;
-#[cfg(test)]
-mod whole_tests;
 
 use std::io;
 use std::net::SocketAddr;

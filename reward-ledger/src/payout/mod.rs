@@ -2,18 +2,10 @@
 //!
 //! The ledger is the only record of progress: a run asks it about every row, and then pays the rows that are unpaid.
 
-#[cfg(test)]
-mod bundle_tests;
-#[cfg(test)]
-mod damage_tests;
-#[cfg(test)]
-mod event_tests;
 mod events;
 #[cfg(test)]
 mod fixtures;
 mod grants;
-#[cfg(test)]
-mod id_type_tests;
 mod layout;
 mod novelty;
 mod options;
@@ -25,12 +17,8 @@ mod results;
 mod rounding;
 mod row;
 #[cfg(test)]
-mod stated_tests;
-#[cfg(test)]
 mod tests;
 mod wallet;
-#[cfg(test)]
-mod workbook_tests;
 mod zeros;
 
 use futures_util::future::join_all;

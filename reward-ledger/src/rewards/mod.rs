@@ -1,27 +1,14 @@
 //! A reward, a sale or a refund as one call. This layer validates and takes the lease; the store decides.
 
 mod backend;
-#[cfg(test)]
-#[cfg(feature = "sled")]
-mod balance_tests;
 #[cfg(any(feature = "remote", feature = "sqlx"))]
 mod exchange;
 mod fences;
-#[cfg(test)]
-#[cfg(feature = "test-store")]
-mod lease_tests;
 #[cfg(feature = "leases")]
 mod leases;
 #[cfg(feature = "sqlx")]
 mod on_sqlx;
-#[cfg(test)]
-mod read_tests;
 mod reads;
-#[cfg(test)]
-#[cfg(feature = "sled")]
-pub(crate) mod refund_order_tests;
-#[cfg(test)]
-pub(crate) mod refund_tests;
 mod refunds;
 #[cfg(feature = "remote")]
 mod remote;
@@ -29,12 +16,6 @@ mod requests;
 #[cfg(test)]
 pub(crate) mod tests;
 mod trace;
-#[cfg(test)]
-#[cfg(all(feature = "server", feature = "test-store"))]
-mod trace_tests;
-#[cfg(test)]
-#[cfg(feature = "postgres")]
-pub(crate) mod wallet_tests;
 
 use std::fmt::Display;
 use std::sync::Arc;

@@ -1,57 +1,15 @@
 //! [`Rewards`] on the application's own sqlx pool or transaction.
 
-#[cfg(test)]
-#[cfg(all(
-    feature = "server",
-    feature = "remote",
-    feature = "sled",
-    feature = "postgres",
-    feature = "test-store"
-))]
-mod backend_tests;
 #[cfg(feature = "leases")]
 pub(crate) mod checkout;
-#[cfg(test)]
-#[cfg(all(feature = "postgres", feature = "test-store"))]
-mod commit_tests;
 mod connections;
-#[cfg(test)]
-#[cfg(all(feature = "postgres", feature = "test-store"))]
-mod failover_tests;
-#[cfg(test)]
-#[cfg(all(
-    feature = "server",
-    feature = "remote",
-    feature = "sled",
-    feature = "postgres",
-    feature = "test-store"
-))]
-mod fence_tests;
-#[cfg(test)]
-#[cfg(all(feature = "postgres", feature = "test-store"))]
-mod group_tests;
-#[cfg(test)]
-#[cfg(all(feature = "postgres", feature = "test-store"))]
-mod guide_tests;
-#[cfg(test)]
-#[cfg(all(feature = "postgres", feature = "test-store"))]
-mod leak_tests;
 mod leaks;
 mod ledger;
-#[cfg(test)]
-#[cfg(all(feature = "postgres", feature = "test-store"))]
-mod mixed_tests;
 mod player_transaction;
-#[cfg(test)]
-#[cfg(all(feature = "postgres", feature = "test-store"))]
-mod player_transaction_tests;
 mod replication;
 mod running_work;
 mod schemas;
 mod statements;
-#[cfg(test)]
-#[cfg(all(feature = "postgres", feature = "test-store"))]
-mod tenant_tests;
 #[cfg(test)]
 #[cfg(all(feature = "postgres", feature = "test-store"))]
 mod tests;

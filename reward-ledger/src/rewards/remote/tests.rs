@@ -5,8 +5,8 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
-use crate::rewards::read_tests::{check_balances, check_history, check_replays};
 use crate::rewards::tests::Case;
+use crate::rewards::tests::read::{check_balances, check_history, check_replays};
 use crate::{
     Access, Clock as _, Fence, FenceToken, LeaseName, Ledger, MemoryStore, RewardOutcome, Rewards, Service,
 };

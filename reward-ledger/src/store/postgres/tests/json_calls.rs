@@ -1,4 +1,4 @@
-//! `ledger_call`: its refusals, its privileges, and the store's use of it. `http/sql_tests.rs` compares its results.
+//! `ledger_call`: its refusals, its privileges, and the store's use of it. `http/tests/sql.rs` compares its results.
 
 use super::application::run;
 use super::balances::{AS_GAME, keeping};

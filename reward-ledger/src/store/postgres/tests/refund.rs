@@ -9,10 +9,10 @@ use super::balances::{KEPT, REFUND, keeping};
 use super::is_sound;
 use super::job::{expect, race};
 use super::spend::{AUDIT, BALANCES, BUY, shop};
-use crate::rewards::refund_order_tests::check_every_order;
-use crate::rewards::refund_tests::{
+use crate::rewards::tests::refund::{
     check_bulk_reversal, check_history_and_totals, check_reversal_of_one_item,
 };
+use crate::rewards::tests::refund_order::check_every_order;
 use crate::store::ReversalRequest;
 use crate::{
     ClaimId, Ledger, PlayerId, ReversalOutcome, Rewards, StorageFailure, StoreError, UnixMillis, Violation,
@@ -104,7 +104,7 @@ async fn the_history_the_totals_and_reversals_treat_a_part_as_on_sled() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn refunds_and_spends_continue_after_a_move_in_either_direction() {
-    use crate::rewards::refund_tests::check_move;
+    use crate::rewards::tests::refund::check_move;
 
     let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let [source, copy] = dirs

@@ -6,8 +6,8 @@ use test_servers::clock::eventually;
 
 use super::{Fault, LAG, ORDER, Sale, TABLES};
 use crate::CheckoutOutcome::{Approved, Expired, Failed, Pending, Unknown, Unrecorded};
-use crate::rewards::on_sqlx::tenant_tests::{TENANT, TENANTS, database_of_tenants, with_hook};
 use crate::rewards::on_sqlx::tests::database;
+use crate::rewards::on_sqlx::tests::tenant::{TENANT, TENANTS, database_of_tenants, with_hook};
 use crate::testing::server::execute;
 use crate::{PaymentGroup, SqlxLedger};
 

@@ -4,7 +4,7 @@ use tracing::Instrument as _;
 
 use super::{Fault, Keyless, ORDER, Sale, Tips};
 use crate::CheckoutOutcome::{Error, Failed, Missing, Unknown};
-use crate::rewards::trace_tests::{DEBUG, expect_line, log_of};
+use crate::rewards::tests::trace::{DEBUG, expect_line, log_of};
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]

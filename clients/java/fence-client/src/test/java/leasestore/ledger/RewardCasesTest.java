@@ -32,7 +32,7 @@ import tools.jackson.databind.cfg.EnumFeature;
 import tools.jackson.databind.json.JsonMapper;
 import tools.jackson.databind.node.ObjectNode;
 
-/** Runs the cases that every interface of the ledger shares. reward-ledger/src/rewards/tests.rs describes their format. */
+/** Runs the cases that every interface of the ledger shares. reward-ledger/src/rewards/tests/mod.rs describes their format. */
 @EnabledIfEnvironmentVariable(named = "JDBC_URL", matches = ".+")
 class RewardCasesTest {
     private static final String DATABASE_PREFIX = "test_" + UUID.randomUUID().toString().replace("-", "") + "_";
