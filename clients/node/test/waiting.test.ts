@@ -144,6 +144,14 @@ test("a lease is renewed and a wait ends under mock timers", async (t) => {
     assert.equal(await client.tryAcquire("a", { waitMs: 10 }), null);
 });
 
+test("a fake performance clock ends no lease", async (t) => {
+    const { client } = await fixture(t);
+    const lease = await client.acquire("a", { ttlMs: LONG });
+    const later = performance.now() + 2 * LONG;
+    t.mock.method(performance, "now", () => later);
+    assert.doesNotThrow(() => lease.check());
+});
+
 test("waits for more names than there are connections poll, with one warning", async (t) => {
     const { client, other, relay, warnings, waiters } = await fixture(t, { maxWaitConnections: 2 });
     const [early, late] = [await other.acquire(["a", "b", "c"], PATIENT), await other.acquire("d", PATIENT)];

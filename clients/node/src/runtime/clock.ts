@@ -6,8 +6,10 @@ import { clearImmediate, clearTimeout, setImmediate, setTimeout } from "./timers
 const UPTIME_RESOLUTION_MS = 10;
 const RUNNING_STEP_MS = 100;
 
-const uptimeAtStart = os.uptime() * 1000 - performance.now();
-let wallOffset = Date.now() - performance.now();
+/** Sinon's fake timers replace the method. */
+const monotonicNow = performance.now.bind(performance);
+const uptimeAtStart = os.uptime() * 1000 - monotonicNow();
+let wallOffset = Date.now() - monotonicNow();
 let suspendedMs = 0;
 
 /**
@@ -17,7 +19,7 @@ let suspendedMs = 0;
  * when the wall clock has jumped. A step of the wall clock alone therefore ends no lease.
  */
 export function now(): number {
-    const monotonic = performance.now();
+    const monotonic = monotonicNow();
     const offset = Date.now() - monotonic;
     if (process.platform === "linux" && Math.abs(offset - wallOffset) > UPTIME_RESOLUTION_MS) {
         wallOffset = offset;
