@@ -24,7 +24,11 @@ const FILES: &[(&str, &str, &str)] = &[
     ("/console/api.js", SCRIPT, include_str!("page/api.js")),
     ("/console/charts.js", SCRIPT, include_str!("page/charts.js")),
     ("/console/commands.js", SCRIPT, include_str!("page/commands.js")),
-    ("/console/dead-letters.js", SCRIPT, include_str!("page/dead-letters.js")),
+    (
+        "/console/dead-letters.js",
+        SCRIPT,
+        include_str!("page/dead-letters.js"),
+    ),
     ("/console/elements.js", SCRIPT, include_str!("page/elements.js")),
     ("/console/entries.js", SCRIPT, include_str!("page/entries.js")),
     ("/console/loading.js", SCRIPT, include_str!("page/loading.js")),
