@@ -2,7 +2,7 @@
 //!
 //! `cargo run -p examples --example card_payment`
 //!
-//! [`Shop`] follows "Charging an order" in `docs/reference/ledger-api.md`. The rest of the file is a mock gateway and the
+//! [`Shop`] follows "Charging an order" in `docs/reference/http.md`. The rest of the file is a mock gateway and the
 //! buyers. On an sqlx pool, use `Rewards::checkout` instead, which performs these steps.
 
 #![expect(clippy::print_stdout, reason = "the example prints its steps")]

@@ -4,7 +4,7 @@
 //! run the shop with the arguments `127.0.0.1:7420 shop-data 127.0.0.1:3000`. Every request can be repeated. A real shop must
 //! also authenticate its players and its payment provider.
 //!
-//! `docs/ledger/sled.md` backs this shop up, adds a second server and moves it to PostgreSQL.
+//! `docs/operate/sled.md` backs this shop up, adds a second server and moves it to PostgreSQL.
 
 #![expect(clippy::print_stderr, reason = "the example reports to its operator")]
 

@@ -1,6 +1,6 @@
 //! The [`comparison`] with Redis and etcd, and the loads of the criterion benchmarks.
 //!
-//! Everything here measures real time on a real disk. `docs/operate/performance.md` has the figures.
+//! Everything here measures real time on a real disk. `docs/reference/performance.md` has the figures.
 #![cfg(feature = "harness")]
 
 pub mod claims;

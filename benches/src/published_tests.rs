@@ -4,7 +4,7 @@ use crate::comparison::rows::ROWS;
 use crate::comparison::sustained::{GROWTH_LIMIT, LOG_GROWTH_LIMIT, TAIL_LIMIT};
 use crate::limit::{Limit, RATIO, SIZE};
 
-const MANUAL: &str = include_str!("../../docs/operate/performance.md");
+const MANUAL: &str = include_str!("../../docs/reference/performance.md");
 
 // Clear regressions, as factors of a published figure.
 const LARGER_SIZE: f64 = 1.15;

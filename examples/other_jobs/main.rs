@@ -1,7 +1,7 @@
 //! Leases for jobs that are not rewards: one leader, a scheduled job, shards, and a resource that checks tokens.
 //!
 //! `cargo run -p examples --example other_jobs` runs two instances on an embedded store, and stops the first in the middle
-//! of its work. `docs/start/other-jobs.md` explains each part.
+//! of its work. `docs/leases/other-jobs.md` explains each part.
 
 #![expect(clippy::print_stdout, reason = "the example prints its steps")]
 

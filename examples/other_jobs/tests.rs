@@ -161,7 +161,7 @@ async fn the_page_shows_this_code() {
         include_str!("shards.rs"),
         include_str!("tests.rs"),
     );
-    let page = include_str!("../../docs/start/other-jobs.md");
+    let page = include_str!("../../docs/leases/other-jobs.md");
     for block in page.split("```rust\n").skip(1) {
         let (code, _) = block.split_once("```").unwrap();
         assert!(example.contains(code), "{code}");

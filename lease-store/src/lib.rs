@@ -29,7 +29,7 @@
 //! ```
 //!
 //! To run work under a lease, use fence-client, which renews the lease and detects its loss. It accepts either a
-//! [`LeaseStore`] or a server address. The guarantees are described in `docs/concepts/guarantees.md`.
+//! [`LeaseStore`] or a server address. The guarantees are described in `docs/start/overview.md`.
 //!
 //! [`LeaseStore`] is the embedded store, [`StoreConfig`] configures it, and [`Server`] adds network listeners. The
 //! `test-util` feature adds the simulated runtime, disk and network. Items hidden from this documentation are unstable.

@@ -49,7 +49,7 @@ shop() {
     printf '\n>>> the shop, with the same requests on sled and on PostgreSQL\n'
     bounded "$LEASE_TEST_PROGRAMS/with-servers" --shared-postgres \
         "${EXAMPLE_TEST[@]}" tests/examples/shop_requests.py "$LEASE_TEST_PROGRAMS/examples/shop"
-    printf '\n>>> docs/ledger/sled.md, under traffic\n'
+    printf '\n>>> docs/operate/sled.md, under traffic\n'
     PATH=$LEASE_TEST_PROGRAMS:$LEASE_TEST_PROGRAMS/examples:$PATH \
         bounded with-servers --shared-postgres "${EXAMPLE_TEST[@]}" tests/examples/sled_page.py
 }

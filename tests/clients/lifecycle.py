@@ -1,4 +1,4 @@
-"""Scenarios in which a client starts, reconnects or closes. docs/concepts/clients.md states the rules."""
+"""Scenarios in which a client starts, reconnects or closes. docs/leases/clients.md states the rules."""
 
 import contextlib
 import time

@@ -1,4 +1,4 @@
-"""Scenarios in which one client has many calls at once. docs/concepts/clients.md states the rules."""
+"""Scenarios in which one client has many calls at once. docs/leases/clients.md states the rules."""
 
 import itertools
 from concurrent.futures import ThreadPoolExecutor

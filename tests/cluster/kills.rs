@@ -19,7 +19,7 @@ const UNKNOWN_MIN: usize = 3;
 const CLIENTS: u64 = 8;
 /// Far longer than an election takes on a busy host.
 const FIRST_GRANT_WITHIN_MS: u64 = 10_000;
-/// The median and maximum time from the loss of a leader to the next grant, from docs/operate/performance.md.
+/// The median and maximum time from the loss of a leader to the next grant, from docs/reference/performance.md.
 const PUBLISHED_MS: [u64; 2] = [2_000, 4_000];
 /// Longer than a node's slowest reply.
 const PATIENCE: Duration = Duration::from_secs(4);

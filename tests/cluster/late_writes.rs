@@ -11,7 +11,7 @@ use tests::resp::{Gone, encoded, words};
 use tests::show::show;
 use tests::sweep::sample;
 
-/// The client timeout in `docs/reference/sentinel.md`.
+/// The client timeout in `docs/leases/from-redis.md`.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(1);
 /// It has no spaces, so that it is one word of a command.
 const RELEASE_SCRIPT: &str = "return(redis.call('DELEX',KEYS[1],'IFEQ',ARGV[1]))";

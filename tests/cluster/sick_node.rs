@@ -17,7 +17,7 @@ const SECOND: Duration = Duration::from_secs(1);
 const STALLED: Duration = Duration::from_millis(900);
 const SICK_SECONDS: u32 = 6;
 const WRITES_RESUME_WITHIN: Duration = Duration::from_secs(5);
-/// The client timeout in `docs/reference/sentinel.md`.
+/// The client timeout in `docs/leases/from-redis.md`.
 const CLIENT_TIMEOUT: Duration = SECOND;
 /// Writes to the sick node. Their interval spreads them over the phases of a stall.
 const WRITES: u32 = 12;

@@ -1,4 +1,4 @@
-//! The procedure of docs/operate/sizing.md for moving a prefix to another cluster.
+//! The procedure of docs/operate/cluster.md for moving a prefix to another cluster.
 
 use std::fs;
 

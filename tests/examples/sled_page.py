@@ -1,4 +1,4 @@
-"""Runs docs/ledger/sled.md under traffic, and checks every balance.
+"""Runs docs/operate/sled.md under traffic, and checks every balance.
 
 Usage: with-servers --shared-postgres python3 sled_page.py      with shop, reward-ledger and psql on the PATH,
                                                                 and tests/clients on PYTHONPATH

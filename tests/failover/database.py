@@ -1,4 +1,4 @@
-"""The servers, and a ledger that is installed as docs/ledger/postgres.md describes."""
+"""The servers, and a ledger that is installed as docs/operate/postgres.md describes."""
 
 import os
 import subprocess
@@ -25,7 +25,7 @@ def query(port: int, sql: str, role: str = "owner", database: str = "rewards") -
 
 
 def manual_sql(containing: str) -> str:
-    command = [ROOT / "tests/clients/code-block", ROOT / "docs/ledger/postgres.md"]
+    command = [ROOT / "tests/clients/code-block", ROOT / "docs/operate/postgres.md"]
     return subprocess.check_output([*command, "sql", containing], text=True)
 
 

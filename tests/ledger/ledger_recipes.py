@@ -17,7 +17,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-PAGES = [Path(__file__).parents[2] / "docs" / name for name in ("reference/ledger-api.md", "ledger/operator-tasks.md")]
+PAGES = [Path(__file__).parents[2] / "docs" / name for name in ("reference/http.md", "operate/operator-tasks.md")]
 BLOCK = re.compile(r"^```(\w+)\n(.*?)^```\n(?:\n```text\n(.*?)^```\n)?", re.MULTILINE | re.DOTALL)
 # A busy machine, and a recipe that starts four processes.
 WITHIN_S = 120

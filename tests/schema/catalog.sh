@@ -88,7 +88,7 @@ sql_block() {
 }
 
 test_history() {
-    local page=docs/reference/ledger-sql.md query plan
+    local page=docs/reference/sql.md query plan
     createdb history
     sql --username postgres postgres --command "CREATE ROLE reports LOGIN"
     expect "is at migration" sql history --file "$SCHEMA"

@@ -81,9 +81,9 @@ fn each_program_is_one_call_of_its_library() {
 
 #[test]
 fn the_rust_reference_shows_how_to_inspect_and_revoke_leases() {
-    let page = must_read("docs/reference/rust.md");
+    let page = must_read("docs/reference/rust-api.md");
     for call in ["`list`", "`list_holders`", "`history`", "`force(", ".watch("] {
-        assert!(page.contains(call), "docs/reference/rust.md lacks {call}");
+        assert!(page.contains(call), "docs/reference/rust-api.md lacks {call}");
     }
 }
 

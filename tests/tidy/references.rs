@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use crate::finding::{Finding, expect_none};
 use crate::workspace::{TEXT_FILES, must_read};
 
-const API_PAGE: &str = "docs/reference/ledger-api.md";
-const SQL_PAGE: &str = "docs/reference/ledger-sql.md";
+const API_PAGE: &str = "docs/reference/http.md";
+const SQL_PAGE: &str = "docs/reference/sql.md";
 /// Its functions serve only the clients of the last release, and are not documented.
 const PREVIOUS_RELEASE: &str = "reward-ledger/sql/functions/previous_release.sql";
 const PROLOGUE: &str = "reward-ledger/sql/functions/prologue.sql";

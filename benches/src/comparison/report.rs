@@ -1,4 +1,4 @@
-//! The report of a run, as Markdown for `docs/operate/performance.md` and as JSON.
+//! The report of a run, as Markdown for `docs/reference/performance.md` and as JSON.
 
 use std::fmt::Write as _;
 

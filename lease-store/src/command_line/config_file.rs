@@ -238,7 +238,7 @@ mod tests {
     use super::*;
 
     /// The reference page, whose example users copy.
-    const OPERATING: &str = include_str!("../../../docs/reference/server-options.md");
+    const OPERATING: &str = include_str!("../../../docs/reference/options.md");
 
     fn refused(text: &str) -> (usize, String) {
         let Located { offset, problem } = parse(text).unwrap_err();
@@ -281,7 +281,7 @@ mod tests {
         for option in options {
             assert!(
                 OPERATING.contains(&format!("| `--{option}")),
-                "--{option} is not in docs/reference/server-options.md"
+                "--{option} is not in docs/reference/options.md"
             );
         }
     }

@@ -1,4 +1,4 @@
-//! Prometheus metrics, documented in `docs/reference/metrics.md`.
+//! Prometheus metrics, documented in `docs/operate/cluster.md`.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,4 +1,4 @@
-//! The health check, and the Prometheus metrics that `docs/reference/metrics.md` documents.
+//! The health check, and the Prometheus metrics that `docs/operate/cluster.md` documents.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;

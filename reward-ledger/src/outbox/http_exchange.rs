@@ -1,4 +1,4 @@
-//! Requests to an HTTP target, and what its responses mean. `docs/reference/outbox-settings.md` has the table.
+//! Requests to an HTTP target, and what its responses mean. `docs/ledger/outbox.md` has the table.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};

@@ -55,7 +55,7 @@ impl InvalidPayout {
 }
 
 impl Payout {
-    /// Reads and checks a CSV file or an `.xlsx` workbook. `docs/reference/payout-formats.md` lists what is accepted.
+    /// Reads and checks a CSV file or an `.xlsx` workbook. `docs/ledger/payouts.md` lists what is accepted.
     ///
     /// # Errors
     /// [`InvalidPayout`] if any row is invalid, ambiguous or hidden, or if the file does not have the named event ids

@@ -23,7 +23,7 @@ final class FailoverWorker {
         var pool = new HikariDataSource();
         pool.setJdbcUrl(arguments[0]);
         pool.setMaximumPoolSize(2);
-        // The timeout of docs/ledger/failover.md. The URL has the others.
+        // The timeout of docs/operate/failover.md. The URL has the others.
         pool.setValidationTimeout(1_000);
         Ledger ledger = Ledger.withoutStore(pool);
 

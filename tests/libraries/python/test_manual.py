@@ -1,4 +1,4 @@
-"""Runs the commands and the Lua script of docs/start/from-redis.md against the nodes in LEASE_NODES."""
+"""Runs the commands and the Lua script of docs/leases/from-redis.md against the nodes in LEASE_NODES."""
 
 import os
 import re
@@ -7,7 +7,7 @@ from pathlib import Path
 
 import redis
 
-PAGE = (Path(__file__).resolve().parents[3] / "docs/start/from-redis.md").read_text()
+PAGE = (Path(__file__).resolve().parents[3] / "docs/leases/from-redis.md").read_text()
 BLOCKS = re.findall(r"^```(\w*)\n(.*?)^```$", PAGE, re.DOTALL | re.MULTILINE)
 STORE = redis.Redis.from_url(f"redis://{os.environ['LEASE_NODES'].split()[0]}", socket_timeout=60)
 

@@ -17,7 +17,7 @@ use self::records::Reply;
 pub(crate) use self::trial::{SHORT_TTL, Trial};
 use crate::stage::in_background;
 
-const MANUAL: &str = include_str!("../../../docs/internals/protection-ladder.md");
+const MANUAL: &str = include_str!("../../../docs/reference/protection-ladder.md");
 
 /// A protection, in the order of the table's columns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,4 +1,4 @@
-//! Several names, shared leases and semaphores: one test for each rule of `docs/concepts/sharing.md`.
+//! Several names, shared leases and semaphores: one test for each rule of `docs/leases/clients.md`.
 
 use super::lock_words::{held_by, lock, mismatch, permits, shared, two_readers};
 use super::properties::apply_operations;

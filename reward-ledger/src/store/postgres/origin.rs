@@ -119,7 +119,7 @@ pub(super) async fn detection_warning(link: &Link) -> Result<Option<&'static str
     let is_off = !link.rows(ACTION, LACKS_TIMELINE, &[]).await?.is_empty();
     Ok(is_off.then_some(
         "restore detection is off for point-in-time recovery and failover, because the server refuses pg_control_system, \
-         pg_current_wal_lsn or pg_walfile_name to this role; after a recovery, follow docs/ledger/backups.md and run \
+         pg_current_wal_lsn or pg_walfile_name to this role; after a recovery, follow docs/operate/backups.md and run \
          `reward-ledger outbox mark-restored`, or rows may be delivered twice",
     ))
 }

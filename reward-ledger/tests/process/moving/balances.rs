@@ -9,8 +9,8 @@ use crate::postgres::{Service, claim, fails, run, sql};
 use crate::program::Exit;
 use crate::{database, done, ledger_in_own_schema};
 
-const POSTGRES_PAGE: &str = include_str!("../../../../docs/ledger/postgres.md");
-const ADOPTING_PAGE: &str = include_str!("../../../../docs/ledger/adopting.md");
+const POSTGRES_PAGE: &str = include_str!("../../../../docs/operate/postgres.md");
+const ADOPTING_PAGE: &str = include_str!("../../../../docs/ledger/own-tables.md");
 const FILL: &str = "SELECT ledger.ledger_fill_wallet('wallet')";
 const SPEND: &str =
     r#"SELECT outcome FROM ledger.ledger_spend(42, 'shop', '{"gold": 100}', unfenced => true)"#;

@@ -9,7 +9,7 @@ use super::transactions_page::blocks;
 use super::{empty_database, run, sql, wait_for_value};
 use crate::done;
 
-const PAGE: &str = include_str!("../../../../docs/ledger/adopting.md");
+const PAGE: &str = include_str!("../../../../docs/ledger/own-tables.md");
 const POINTS: &str = "SELECT string_agg(points::text, ' ' ORDER BY id) FROM member";
 const AUDIT: &str = "SELECT * FROM ledger.ledger_audit_wallet($$ SELECT id, 'points', points FROM member $$)";
 const DECLARE: &str = "SELECT ledger.ledger_set_stops_at_zero(true)";

@@ -7,7 +7,7 @@ use super::{claim, own_server, run, sql};
 use crate::done;
 use crate::migrate::locks::Transaction;
 
-const RUNBOOK: &str = include_str!("../../../../docs/ledger/backups.md");
+const RUNBOOK: &str = include_str!("../../../../docs/operate/backups.md");
 
 /// The runbook's statement that calls this function.
 fn statement(function: &str) -> &'static str {

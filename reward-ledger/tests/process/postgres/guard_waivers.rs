@@ -10,7 +10,7 @@ use crate::done;
 use crate::migrate::options::assert_problem;
 use crate::sql_files::read_dump;
 
-const SPENDING: &str = include_str!("../../../../docs/ledger/spending.md");
+const SPENDING: &str = include_str!("../../../../docs/ledger/own-tables.md");
 const GUARD: &str = "SELECT ledger_guard_balance('wallet', 'balance')";
 const UNGUARD: &str = "SELECT ledger_guard_balance('wallet', 'balance', enabled => false)";
 const STATE: &str = "SELECT state FROM ledger_wallet_guard()";

@@ -6,9 +6,9 @@ use super::transactions_page::blocks;
 use super::{run, sql};
 use crate::done;
 
-const GUIDE: &str = include_str!("../../../../docs/ledger/postgres.md");
-const MAINTENANCE: &str = include_str!("../../../../docs/reference/ledger-postgres.md");
-const REFERENCE: &str = include_str!("../../../../docs/reference/ledger-sql.md");
+const GUIDE: &str = include_str!("../../../../docs/operate/postgres.md");
+const MAINTENANCE: &str = include_str!("../../../../docs/operate/postgres.md");
+const REFERENCE: &str = include_str!("../../../../docs/reference/sql.md");
 const KEEP: &str = "SELECT ledger.ledger_keep_balances()";
 const FILL: &str = "SELECT ledger.ledger_fill_wallet('wallet')";
 const WALLET: &str = "SELECT player || ' ' || balance FROM wallet WHERE balance <> 0";

@@ -13,7 +13,7 @@ use crate::done;
 use crate::outside::{Mood, Outside};
 use crate::sql_files::read_dump;
 
-const RUNBOOK: &str = include_str!("../../../../docs/ledger/backups.md");
+const RUNBOOK: &str = include_str!("../../../../docs/operate/backups.md");
 const OPEN: &str = "SELECT count(*) FROM reward_outbox WHERE due_ms IS NOT NULL";
 const HELD: &str = "SELECT count(*) FROM reward_outbox WHERE state = 'dead' AND in_doubt";
 
@@ -261,7 +261,7 @@ async fn a_role_that_cannot_detect_a_recovery_is_sent_to_the_runbook() {
     assert!(
         run(&store, "migrate --check")
             .stderr
-            .contains("docs/ledger/backups.md")
+            .contains("docs/operate/backups.md")
     );
     Service::start(&store, "").wait_for_log(warning).await;
     done(&run(&admin, "migrate --check --json"), r#""warnings":[]"#);

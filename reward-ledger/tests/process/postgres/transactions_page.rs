@@ -9,10 +9,10 @@ use super::{own_server, run, sql, wait_for_value};
 use crate::done;
 
 const REWARDS: &str = include_str!("../../../../docs/ledger/rewards.md");
-const POSTGRES: &str = include_str!("../../../../docs/ledger/postgres.md");
-const SPENDING: &str = include_str!("../../../../docs/ledger/spending.md");
-const TRANSACTIONS: &str = include_str!("../../../../docs/ledger/transactions.md");
-const OUTBOX: &str = include_str!("../../../../docs/reference/outbox-settings.md");
+const POSTGRES: &str = include_str!("../../../../docs/operate/postgres.md");
+const SPENDING: &str = include_str!("../../../../docs/ledger/own-tables.md");
+const TRANSACTIONS: &str = include_str!("../../../../docs/ledger/own-tables.md");
+const OUTBOX: &str = include_str!("../../../../docs/ledger/outbox.md");
 const IDLE_TRANSACTIONS: &str =
     "SELECT count(*) FROM pg_stat_activity WHERE state = 'idle in transaction' AND backend_xid IS NOT NULL";
 

@@ -67,7 +67,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     match driver.as_str() {
         "own" => run(Ledger::on_postgres(url).await?, players).await,
         "sqlx" => {
-            // The timeouts of docs/ledger/failover.md.
+            // The timeouts of docs/operate/failover.md.
             let options = PgPoolOptions::new()
                 .acquire_timeout(Duration::from_secs(5))
                 .idle_timeout(Duration::from_secs(10));

@@ -39,7 +39,7 @@ final class LateUnlockCheck {
         Checks.equal(1, lock.getHoldCount());
     }
 
-    /** The settings of docs/start/from-redis.md. */
+    /** The settings of docs/leases/from-redis.md. */
     private static RedissonClient connect() {
         var config = new Config();
         var sentinels = config.useSentinelServers()

@@ -3,7 +3,7 @@ import org.redisson.api.RLock;
 import org.redisson.api.RedissonClient;
 import org.redisson.config.Config;
 
-/** The two deploys of docs/start/from-redis.md, with a real Redis. The way back runs the same pairs of versions. */
+/** The two deploys of docs/leases/from-redis.md, with a real Redis. The way back runs the same pairs of versions. */
 final class RedissonCutOver {
     static void check(RedissonClient store, String name) throws Exception {
         var config = new Config();

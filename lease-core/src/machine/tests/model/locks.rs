@@ -1,4 +1,4 @@
-//! Several names, shared leases and semaphores, after `docs/concepts/sharing.md`.
+//! Several names, shared leases and semaphores, after `docs/leases/clients.md`.
 
 use std::collections::BTreeSet;
 

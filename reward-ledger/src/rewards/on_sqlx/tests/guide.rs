@@ -62,7 +62,7 @@ async fn the_guides_transaction_locks_the_player_before_its_own_rows() {
     let create = "CREATE TABLE quest AS SELECT 42 AS player, false AS done";
     execute(&url, create).await.unwrap();
 
-    // The order of docs/ledger/transactions.md.
+    // The order of docs/ledger/own-tables.md.
     let mut other = pool.begin().await.unwrap();
     let lock = sqlx::query("SELECT ledger.ledger_lock_player(42)");
     lock.execute(&mut *other).await.unwrap();
