@@ -45,7 +45,7 @@ jobs:
       # The suites that run tests share one build of the dependencies.
       - uses: Swatinem/rust-cache@v2
         with:
-          shared-key: ${{ (matrix.suite == 'lint' || matrix.suite == 'verify') && matrix.suite || 'tests' }}
+          shared-key: ${{ (matrix.suite == 'lint' || matrix.suite == 'dependencies' || matrix.suite == 'verify') && matrix.suite || 'tests' }}
       - uses: actions/cache@v6
         with:
           path: |
@@ -54,7 +54,7 @@ jobs:
             ~/.npm
           key: tools-${{ matrix.suite }}-${{ hashFiles('scripts/**', '**/pom.xml', '**/package-lock.json') }}
           restore-keys: tools-${{ matrix.suite }}-
-      # scripts/test gets cargo-nextest, Redis 8, PostgreSQL 18 and MySQL with it.
+      # scripts/test gets cargo-nextest, cargo-deny, mdBook, Redis 8, PostgreSQL 18 and MySQL with it.
       - uses: mamba-org/setup-micromamba@v3
       # As root, to install packages and to mount a small disk. Maven ignores HOME, so it is told where its cache is.
       - run: >-
@@ -131,14 +131,6 @@ jobs:
       - run: runuser --user tester -- env -u CI -u CARGO_HOME HOME=~tester scripts/test --all
         shell: bash
 
-  book:
-    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
-    runs-on: ubuntu-latest
-    timeout-minutes: 20
-    steps:
-      - uses: actions/checkout@v7
-      - run: cargo install --locked mdbook && mdbook build
-
   # sqlx-core is exempt from semantic versioning, so a release of sqlx can break the client without any change of ours.
   newest-sqlx:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
@@ -156,4 +148,5 @@ jobs:
     timeout-minutes: 15
     steps:
       - uses: actions/checkout@v7
+      - uses: mamba-org/setup-micromamba@v3
       - run: scripts/deny check advisories

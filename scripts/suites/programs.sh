@@ -12,6 +12,8 @@ postgres_18_path=
 MYSQL_VERSION=8.4.2
 mysql_path=
 NEXTEST_VERSION=0.9.132
+CARGO_DENY_VERSION=0.19.0
+MDBOOK_VERSION=0.5.2
 
 # conda_programs HOME PACKAGE PROGRAM..: succeeds if HOME/path has the programs, now or after installing from conda-forge.
 conda_programs() {
@@ -25,18 +27,26 @@ conda_programs() {
     mkdir "$home/path" && ln -s "${programs[@]/#/../bin/}" "$home/path/"
 }
 
-# Puts cargo-nextest on the path. It comes from conda-forge if micromamba is there, and is otherwise built once.
-need_nextest() {
-    [[ $(cargo nextest --version 2>/dev/null) != "cargo-nextest $NEXTEST_VERSION"* ]] || return 0
-    local home="${XDG_CACHE_HOME:-$HOME/.cache}/lease-store/cargo-nextest-$NEXTEST_VERSION"
-    if ! conda_programs "$home" "cargo-nextest=$NEXTEST_VERSION" cargo-nextest; then
-        echo "building cargo-nextest $NEXTEST_VERSION, once for this machine"
-        env -u CARGO_TARGET_DIR cargo install --quiet --locked cargo-nextest --version "$NEXTEST_VERSION" --root "$home" \
-            --no-default-features --features default-no-update --profile dev --config profile.dev.debug=false
+# rust_program NAME VERSION [OPTION..]: puts that version on the path. It comes from conda-forge if micromamba is there,
+# and is otherwise built once, by `cargo install` with these options.
+rust_program() {
+    local name=$1 version=$2
+    [[ $("$name" --version 2>/dev/null) != "$name "?(v)"$version"* ]] || return 0
+    local home="${XDG_CACHE_HOME:-$HOME/.cache}/lease-store/$name-$version"
+    if ! conda_programs "$home" "$name=$version" "$name"; then
+        echo "building $name $version, once for this machine"
+        env -u CARGO_TARGET_DIR cargo install --quiet --locked "$name" --version "$version" --root "$home" \
+            --no-default-features --profile dev --config profile.dev.debug=false "${@:3}"
         ln -sfn bin "$home/path"
     fi
     PATH=$home/path:$PATH
 }
+
+need_nextest() { rust_program cargo-nextest "$NEXTEST_VERSION" --features default-no-update; }
+
+need_cargo_deny() { rust_program cargo-deny "$CARGO_DENY_VERSION"; }
+
+need_mdbook() { rust_program mdbook "$MDBOOK_VERSION" --features search; }
 
 # Provides Redis 8 in the user's cache if micromamba is there. Otherwise the tests use the system's Redis.
 need_redis_8() {

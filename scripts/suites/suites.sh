@@ -12,6 +12,10 @@ run_lint() {
     if ((${#COMPILER[@]} > 0)); then scripts/verify --without-clippy; else scripts/verify --quick; fi
 }
 
+prepare_dependencies() { need_cargo_deny; }
+
+run_dependencies() { scripts/deny check bans licenses sources; }
+
 # The suite clients lints the clients themselves, and their tests.
 run_tools() {
     need_targets lint
@@ -157,6 +161,8 @@ run_seeds() { simulate 1 13; }
 
 prepare_verify() {
     need_python "it installs the link checker" || true
+    need_mdbook
+    need_cargo_deny
 }
 
 run_verify() {
