@@ -35,6 +35,17 @@
 //! node that cannot reach the leader still learns them, and no state machine version has to be activated first. An
 //! incarnation counts only once it is in a log, because failed starts on an abandoned host raise its count too, and
 //! must not lock out the real member.
+//!
+//! # What the rule misses
+//!
+//! - A member that was down or cut off when a successor's start was committed can reach the replaced process before it
+//!   hears of that start. The two can then form a quorum.
+//! - If the old host starts the node again while a member still has the old address, the process there is new, and does
+//!   not look replaced. Neither does a process that was still starting when its host stopped responding.
+//! - Copies of all members, on a network from which the originals are unreachable, cannot tell this from a move to new
+//!   addresses. They serve as a second cluster with the same id.
+//! - If copies run under the real host names and reach the real nodes, a real node that is starting can take one for a
+//!   member's successor. It then waits until it reaches a third member that is serving, even if the copy has stopped.
 
 use super::identity::{Process, Start, address_sum};
 use super::transport::{Kind, Lane, Sighting, Source};
