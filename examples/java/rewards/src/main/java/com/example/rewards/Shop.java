@@ -36,7 +36,7 @@ public class Shop {
     }
 
     public VoidResult refund(String purchase) {
-        return ledger.voidSource(purchase, "refunded by the store");
+        return ledger.voidSource(purchase, "refunded by the seller");
     }
 
     public HistoryPage history(long player, Long before) {
