@@ -17,7 +17,7 @@ from console_page import expect, paste, texts, visit
 from driver import WIDTHS, Browser, browser
 from ledgers import DATA, PROGRAM, QUIET, Service, directory, run, serve
 
-MANUAL = pathlib.Path(__file__).resolve().parents[2] / "docs/operate/postgres.md"
+MANUAL = pathlib.Path(__file__).resolve().parents[2] / "docs/ledger/own-tables.md"
 NO_DEBT = "ALTER TABLE wallet ADD CONSTRAINT no_debt CHECK (balance >= 0)"
 
 

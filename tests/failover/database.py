@@ -1,4 +1,4 @@
-"""The servers, and a ledger that is installed as docs/operate/postgres.md describes."""
+"""The servers, and a ledger that is installed as the manual describes."""
 
 import os
 import subprocess
@@ -24,8 +24,8 @@ def query(port: int, sql: str, role: str = "owner", database: str = "rewards") -
     return [row.split("|") for row in subprocess.check_output(psql, input=sql, text=True).splitlines()]
 
 
-def manual_sql(containing: str) -> str:
-    command = [ROOT / "tests/clients/code-block", ROOT / "docs/operate/postgres.md"]
+def manual_sql(containing: str, page: str = "operate/postgres.md") -> str:
+    command = [ROOT / "tests/clients/code-block", ROOT / "docs" / page]
     return subprocess.check_output([*command, "sql", containing], text=True)
 
 
@@ -33,7 +33,7 @@ def install(port: int) -> None:
     query(port, ROLES, role="postgres", database="postgres")
     installer = subprocess.check_output(ROOT / "scripts/ledger-schema", text=True)
     query(port, f"CREATE SCHEMA ledger; SET search_path = ledger; {installer}")
-    query(port, manual_sql("-- wallet.sql") + manual_sql("ON wallet TO game"))
+    query(port, manual_sql("-- wallet.sql", "ledger/own-tables.md") + manual_sql("ON wallet TO game"))
     # `Ledger::on_postgres` needs the privileges of the service.
     query(port, manual_sql("SCHEMA ledger TO app") + "GRANT SELECT, INSERT, UPDATE ON wallet TO app")
 

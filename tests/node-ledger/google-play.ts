@@ -10,7 +10,7 @@ import { newId } from "./fixture.js";
 /** What a purchase and its entry in the Voided Purchases API both have. */
 export type Order = Partial<Record<string, string>>;
 
-const rows = readFileSync("rewards.md", "utf8").split("\n");
+const rows = readFileSync("sellers.md", "utf8").split("\n");
 
 /** The source key is the first of the fields that the row names, and that the order has. */
 export function purchaseOf(player: string, kind: "one-time" | "subscription", order: Order): Reward {

@@ -77,7 +77,7 @@ pay_command_line() {
 # It must not credit a backlog. The second run follows the advice of its error.
 pay_node() {
     local pay=(node "$work/entry-point.mjs" "$store" "$(url "$1")" "$work/wallet.sql")
-    tests/clients/code-block docs/operate/postgres.md sql wallet.sql >"$work/wallet.sql"
+    tests/clients/code-block docs/ledger/own-tables.md sql wallet.sql >"$work/wallet.sql"
     if has_backlog "$1"; then
         expect "may have credited already" "${pay[@]}"
         # The guard comes first, because the registration credits entries.

@@ -29,6 +29,7 @@ mod keyspace;
 mod kills;
 mod later_releases;
 mod leases;
+mod ledger_pages;
 mod limits;
 mod locks;
 mod overload;

@@ -8,7 +8,7 @@ use sqlx::postgres::PgConnectOptions;
 use crate::Error;
 use crate::database::connect;
 
-const MANUAL: &str = include_str!("../../../docs/operate/postgres.md");
+const MANUAL: &str = include_str!("../../../docs/ledger/own-tables.md");
 const OWNER: &str = "postgres";
 /// The manual's grants for a worker.
 const WORKER_GRANTS: &str = "GRANT USAGE ON SCHEMA ledger TO CALLER;

@@ -5,7 +5,7 @@ use crate::testing::server::{PostgresServer, execute};
 use crate::{Ledger, PostgresStore, Rewards};
 
 pub(crate) async fn register_wallet(url: &str) {
-    let page = include_str!("../../../../docs/operate/postgres.md");
+    let page = include_str!("../../../../docs/ledger/own-tables.md");
     let (_, rest) = page.split_once("-- wallet.sql\n").unwrap();
     execute(url, rest.split_once("```").unwrap().0).await.unwrap();
 }

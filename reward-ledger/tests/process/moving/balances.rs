@@ -9,8 +9,7 @@ use crate::postgres::{Service, claim, fails, run, sql};
 use crate::program::Exit;
 use crate::{database, done, ledger_in_own_schema};
 
-const POSTGRES_PAGE: &str = include_str!("../../../../docs/operate/postgres.md");
-const ADOPTING_PAGE: &str = include_str!("../../../../docs/ledger/own-tables.md");
+const OWN_TABLES: &str = include_str!("../../../../docs/ledger/own-tables.md");
 const FILL: &str = "SELECT ledger.ledger_fill_wallet('wallet')";
 const SPEND: &str =
     r#"SELECT outcome FROM ledger.ledger_spend(42, 'shop', '{"gold": 100}', unfenced => true)"#;
@@ -20,7 +19,7 @@ const MOVED: [&str; 2] = ["42 600", "44 -50"];
 const UNFILLED: &str = "ledger_fill_wallet";
 
 pub(super) fn wallet_sql() -> &'static str {
-    let [wallet] = blocks(POSTGRES_PAGE, "Registering the wallet");
+    let [wallet] = blocks(OWN_TABLES, "Registering the wallet");
     wallet
 }
 
@@ -83,7 +82,7 @@ async fn assert_refused(store: &str, statement: &str, text: &str) {
 #[ignore = "needs PostgreSQL"]
 async fn entries_are_refused_until_the_wallet_is_filled_once() {
     let (store, export) = imported().await;
-    let [opening] = blocks(ADOPTING_PAGE, "5. Record the opening balances");
+    let [opening] = blocks(OWN_TABLES, "5. Record the opening balances");
     let opening = opening.replace("id, 'points', points FROM member", "* FROM wallet");
     assert_refused(&store, &opening, UNFILLED).await;
     assert_refused(&store, SPEND, UNFILLED).await;

@@ -10,7 +10,7 @@ use crate::done;
 use crate::migrate::options::assert_problem;
 use crate::sql_files::read_dump;
 
-const SPENDING: &str = include_str!("../../../../docs/ledger/own-tables.md");
+const OWN_TABLES: &str = include_str!("../../../../docs/ledger/own-tables.md");
 const GUARD: &str = "SELECT ledger_guard_balance('wallet', 'balance')";
 const UNGUARD: &str = "SELECT ledger_guard_balance('wallet', 'balance', enabled => false)";
 const STATE: &str = "SELECT state FROM ledger_wallet_guard()";
@@ -167,7 +167,7 @@ async fn a_balance_is_deleted_only_on_purpose() {
         INSERT INTO wallet VALUES (2, 'gold', 0)";
     sql(&store, members).await;
     sql(&store, &GRANT.replace("(1,", "(42,")).await;
-    let [_, erase] = blocks(SPENDING, "Erasing an account");
+    let [_, erase] = blocks(OWN_TABLES, "Erasing an account");
     let erase = erase.replace("ledger.", "");
     for delete in [
         "DELETE FROM wallet WHERE player = 1",

@@ -7,7 +7,7 @@ use super::{run, sql};
 use crate::done;
 
 const GUIDE: &str = include_str!("../../../../docs/operate/postgres.md");
-const MAINTENANCE: &str = include_str!("../../../../docs/operate/postgres.md");
+const OWN_TABLES: &str = include_str!("../../../../docs/ledger/own-tables.md");
 const REFERENCE: &str = include_str!("../../../../docs/reference/sql.md");
 const KEEP: &str = "SELECT ledger.ledger_keep_balances()";
 const FILL: &str = "SELECT ledger.ledger_fill_wallet('wallet')";
@@ -58,7 +58,7 @@ impl Game {
 
     /// Registers the guide's wallet, with another type of player.
     async fn register_wallet(&self, player_type: &str) {
-        let [wallet] = blocks(GUIDE, "Registering the wallet");
+        let [wallet] = blocks(OWN_TABLES, "Registering the wallet");
         let wallet = wallet.replace("player bigint", &format!("player {player_type}"));
         self.follow(&wallet.replace("::bigint", &format!("::{player_type}")))
             .await;
@@ -112,7 +112,7 @@ async fn the_move_to_an_own_table_works_as_printed() {
     let game = Game::keeping().await;
     game.grant("42", "first", 500).await;
     game.register_wallet("bigint").await;
-    let [rest] = blocks(MAINTENANCE, "Moving kept balances to your table");
+    let [rest] = blocks(OWN_TABLES, "Moving kept balances to your table");
     game.follow(rest).await;
     assert_eq!(game.grant("42", "second", 1).await, [r#"{"gold": "501"}"#]);
 }

@@ -1,4 +1,4 @@
-//! Runs the SQL blocks of the pages on rewards, transactions and the outbox, under a role that has only their grants.
+//! Runs the SQL blocks of the ledger's guides and of the SQL reference, under a role that has only their grants.
 
 use std::io::Write;
 use std::process::{Child, Command, Stdio};
@@ -10,8 +10,8 @@ use crate::done;
 
 const REWARDS: &str = include_str!("../../../../docs/ledger/rewards.md");
 const POSTGRES: &str = include_str!("../../../../docs/operate/postgres.md");
-const SPENDING: &str = include_str!("../../../../docs/ledger/own-tables.md");
-const TRANSACTIONS: &str = include_str!("../../../../docs/ledger/own-tables.md");
+const OWN_TABLES: &str = include_str!("../../../../docs/ledger/own-tables.md");
+const REFERENCE: &str = include_str!("../../../../docs/reference/sql.md");
 const OUTBOX: &str = include_str!("../../../../docs/ledger/outbox.md");
 const IDLE_TRANSACTIONS: &str =
     "SELECT count(*) FROM pg_stat_activity WHERE state = 'idle in transaction' AND backend_xid IS NOT NULL";
@@ -64,9 +64,9 @@ async fn set_up(server: &PostgresServer) -> Database {
         owner: server.uri("postgres", "postgres"),
         game: server.uri("game", "postgres"),
     };
-    let [wallet] = blocks(POSTGRES, "Registering the wallet");
+    let [wallet] = blocks(OWN_TABLES, "Registering the wallet");
     let [grants] = blocks(POSTGRES, "Roles");
-    let [orders] = blocks(TRANSACTIONS, "Setup");
+    let [orders] = blocks(REFERENCE, "Setup");
     db.operator("migrate", "");
     for block in [
         "CREATE ROLE game LOGIN; GRANT CREATE ON SCHEMA public TO game",
@@ -84,17 +84,17 @@ async fn set_up(server: &PostgresServer) -> Database {
 async fn the_examples_with_a_wallet_function_apply_once() {
     let server = own_server().await;
     let db = set_up(&server).await;
-    let [grant] = blocks(REWARDS, "Granting");
-    let [purchase, refund] = blocks(REWARDS, "Purchases and refunds");
-    let [never_negative] = blocks(REWARDS, "When the wallet rejects an entry");
-    let [fenced] = blocks(TRANSACTIONS, "A fenced write");
+    let [grant] = blocks(REFERENCE, "Granting");
+    let [purchase, refund] = blocks(REFERENCE, "Purchases and refunds");
+    let [never_negative] = blocks(REWARDS, "Owed refunds");
+    let [fenced] = blocks(REFERENCE, "A fenced write");
     db.applies_once(grant, &["42 gold 500"]).await;
     sql(&db.owner, never_negative).await;
     db.applies_once(purchase, &["42 gems 5", "42 gold 700"]).await;
     db.applies_once(refund, &["42 gold 500"]).await;
     db.applies_once(fenced, &["42 gold 530"]).await;
-    let [sale] = blocks(SPENDING, "Selling an item");
-    let [void] = blocks(SPENDING, "Taking a sale back");
+    let [sale] = blocks(REFERENCE, "Selling an item");
+    let [void] = blocks(REFERENCE, "Taking a sale back");
     db.applies_once(sale, &["42 gold 430", "42 sword 1"]).await;
     db.applies_once(void, &["42 gold 530"]).await;
     db.operator("audit", "0 deliveries open, 0 dead: no violation");
@@ -103,7 +103,7 @@ async fn the_examples_with_a_wallet_function_apply_once() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn an_account_is_erased_again_after_its_player_has_returned() {
-    let [from_kept, from_wallet] = blocks(SPENDING, "Erasing an account");
+    let [from_kept, from_wallet] = blocks(OWN_TABLES, "Erasing an account");
     let held = |table: &str| format!("SELECT coalesce(sum(abs(balance)), 0) FROM {table}");
     let server = own_server().await;
     let db = set_up(&server).await;
@@ -167,7 +167,7 @@ async fn a_closed_backlog_is_not_paid_again() {
 async fn the_timeouts_end_a_paused_worker() {
     let server = own_server().await;
     let db = set_up(&server).await;
-    let [since_17, before_17, terminate] = blocks(TRANSACTIONS, "Timeouts");
+    let [since_17, before_17, terminate] = blocks(REFERENCE, "Timeouts");
     let mut worker = db
         .pause_after("SELECT ledger.ledger_take_over('lock:paused', 1)")
         .await;
@@ -201,8 +201,8 @@ async fn the_examples_with_kept_balances_apply_once() {
         SELECT ledger.ledger_grant(42, 'gift', '{"free": 30, "paid": 500, "points-2026-11": 9}', unfenced => true);
         SELECT ledger.ledger_grant(42, 'purchase:pi_2', '{"gems": 1000, "sword": 1}', unfenced => true, source_key => 'stripe:pi_2')"#;
     sql(&uri, purchase).await;
-    let [sale, expiry] = blocks(REWARDS, "Paying from several balances");
-    let [refund] = blocks(REWARDS, "Partial refunds");
+    let [sale, expiry] = blocks(REFERENCE, "Paying from several balances");
+    let [refund] = blocks(REFERENCE, "Partial refunds");
     let balances = "SELECT concat_ws(' ', item, balance) FROM ledger.ledger_kept_balances(42) ORDER BY 1";
     for _repeat in 0..2 {
         for block in [sale, expiry, refund] {

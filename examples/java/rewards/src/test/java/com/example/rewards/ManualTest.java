@@ -11,6 +11,7 @@ import java.util.List;
 import java.util.Set;
 import java.util.TreeSet;
 import java.util.regex.Pattern;
+import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
@@ -20,7 +21,10 @@ class ManualTest {
     private static final Pattern BLOCK = Pattern.compile("```(?:java|xml|properties|sql)\n(.*?)```", Pattern.DOTALL);
 
     @ParameterizedTest
-    @CsvSource({"java.md, rewards payments", "spring.md, rewards ../../clients/java/fence-client-spring-boot", "from-redis.md, from-redis"})
+    @CsvSource({
+        "start/java.md, rewards payments",
+        "leases/spring.md, rewards ../../clients/java/fence-client-spring-boot",
+        "leases/from-redis.md, from-redis"})
     void everyBlockIsPartOfTheExample(String page, String examples) throws IOException {
         var sources = new StringBuilder();
         for (String example : examples.split(" ")) {
@@ -30,9 +34,20 @@ class ManualTest {
                 }
             }
         }
-        List<String> blocks = BLOCK.matcher(Files.readString(Path.of("../../../docs/start", page))).results().map(block -> block.group(1)).toList();
+        List<String> blocks = BLOCK.matcher(Files.readString(Path.of("../../../docs", page))).results().map(block -> block.group(1)).toList();
         assertFalse(blocks.isEmpty());
         blocks.forEach(block -> assertTrue(sources.toString().contains(withoutSpace(block)), block));
+    }
+
+    /** A block begins with the name of its language. The test has assertions where a block has empty lines. */
+    @ParameterizedTest
+    @CsvSource({"rewards.md", "own-tables.md", "payments.md"})
+    void everyCallOfALedgerPageIsTested(String page) throws IOException {
+        String tested = withoutSpace(Files.readString(Path.of("src/test/java/com/example/rewards/LedgerPagesTest.java")));
+        var blocks = Pattern.compile("```java\n(?:// Java\n)?(.*?)```", Pattern.DOTALL).matcher(Files.readString(Path.of("../../../docs/ledger", page)));
+        List<String> parts = blocks.results().flatMap(block -> Stream.of(block.group(1).split("\n\n"))).toList();
+        assertFalse(parts.isEmpty());
+        parts.forEach(part -> assertTrue(tested.contains(withoutSpace(part)), part));
     }
 
     @Test
