@@ -117,7 +117,7 @@ impl LeaseMachine {
                 }
                 Item::Close { items: expected } if expected == items => break,
                 Item::Close { items: expected } => {
-                    return Err(inconsistent(format!("found {items} items, expected {expected}")));
+                    return Err(inconsistent(format!("item count {items}, expected {expected}")));
                 }
             }
             items = items.saturating_add(1);

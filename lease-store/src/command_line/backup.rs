@@ -126,9 +126,10 @@ fn shown(file: &Path, summary: &BackupSummary) -> Shown {
         last_token,
         longest_ttl,
     } = summary;
+    let noun = if *leases == 1 { "lease" } else { "leases" };
     Shown {
         output: format!(
-            "{} is valid: node {node}, Unix time {}, last token {last_token}, {leases} leases ({endless_leases} without a \
+            "{} is valid: node {node}, Unix time {}, last token {last_token}, {leases} {noun} ({endless_leases} without a \
              TTL), longest TTL {longest_ttl:?}\n",
             file.display(),
             taken_at.as_secs()

@@ -42,7 +42,7 @@ pub(super) struct Frame {
 pub(super) enum FrameError {
     #[error("frame of {bytes} bytes exceeds the limit of {max}")]
     TooLong { bytes: usize, max: usize },
-    #[error("a frame of {bytes} bytes is too short")]
+    #[error("a {bytes}-byte frame is too short")]
     TooShort { bytes: usize },
     #[error("frame checksum mismatch")]
     Damaged,

@@ -57,7 +57,7 @@ pub enum CodecError {
         reason: String,
     },
     /// The input continues after the record.
-    #[error("{bytes} trailing bytes after the record")]
+    #[error("trailing bytes after the record: {bytes}")]
     Trailing {
         /// The number of extra bytes.
         bytes: usize,

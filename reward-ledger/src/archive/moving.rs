@@ -17,7 +17,7 @@ use crate::error::StoreError;
 use crate::json::write_archived;
 use crate::ledger::Ledger;
 use crate::store::{ArchiveTable, Archived, ImportState, Restored, Snapshot};
-use crate::types::{Seal, UnixMillis};
+use crate::types::{Seal, UnixMillis, counted};
 
 /// The fewest rows that one transaction copies, except for the last.
 const BATCH_ROWS: usize = 256;
@@ -42,7 +42,7 @@ pub(crate) enum MoveError {
 
 /// What is compared of two ledgers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
-#[display("{rows} rows with the sum {sum:08x}")]
+#[display("{} with the sum {sum:08x}", counted(&rows.to_string(), "row", "rows"))]
 struct Summary {
     rows: u64,
     sum: u32,

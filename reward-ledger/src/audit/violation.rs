@@ -2,7 +2,7 @@ use lease_core::{FenceToken, LeaseName};
 use thiserror::Error;
 
 use crate::event_id::RewardEventId;
-use crate::types::{Amount, AttemptId, ClaimId, Item, OrderId, PlayerId, WalletDifference};
+use crate::types::{Amount, AttemptId, ClaimId, Item, OrderId, PlayerId, WalletDifference, counted};
 
 /// A problem found by an audit.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -107,7 +107,7 @@ pub enum Violation {
         active: usize,
     },
     /// The number of downstream effects does not fit a delivery's state.
-    #[error("delivery {id} ({key}) is {state}, but the downstream service applied it {times} times")]
+    #[error("delivery {id} ({key}) is {state}, but the downstream service applied it {}", how_often(*times))]
     EffectsDiffer {
         /// The outbox row id.
         id: ClaimId,
@@ -119,7 +119,7 @@ pub enum Violation {
         times: u32,
     },
     /// A downstream effect has no claim.
-    #[error("the downstream service applied {key} {times} times, but it was never granted")]
+    #[error("the downstream service applied {key} {}, but it was never granted", how_often(*times))]
     EffectWithoutClaim {
         /// The idempotency key.
         key: String,
@@ -127,7 +127,7 @@ pub enum Violation {
         times: u32,
     },
     /// The number of gateway charges does not fit a payment attempt's status.
-    #[error("payment attempt {attempt} of order {order} is {status}, but was charged {times} times")]
+    #[error("payment attempt {attempt} of order {order} is {status}, but was charged {}", how_often(*times))]
     ChargesDiffer {
         /// The order id.
         order: OrderId,
@@ -139,7 +139,7 @@ pub enum Violation {
         times: u32,
     },
     /// A gateway charge has no payment attempt.
-    #[error("payment attempt {attempt} was charged {times} times, but was never started")]
+    #[error("payment attempt {attempt} was charged {}, but was never started", how_often(*times))]
     ChargeWithoutAttempt {
         /// The attempt id.
         attempt: String,
@@ -485,4 +485,8 @@ impl Violation {
             Self::UnreadableRow { .. } => "read",
         }
     }
+}
+
+fn how_often(times: u32) -> String {
+    counted(&times.to_string(), "time", "times")
 }

@@ -97,7 +97,8 @@ async fn export_from(ledger: &Backend, args: ExportArgs, signals: Option<Signals
     let target = args.to.as_deref().unwrap_or(Path::new("standard output"));
     let rows =
         rows.map_err(|error| format!("cannot export to {}: {}", target.display(), error_chain(&*error)))?;
-    say_progress(&format!("{rows} rows exported"));
+    let rows = counted(&rows.to_string(), "row", "rows");
+    say_progress(&format!("{rows} exported"));
     Ok(Ended::Done)
 }
 
@@ -215,9 +216,9 @@ pub(super) async fn import(args: ImportArgs, common: &Common) -> Result<Ended, F
         }
         Ok(rows)
     };
-    let describe = |rows| match rows {
+    let describe = |rows: u64| match rows {
         0 => "0 rows imported: the export is empty or was already imported".to_owned(),
-        rows => format!("{rows} rows imported"),
+        rows => format!("{} imported", counted(&rows.to_string(), "row", "rows")),
     };
     fill(&ledger, common, Box::pin(import), describe).await
 }

@@ -68,6 +68,7 @@ async fn keep_balances(target: &Ledger) -> Result<(), Failure> {
 fn describe(rows: u64) -> String {
     match rows {
         0 => "the source is sealed, and no rows were left to move".to_owned(),
+        1 => "the source is sealed, and 1 row was moved and verified".to_owned(),
         rows => format!("the source is sealed, and {rows} rows were moved and verified"),
     }
 }

@@ -157,7 +157,7 @@ async fn discard(args: DiscardArgs, common: &Common) -> Result<Ended, Failure> {
 
 async fn prune(args: PruneArgs, common: &Common) -> Result<Ended, Failure> {
     let rows = common.open(Intent::Write).await?.prune(args.older_than).await?;
-    let words = format!("{rows} rows pruned");
+    let words = format!("{} pruned", counted(&rows.to_string(), "row", "rows"));
     common.end(Ended::Done, &words, json!({ "pruned": json::Count(rows) }))
 }
 
@@ -169,7 +169,8 @@ async fn mark_restored(_: MarkRestoredArgs, common: &Common) -> Result<Ended, Fa
     let rows = rows.ok_or(BadArguments(
         "mark-restored requires a postgres:// store; restore a sled ledger with import",
     ))?;
-    let words = format!("{rows} undelivered rows are in doubt");
+    let marked = counted(&rows.to_string(), "undelivered row is", "undelivered rows are");
+    let words = format!("{marked} in doubt");
     common.end(
         Ended::Done,
         &words,

@@ -6,6 +6,7 @@ use std::io::Write as _;
 use lease_process::output::Log;
 use serde_json::Value;
 
+pub(super) use crate::types::counted;
 use crate::types::spelling;
 
 /// A line for people who wait: on the error output, so that it is not in anybody's JSON.
@@ -30,11 +31,6 @@ pub(super) fn printable(text: &str) -> String {
 /// Like [`printable`], but keeps the line breaks. Text that may have its own must be made printable first.
 pub(super) fn printable_lines(text: &str) -> String {
     Vec::from_iter(text.split('\n').map(printable)).join("\n")
-}
-
-/// A count with its noun, such as `1 player` or `2 players`.
-pub(super) fn counted(count: &str, singular: &str, plural: &str) -> String {
-    format!("{count} {}", if count == "1" { singular } else { plural })
 }
 
 /// A warning on the error output.

@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 use super::policy::PublishPolicy;
-use crate::types::{DeliveryProgress, DeliveryState, Doubt, Note, UnixMillis, Verdict};
+use crate::types::{DeliveryProgress, DeliveryState, Doubt, Note, UnixMillis, Verdict, counted};
 
 /// Doublings past this change nothing: any cap is reached long before.
 const DOUBLINGS_MAX: u32 = 30;
@@ -110,7 +110,9 @@ fn why_give_up(row: &DeliveryProgress, at: UnixMillis, policy: &PublishPolicy) -
         false => policy.may_send(row, at) && tries < policy.tries_max,
     };
     let why = match row.doubt() {
-        Doubt::NotDone if tries >= policy.tries_max => format!("gave up after {tries} tries"),
+        Doubt::NotDone if tries >= policy.tries_max => {
+            format!("gave up after {}", counted(&tries.to_string(), "try", "tries"))
+        }
         Doubt::NotDone if !policy.may_send(row, at) => {
             format!(
                 "gave up after {:?}: the target did not accept it",

@@ -9,6 +9,7 @@ use super::parse::Parser;
 use super::rounding::Rounding;
 use super::{Payout, PayoutOptions, PayoutRow, respellings};
 use crate::table::Table;
+use crate::types::counted;
 
 /// Problems that an error lists. The rest are counted.
 const PROBLEMS_SHOWN_MAX: usize = 20;
@@ -49,7 +50,8 @@ impl InvalidPayout {
 
     pub(super) fn lines(&self) -> Vec<String> {
         let more = self.count.saturating_sub(self.problems.len());
-        let more = (more > 0).then(|| format!("and {more} more problems"));
+        let problems = counted(&more.to_string(), "more problem", "more problems");
+        let more = (more > 0).then(|| format!("and {problems}"));
         self.problems.iter().cloned().chain(more).collect()
     }
 }
@@ -178,7 +180,9 @@ fn check_totals(rows: &[PayoutRow], options: &PayoutOptions, invalid: &mut Inval
         return invalid.note("the file has no rows below its header".to_owned());
     }
     if let Some(expected) = options.expect_rows.filter(|expected| *expected != count) {
-        invalid.note(format!("the file has {count} rows, but {expected} were expected"));
+        let count = counted(&count.to_string(), "row", "rows");
+        let expected = counted(&expected.to_string(), "was", "were");
+        invalid.note(format!("the file has {count}, but {expected} expected"));
     }
     let mut totals = BTreeMap::<&str, u128>::new();
     for (item, amount) in rows.iter().flat_map(|row| &row.items) {

@@ -30,7 +30,7 @@ pub(crate) enum CodecError {
     Version { found: u8 },
     #[error("it is empty")]
     Empty,
-    #[error("it has {bytes} trailing bytes")]
+    #[error("it has trailing bytes: {bytes}")]
     Trailing { bytes: usize },
     #[error("it cannot be decoded")]
     Decode(#[source] bincode::error::DecodeError),

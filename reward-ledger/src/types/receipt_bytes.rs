@@ -50,7 +50,7 @@ pub(crate) enum InvalidReceipt {
     #[error("the receipt is truncated")]
     Short,
     /// The input has trailing bytes.
-    #[error("the receipt has {bytes} trailing bytes")]
+    #[error("the receipt has trailing bytes: {bytes}")]
     Trailing {
         /// The number of trailing bytes.
         bytes: usize,

@@ -67,7 +67,11 @@ async fn only_what_the_cells_say_is_paid() {
             1,
             "row 2: reward_event_id \"Err:502\"",
         );
-        fails(&pay(store, "--expect-rows 2", "2,e,gold,5"), 1, "has 1 rows");
+        fails(
+            &pay(store, "--expect-rows 2", "2,e,gold,5"),
+            1,
+            "has 1 row, but 2 were expected",
+        );
         done(&run(store, &["audit"]), "1 claim of");
     })
     .await;

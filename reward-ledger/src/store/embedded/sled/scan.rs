@@ -151,7 +151,7 @@ impl Totals {
         let missing = grant_pages::count(tree)?.saturating_sub(self.grants);
         match tree.get(SUM_KEY)? {
             Some(stored) if *stored != self.sum.encode() => Err(damaged("its rows do not match their sum")),
-            None if missing > 0 => Err(damaged(format_args!("{missing} grants are missing"))),
+            None if missing > 0 => Err(damaged(format_args!("missing grants: {missing}"))),
             Some(_) | None => Ok(()),
         }
     }

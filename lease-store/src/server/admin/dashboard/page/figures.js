@@ -121,7 +121,8 @@ const showNodes = (live, staleFor = null) => {
     const { state, label } = staleFor === null ? CONDITIONS[member.condition] : { state: "stale", label: "Unknown" };
     facts.push(make("dt", {}, "Condition"), make("dd", { "data-state": state }, label));
     if (member.round_trip_ms != null) facts.push(...fact("Round trip", `${rounded(member.round_trip_ms)} ms`));
-    if (member.lacks != null) facts.push(...fact("Replication lag", `${count.format(member.lacks)} entries`));
+    const unit = member.lacks === 1 ? "entry" : "entries";
+    if (member.lacks != null) facts.push(...fact("Replication lag", `${count.format(member.lacks)} ${unit}`));
     else if (cluster.leader === cluster.node && !here) facts.push(...fact("Replication lag", "unknown"));
     if (member.heard_ms_ago != null) {
       const heard = member.heard_ms_ago + (staleFor ?? 0);

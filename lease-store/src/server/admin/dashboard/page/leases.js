@@ -61,8 +61,9 @@ const showLeases = (live) => {
   if (moreReserved) find("reserved").append(make("p", { class: "note" }, "More names are reserved. Enter a longer prefix."));
   const filtered = find("filter").value !== "";
   const note = find("leases-note");
+  const listed = sorted.length === 1 ? "1 lease" : `${sorted.length} leases`;
   if (!database.validity.valid) note.textContent = `The database must be a whole number from ${database.min} to ${database.max}.`;
-  else if (live.more) note.textContent = `Showing ${sorted.length} leases; there are more. Enter a longer prefix or a whole name.`;
+  else if (live.more) note.textContent = `Showing ${listed}; there are more. Enter a longer prefix or a whole name.`;
   else if (sorted.length + reserved.length === 0) note.textContent = filtered ? "No leases match this prefix." : "No leases in this database.";
   else note.textContent = "";
   find("unconfirmed").hidden = live.proven;

@@ -61,7 +61,8 @@ public final class History {
 
     @Override
     public String toString() {
-        return "up to " + limit + " entries of player " + player + (before == Long.MAX_VALUE ? "" : " before " + before);
+        String entries = limit == 1 ? "1 entry" : limit + " entries";
+        return "up to " + entries + " of player " + player + (before == Long.MAX_VALUE ? "" : " before " + before);
     }
 
     <E extends Exception> HistoryPage read(Call.Runner<E> runner) throws E {
