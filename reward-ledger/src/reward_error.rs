@@ -82,7 +82,8 @@ pub enum RewardError {
     /// Otherwise `record` has written beside its transaction, and must be corrected first.
     #[error("the payment is not finished, and the buyer may have been charged")]
     PaymentUnfinished(#[source] Box<dyn std::error::Error + Send + Sync>),
-    /// The ledger's store failed.
+    /// The ledger's backend failed. `source()` has the cause. The error of a closed or stopped ledger is retryable,
+    /// because the call can succeed after a restart.
     #[error(transparent)]
     Store(StoreError),
 }

@@ -76,7 +76,12 @@ export class StoreUnavailableError extends FenceError {
     override readonly retryable: boolean = true;
 }
 
-/** The request got no answer and may have been applied. After an acquire, the client cancels it in the background. */
+/**
+ * The request got no answer and may have been applied. After an acquire, the client cancels it in the background.
+ *
+ * From the ledger, it means that a call or a `COMMIT` got no reply in time, that the standby did not confirm it, or that its
+ * session ended and no other connection confirmed the rollback. It may have succeeded, so repeat it.
+ */
 export class OutcomeUnknownError extends FenceError {
     override readonly name = "OutcomeUnknownError";
     override readonly retryable: boolean = true;

@@ -12,8 +12,9 @@ export interface TlsOptions {
 }
 
 export interface ClientOptions {
+    /** The user to log in as. The default is the URL's. */
     username?: string | undefined;
-    /** A function is called for each new connection, so that the password can be rotated. */
+    /** The default is the URL's. A function is called for each new connection, so that the password can be rotated. */
     password?: string | (() => string | Promise<string>) | undefined;
     /** Encrypts connections, as `rediss://` does. `false` allows a password in plain text, as `redis://` does. */
     tls?: boolean | TlsOptions | undefined;
@@ -29,7 +30,10 @@ export interface ClientOptions {
     closeTimeoutMs?: number | undefined;
     /** Each name that calls wait for needs a connection. Waits beyond this number poll. The default is 256. */
     maxWaitConnections?: number | undefined;
-    /** Receives background failures, such as a failed renewal. The default is `process.emitWarning`. */
+    /**
+     * Receives the failures of renewals, waits and background releases, the leases that `close` leaves to expire, suspected
+     * nested calls, and the ledger's warnings. The default is `process.emitWarning`.
+     */
     onWarning?: ((warning: Error) => void) | undefined;
 }
 
@@ -38,7 +42,10 @@ export interface LeaseOptions {
     ttlMs?: number | undefined;
     /** How long to wait for the lease, even through outages. May be `Infinity`. The default is 0. */
     waitMs?: number | undefined;
-    /** Cancels the acquire, which then rejects with the signal's reason. It has no effect after the grant. */
+    /**
+     * Cancels the acquire, which then rejects with the signal's reason and leaves no lease behind. It has no effect once the
+     * lease is acquired.
+     */
     signal?: AbortSignal | undefined;
     /** Shares the lease with other shared holders, and excludes exclusive ones. */
     shared?: boolean | undefined;
@@ -48,7 +55,11 @@ export interface LeaseOptions {
     permits?: number | undefined;
     /** After an earlier release, the store keeps the name until this time after the grant. It may exceed the TTL. */
     minHoldMs?: number | undefined;
-    /** The lease is lost this long after the grant, even during the work, and then expires at the store. */
+    /**
+     * The lease is lost this long after the grant, even during the work, and then expires at the store.
+     *
+     * It also limits the TTL to this time plus 1 s.
+     */
     maxHoldMs?: number | undefined;
     /** Text that `fence` and the dashboard show with the lease, up to 4,096 bytes. */
     metadata?: string | undefined;

@@ -19,9 +19,11 @@ impl FenceClient {
     ///
     /// A lease that begins or ends during the listing may be missing.
     ///
+    /// A cursor belongs to the node that made it, so a client sends all its lists to one node.
+    ///
     /// # Errors
     /// [`RequestError`]. The call is read-only. A cursor is [refused](RequestError::Refused) if the node that made it has
-    /// failed or reloaded its leases; list again from the beginning.
+    /// failed, restarted or installed a snapshot; list again from the beginning.
     ///
     /// # Cancel safety
     /// Cancel safe.

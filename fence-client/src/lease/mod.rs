@@ -31,6 +31,18 @@ use crate::watchdog::hold::{Hold, Left, Phase};
 ///
 /// Dropping the last handle releases the lease in the background on a best-effort basis. Call [`Lease::release`] to get
 /// the result.
+///
+/// # Delayed releases
+///
+/// Under load, the client can send the release of a dropped lease up to 2 ms late, so that it travels in one request
+/// with the client's next acquire. A waiter in another process then gets the name that much later. The client delays
+/// only the release of a lease that was requested within 1 ms of the release of another lease. It never delays:
+///
+/// - a release that you await;
+/// - the release of a lease that had to be waited for, or that another call of the client is waiting for;
+/// - the release of a lease that was requested without `wait`, from an embedded store, or by a client with a `TestKit`.
+///
+/// To send the delayed releases at once, call [`crate::FenceClient::settle`], or drop the client and all of its leases.
 #[derive(derive_more::Debug)]
 #[debug("Lease({hold:?})")]
 #[must_use = "dropping a lease releases it"]
@@ -56,6 +68,8 @@ impl Lease {
     }
 
     /// The fencing token of this grant. The co-holders of a shared lease or semaphore have the same one.
+    ///
+    /// For SQL, bind `i64::from(lease.token())`.
     #[must_use]
     pub const fn token(&self) -> FenceToken {
         self.fencing_token
@@ -129,6 +143,8 @@ impl Lease {
 
     /// Runs `work` while the lease is held. The lease is checked before every poll, and `work` is dropped when the
     /// lease is lost. A wait for the same name inside `work` is [refused](crate::AcquireError::WaitsForItself).
+    ///
+    /// It cannot interrupt code that blocks the thread, or recall a write that was already sent.
     ///
     /// # Errors
     /// [`Lost`] if the lease was lost first. The work may be partially complete.

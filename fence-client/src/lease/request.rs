@@ -126,7 +126,9 @@ impl<Names> LeaseRequest<Names> {
     /// Sets the request id, so that a retry returns the same lease and never a second one. By default each acquire
     /// generates a random id and uses it for all of its attempts.
     ///
-    /// Such a request bypasses the client's queue and waits at the store, where it can be retried or cancelled.
+    /// Such a request bypasses the client's queue and waits at the store, where it can be retried or cancelled. If your
+    /// process is paused, the store can give the lease to each such request in turn, and each one delays other clients by
+    /// one TTL.
     pub fn request_id(mut self, request: RequestId) -> Self {
         self.request = Some(request);
         self

@@ -17,6 +17,9 @@ pub(super) type Call<'a, T> = Pin<Box<dyn Future<Output = Result<T, RewardError>
 
 /// What [`Rewards`](super::Rewards) can run on: a [`Ledger`], a `RemoteLedger`, or an sqlx pool or transaction.
 ///
+/// A function with this bound works on any ledger, and also in a transaction that the rewards have joined. If the
+/// function must move the ledger into a task, use the bound [`RewardReader`].
+///
 /// ```
 /// # use reward_ledger::{RewardBackend, RewardError, RewardResult, Rewards};
 /// async fn welcome(rewards: &Rewards<impl RewardBackend>, player: u64) -> Result<RewardResult, RewardError> {

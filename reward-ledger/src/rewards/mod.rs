@@ -44,8 +44,11 @@ use crate::types::{PlayerId, VoidSubject, check_source_key};
 /// Use the same event id for every retry of a reward, and a different one for every other reward. A player is any value that
 /// displays as its [id](PlayerId), such as an integer, a string or a UUID.
 ///
-/// Entries change the [ledger's own balances](Ledger::keep_balances), or go to the wallet function on PostgreSQL. Without
-/// either, they go to the outbox. `L` is a [`Ledger`] or another [`RewardBackend`].
+/// Entries change the [ledger's own balances](Ledger::keep_balances), go to the wallet function on PostgreSQL, or go to
+/// the [outbox](Ledger::use_outbox). Until you choose one of these, a new ledger refuses them with
+/// [`RewardError::NoBalances`].
+///
+/// `L` is a [`Ledger`] or another [`RewardBackend`]. The results of the calls implement serde's traits.
 ///
 /// # Cancel safety
 /// A call that is dropped applies everything or nothing, and releases its lease. Repeat it to complete it.

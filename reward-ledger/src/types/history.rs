@@ -12,6 +12,8 @@ pub struct HistoryPage {
     /// The newest is first.
     pub entries: Vec<HistoryEntry>,
     /// If older entries exist, pass this to [`History::before`](crate::History::before) to read them.
+    ///
+    /// To pass it through a URL, use `to_string` and `parse`.
     pub next: Option<ClaimId>,
 }
 

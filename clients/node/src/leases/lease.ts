@@ -14,7 +14,11 @@ export interface Fence {
 export interface LeaseHandle extends AsyncDisposable {
     /** Aborts with a `LeaseLostError` when the lease is lost or the client begins to close, but not at a release. */
     readonly signal: AbortSignal;
-    /** Whether the lease is still held. It can end right after this check; only fencing stops a late write. */
+    /**
+     * Whether the lease is still held. It can end right after this check; only fencing stops a late write.
+     *
+     * Like `check`, it reads the clock, so it is correct even right after the event loop was blocked.
+     */
     readonly isValid: boolean;
     /** How long the lease is certain to last without another renewal, or 0 once it has ended. */
     readonly remainingMs: number;

@@ -6,7 +6,10 @@ import { Seats } from "./transactions/seats.js";
 /**
  * One limit for the connections of several ledgers, such as those of a server's tenants. Pass it as each ledger's `max`.
  *
- * At the limit, a ledger closes another's idle connection before it opens its own. Ledgers never share a session.
+ * At the limit, a ledger closes the connection that another has left idle the longest, and opens its own. Ledgers never
+ * share a session.
+ *
+ * If all connections are busy, the calls of all the ledgers wait in the same queues.
  */
 export class ConnectionLimit {
     /** @internal */

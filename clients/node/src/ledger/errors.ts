@@ -13,12 +13,16 @@ export class StaleTokenError extends LedgerError {
 
 export type Constraint = "attempt_id" | "reward_event_id" | "source_key" | "void";
 
-/** The call conflicts with an earlier claim, void or payment attempt. A retry fails too. */
+/**
+ * The call uses an id differently than an earlier claim, void or payment attempt did, as when an event id is repeated with
+ * other items. A retry fails too.
+ */
 export class ConflictError extends LedgerError {
     override readonly name: string = "ConflictError";
 
     constructor(
         message: string,
+        /** The kind of id that the two calls share. */
         readonly constraint: Constraint,
         options?: { cause?: unknown },
     ) {
@@ -37,12 +41,20 @@ export class TakeoverFailedError extends LedgerError {
     override readonly retryable: boolean = true;
 }
 
-/** The ledger's schema is missing, too old or not granted, or its wallet is unusable. The message names the remedy. */
+/**
+ * The database is not set up for the call. The message names the remedy.
+ *
+ * For example, the schema is missing or too old, or the role lacks a privilege. The ledger may also have neither kept
+ * balances, a wallet function nor the outbox, or its wallet function may be unguarded, broken or unable to take the call.
+ */
 export class SchemaError extends LedgerError {
     override readonly name = "SchemaError";
 }
 
-/** The work caught a statement's error, left one running, or ended the transaction itself. Nothing was committed. */
+/**
+ * The work caught a statement's error, did not await a statement, or ended the transaction itself. Nothing was committed.
+ * From `commitId` or `confirm`, it means that your own transaction was rolled back.
+ */
 export class RolledBackError extends LedgerError {
     override readonly name = "RolledBackError";
 }
@@ -66,7 +78,10 @@ export class InsideTransactionError extends LedgerError {
     override readonly name = "InsideTransactionError";
 }
 
-/** The wallet function raised an error or returned null. Nothing was stored, so the grant can be repeated later. */
+/**
+ * The wallet function raised an error or returned null for a grant, a spend or the void of a spend. Nothing was stored, so
+ * the call can be repeated later.
+ */
 export class WalletRejectedError extends LedgerError {
     override readonly name = "WalletRejectedError";
 
@@ -80,7 +95,10 @@ export class WalletRejectedError extends LedgerError {
     }
 }
 
-/** Another transaction kept the player's rows locked. Nothing was stored, and the call can be repeated. */
+/**
+ * Another transaction blocked the call, no connection became free for a transaction, or the call exceeded
+ * `statement_timeout`. Nothing was stored, and the call can be repeated.
+ */
 export class BlockedError extends LedgerError {
     override readonly name = "BlockedError";
     override readonly retryable: boolean = true;

@@ -138,7 +138,7 @@ export class Ledger<Db = LedgerConnection> implements AsyncDisposable {
 
     /**
      * Makes the ledger keep the players' balances, so that it needs no wallet function. The first call needs the ledger's
-     * owner. Any role can repeat it. It never replaces a wallet function.
+     * owner. Any role can repeat it. It never replaces a wallet function. A refusal is a `SchemaError`.
      *
      * A ledger with claims is refused. `pending: "credit"` credits them instead, unless any was sent to a target.
      */
@@ -151,7 +151,7 @@ export class Ledger<Db = LedgerConnection> implements AsyncDisposable {
      * Makes the ledger write its entries to the outbox, from which its service delivers them. A new ledger refuses entries
      * until it has the outbox, kept balances or a wallet function, and this call replaces neither of those.
      *
-     * The first call needs the ledger's owner. Any role can repeat it.
+     * The first call needs the ledger's owner. Any role can repeat it. A refusal is a `SchemaError`.
      */
     useOutbox(): Promise<void> {
         return this.#admission.write("useOutbox", () => this.#database.useOutbox());
@@ -230,6 +230,8 @@ export class Ledger<Db = LedgerConnection> implements AsyncDisposable {
     /**
      * Like `transaction` under the player's lease. It also locks the player, so that even a void waits for it. Work that
      * outlasts `transactionTimeoutMs` is rolled back, and the call rejects with a `TransactionTimeoutError`.
+     *
+     * If the ledger has no client, the call takes no lease, and only locks the player.
      */
     playerTransaction<T>(player: Id, work: PlayerWork<Db, T>): Promise<T>;
     playerTransaction<T>(player: Id, options: PlayerTransactionOptions | undefined, work: PlayerWork<Db, T>): Promise<T>;
@@ -249,6 +251,9 @@ export class Ledger<Db = LedgerConnection> implements AsyncDisposable {
      * a name, it leaves that lease held.
      *
      * If the transaction commits, the call returns the work's result, even if the lease was lost meanwhile.
+     *
+     * Under several names, the ledger records the transaction's grants and spends under the name that is first in sorted
+     * order.
      */
     transaction<N extends Names | Fence | MultiLease, T>(lease: N, work: Work<Db, N, T>): Promise<T>;
     transaction<N extends Names, T>(name: N, options: LeaseOptions | undefined, work: Work<Db, N, T>): Promise<T>;
@@ -295,7 +300,8 @@ export class Ledger<Db = LedgerConnection> implements AsyncDisposable {
      * Like `fence`, without a lease.
      *
      * @param transaction A transaction of postgres.js, Drizzle, Prisma, Knex, Kysely or TypeORM, a pg client after its
-     * `BEGIN`, or a function that runs a query in the transaction.
+     * `BEGIN`, or a function that runs a query in the transaction. Of those libraries, pass the argument of the
+     * transaction's callback.
      */
     async join<Own extends QueryFunction | object>(transaction: Own): Promise<LedgerTransaction<Own>> {
         return new Transaction(await this.#runner.joined(transaction), this.#telemetry);

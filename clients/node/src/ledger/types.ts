@@ -28,7 +28,17 @@ export interface ConnectionConfig {
     user?: string | undefined;
     password?: string | (() => string | Promise<string>) | undefined;
     database?: string | undefined;
-    /** Unless this, the URL or `PGSSLMODE` says otherwise, a server that is not on loopback is verified. */
+    /**
+     * Unless this, the URL or `PGSSLMODE` says otherwise, a server that is not on loopback is verified.
+     *
+     * An `sslmode` follows pg's rules, under which even `require` verifies the server. In two cases, the ledger does what
+     * `psql` does instead:
+     *
+     * - `sslmode=verify-ca`, with a CA file in `sslrootcert`, checks the certificate's chain, but not its host name. For the
+     *   same effect in a pg pool of your own, add `uselibpqcompat=true` to that pool's URL.
+     * - `sslrootcert=system` trusts Node.js's certificate authorities. A pg pool of your own would look for a file named
+     *   `system`.
+     */
     ssl?: boolean | object | undefined;
     sslnegotiation?: string | undefined;
     enableChannelBinding?: boolean | undefined;
@@ -66,10 +76,7 @@ export interface LedgerConnection {
     ): Promise<{ rows: Row[]; rowCount: number | null; command: string }>;
 }
 
-/**
- * Runs one statement with the parameters `$1`, `$2` and so on. It returns the rows, or an object
- * that has them as `rows`.
- */
+/** Runs one statement with the parameters `$1`, `$2` and so on. It returns the rows, or an object `{ rows, rowCount }`. */
 export type QueryFunction = (text: string, values: (string | null)[]) => PromiseLike<unknown>;
 
 /** A number must be a safe integer. */
@@ -82,9 +89,15 @@ export interface LedgerOptions<Db = LedgerConnection> extends Pick<LeaseOptions,
     waitMs?: number | undefined;
     /** The ledger's schema, without quotes. The default is the database's existing ledger, or else `ledger`. */
     schema?: string | undefined;
-    /** Whether to use named prepared statements. The default is `false`, which works behind any pooler. */
+    /**
+     * Whether the ledger's connections use named prepared statements. The default is `false`, which works behind any pooler.
+     * Behind one, set it only if the pooler supports them.
+     */
     prepare?: boolean | undefined;
-    /** What `ledger.grant` does during an outage of the store. The default is `fail`. */
+    /**
+     * What `ledger.grant` and `ledger.spend` do during an outage of the store. The default is `fail`. With `grant-unfenced`,
+     * they proceed without the player's lease.
+     */
     whenStoreUnavailable?: "fail" | "grant-unfenced" | undefined;
     /**
      * What a write, a transaction or a payment on the ledger does in the async context of a ledger transaction's work.
@@ -102,11 +115,12 @@ export interface LedgerOptions<Db = LedgerConnection> extends Pick<LeaseOptions,
     /** Limits each wait for the database, including a statement of a transaction's work. The default is 10,000. */
     callTimeoutMs?: number | undefined;
     /**
-     * Limits the work of a `playerTransaction`. The default is 25,000. Every transaction that the ledger begins can pause
-     * between two statements for 5 s more than this, and at least 30 s, unless the session has a shorter timeout.
+     * Limits the work of a `playerTransaction`. The default is 25,000, and the maximum is one day. Every transaction that
+     * the ledger begins can pause between two statements for 5 s more than this, and at least 30 s, unless the session has
+     * a shorter timeout.
      */
     transactionTimeoutMs?: number | undefined;
-    /** Called at the end of each grant, spend, void, partial refund and transaction. */
+    /** Called at the end of each write, transaction, payment and gateway call. In a transaction, that is before the commit. */
     onMetric?: ((metric: CallMetric) => void) | undefined;
 }
 
@@ -116,15 +130,21 @@ export interface PlayerTransactionOptions extends LeaseOptions {
 }
 
 export interface CallMetric {
-    /** Such as `grant`, `voidEvent`, `transaction` or `tx.grant`. */
+    /**
+     * `grant`, `spend`, `voidEvent`, `voidSource`, `refundPart`, `retryOwed`, `transaction`, `fence`, or a payment or
+     * gateway call, such as `payment.pay` or `gateway.charge`. A write on `tx` has a prefix, as in `tx.grant`.
+     */
     readonly operation: string;
-    /** The result's outcome, `dead_letter` for a rejected reversal, `committed` for a transaction, or the error's name. */
+    /**
+     * The result's outcome, `dead_letter` for a rejected reversal, `committed` for a transaction, `accepted` for a fence, or
+     * the error's name.
+     */
     readonly outcome: string;
     /** Whether the call presented a fencing token. */
     readonly fenced: boolean;
     /** The number of earlier holders' transactions that the call ended. */
     readonly takeovers: number;
-    /** What the wallet has not given back after a void. */
+    /** The amounts that a void, a partial refund or `retryOwed` has left owed. It is absent if there are none. */
     readonly owed?: Readonly<Record<string, bigint>>;
     /** Includes the wait for the lease. */
     readonly durationMs: number;

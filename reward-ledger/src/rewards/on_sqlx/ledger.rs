@@ -35,6 +35,8 @@ const VOID_WAIT: Duration = Duration::from_millis(100);
 /// Each call takes a connection in its caller's task, and commits by itself. Create the ledger once. Its first call
 /// refuses a schema that is older than this library.
 ///
+/// A statement that has no reply after 30 s fails with an unknown outcome.
+///
 /// ```no_run
 /// # use reward_ledger::{RewardError, Rewards, SqlxLedger};
 /// # async fn example(pool: sqlx::PgPool) -> Result<(), RewardError> {
@@ -56,6 +58,10 @@ pub struct SqlxLedger {
 
 impl SqlxLedger {
     /// Uses the database's ledger. A new one is installed in the schema `ledger`.
+    ///
+    /// Each call finds the ledger of its connection. That costs an extra query for a call in a transaction, and for
+    /// every call once the pool's connections have led to two different ledgers. [`SqlxLedger::in_schema`] avoids that
+    /// query.
     #[must_use]
     pub fn new(pool: PgPool) -> Self {
         Self::on(Connections::new(pool, None, OpenTransactions::Leaked))
@@ -82,6 +88,10 @@ impl SqlxLedger {
 
     /// Lets concurrent grants and spends of this ledger and its clones share statements and commits, which is faster
     /// under load. Two tasks of the ledger send those statements, on the runtime of a caller.
+    ///
+    /// A lone call does not wait for others, and a call in your own transaction never shares. One call can delay the
+    /// others in its statement: by about 0.1 s if its player is locked, and by about 1 s if its write to the wallet is
+    /// slow.
     ///
     /// Do not use it in these cases:
     ///
@@ -118,7 +128,9 @@ impl SqlxLedger {
     /// Lets a call run in the transaction that a connection from the pool is already in, as in a test's pool that begins
     /// one and never commits. **A success then lasts only if that transaction commits.**
     ///
-    /// By default, the ledger closes such a connection and takes another.
+    /// By default, the ledger logs a warning, closes such a connection, which rolls its transaction back, and takes
+    /// another. A [`player_transaction`](crate::Rewards::player_transaction) and a checkout never run in such a
+    /// transaction, even with this option.
     #[must_use]
     pub fn allow_open_transactions(self) -> Self {
         let (pool, named) = (

@@ -33,6 +33,9 @@ impl Rewards<SqlxLedger> {
     ///
     /// The transaction can continue after a refused call. Only a fence that is stale or blocked aborts it.
     ///
+    /// To avoid deadlocks, make these calls before you lock your own rows. After [`RewardError::Blocked`], which
+    /// includes a deadlock (`40P01`), roll back and retry.
+    ///
     /// ```no_run
     /// # use reward_ledger::{Rewards, SqlxLedger};
     /// # async fn example(rewards: Rewards<SqlxLedger>, pool: sqlx::PgPool) -> Result<(), Box<dyn std::error::Error>> {

@@ -19,7 +19,10 @@ export interface Attempt {
     readonly gateway: string | null;
     /** The gateway's own id, once a reply or a webhook has given it. */
     readonly reference: string | null;
-    /** What `pay` was given when it started this attempt. In a call's result it is not enumerable, so JSON omits it. */
+    /**
+     * What `pay` was given when it started this attempt. It can be a card's token, so it is not enumerable in a call's
+     * result: you can read it, but `JSON.stringify`, `console.log` and `{ ...attempt }` omit it.
+     */
     readonly data: string | null;
     readonly note: string;
     readonly ageMs: number;
@@ -45,7 +48,11 @@ interface ReplyWithAction extends ReplyFields {
 export type Reply = ReplyWithAction &
     ({ readonly amount: Amount } | { readonly result: "failed" | "pending" | "unknown" });
 
-/** The gateway processed no request of this `charge` call. The attempt fails, unless an earlier call may have charged. */
+/**
+ * The gateway processed no request of this `charge` call. The attempt fails, unless an earlier call may have charged.
+ *
+ * The ledger also emits a warning.
+ */
 export interface Refusal {
     readonly result: "refused";
     readonly note?: string | undefined;

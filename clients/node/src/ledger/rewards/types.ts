@@ -62,7 +62,10 @@ export interface GrantResult {
     readonly outcome: "applied" | "replayed" | "voided";
     /** `null` if the event was voided before any grant. */
     readonly claimId: string | null;
-    /** Where this call sent the items: to the outbox if no wallet is registered. `null` unless it applied them. */
+    /**
+     * Where this call sent the items: to the balances, or to the outbox if the ledger uses it. `null` unless it applied
+     * them.
+     */
     readonly delivery: "wallet" | "outbox" | null;
     /** What the wallet returned, if this call credited it. */
     readonly balances: Amounts | null;
@@ -89,7 +92,7 @@ export interface RefundResult {
     /** Covers earlier calls too. The refund is in force even if a rejected reversal is a `dead_letter`. */
     readonly delivery: "wallet" | "outbox" | "dead_letter" | null;
     readonly balances: Amounts | null;
-    /** Why the wallet rejected a reversal. */
+    /** The wallet's error, if it rejected a reversal. */
     readonly problem: string | null;
     /** What the wallet has not given back, or `null`. */
     readonly owed: Amounts | null;

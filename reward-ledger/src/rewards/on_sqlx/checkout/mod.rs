@@ -51,9 +51,10 @@ const LEAVE_THE_LEASE: &str =
 /// Every call is safe to repeat after any error. After [`RewardError::PaymentUnfinished`], the buyer may have been charged.
 ///
 /// # Cancel safety
-/// A call that is dropped continues its attempt in a task of its own, and starts no other. That task has none of your
-/// task-local values, so it records a charge only if [`Orders::price`] still finds the order. If the process ends first,
-/// [`Checkout::finish_abandoned`] completes the call.
+/// A call that is dropped continues its attempt in a task of its own, and starts no other. That task keeps your
+/// `tracing` span, but has none of your task-local values. If your pool's hooks select the tenant from such a value, the
+/// task may get another tenant's connection. It therefore records a charge only if [`Orders::price`] still finds the order.
+/// Otherwise, or if the process ends first, [`Checkout::finish_abandoned`] completes the call.
 #[derive(Clone, derive_more::Debug)]
 pub struct Checkout {
     #[debug(skip)]

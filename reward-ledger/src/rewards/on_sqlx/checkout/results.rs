@@ -36,7 +36,7 @@ pub struct CheckoutAttempt {
     pub reference: Option<String>,
     /// The attempt's state.
     pub state: CheckoutOutcome,
-    /// The reason of a failed attempt.
+    /// The `reason` of the gateway's failure or refusal.
     pub note: String,
     /// The time since the attempt's start, by the database's clock.
     #[serde(

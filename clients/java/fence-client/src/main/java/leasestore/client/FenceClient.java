@@ -20,6 +20,10 @@ import org.slf4j.LoggerFactory;
  *     pay(lease.token());
  * }
  * }</pre>
+ *
+ * <p>The client keeps one connection to each node. At the node that it is using, it opens a second connection for renewals, and one for each
+ * name that it is waiting for. After those waits, it keeps up to eight of their connections open for reuse. If the node has reached its
+ * connection limit, the client sends renewals on the first connection, and polls for the names.
  */
 public final class FenceClient implements AutoCloseable {
     private static final Logger LOG = LoggerFactory.getLogger(FenceClient.class);
@@ -63,6 +67,10 @@ public final class FenceClient implements AutoCloseable {
 
     /**
      * Returns a builder for a client with other settings.
+     *
+     * <p>If a node moves to a new address, the client finds it without any JVM setting. It avoids the JVM's DNS cache by varying the case of the
+     * host name's letters, so the delay depends on their number: at most 250 ms with eight or more, about 2 s with four, and 30 s with one. If a
+     * look-up fails or takes more than 50 ms, the client uses the last good answer.
      *
      * @param servers all nodes, separated by commas, as {@code HOST:PORT} or {@code redis[s]://[USER:PASSWORD@]HOST:PORT[/DB]}
      */

@@ -13,9 +13,11 @@ public class LeaseException extends RuntimeException {
     }
 
     /**
-     * Returns whether repeating the operation can succeed without a change to the request or the setup. It is false only if
-     * the store has refused the request itself or its credentials, or the password needs TLS.
-     * After a close, another client can repeat the operation.
+     * Returns whether repeating the operation can succeed without a change to the request or the setup. It is false only if the store has
+     * refused the request itself or its credentials, or the password needs TLS.
+     *
+     * <p>It is true if the request exceeded a quota, or if the store is in its hold-off after a restore. It is also true after an interrupt or a
+     * close, because another thread or client can repeat the operation.
      */
     public boolean isRetryable() {
         boolean isRefused = getCause() instanceof CallFailure failure && failure.kind == CallFailure.Kind.REFUSED;

@@ -98,7 +98,16 @@ public final class LeaseRequest {
         return with(new HoldPolicy(Clock.nanos(time), policy.max(), policy.scoped()));
     }
 
-    /** Loses the lease this long after the grant, and frees the name even if the work goes on. It is at least 21 ms, and unlimited by default. */
+    /**
+     * Loses the lease this long after the grant, and frees the name even if the work goes on. It is at least 21 ms, and unlimited by default.
+     *
+     * <p>It must not be below the {@linkplain #minHold minimum hold}. If the TTL is longer than this time, the client shortens the TTL to
+     * slightly more than this time, but not below 1 s.
+     *
+     * <p>The client stops renewing once the lease is certain to last until the maximum hold. With a TTL of 10 s and a maximum hold of 60 s, for
+     * example, it sends the last renewal after a little more than 50 s. If an operator revokes the lease after that, the client learns of it
+     * only at the release. If the process dies after that, the name can stay held for about a third of the TTL beyond the maximum.
+     */
     public LeaseRequest maxHold(Duration time) {
         return with(new HoldPolicy(policy.min(), checkTtl("the maximum hold of " + this, time), policy.scoped()));
     }
@@ -114,6 +123,11 @@ public final class LeaseRequest {
      *
      * <p>If the work returns a {@link CompletionStage}, the lease is kept until that completes. For a {@link CompletableFuture}, the
      * caller gets a copy, which completes after the release, or fails with {@link LeaseLostException}. Canceling it has no effect on the lease.
+     *
+     * <p>The client cannot learn when any other {@link Future} completes. For such work, acquire a {@linkplain #scoped scoped} lease, and close
+     * it when the work completes.
+     *
+     * <p>Losing the lease does not interrupt the thread, so the work may have taken effect although the call throws.
      *
      * @return the work's result
      * @throws E if the work throws it, whether or not the lease was lost

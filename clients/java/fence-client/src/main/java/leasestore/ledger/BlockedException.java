@@ -1,6 +1,6 @@
 package leasestore.ledger;
 
-/** A lock or a full connection pool kept the call waiting for too long. Nothing was stored, and the call can be repeated. */
+/** A lock, a slow wallet function or a full connection pool kept the call waiting for too long. Nothing was stored, and the call can be repeated. */
 public final class BlockedException extends LedgerException {
     private static final long serialVersionUID = 1;
 

@@ -144,6 +144,8 @@ public final class Checkout {
      * Like {@link #finishAbandoned(Duration)}, but no gateway call can stop it. It continues one attempt at a time in the executor. At the
      * {@linkplain Gateway#replyTimeout reply timeout}, it reports that attempt as {@link PaymentOutcome#ERROR}, and goes on to the next.
      *
+     * <p>Until the stuck call returns, later calls on the same {@link Ledger} report its attempt as {@link PaymentOutcome#HELD}.
+     *
      * @param executor must start another thread while one is stuck, as {@code Executors.newCachedThreadPool()} does. If the data source
      *     or the gateway needs a thread-local value, such as a tenant, the executor must pass it on
      */

@@ -1,6 +1,9 @@
 package leasestore.ledger;
 
-/** The call contradicts an earlier claim, void or payment attempt. A retry fails in the same way. */
+/**
+ * The call contradicts an earlier claim, void or payment attempt, as when it repeats an event id with other items. A retry fails in the same
+ * way.
+ */
 public class ConflictException extends LedgerException {
     private static final long serialVersionUID = 1;
 

@@ -27,7 +27,7 @@ public final class Grant {
         return of(Objects.toString(player, null), event);
     }
 
-    /** Adds an item. Several items form a bundle, which is granted whole or not at all. */
+    /** Adds a positive amount of an item. Several items form a bundle, which is granted whole or not at all. */
     public Grant item(String name, long amount) {
         return new Grant(request.withItem(name, amount));
     }

@@ -48,7 +48,11 @@ public final class Ledger {
         return new Ledger(Objects.requireNonNull(client, "the client is null; for unfenced grants, use Ledger.withoutStore"), transactions);
     }
 
-    /** Creates a ledger that acquires no leases. Its grants are unfenced, and still paid once. */
+    /**
+     * Creates a ledger that acquires no leases. Its grants are unfenced, and still paid once.
+     *
+     * <p>A transaction under a lease's name, {@code playerTransaction} and payments throw {@link IllegalStateException}.
+     */
     public static Ledger withoutStore(DataSource database) {
         return withoutStore(new JdbcTransactions(database));
     }
@@ -97,6 +101,8 @@ public final class Ledger {
      * Sets whether concurrent grants and spends share statements, which background threads send. By default, they do so only on
      * HikariCP or pgJDBC's own data source. Pass true for another pool whose connections do not depend on the calling thread,
      * or for a Spring transaction manager whose listeners select no tenant.
+     *
+     * <p>A pool whose connections are the same for every thread is called <i>plain</i>. The ledger's threads use up to five of its connections.
      */
     public Ledger shareStatements(boolean share) {
         return new Ledger(database.withSharing(share), leases, options);
@@ -105,12 +111,56 @@ public final class Ledger {
     /**
      * Declares that the data source returns connections inside transactions on purpose. By default, the ledger takes such a transaction
      * for one that the connection's last user failed to end. With true, a call runs in it, and lasts only if the transaction commits.
+     *
+     * <p>By default, reward calls, payments and the ledger's transactions check each connection that they take:
+     *
+     * <ul>
+     * <li>If it is in autocommit mode, but inside a transaction, the ledger rolls that back, logs a warning, and takes another connection. If
+     *     the thread already holds this one, the call throws {@link IllegalStateException}.
+     * <li>If autocommit is off, and the transaction has written, the ledger discards the connection on a
+     *     {@linkplain #shareStatements plain pool}. On another data source, the call throws {@code IllegalStateException}.
+     * <li>If the data source's connections stay open after {@code close}, as when it lends a test's single connection, the ledger assumes that
+     *     the caller has begun the transaction on purpose, and does not roll it back.
+     * </ul>
+     *
+     * <p>In Spring, the transaction manager takes the connection for a ledger transaction. Suppose that a report runs {@code BEGIN} in SQL, and
+     * fails before its {@code COMMIT}. If {@code playerTransaction} gets that connection next, it rolls the report's transaction back and begins
+     * again. On a plain pool in autocommit mode, it does that for any open transaction. On other pools, it does so only for a transaction that
+     * has written.
+     *
+     * <p>The ledger can make that check only if it sees the connection before your own code uses it:
+     *
+     * <ul>
+     * <li>A transaction that the ledger begins is checked if you use Spring Boot 3.2 or later, and neither the transaction manager nor its
+     *     {@code JpaDialect} is of your own class. On a {@code LazyConnectionDataSourceProxy}, you must also have no
+     *     {@code TransactionExecutionListener}.
+     * <li>A reward call that begins a transaction, because {@link #shareStatements} is false, is checked under the same conditions. It is also
+     *     checked if the pool is plain, the thread holds no connection yet, and the manager is either for JDBC, or for Hibernate and does not
+     *     override {@code createEntityManagerForTransaction}.
+     * <li>A transaction that you begin is never checked.
+     * </ul>
      */
     public Ledger allowOpenTransactions(boolean allow) {
         return new Ledger(database.withOpenTransactions(allow), leases, options);
     }
 
-    /** Sets how long a reward call, or the ledger's own commit, waits for a reply, 30 s by default. It then discards its connection and lease. */
+    /**
+     * Sets how long a reward call, or the ledger's own commit, waits for a reply, 30 s by default. It then discards its connection and lease.
+     *
+     * <p>The limit is from 100 ms to one day. A shorter network timeout of the connection still applies. A call that waits too long fails as
+     * follows:
+     *
+     * <ul>
+     * <li>For the reply to a statement, it throws {@link UnknownOutcomeException}. In a transaction, it throws {@link LedgerException} instead,
+     *     and nothing is committed.
+     * <li>For the reply to the commit of a ledger transaction, of a payment step or of {@link LedgerTransaction#commit}, it throws
+     *     {@code UnknownOutcomeException}.
+     * <li>For another transaction's locks, it waits about 5 s, and at most this limit. It then throws {@link BlockedException}.
+     * <li>For a shared statement, it waits until no call has had a reply for this long. It then throws {@code BlockedException}.
+     * <li>For a connection, it waits for the pool's timeout, and then throws {@code LedgerException}. Even if the pool has no timeout, the
+     *     call's lease ends at most 5 s after this limit.
+     * </ul>
+     */
     public Ledger callTimeout(Duration timeout) {
         return new Ledger(database.withCallTimeout(Arguments.timeout("the call timeout", timeout)), leases, options);
     }
@@ -118,6 +168,9 @@ public final class Ledger {
     /**
      * Sets how long the work of a transaction that {@code playerTransaction} begins can take, 25 s by default. Every transaction that the
      * ledger begins can pause between two statements for 5 s more than this, and at least 30 s, unless the session has a shorter timeout.
+     *
+     * <p>The limit is from 100 ms to one day. After either timeout, nothing is committed, and the call throws a retryable
+     * {@link LedgerException}.
      */
     public Ledger transactionTimeout(Duration timeout) {
         return new Ledger(database.withTransactionTimeout(Arguments.timeout("the transaction timeout", timeout)), leases, options);
@@ -133,7 +186,7 @@ public final class Ledger {
         return with(options.waiting(Arguments.notNegative("the wait", wait)));
     }
 
-    /** Sets what {@link #grant} and {@link #spend} do in an outage of the store. By default, it fails. */
+    /** Sets what {@link #grant} and {@link #spend} do in an outage of the store. By default, they fail. */
     public Ledger whenStoreUnavailable(WhenStoreUnavailable action) {
         return with(options.withOutageAction(Objects.requireNonNull(action, "action")));
     }
@@ -141,6 +194,9 @@ public final class Ledger {
     /**
      * Declares that the callers of {@code transaction}, {@code playerTransaction} and {@code fence} read nothing that the lease protects.
      * In Spring, those calls can then take a lease inside an open transaction, and save entities that were read before it.
+     *
+     * <p>Set it only for the call that needs it, as in {@code ledger.allowEarlierReads().playerTransaction(...)}. A call that joins an open
+     * transaction holds that transaction's connection while it waits for the lease, and keeps the lease until the transaction ends.
      */
     public Ledger allowEarlierReads() {
         return with(options.allowingEarlierReads());
@@ -368,6 +424,14 @@ public final class Ledger {
      * its result even if the lease was lost meanwhile. If the call joins an open Spring transaction, it keeps the
      * lease until that one ends.
      *
+     * <p>Before the work runs, a new transaction locks the fence of its lease, and its player if it has one. It waits for them for the session's
+     * {@code lock_timeout}, or for 90 s if that is 0, counted from its first try. It then throws {@link TakeoverFailedException}, but only after
+     * at least 5 s, even if {@code lock_timeout} is shorter. It fails sooner only if its role may not end the earlier holder's session.
+     *
+     * <p>Waiting transactions return their connections between tries, so locked players do not use up the pool. Only a few of them wait in
+     * PostgreSQL at a time. If many are blocked, a call can therefore wait for longer than a short {@code lock_timeout}, but it fails after
+     * about 95 s at most.
+     *
      * @throws IllegalStateException if a Spring transaction began before the lease, unless {@link #allowEarlierReads} was called
      * @throws LeaseHeldException if another holder kept the lease for the whole wait
      * @throws StaleTokenException if a later holder has taken over
@@ -407,7 +471,12 @@ public final class Ledger {
         return playerTransaction(Objects.toString(player, null), work);
     }
 
-    /** Like {@link #playerTransaction(String, LedgerWork)}, under a lease with the application's own name. */
+    /**
+     * Like {@link #playerTransaction(String, LedgerWork)}, under a lease with the application's own name.
+     *
+     * <p>If the lease is not the player's own, and the player stays locked, the call throws a retryable {@link LedgerException} with the
+     * SQLSTATE {@code 55P03}, instead of a {@link TakeoverFailedException}.
+     */
     public <T, E extends Exception> T playerTransaction(String player, String leaseName, LedgerWork<T, E> work) throws E {
         Text.checked("the player id", player);
         return database.metrics.measureTransaction(() -> acquireAndRun(Collections.singletonList(leaseName), player, work));

@@ -16,7 +16,13 @@ public class LedgerException extends RuntimeException {
         return SqlErrors.causes(this).map(SQLException::getSQLState).filter(Objects::nonNull).findFirst().orElse(null);
     }
 
-    /** Returns whether repeating the call, or its whole transaction, can succeed without a change to the request, the balance or the setup. */
+    /**
+     * Returns whether repeating the call, or its whole transaction, can succeed without a change to the request, the balance or the setup.
+     *
+     * <p>It is true for {@link BlockedException}, {@link NotGrantedException}, {@link TakeoverFailedException} and, under a new lease,
+     * {@link StaleTokenException}. It is false for the other subclasses. For this class itself, it is true after a connection error, a timeout,
+     * a deadlock ({@code 40P01}), a lack of resources, or a write on a read-only server.
+     */
     public boolean isRetryable() {
         if (this instanceof BlockedException || this instanceof StaleTokenException || this instanceof TakeoverFailedException) {
             return true;

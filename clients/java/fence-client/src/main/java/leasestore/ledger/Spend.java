@@ -58,7 +58,7 @@ public final class Spend {
         return new Spend(request.withOrderedCost(new OrderedCost(amount, from)));
     }
 
-    /** Adds an item that the cost buys. Costs and items apply together or not at all. */
+    /** Adds a positive amount of an item that the cost buys. Costs and items apply together or not at all. */
     public Spend item(String name, long amount) {
         return new Spend(request.withItem(name, amount));
     }

@@ -1,6 +1,6 @@
 package leasestore.ledger;
 
-/** The wallet function raised an error or returned null. Nothing was stored. */
+/** The wallet function raised an error or returned null for a grant, a spend or the reversal of a spend. Nothing was stored. */
 public final class WalletRejectedException extends LedgerException {
     private static final long serialVersionUID = 1;
 

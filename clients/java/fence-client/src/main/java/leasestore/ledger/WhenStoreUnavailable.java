@@ -1,6 +1,6 @@
 package leasestore.ledger;
 
-/** What {@link Ledger#grant} does in an outage of lease-store. */
+/** What {@link Ledger#grant} and {@link Ledger#spend} do in an outage of lease-store. */
 public enum WhenStoreUnavailable {
     /** Throws the client's {@code StoreUnavailableException}. */
     FAIL,
