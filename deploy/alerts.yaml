@@ -26,7 +26,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The nodes of {{ $labels.job }} form {{ $value }} clusters, which can grant the same lease. Compare lease_cluster_info and stop the stray nodes."
-      # This fires at once, and lasts until the hold-off ends.
+      # This fires at once, and lasts until the hold-off ends. Raise the 60 s if a longer hold-off is normal for you.
       - alert: LeaseStoreLongHoldOff
         expr: |
           max by (job) (lease_hold_off_remaining_seconds > 0)
@@ -35,6 +35,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }} is new or restored, and grants nothing for another {{ $value | humanizeDuration }}. If that is a mistake, see: lease-store cluster health"
       # The term counts elections. A rolling restart needs at most one for each node, and two more allow for split votes.
+      # Two rolling restarts in a row may exceed that, so raise the threshold if you often do them.
       - alert: LeaseStoreFrequentElections
         expr: |
           max by (job) (lease_raft_term) - min_over_time(max by (job) (lease_raft_term)[15m:])
@@ -74,6 +75,7 @@ groups:
           summary: "p99 commit latency is above 500 ms, so short leases may expire. Check disk and network latency."
       # Every node counts the same expiries, but a lagging one counts none and then a burst, so this takes the median.
       # The baseline is the previous hour's mean for five minutes. The last line waits until there is such an hour.
+      # Keys that are meant to expire count too, so raise the threshold if those come in bursts.
       - alert: LeaseStoreExpiriesRising
         expr: |
           quantile by (job) (0.5, increase(lease_leases_expired_total[5m]))
@@ -194,6 +196,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "An order was charged but not recorded. Find it with: reward-ledger payments --status unrecorded"
+      # A single refused claim fires this. Raise the threshold if your workers often outlive their leases.
       - alert: RewardLedgerStaleClaims
         expr: sum by (job) (increase(reward_ledger_claims_total{outcome="stale"}[10m])) > 0
         labels: {severity: warning}

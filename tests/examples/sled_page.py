@@ -25,7 +25,7 @@ from cluster import WAIT_S, Port, clean_up_on_sigterm, cluster, wait_until
 from run_page import BLOCK
 from shop import steps
 
-DOCS = Path(__file__).resolve().parents[2] / "docs/ledger"
+DOCS = Path(__file__).resolve().parents[2] / "docs/operate"
 DATABASE_URL = f"postgres:///postgres?user=postgres&host={os.environ['LEASE_TEST_POSTGRES']}"
 GAME, SECOND, SERVICE, EXTRA = Port(), Port(), Port(), Port()
 

@@ -104,7 +104,7 @@ async function serve(chain: Chain | null): Promise<void> {
 
 /** The parameters in a row of the table. */
 function parametersOf(row: string): string {
-    const lines = readFileSync("failover.md", "utf8").split("\n");
+    const lines = readFileSync("postgres.md", "utf8").split("\n");
     const parameters = lines.find((line) => line.startsWith(`| ${row}`) && line.includes("`ssl"))?.split("`")[1];
     assert(parameters, `the table has no row ${row}`);
     return parameters;
