@@ -1,11 +1,10 @@
-//! The ledger's reference pages list exactly the routes, functions, tables and settings that its source defines.
+//! The ledger's SQL reference lists exactly the functions and tables that its source defines, and its prologue the settings.
 
 use std::collections::BTreeSet;
 
 use crate::finding::{Finding, expect_none};
 use crate::workspace::{TEXT_FILES, must_read};
 
-const API_PAGE: &str = "docs/reference/http.md";
 const SQL_PAGE: &str = "docs/reference/sql.md";
 /// Its functions serve only the clients of the last release, and are not documented.
 const PREVIOUS_RELEASE: &str = "reward-ledger/sql/functions/previous_release.sql";
@@ -19,19 +18,6 @@ const MIGRATION_RUNNER: &str = "reward-ledger/sql/installer.sql.in";
 fn source(prefix: &str) -> String {
     let files = TEXT_FILES.iter().filter(|file| file.path.starts_with(prefix));
     files.map(|file| file.text.as_str()).collect()
-}
-
-/// Each route as `METHOD /path`.
-fn routes(rust: &str) -> BTreeSet<String> {
-    let attributes = rust.split("#[utoipa::path(").skip(1);
-    attributes
-        .map(|attribute| {
-            let Some((method, path)) = attribute.split(',').next().zip(attribute.split('"').nth(1)) else {
-                panic!("a route must begin with its method and its path");
-            };
-            format!("{} {path}", method.trim().to_uppercase())
-        })
-        .collect()
 }
 
 /// The names of the objects of one kind, such as `TABLE`, that `sql` creates.
@@ -54,15 +40,24 @@ fn settings(sql: &str, prefix: &str) -> BTreeSet<String> {
         .collect()
 }
 
-/// The code spans that follow `marker` at the start of a line, in one second-level section of a page.
+/// The names in the code spans that follow `marker` at the start of a line, in one second-level section of a page.
 fn listed(page: &str, heading: &str, marker: &str) -> BTreeSet<String> {
     page.lines()
         .skip_while(|line| *line != heading)
         .skip(1)
         .take_while(|line| !line.starts_with("## "))
-        .filter_map(|line| line.strip_prefix(marker)?.strip_prefix(" `")?.split_once('`'))
+        .filter_map(|line| {
+            line.strip_prefix(marker)?
+                .strip_prefix('`')?
+                .split_once(['`', '('])
+        })
         .map(|(name, _)| name.to_owned())
         .collect()
+}
+
+/// A main function has a section, and any other has a row that links its signature to its source.
+fn listed_functions(page: &str) -> BTreeSet<String> {
+    &listed(page, "## Functions", "### ") | &listed(page, "## Other functions", "| [")
 }
 
 #[track_caller]
@@ -78,14 +73,8 @@ fn expect_same(page: &str, documented: &BTreeSet<String>, defined: &BTreeSet<Str
 }
 
 #[test]
-fn the_api_reference_lists_every_route() {
-    let documented = listed(&must_read(API_PAGE), "## Routes", "|");
-    expect_same(API_PAGE, &documented, &routes(&source("reward-ledger/src/http/")));
-}
-
-#[test]
 fn the_sql_reference_lists_every_public_function() {
-    let documented = listed(&must_read(SQL_PAGE), "## Functions", "###");
+    let documented = listed_functions(&must_read(SQL_PAGE));
     let mut functions =
         &created(&must_read(FUNCTIONS), "FUNCTION") - &created(&must_read(PREVIOUS_RELEASE), "FUNCTION");
     functions.retain(|name| !name.starts_with("reward_") && !name.starts_with("ledger_internal_"));
@@ -94,7 +83,7 @@ fn the_sql_reference_lists_every_public_function() {
 
 #[test]
 fn the_sql_reference_lists_every_table() {
-    let documented = listed(&must_read(SQL_PAGE), "## Tables", "|");
+    let documented = listed(&must_read(SQL_PAGE), "## Tables", "| ");
     let sql = source(MIGRATIONS) + &must_read(MIGRATION_RUNNER);
     expect_same(SQL_PAGE, &documented, &created(&sql, "TABLE"));
 }
@@ -110,9 +99,9 @@ fn the_prologue_lists_every_setting_of_the_functions() {
 }
 
 #[test]
-#[should_panic(expected = "a.md: `GET /old` is not in the source\n  a.md: lacks `POST /new`")]
+#[should_panic(expected = "a.md: `old` is not in the source\n  a.md: lacks `new`")]
 fn an_outdated_page_is_reported() {
-    let page = "## Routes\n| `GET /old` |\n## Other\n| `POST /new` |";
-    let rust = "#[utoipa::path(\n    post, path = \"/new\")]";
-    expect_same("a.md", &listed(page, "## Routes", "|"), &routes(rust));
+    let page = "## Functions\n### `main`\n## Other functions\n| [`old(a)`](a.sql) |\n## Errors\n### `new`";
+    let sql = "CREATE FUNCTION main() CREATE FUNCTION new()";
+    expect_same("a.md", &listed_functions(page), &created(sql, "FUNCTION"));
 }

@@ -31,6 +31,8 @@ const REPORT: &str = "The report; clean is true if there are no violations. With
     violations and progress are streamed, and the last line is the report or a problem";
 
 /// Audit the ledger
+///
+/// The balances are checked only if the ledger keeps them. With a wallet function, run `reward-ledger audit --wallet`.
 #[utoipa::path(get, path = "/v1/audit", responses(
     (status = 200, description = REPORT, content((json::AuditReport = "application/json"), ("application/jsonl"))),
 ))]
@@ -54,6 +56,8 @@ struct AuditRequest {
 }
 
 /// Audit the ledger against external records
+///
+/// It makes the checks of GET /v1/audit too. A streamed response without a final report or problem line is incomplete.
 #[utoipa::path(post, path = "/v1/audit", operation_id = "auditAgainst", request_body = AuditRequest, responses(
     (status = 200, description = REPORT, content((json::AuditReport = "application/json"), ("application/jsonl"))),
 ))]

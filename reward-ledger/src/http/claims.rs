@@ -228,6 +228,9 @@ struct BatchResults {
 }
 
 /// Process several claims in one commit, independently or all-or-nothing
+///
+/// With the mode each, every claim is decided by itself. With all, either all are granted or none. A request has up to
+/// 256 claims, including the items of its bundles.
 #[utoipa::path(post, path = "/v1/claims/batch", operation_id = "claimBatch", request_body = BatchRequest, responses(
     (status = 200, description = "One result per claim, in order", body = BatchResults),
     (status = 403), (status = 422),

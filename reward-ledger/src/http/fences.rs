@@ -34,7 +34,8 @@ struct RaisedFence {
 
 /// Refuse the earlier holders of a lease, before you read under it
 #[utoipa::path(post, path = "/v1/fences", operation_id = "raiseFence", request_body = RaiseRequest, responses(
-    (status = 200, description = "Lower tokens are refused from now on", body = RaisedFence), (status = 409),
+    (status = 200, description = "Lower tokens are refused from now on", body = RaisedFence),
+    (status = 409, description = "The resource has seen a higher token (stale-token)"),
 ))]
 pub(super) async fn raise(state: State, Json(mut body): Json) -> Reply {
     let fence = body.fence()?;
@@ -52,6 +53,8 @@ struct ResetRequest {
 }
 
 /// Reset a resource's highest token
+///
+/// Without a `fence_token`, the fence is cleared.
 #[utoipa::path(
     post, path = "/v1/fences/{resource}/reset", operation_id = "resetFence",
     params(("resource" = json::Resource, Path)), request_body = ResetRequest,

@@ -73,6 +73,8 @@ impl PaymentState {
 }
 
 /// List the payment attempts that need an operator, or those of an order, with their states
+///
+/// An unrecorded attempt is listed as needing an operator 15 minutes after its approval.
 #[utoipa::path(get, path = "/v1/payment-states", operation_id = "listPaymentStates", params(StatesParams), responses(
     (status = 200, description = "The attempts", body = PaymentStates),
 ))]

@@ -174,6 +174,7 @@ struct PaymentParams {
 /// List payment attempts by status and age
 ///
 /// The status unresolved selects both ready and unknown attempts, and unrecorded those that are charged but not recorded.
+/// The attempts are in the order of their ids. Only the operator's token may omit the status.
 #[utoipa::path(get, path = "/v1/payments", operation_id = "findPayments", params(PaymentParams), responses(
     (status = 200, description = "A page of attempts, possibly empty; pass next as after until it is null", body = json::PaymentPage),
     (status = 403, description = "The application's token allows only the statuses unresolved and unrecorded"),

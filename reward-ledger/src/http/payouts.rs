@@ -195,7 +195,8 @@ fn read(file: &[u8], options: &PayoutOptions, bulk: &Bulk) -> Result<Payout, Pro
 
 /// Pay the rows of a CSV file or an .xlsx workbook, each at most once
 ///
-/// Nothing is paid unless every row passes the check. If the response is lost, send the same file again.
+/// Nothing is paid unless every row passes the check. An invalid file gets 400. If the response is lost, send the same
+/// file again. Repeat a parameter to give it several values, as in `expect_total=gold=500&expect_total=gems=20`.
 #[utoipa::path(
     post, path = "/v1/payouts", operation_id = "payOut", params(PayoutParams, Lists),
     request_body(content = String, content_type = "text/csv", description = "A workbook is recognized by its content"),

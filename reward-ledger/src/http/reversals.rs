@@ -104,6 +104,10 @@ fn read_filter(filter: Value) -> Result<ClaimFilter, BadField> {
 }
 
 /// Reverse the claims that match a filter, a page at a time unless their number is given
+///
+/// A reversal cannot be undone, so a request that may select more than was meant gets 400: one with no filter, a null or
+/// empty value, a prefix that ends in a letter or digit, a time that is not in milliseconds, or any query parameter. An
+/// empty `item` is allowed, and matches claims without an item.
 #[utoipa::path(post, path = "/v1/reversals", operation_id = "reverseClaims", request_body = ReversalsRequest, responses(
     (status = 200, description = "A page of claims, possibly empty; pass next as after until it is null", body = json::ReversalPage),
     (status = 409, description = "The number of matching claims, in matched, differs from expect"),

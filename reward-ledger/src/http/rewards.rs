@@ -268,6 +268,8 @@ pub(super) async fn get(state: State, Path(path): Path) -> Reply {
 }
 
 /// Get a balance that the ledger keeps
+///
+/// With a wallet function, query your own table instead.
 #[utoipa::path(
     get, path = "/v1/players/{player_id}/balances/{item}", operation_id = "getBalance", params(BalancePath),
     responses((status = 200, description = "The balance, which is 0 for an unknown player or item", body = json::Balance), (status = 404), (status = 409)),

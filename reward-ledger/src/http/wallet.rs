@@ -29,6 +29,8 @@ struct WalletCheckResult {
 }
 
 /// Pass new claims to the wallet function, and roll back
+///
+/// A payout's dry run makes this check.
 #[utoipa::path(post, path = "/v1/wallet/check", operation_id = "checkWallet", request_body = WalletCheckRequest, responses(
     (status = 200, description = "What the wallet function would reject", body = WalletCheckResult),
 ))]

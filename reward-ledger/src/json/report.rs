@@ -17,7 +17,7 @@ objects! {
         spent?: String = unless_zero(report.spent),
         /// The sum of the reversals that are dead letters, which warnings lists by item; omitted if zero
         owed?: String = unless_zero(report.owed),
-        /// Whether balances were compared with the ledger. Only the command `audit --wallet` does that
+        /// Whether balances were compared with the ledger. That needs kept balances, or the command `audit --wallet`
         wallet_checked: bool = report.wallet_checked,
         reversals: Count = Count(report.reversals),
         outbox_rows: Count = Count(report.outbox_rows),

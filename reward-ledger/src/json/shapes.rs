@@ -107,8 +107,15 @@ objects! {
         /// What a reversal that is a dead letter has not taken back
         owed?: Vec<Owed> = Owed::among(&row.reversal),
         delivery: Progress = (&row.progress).into(),
-        /// For a dead letter that is listed with retries=true: allowed, with_reversal, needs_reason, grant_first, taken_back
-        /// or needs_wallet
+        /// For a dead letter that is listed with retries=true:
+        ///
+        /// - `allowed`: the row can be retried.
+        /// - `with_reversal`: the row is a grant that was reversed since. After a retry, its reversal follows it.
+        /// - `needs_reason`: the row reverses a discarded grant. Retry it with a reason if the player got that grant.
+        /// - `grant_first`: the row reverses a grant that is a dead letter too. Resolve the grant first.
+        /// - `taken_back`: the row is a grant whose reversal is closed or may have been applied. Discard it.
+        /// - `needs_wallet`: the row belongs to a partly refunded purchase, which a target cannot apply. Correct the
+        ///   balance yourself, and discard it.
         retry?: String = None,
     }
 

@@ -121,6 +121,20 @@ BEGIN
 END
 $$;
 
+-- Stores the gateway's last reply, if there is one, and returns the caller's next step. `request` has these fields:
+--
+--   intent               pay, notify, cancel, or finish for the clients' finishAbandoned.
+--   order_id, kind       The order, and optionally its kind.
+--   gateway              The gateway's name, which is required. A name or kind matches [a-z][a-z0-9_-]{0,31}.
+--   key_lifetime_ms      How long the gateway remembers an idempotency key, which is required too. Its other time limits are
+--                        resend_window_ms, lookup_lag_ms and pending_lifetime_ms.
+--   currency, amount     The order's price, read under the lease. Omit them unless it awaits payment.
+--   data                 Optional text that is stored with the attempt.
+--   attempt_id, after    With a result, the attempt that it concerns, and the step that you performed, such as charge.
+--   result               approved, failed, refused, pending or unknown, or absent if a look-up found nothing.
+--   reference, note      Parts of the reply. Text is cut to 256 bytes.
+--   charged_amount       The amount of an approval, which requires it.
+--   record_failed        True if you could not fulfil the order. The approval is then stored, and the attempt stays unrecorded.
 CREATE OR REPLACE FUNCTION ledger_payment_step(resource text, token bigint, request jsonb,
     OUT step text, OUT outcome text, OUT payment jsonb, OUT started_at_ms ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
@@ -178,7 +192,9 @@ BEGIN
 END
 $$;
 
--- A sweep's work, most urgent first. After an attempt's first hour, its look-ups back off to one a day.
+-- The attempts that a periodic job should pass to ledger_payment_step with the intent `finish`. The unrecorded ones come first,
+-- then the unknown ones, and then the other open ones. Last come the contradicted attempts whose reference has been voided,
+-- which that call settles. After an attempt's first hour, its look-ups back off to one a day, and it is omitted in between.
 CREATE OR REPLACE FUNCTION ledger_due_payments(older_than interval DEFAULT '5 minutes')
 RETURNS TABLE (payment jsonb, started_at_ms ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
@@ -198,7 +214,7 @@ BEGIN
 END
 $$;
 
--- Gives up recording a charge. `closed` is 1, or 0 if there is no such unrecorded attempt.
+-- Gives up recording a charge. `closed` is 1, or 0 if there is no such unrecorded attempt. It waits up to 5 s for a lock.
 CREATE OR REPLACE FUNCTION ledger_payment_close(attempt @ANY_OF(text, uuid)@, reason text, OUT closed ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '5s' AS $$
 DECLARE
@@ -211,7 +227,8 @@ BEGIN
 END
 $$;
 
--- An operator's statement that an attempt without a gateway has not been fulfilled. `marked` is 1, or 0 if that was not in doubt.
+-- An operator's statement that an attempt without a gateway has not been fulfilled. `marked` is 1, or 0 if that was not in
+-- doubt. It waits up to 5 s for a lock.
 CREATE OR REPLACE FUNCTION ledger_payment_mark_due(attempt @ANY_OF(text, uuid)@, OUT marked ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '5s' AS $$
 DECLARE

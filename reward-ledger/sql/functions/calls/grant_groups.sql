@@ -175,6 +175,34 @@ BEGIN
 END
 $$;
 
+-- Makes several independent grants and spends in one autocommit statement, as the clients do. `requests` is an array of 1 to
+-- 1,000 objects, whose fields are the arguments of ledger_grant or ledger_spend:
+--
+--   [{"player": 42, "event": "quest-1", "items": {"gold": 50}, "resource": "lock:player-42", "token": 101},
+--    {"player": 43, "event": "shop:7", "cost": {"gold": 100}, "resource": "lock:player-43", "token": 102}]
+--
+-- It returns a row for each request, in order, with the columns of ledger_grant. Two more outcomes are possible, and neither
+-- stores anything:
+--
+--   refused   The columns error_code, error_message and error_constraint describe the error. A request is never refused
+--             because of another one that was not stored, even if the wallet function lets players share a limited stock.
+--   blocked   Another transaction holds a lock that the request needs. The statement waits 100 ms for the first such lock,
+--             and then tries each request once without waiting.
+--
+-- Repeat a blocked request alone, and add the time since its first try, as in "blocked_ms": 600. Once that time reaches 500 ms,
+-- the takeover interval, the function ends the transactions of the lease's earlier holders, and returns their number in the
+-- column `takeovers`.
+--
+-- The request {"raise_fence": true, "resource": "lock:player-42", "token": 101} only raises that fence, as ledger_fence does.
+-- Such requests run before the others. Their outcome is applied, refused or blocked.
+--
+-- To pay from several balances, write the cost as {"amount": 100, "from": ["free", "paid"]}. That request's column `balances`
+-- is then an object with the fields `balances` and `split`.
+--
+-- A transaction that has already written holds locks of its own. If you pass a single request in such a transaction, and
+-- another transaction blocks it, each may be waiting for the other. Unless a takeover can end the other one, the function
+-- therefore waits long enough for PostgreSQL to detect a deadlock, which raises 40P01. That is deadlock_timeout plus 250 ms,
+-- and at most 5 s.
 CREATE OR REPLACE FUNCTION ledger_grant_many(requests jsonb)
 RETURNS TABLE (outcome text, claim_id ledger_number, delivery text, balances jsonb,
     error_code text, error_message text, error_constraint text, takeovers integer)

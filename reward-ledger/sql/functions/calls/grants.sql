@@ -244,7 +244,12 @@ BEGIN
 END
 $$;
 
--- Records a grant or a spend that is in the wallet already. The mark of an adopted one is metadata, as in types/claim_summary.rs.
+-- Records an unfenced grant, or with `cost` a spend, that is in the wallet already. A wallet function must be registered. It is
+-- called only if the event is voided later.
+--
+-- Pass adopted => true for what was paid before the application had the ledger, so that reports do not count it as new. The
+-- mark is the metadata {"ledger.adopted": "true"}, as in types/claim_summary.rs, and any grant with that entry counts as
+-- adopted. A replay does not change it.
 CREATE OR REPLACE FUNCTION ledger_record_paid(player @ANY_OF(text, bigint, uuid)@, event text, items jsonb DEFAULT NULL,
     cost jsonb DEFAULT NULL, source_key text DEFAULT NULL, adopted boolean DEFAULT false,
     OUT outcome text, OUT claim_id ledger_number)

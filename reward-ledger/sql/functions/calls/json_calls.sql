@@ -121,7 +121,34 @@ BEGIN
 END
 $$;
 
--- It runs as its caller, and so does the wallet function. Only the type of `home` is used.
+-- Makes a refund or a read, and returns its whole result in the form of the HTTP API. A later release can add fields to it.
+--
+--   {"call": "refund_part", "source_key": "pi_1", "refunded": 300, "price": 1000, "reason": "refunded"}
+--
+--   call          Other fields of the request           Returns the reply of
+--   void          The subject, reason                   POST /v1/refunds
+--   refund_part   source_key, refunded, price, reason   POST /v1/partial-refunds
+--   retry_owed    The subject                           POST /v1/refunds/retry
+--   get           The subject                           GET /v1/rewards, or JSON's null if there is no such event
+--   balance       player_id, item                       GET /v1/players/{player_id}/balances/{item}
+--   balances      player_id                             GET /v1/players/{player_id}/balances
+--   history       player_id, optionally before, limit   GET /v1/players/{player_id}/history
+--
+-- The subject is the purchase or event that the call concerns: either the field source_key, or the fields player_id and
+-- reward_event_id. A number may also be written as a string. `limit` is 100 by default and 500 at most.
+--
+-- retry_owed passes the owed reversals and partial refunds to the wallet again. It leaves to an operator any that may have been
+-- applied, or whose grant never arrived. A ledger with the outbox refuses it.
+--
+-- The first three calls wait for a lock for as long as the optional field `wait` says, "5 seconds" by default, and then raise
+-- 55P03. The reads take no lock, and work at any isolation level and in a read-only transaction.
+--
+-- If the ledger refuses the request, or it has an unknown field, the function raises no error, and the transaction stays
+-- usable. The result then has "outcome": "refused", and the fields error_code, error_message and error_constraint.
+--
+-- It runs as its caller, and so does the wallet function. A role therefore needs EXECUTE on the functions behind it. For a role
+-- that may only read, grant ledger_internal_record for get, ledger_kept_balances(text, text) for the balances, and
+-- ledger_internal_entries for a history. Only the type of `home` is used.
 CREATE OR REPLACE FUNCTION ledger_call(request jsonb, home ledger_number DEFAULT NULL) RETURNS jsonb
 LANGUAGE plpgsql AS $$
 DECLARE

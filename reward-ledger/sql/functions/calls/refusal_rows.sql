@@ -7,6 +7,11 @@ LANGUAGE sql IMMUTABLE AS $$
     SELECT (left(code, 2) IN ('FN', '22', '23', '54') OR code = '55000') AND code NOT IN ('FN001', 'FN002', 'FN007')
 $$;
 
+-- Makes one grant or spend in the caller's transaction. It returns a refusal, such as a balance that is too low, as a row, so
+-- that the transaction can go on. `request` is as in ledger_grant_many, and the result has that function's columns.
+--
+-- It takes over and waits as ledger_grant does, and keeps the fence locked even after a refusal. It still raises an error if
+-- the token is stale or missing, if the fence stays locked, or if a wait times out.
 CREATE OR REPLACE FUNCTION ledger_try_grant(request jsonb, OUT outcome text, OUT claim_id ledger_number, OUT delivery text,
     OUT balances jsonb, OUT error_code text, OUT error_message text, OUT error_constraint text, OUT takeovers integer)
 LANGUAGE plpgsql AS $$

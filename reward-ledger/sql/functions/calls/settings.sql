@@ -1,6 +1,7 @@
 -- The schema's version, and changes to the stored settings.
 
--- Fails unless the functions have the interface that a client needs. Raise the number when the clients start to rely on a change.
+-- Raises 55000 if the version of the functions' interface is below `needed`, so a client calls it to detect a schema that is
+-- too old. Every role with USAGE on the schema can call it. Raise the number when the clients start to rely on a change.
 CREATE OR REPLACE FUNCTION ledger_check_schema(needed integer) RETURNS void
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -26,7 +27,8 @@ BEGIN
 END
 $$;
 
--- Unlike most public functions, this runs with its caller's privileges. `changed` is 1, or 0 if the ledger had this type.
+-- Unlike most public functions, this runs with its caller's privileges. `changed` is 1, or 0 if the ledger had this type. It
+-- raises 55P03 if open transactions block the change.
 CREATE OR REPLACE FUNCTION ledger_set_player_id_type(id_type text, OUT changed ledger_number)
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE

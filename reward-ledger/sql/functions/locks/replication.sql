@@ -16,6 +16,20 @@ LANGUAGE sql AS $$
             pg_catalog.txid_current_if_assigned()) END
 $$;
 
+-- Waits until the synchronous standbys have flushed a committed transaction. With a null `commit_id`, it returns at once.
+-- `warning` is null if the commit is confirmed.
+--
+-- The function can see the standbys only if the ledger's owner is a member of pg_read_all_stats. Otherwise `warning` has the
+-- GRANT statement to run, and the function falls back to a commit of its own, which waits for the standbys. Call it outside a
+-- transaction, so that this commit happens at once. `wait` does not limit that commit, and if its wait is canceled, only a
+-- warning from PostgreSQL reports it.
+--
+--   08007   The outcome is unknown: no standby confirmed the commit within `wait`, or the server has restarted or failed over.
+--           Repeat the transaction with the same ids.
+--   22023   `commit_id` is not a result of ledger_commit_id, or `wait` is null.
+--   25000   The transaction is still open.
+--   40000   The transaction was rolled back.
+--
 -- A visible commit has been flushed, so the current flush position also covers the commits that a replay rests on.
 CREATE OR REPLACE FUNCTION ledger_confirm(commit_id text, wait interval DEFAULT '5 seconds', OUT warning text)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
@@ -74,7 +88,9 @@ BEGIN
 END
 $$;
 
--- The settings with which a failover can lose an acknowledged commit. `every_role` adds those of other roles' sessions.
+-- The settings with which a failover can lose an acknowledged commit: synchronous_commit is local or off, or
+-- synchronous_standby_names is empty although the server has a standby. It examines the current session, and with `every_role`
+-- also the settings that are stored for roles and for the database.
 CREATE OR REPLACE FUNCTION ledger_replication_warnings(every_role boolean DEFAULT false) RETURNS TABLE (warning text)
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN

@@ -164,7 +164,8 @@ BEGIN
 END
 $$;
 
--- It needs only the privilege of ledger_get, which cannot gain a column and so leaves the amounts in a setting.
+-- What partial refunds have taken of an event that is not voided. It needs only the privilege of ledger_get, which cannot gain
+-- a column and so leaves the amounts in a setting.
 CREATE OR REPLACE FUNCTION ledger_refunded(player @ANY_OF(text, bigint, uuid)@, event text)
 RETURNS TABLE (item text, amount ledger_number)
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$

@@ -10,8 +10,16 @@ LANGUAGE sql AS $$ SELECT coalesce(reward_wallet(), 'application') $$;
 CREATE OR REPLACE FUNCTION reward_forgives_debts() RETURNS boolean
 LANGUAGE sql AS $$ SELECT (reward_wallet_setting('wallet_stops_at_zero') = reward_wallet_name()) IS true $$;
 
--- `changed` is 1, or 0 if the ledger had this declaration, in which case no writer is delayed. A null prefix keeps the stored
--- one, and an empty one removes it.
+-- Declares whether the wallet stops refunds at zero. The wallet audit then accepts the part of a refund that the wallet did not
+-- take as a forgiven debt. The declaration does not change how a refund is applied, and is refused for kept balances. `changed`
+-- is 1, or 0 if the ledger had this declaration, in which case no writer is delayed.
+--
+-- If you have recorded opening balances, pass the beginning of their event ids as `opening_prefix`. An opening balance makes
+-- the ledger equal to the wallet, so the audit then counts only the refunds that follow the player's last opening balance of
+-- that item. A null prefix keeps the stored one, and an empty one removes it.
+--
+-- The declaration applies to the registered wallet function, or to the outbox target if there is none. Repeat it after you
+-- register another function, or restore a schema-only dump.
 CREATE OR REPLACE FUNCTION ledger_set_stops_at_zero(stops boolean, opening_prefix text DEFAULT NULL, OUT changed ledger_number)
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE

@@ -64,8 +64,16 @@ EXCEPTION WHEN insufficient_privilege OR lock_not_available OR dependent_objects
 END
 $$;
 
--- `changed` is 1, or 0 if there was nothing to do, in which case the table is not locked. If `owner` is null, a guard keeps the
--- columns that it has. The table's users queue behind a wait for its lock, so the default limit is spent in short attempts.
+-- Adds the guard to a numeric column, or removes it with enabled => false. If the column has a guard, the call updates it to
+-- the table's current keys. `owner` lists the columns that identify a balance. If it is null, a guard keeps the columns that it
+-- has. `changed` is 1, or 0 if the call changed nothing.
+--
+-- A change locks the table until the commit, and the table's other users queue while the call waits for that lock. If the
+-- session has no lock_timeout, the call therefore waits in several attempts of at most 5 s each.
+--
+-- A program can repeat the call at every start, because it locks nothing if the guard is up to date. If the guard is out of
+-- date, the call warns and returns 0 instead of failing in two cases: the role may not update the guard, or the table is busy
+-- and the guard still covers all of its keys.
 --
 -- The column's name is a varchar, so that a call without `owner` resolves to only one of the two overloads.
 CREATE OR REPLACE FUNCTION ledger_guard_balance(relation regclass, column_name varchar, enabled boolean DEFAULT true,

@@ -22,7 +22,14 @@ BEGIN
 END
 $$;
 
--- `guards` is the number of guarded columns. `problem` is the error that an entry would get for the lack of one.
+-- `guards` is the number of guarded columns. `problem` is the error that an entry would get for the lack of one, so a program
+-- can check it at startup, after its own migrations. `state` is null if no wallet function is registered, and otherwise:
+--
+--   guarded             At least one column has a guard.
+--   waived              None has, and the function was registered with guarded => false.
+--   waived_by_upgrade   None has, and the function was registered before the ledger required one. `migrate --check` warns,
+--                       and an export omits this waiver.
+--   missing             None has, so entries are refused.
 CREATE OR REPLACE FUNCTION ledger_wallet_guard(OUT state text, OUT guards ledger_number, OUT problem text)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE

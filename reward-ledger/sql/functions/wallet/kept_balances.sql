@@ -61,7 +61,8 @@ BEGIN
 END
 $$;
 
--- Like ledger_keep_balances, this runs with its caller's privileges. `corrected` counts the balances that differed.
+-- Sets each kept balance to the sum of its entries. It reads every entry, and blocks all writes meanwhile. Like
+-- ledger_keep_balances, this runs with its caller's privileges. `corrected` counts the balances that differed.
 CREATE OR REPLACE FUNCTION ledger_rebuild_balances(OUT corrected ledger_number)
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -150,7 +151,17 @@ BEGIN
 END
 $$;
 
--- Unlike most public functions, this runs with its caller's privileges. `changed` is 1, or 0 if the ledger kept them already.
+-- Makes the ledger keep the balances, which only the owner can do. `changed` is 1, or 0 if the ledger kept them already. In
+-- that case the function takes no lock and succeeds for any role, so a program can call it at every start.
+--
+-- It raises 55000 if a wallet function is registered, or if the ledger already has claims. There are two exceptions for claims.
+-- With pending => 'credit', it credits the claims that wait in the outbox, unless any has been sent. If the ledger awaits a
+-- fill, as after an import, it computes the balances from the entries.
+--
+-- Kept balances accept spends, and can become negative after a refund. A ledger that keeps them refuses ledger_record_paid and
+-- ledger_mark_credited.
+--
+-- Unlike most public functions, this runs with its caller's privileges.
 CREATE OR REPLACE FUNCTION ledger_keep_balances(OUT changed ledger_number)
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE

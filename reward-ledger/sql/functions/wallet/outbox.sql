@@ -141,6 +141,8 @@ BEGIN
 END
 $$;
 
+-- Marks the pending rows and dead letters among these delivery ids as credited, and ignores other ids. `marked` is their
+-- number.
 CREATE OR REPLACE FUNCTION ledger_mark_credited(ids bigint[], OUT marked ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE

@@ -22,7 +22,12 @@ BEGIN
 END
 $$;
 
--- Unlike most public functions, this runs with its caller's privileges. `changed` is 1, or 0 if the ledger used it already.
+-- Makes the ledger write its entries to the outbox, which only the owner can do. `changed` is 1, or 0 if the ledger used it
+-- already. In that case the function takes no lock and succeeds for any role.
+--
+-- It raises 55000 if the ledger keeps balances or has a wallet function. Either of those can replace the outbox later.
+--
+-- Unlike most public functions, this runs with its caller's privileges.
 CREATE OR REPLACE FUNCTION ledger_use_outbox(OUT changed ledger_number)
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE

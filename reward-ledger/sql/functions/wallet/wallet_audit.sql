@@ -121,6 +121,16 @@ LANGUAGE sql STABLE AS $$
     SELECT player, item, wallet, ledger, wallet_rows FROM reward_wallet_findings(balances, path) WHERE NOT is_forgiven
 $$;
 
+-- Compares the wallet with the ledger. `balances` is a query that returns the player, the item and the balance, such as 'SELECT
+-- id, ''gold'', gold FROM member'. It can also be the name of a table or view that has just those three columns, or that has
+-- columns named player, item and balance. It is run as SQL, so never build it from a user's input. The caller needs SELECT on
+-- the ledger's tables.
+--
+-- It returns a row for each difference. `player` and `item` name the balance, `wallet` and `ledger` are the sums on each side,
+-- and `wallet_rows` is the number of your rows that have such a balance. An entry that has not been delivered counts as 0.
+--
+-- If the wallet is declared to stop at zero, its forgiven debts are omitted, unless `include_forgiven` is true. If row-level
+-- security may have caused a difference, the function raises 42501.
 CREATE OR REPLACE FUNCTION ledger_audit_wallet(balances text)
 RETURNS TABLE (player text, item text, wallet numeric, ledger numeric, wallet_rows ledger_number)
 LANGUAGE plpgsql STABLE AS $$

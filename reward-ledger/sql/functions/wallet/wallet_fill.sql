@@ -101,7 +101,24 @@ BEGIN
 END
 $$;
 
--- `balances` is as in ledger_audit_wallet, or null to accept the wallet unchecked. `filled` counts the entries passed to it.
+-- Copies kept balances into the wallet, if the ledger awaits a fill. `balances` is as in ledger_audit_wallet, or null to accept
+-- the wallet unchecked. `filled` counts the entries passed to the wallet function. A failed call changes nothing.
+--
+-- The entry that the wallet function receives has an event id such as imported-balance:gold, and the `id` of the player's last
+-- claim of that item. It is not added to the history. Its kind is grant, or reversal if the balance is negative.
+--
+-- The wallet function may stop such a negative balance at zero. If you have declared that, the wallet audit reports it as a
+-- forgiven debt. It reports a difference instead if the player's debt was once larger than at the fill.
+--
+-- A player's claims can have several spellings of the id, such as a UUID in upper and in lower case. The balance then goes to
+-- the spelling that your table has a row for. If it has none, the call fails and names the player, so that you can add a row
+-- with the balance 0. That is not needed if the wallet stores every spelling in canonical form, as a uuid column does.
+--
+-- Before the fill, the ledger accepts an entry if the wallet function's result proves that the balance is there. A player's
+-- first entry for an item would pass this check even in an empty table. In that case, the ledger also passes the function a
+-- trial grant for another balance, and rolls it back. The call fails if that result differs from the ledger. If the function
+-- rejects the trial, the ledger tries the next balance, and the call fails once up to 16 have all been rejected. Calls that
+-- bypass the wallet function, such as ledger_record_paid, fail too, except ledger_mark_credited.
 CREATE OR REPLACE FUNCTION ledger_fill_wallet(balances text, OUT filled ledger_number)
 LANGUAGE plpgsql AS $$
 DECLARE

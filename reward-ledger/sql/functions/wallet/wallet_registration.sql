@@ -231,7 +231,8 @@ BEGIN
 END
 $$;
 
--- `registered` is 1 or 0. It cannot change until the commit.
+-- `registered` is 1 if a wallet function is registered or the ledger keeps the balances, and otherwise 0. It cannot change
+-- until the commit.
 CREATE OR REPLACE FUNCTION ledger_has_wallet(OUT registered ledger_number)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
