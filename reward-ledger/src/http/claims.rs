@@ -14,7 +14,7 @@ use crate::core::{BatchOutcome, ClaimOutcome};
 use crate::error::{ClaimError, StoreError};
 use crate::event_id::RewardEventId;
 use crate::json::{self, BadField, Fields, Raw};
-use crate::types::{Amount, Bundle, Claim, ClaimBuilder, InvalidClaim, PlayerId};
+use crate::types::{Amount, Bundle, Claim, ClaimBuilder, InvalidClaim, PlayerId, counted};
 
 // Without the fence, which `Fields::fence` reads, and without item and amount. `openapi::document` adds them.
 #[derive(Deserialize, ToSchema)]
@@ -273,9 +273,10 @@ pub(super) async fn batch(state: State, Json(body): Json) -> Reply {
                 .iter()
                 .map(|it| json::merged(result(&it.outcome), json!({ "index": it.index })))
                 .collect();
+            let claims = counted(&refused.len().to_string(), "claim", "claims");
             Err(Problem::unprocessable(
                 "batch-refused",
-                format!("{} claims would be refused; nothing was applied", refused.len()),
+                format!("{claims} would be refused; nothing was applied"),
             )
             .with(json!({ "refused": refused })))
         }

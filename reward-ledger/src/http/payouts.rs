@@ -16,7 +16,7 @@ use crate::event_id::RewardEventId;
 use crate::json::{self, BadField, Fields};
 use crate::limits::BOOKS_BYTES_MAX;
 use crate::payout::{Payout, PayoutOptions, PayoutRow, Unstated, check_prefix};
-use crate::types::{Authority, PlayerIdType};
+use crate::types::{Authority, PlayerIdType, counted};
 
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
@@ -245,7 +245,10 @@ pub(super) async fn pay(state: State, uri: Uri, body: Body) -> Reply {
         0 => ok(report),
         rows => Err(Problem::unprocessable(
             "payout-refused",
-            format!("{rows} rows were refused; see results"),
+            format!(
+                "{} refused; see results",
+                counted(&rows.to_string(), "row was", "rows were")
+            ),
         )
         .with(json!(report))),
     }

@@ -57,7 +57,7 @@ DECLARE
         WHERE w.balance <> 0 AND w.player <> reward_balance_player(w.player) ORDER BY 1);
 BEGIN
     IF players <> '{}' THEN
-        RAISE 'nothing was filled: the wallet tells spellings of a player apart, and % of the players have several: %; make the '
+        RAISE 'nothing was filled: the wallet tells spellings of a player apart, and some players have several (% in all): %; make the '
             'wallet function store one spelling, or add a row with the balance 0 under the right one', cardinality(players), (
                 SELECT string_agg(array_to_string(reward_player_spellings((reward_player(id, 'auto')).key), ' or '), ', ')
                 FROM unnest(players[:20]) id)
@@ -94,8 +94,9 @@ BEGIN
     END IF;
     SELECT * INTO gap FROM reward_wallet_findings(balances, path) f WHERE f.wallet_rows > 0 OR f.ledger > 0 LIMIT 1;
     IF FOUND THEN
-        RAISE 'nothing was filled: player % has % of %, but the wallet shows % in % rows; correct the wallet or its query',
-            gap.player, gap.ledger, to_json(gap.item), gap.wallet, gap.wallet_rows USING ERRCODE = '55000', CONSTRAINT = 'balances';
+        RAISE 'nothing was filled: player % has % of %, but the wallet shows % in % %; correct the wallet or its query',
+            gap.player, gap.ledger, to_json(gap.item), gap.wallet, gap.wallet_rows, CASE gap.wallet_rows WHEN 1 THEN 'row' ELSE 'rows' END
+            USING ERRCODE = '55000', CONSTRAINT = 'balances';
     END IF;
     RETURN filled;
 END

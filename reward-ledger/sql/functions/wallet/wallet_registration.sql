@@ -197,7 +197,7 @@ BEGIN
     END IF;
     closed := cardinality(ids);
     IF closed > 0 AND pending IS NULL THEN
-        RAISE 'the outbox has % undelivered rows, which your application may have credited already; deliver them first, '
+        RAISE 'the outbox has undelivered rows (% in all), which your application may have credited already; deliver them first, '
             'or pass pending => ''credit'' to credit them now, or pending => ''skip'' if they are all in the wallet', closed
             USING ERRCODE = '55000', CONSTRAINT = 'pending';
     ELSIF closed > 0 THEN
