@@ -61,8 +61,8 @@ public @interface WithLease {
     /**
      * The lease name. Each <code>#{...}</code> in it is a SpEL expression over the parameters, such as
      * <code>#{#order.id}</code> or <code>#{#p0}</code>. Spring's default conversion, or else {@code toString()}, turns its
-     * value into text. Strings, numbers, enums, UUIDs, {@code java.time} values and records all work. A collection or an array is
-     * refused. All string attributes may contain <code>${...}</code> properties.
+     * value into text. Strings, numbers, enums, UUIDs, {@code java.time} values and records all work. A collection, a map or an array
+     * is refused, except {@code byte[]} and {@code char[]}. All string attributes may contain <code>${...}</code> properties.
      *
      * <p>A call throws {@code IllegalArgumentException} if the value is null, or if its text could differ between processes:
      *
