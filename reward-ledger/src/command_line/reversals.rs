@@ -89,9 +89,8 @@ pub(super) async fn reverse(args: ReverseArgs, common: &Common) -> Result<Ended,
         match ledger.reverse_exactly(&filter, reason.as_ref(), expected).await? {
             CountedReversals::Done(claims) => listing.say(common, ledger, &claims).await?,
             CountedReversals::Unexpected(matched) => {
-                say_progress(&format!(
-                    "{matched} claims match, not {expected}; nothing was changed"
-                ));
+                let matched = counted(&matched.to_string(), "claim matches", "claims match");
+                say_progress(&format!("{matched}, not {expected}; nothing was changed"));
                 return Ok(Ended::Refused);
             }
         }

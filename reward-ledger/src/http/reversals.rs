@@ -12,7 +12,7 @@ use super::{Reply, State};
 use crate::core::VoidRefusal;
 use crate::json::{self, BadField, Fields, Raw};
 use crate::ledger::{ClaimFilter, CountedReversals, Reversals, VoidSubject};
-use crate::types::{ClaimField, Reason};
+use crate::types::{ClaimField, Reason, counted};
 
 #[derive(Serialize, ToSchema)]
 struct ReversalResult {
@@ -168,7 +168,8 @@ async fn reverse_counted(
             .bulk
             .too_many_rows("expect", "omit the expected count, narrow the filter"));
     }
-    let detail = format!("{matched} claims match, not {expected}; nothing was changed");
+    let claims = counted(&matched.to_string(), "claim matches", "claims match");
+    let detail = format!("{claims}, not {expected}; nothing was changed");
     Err(Problem::conflict("unexpected-count", detail).with(json!({ "matched": json::Count(matched) })))
 }
 

@@ -1,11 +1,11 @@
 //! Reads the claims of many purchases together: the items of their bundles, and their partial refunds.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Ledger;
 use crate::error::StoreError;
 use crate::event_id::RewardEventId;
-use crate::store::{ClaimLines, bundle_events};
+use crate::store::{ClaimLines, ClaimRecord, bundle_events};
 use crate::types::{PartialRefund, PlayerId, Receipt};
 
 impl Ledger {
@@ -20,6 +20,27 @@ impl Ledger {
         let items = Vec::from_iter(claims.iter().map(|it| &it.record.receipt));
         claims.append(&mut self.parts(items).await?);
         Ok(claims)
+    }
+
+    /// For each claim, the other items of its bundle, in their order.
+    pub(super) async fn other_items(&self, claims: &[&Receipt]) -> Result<Vec<Vec<ClaimRecord>>, StoreError> {
+        let (mut bundles, mut events) = (Vec::new(), BTreeSet::new());
+        for claim in claims {
+            let mut items = bundle_events(claim)?;
+            items.retain(|(_, place)| *place != claim.bundle());
+            events.extend(items.iter().map(|(event, _)| (claim.player(), event.clone())));
+            bundles.push((claim.player().key(), items));
+        }
+        let mut found = BTreeMap::new();
+        for ClaimLines { record, .. } in self.spelled(&Vec::from_iter(events)).await? {
+            let item = &record.receipt;
+            found.insert((item.player().key(), item.event().clone(), item.bundle()), record);
+        }
+        let others = bundles.into_iter().map(|(player, items)| {
+            let keys = items.into_iter().map(|(event, place)| (player, event, place));
+            keys.filter_map(|key| found.get(&key).cloned()).collect()
+        });
+        Ok(others.collect())
     }
 
     /// What partial refunds have taken of these claims. The parts of each are oldest first.

@@ -202,6 +202,7 @@ impl Ledger {
             Some(_) => !selected.contains(&item.claim_id()),
             None => !filter.matches(item),
         };
+        let keeps_balances = self.settings().await?.keeps_balances();
         for page in claims.chunks_mut(QUERY_ROWS_MAX) {
             self.reverse_page(&is_left, reason, page).await?;
             // No part can be added after the reversal.
@@ -218,7 +219,9 @@ impl Ledger {
                     .get(&Some(claim.receipt.claim_id()))
                     .map_or(0, |it| refund::taken(it));
             }
-            self.read_balances(page).await;
+            if keeps_balances {
+                self.read_balances(page).await;
+            }
         }
         Ok(())
     }
@@ -228,10 +231,14 @@ impl Ledger {
         let wanted = claims
             .iter()
             .map(|it| (it.receipt.player(), it.receipt.item().clone()));
-        let balances = self.store.item_balances(wanted.collect()).await;
-        let balances = balances.inspect_err(|error| tracing::warn!(%error, "could not read the balances"));
-        for (claim, balance) in claims.iter_mut().zip(balances.into_iter().flatten().flatten()) {
-            claim.balance = Some(balance);
+        match self.store.item_balances(wanted.collect()).await {
+            Ok(Ok(balances)) => {
+                for (claim, balance) in claims.iter_mut().zip(balances) {
+                    claim.balance = Some(balance);
+                }
+            }
+            Ok(Err(error)) => tracing::warn!(%error, "could not read the balances"),
+            Err(error) => tracing::warn!(%error, "could not read the balances"),
         }
     }
 
@@ -241,12 +248,11 @@ impl Ledger {
         reason: Option<&Reason>,
         claims: &mut [Selected],
     ) -> Result<(), StoreError> {
-        if claims.iter().any(|claim| claim.receipt.bundle().is_some()) {
-            let receipts = claims.iter().map(|claim| claim.receipt.clone()).collect();
-            for (claim, mut rest) in claims.iter_mut().zip(self.store.rest_of_bundles(receipts).await?) {
-                rest.retain(is_left);
-                claim.left_in_bundle = rest;
-            }
+        let receipts = Vec::from_iter(claims.iter().map(|claim| &claim.receipt));
+        let others = self.other_items(&receipts).await?;
+        for (claim, items) in claims.iter_mut().zip(others) {
+            let kept = items.into_iter().filter(|item| item.reversal.is_none());
+            claim.left_in_bundle = kept.map(|item| item.receipt).filter(is_left).collect();
         }
         let Some(reason) = reason else {
             return Ok(());

@@ -6,7 +6,7 @@ use super::Ledger;
 use crate::error::StoreError;
 use crate::event_id::RewardEventId;
 use crate::limits::QUERY_ROWS_MAX;
-use crate::store::{ClaimRecord, Cursor, ItemTotal, Query, Records, bundle_events};
+use crate::store::{ClaimRecord, Cursor, ItemTotal, Query, Records};
 #[cfg(feature = "service")]
 use crate::types::VoidSubject;
 use crate::types::{ClaimId, HistoryPage, Item, PlayerId, Receipt, UnixMillis, check_source_key};
@@ -145,17 +145,14 @@ impl Ledger {
             ..filter.clone()
         };
         let mut page = self.search(&any_item, after, rows_max).await?;
+        let is_first = |claim: &Receipt| !claim.extras().is_later_item() && is_whole(claim);
+        let firsts = page.records.iter().map(|record| &record.receipt);
+        let firsts = Vec::from_iter(firsts.filter(|claim| is_first(claim)));
+        let mut later_items = self.other_items(&firsts).await?.into_iter();
         for record in std::mem::take(&mut page.records) {
-            let first = record.receipt.clone();
+            let items = is_first(&record.receipt).then(|| later_items.next()).flatten();
             page.records.push(record);
-            if first.extras().is_later_item() || !is_whole(&first) {
-                continue;
-            }
-            for (event, place) in bundle_events(&first)?.into_iter().skip(1) {
-                let item = self.record(first.player(), &event).await?;
-                page.records
-                    .extend(item.filter(|item| item.receipt.bundle() == place));
-            }
+            page.records.extend(items.unwrap_or_default());
         }
         page.records.retain(|record| filter.matches(&record.receipt));
         Ok(page)

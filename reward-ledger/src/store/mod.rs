@@ -160,10 +160,6 @@ pub trait Store: Sealed + fmt::Debug + Send + Sync + 'static {
     #[doc(hidden)]
     fn void_source(&self, void: SourceVoid) -> StoreFuture<'_, SourceVoidOutcome>;
 
-    /// Returns, for each receipt, the other items of its bundle that are not reversed.
-    #[doc(hidden)]
-    fn rest_of_bundles(&self, receipts: Vec<Receipt>) -> StoreFuture<'_, Vec<Vec<Receipt>>>;
-
     /// Returns, for each source key, its void and the grant that redeemed it.
     #[doc(hidden)]
     fn sources(&self, keys: Vec<String>) -> StoreFuture<'_, Vec<(Option<SourceVoid>, Option<Receipt>)>>;

@@ -195,21 +195,42 @@ END
 $$;
 
 -- Fails if row-level security hides balances, which would otherwise read as 0.
-CREATE OR REPLACE FUNCTION reward_balances(player_id text, only_item text) RETURNS TABLE (item text, balance ledger_number)
+CREATE OR REPLACE FUNCTION reward_check_readable_balances() RETURNS void
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
-    unused    pg_catalog.text := reward_check_import();
-    canonical pg_catalog.text := (reward_player(player_id, reward_widened_id_type())).canonical;
+    unused pg_catalog.text := reward_check_import();
 BEGIN
     unused := reward_check_kept_balances();
     IF row_security_active('reward_kept_balance') THEN
         RAISE 'row-level security applies to reward_kept_balance, and could hide balances; disable it on that table'
             USING ERRCODE = '55000', CONSTRAINT = 'kept_balances';
-    ELSIF only_item IS NULL THEN
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_balances(player_id text, only_item text) RETURNS TABLE (item text, balance ledger_number)
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    unused    pg_catalog.text := reward_check_readable_balances();
+    canonical pg_catalog.text := (reward_player(player_id, reward_widened_id_type())).canonical;
+BEGIN
+    IF only_item IS NULL THEN
         RETURN QUERY SELECT b.item, b.balance::ledger_number FROM reward_kept_balance b WHERE player = canonical ORDER BY 1;
     ELSE
         RETURN QUERY SELECT b.item, b.balance::ledger_number FROM reward_kept_balance b WHERE player = canonical AND b.item = only_item;
     END IF;
+END
+$$;
+
+-- The balance of each player's item, in their order.
+CREATE OR REPLACE FUNCTION reward_item_balances(player_ids text[], items text[]) RETURNS SETOF bigint
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    unused  pg_catalog.text := reward_check_readable_balances();
+    id_type pg_catalog.text := reward_widened_id_type();
+BEGIN
+    RETURN QUERY SELECT coalesce((SELECT balance FROM reward_kept_balance b WHERE player = canonical AND b.item = wanted.item), 0)::bigint
+    FROM (SELECT (reward_player(id, id_type)).canonical, item FROM unnest(player_ids, items) given (id, item) OFFSET 0) wanted;
 END
 $$;
 

@@ -24,6 +24,9 @@ use crate::limits::BATCH_CLAIMS_MAX;
 use crate::store::ClaimRecord;
 use crate::types::{Period, Zone};
 
+/// If both sides have more purchases than this, and none in common, the comparison is refused.
+const UNRELATED_KEYS_MAX: usize = 100;
+
 const HEADINGS: [Heading; 8] = [
     Heading::Text("difference"),
     Heading::Text("source_key"),
@@ -54,26 +57,31 @@ pub(super) struct ReconcileArgs {
     layout: LayoutArgs,
 }
 
+impl ReconcileArgs {
+    fn key_start(&self) -> Result<&str, BadArguments> {
+        let start = self.key_start.as_ref().unwrap_or(&self.layout.key_prefix);
+        match start.starts_with(&self.layout.key_prefix) {
+            true => Ok(start),
+            false => Err(BadArguments(
+                "--key-start is the start of a whole source key, so it must begin with --key-prefix",
+            )),
+        }
+    }
+}
+
 pub(super) async fn reconcile(args: ReconcileArgs, common: &Common) -> Result<Ended, Failure> {
     let (period, tolerance) = (args.period.closed()?, args.tolerance);
     let coverage = Coverage { period, tolerance };
     if period.to.before(tolerance) < period.from.after(tolerance) {
         return Err(BadArguments("--tolerance covers the whole period; shorten it").into());
     }
-    let start = args.key_start.as_ref().unwrap_or(&args.layout.key_prefix);
-    if !start.starts_with(&args.layout.key_prefix) {
-        return Err(BadArguments(
-            "--key-start is the start of a whole source key, so it must begin with --key-prefix",
-        )
-        .into());
-    }
+    let start = args.key_start()?;
     let report = args.layout.read(&args.files)?;
     let ledger = common.open(Intent::Read).await?;
     let recorded = Recorded::read(ledger, period, start).await?;
-    recorded.check_overlap(&report);
+    recorded.check_overlap(&report)?;
 
-    let new_grants = recorded.granted.difference(&recorded.adopted);
-    let keys = BTreeSet::from_iter(report.keys().chain(new_grants).chain(&recorded.others));
+    let keys = BTreeSet::from_iter(report.keys().chain(recorded.new_grants()).chain(&recorded.others));
     let mut grid = args.grid.start(common, &HEADINGS);
     let (mut differences, mut not_compared) = (0_u64, 0_u64);
     let no_rows = SellerRows::default();
@@ -87,9 +95,9 @@ pub(super) async fn reconcile(args: ReconcileArgs, common: &Common) -> Result<En
             && !recorded.others.contains(key)
     };
     let wanted = Vec::from_iter(keys.iter().copied().filter(|key| !is_only_sold(key)).cloned());
-    for (key, chain) in wanted.iter().zip(chains(ledger, &wanted).await?) {
+    each_chain(ledger, &wanted, |key, chain| {
         for finding in compare(rows_of(key), &chain.purchases, coverage) {
-            let key = finding.purchase.map_or(key, |it| &it.source_key.0);
+            let key = finding.purchase.map_or(key, |it| it.source_key.0.as_str());
             if coverage.has_at_edge(&finding) {
                 say_warning(&format!(
                     "the report lacks an entry of {key} near an end of the period; look for it in the neighboring report"
@@ -102,7 +110,9 @@ pub(super) async fn reconcile(args: ReconcileArgs, common: &Common) -> Result<En
                 add(&mut grid, key, &finding, &args.period.zone)?;
             }
         }
-    }
+        Ok(())
+    })
+    .await?;
     grid.finish()?;
     say_progress(&format!(
         "{} compared, {} of them in the report: {}",
@@ -126,12 +136,17 @@ pub(super) async fn reconcile(args: ReconcileArgs, common: &Common) -> Result<En
     })
 }
 
-async fn chains(ledger: &Backend, keys: &[String]) -> Result<Vec<json::PurchaseChain>, Failure> {
-    let mut chains = Vec::new();
+async fn each_chain(
+    ledger: &Backend,
+    keys: &[String],
+    mut visit: impl FnMut(&str, json::PurchaseChain) -> Result<(), Failure>,
+) -> Result<(), Failure> {
     for page in keys.chunks(BATCH_CLAIMS_MAX) {
-        chains.extend(ledger.purchase_chains(page).await?);
+        for (key, chain) in page.iter().zip(ledger.purchase_chains(page).await?) {
+            visit(key, chain)?;
+        }
     }
-    Ok(chains)
+    Ok(())
 }
 
 /// The source keys of a period's entries, without their numbers.
@@ -160,9 +175,12 @@ impl Recorded {
         }
         let is_numbered = |key: &String| Purchase::unnumbered(key) != key;
         let numbered = Vec::from_iter(recorded.others.extract_if(.., is_numbered));
-        let firsts = chains(ledger, &numbered).await?.into_iter();
-        let firsts = firsts.filter_map(|chain| chain.purchases.into_iter().next());
-        recorded.others.extend(firsts.map(|it| it.source_key.0));
+        each_chain(ledger, &numbered, |_, chain| {
+            let first = chain.purchases.into_iter().next();
+            recorded.others.extend(first.map(|it| it.source_key.0));
+            Ok(())
+        })
+        .await?;
         Ok(recorded)
     }
 
@@ -184,17 +202,34 @@ impl Recorded {
         }
     }
 
+    fn new_grants(&self) -> impl Iterator<Item = &String> {
+        self.granted.difference(&self.adopted)
+    }
+
     /// A report of another period, or keys in another form, would list every purchase as a difference.
-    fn check_overlap(&self, report: &Report<'_>) {
+    fn check_overlap(&self, report: &Report<'_>) -> Result<(), Failure> {
         let sales = Vec::from_iter(report.iter().filter(|(_, rows)| !rows.sold.is_empty()));
         let is_found = |key: &String| self.granted.contains(key) || self.others.contains(key);
         let (found, all) = (sales.iter().filter(|(key, _)| is_found(key)).count(), sales.len());
+        if found == 0
+            && let Some((sale, _)) = sales.get(UNRELATED_KEYS_MAX)
+            && let Some(grant) = self.new_grants().nth(UNRELATED_KEYS_MAX)
+        {
+            return Err(format!(
+                "the report and the ledger have no purchase in common: the report has keys such as {sale}, and the ledger \
+                 such as {grant}; check the period, --key-column and --key-prefix, or leave out other sellers' purchases \
+                 with --key-start"
+            )
+            .into());
+        }
         if 2 * found < all {
+            let all = counted(&all.to_string(), "sale", "sales");
             say_warning(&format!(
-                "only {found} of the report's {all} sales have an entry in this period; check the period, --key-column, \
+                "this period has an entry for only {found} of the report's {all}; check the period, --key-column, \
                  --key-prefix and --key-start before you act on the differences"
             ));
         }
+        Ok(())
     }
 }
 

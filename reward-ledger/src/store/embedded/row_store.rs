@@ -143,15 +143,6 @@ impl<S: RowStore> Store for S {
         })
     }
 
-    fn rest_of_bundles(&self, receipts: Vec<Receipt>) -> StoreFuture<'_, Vec<Vec<Receipt>>> {
-        self.query(move |transaction| {
-            receipts
-                .iter()
-                .map(|receipt| transaction.rest_of_bundle(receipt))
-                .collect()
-        })
-    }
-
     fn knows_players(&self, players: Vec<PlayerId>) -> StoreFuture<'_, Vec<bool>> {
         self.query(move |it| known::players(it.rows(), &players))
     }

@@ -16,8 +16,7 @@ use crate::types::{Amounts, Item, PlayerId};
 
 /// The service's role may be unable to call the public function.
 const ALL: &str = "SELECT item, balance::bigint FROM reward_balances($1, NULL)";
-const OF_ITEMS: &str = "SELECT coalesce((SELECT balance::bigint FROM reward_balances(player, wanted.item)), 0) \
-     FROM unnest($1::text[], $2::text[]) wanted (player, item)";
+const OF_ITEMS: &str = "SELECT reward_item_balances($1, $2)";
 const KEEP: &str = "SELECT FROM ledger_keep_balances()";
 const KEEP_AND_CREDIT: &str = "SELECT FROM ledger_keep_balances(pending => 'credit')";
 const REBUILD: &str = "SELECT reward_begin(true); SELECT reward_rebuild_balances()";

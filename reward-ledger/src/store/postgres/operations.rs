@@ -56,7 +56,6 @@ impl Store for PostgresStore {
             Exclusive, reversals::reverse_each;
         void(void: Void) -> VoidOutcome = Exclusive, reversals::void;
         void_source(void: SourceVoid) -> SourceVoidOutcome = Exclusive, reversals::void_source;
-        rest_of_bundles(receipts: Vec<Receipt>) -> Vec<Vec<Receipt>> = Read, reversals::rest_of_bundles;
         wallet_players(players: Vec<PlayerId>) -> Vec<PlayerId> = Read, super::wallet_players::of_payout;
         knows_players(players: Vec<PlayerId>) -> Vec<bool> = Read, super::known::players;
         items(before: ClaimId) -> crate::store::ItemPage = Read, super::known::items;

@@ -261,24 +261,6 @@ async fn bundle(link: &Link, receipt: &Receipt) -> Result<Vec<Found>, Transactio
     })))
 }
 
-pub(super) async fn rest_of_bundles(
-    link: &Link,
-    receipts: &[Receipt],
-) -> Result<Vec<Vec<Receipt>>, TransactionError> {
-    let mut rests = Vec::new();
-    for receipt in receipts {
-        let items = match receipt.bundle() {
-            Some(_) => bundle(link, receipt).await?,
-            None => Vec::new(),
-        };
-        let kept = items.into_iter().filter(|item| item.reversal.is_none());
-        rests.push(Vec::from_iter(
-            kept.filter_map(|item| item.receipt.filter(|item| item != receipt)),
-        ));
-    }
-    Ok(rests)
-}
-
 pub(super) async fn first_grant(link: &Link, source_key: &str) -> Result<Option<Receipt>, TransactionError> {
     let mut found = link
         .select(FIRST_GRANT, &[&source_key], |row| row.receipt())

@@ -14,11 +14,11 @@ use crate::stores::on_each_store;
 const NOVEMBER_30_MS: u64 = 1_764_460_800_000;
 
 #[derive(Debug, Clone, Default)]
-struct Calendar(Arc<AtomicU64>);
+pub(super) struct Calendar(Arc<AtomicU64>);
 
 impl Calendar {
     /// Sets the time to an hour of December. Day 0 is November 30, and day 32 is January 1.
-    fn set(&self, day: u64, hour: u64) {
+    pub(super) fn set(&self, day: u64, hour: u64) {
         let at = NOVEMBER_30_MS + (24 * day + hour) * 3_600_000;
         self.0.store(at, Ordering::Relaxed);
     }
@@ -79,6 +79,15 @@ async fn play(rewards: &Rewards<Ledger>, calendar: &Calendar) {
 
 /// Runs `test` on each store, through a service and directly. `served` gets that service in between.
 pub(super) async fn on_each_december(served: impl Fn(&Serving), test: impl Fn(&str)) {
+    on_each_import(play, served, test).await;
+}
+
+/// The same for another month.
+pub(super) async fn on_each_import(
+    play: impl AsyncFnOnce(&Rewards<Ledger>, &Calendar),
+    served: impl Fn(&Serving),
+    test: impl Fn(&str),
+) {
     let dir = tempfile::tempdir().unwrap();
     let (source, export) = (dir.path().join("ledger"), dir.path().join("export"));
     SledStore::create(&source).unwrap();

@@ -2,8 +2,10 @@
 
 use reward_ledger::storage::Clock as _;
 use reward_ledger::testing::SystemClock;
+use reward_ledger::{Ledger, Rewards};
+use serde_json::json;
 
-use super::december::on_each_december;
+use super::december::{Calendar, on_each_december, on_each_import};
 use super::{csv_rows, fails};
 use crate::done;
 use crate::frameworks::Logged;
@@ -133,6 +135,51 @@ async fn december_is_summed_and_compared_with_two_sellers() {
         assert_eq!(service.get("/v1/purchases/stripe:pi_again:v2"), chain);
     };
     on_each_december(any_key_leads_to_the_chain, test).await;
+}
+
+#[tokio::test]
+async fn more_purchases_than_one_request_holds_are_compared() {
+    let keys = || (1000..1300).map(|number| format!("pi_{number}"));
+    let play = async |rewards: &Rewards<Ledger>, calendar: &Calendar| {
+        calendar.set(15, 12);
+        for key in keys() {
+            let pack = rewards.grant(1, key.as_str(), [("gems", 1), ("gold", 10)]);
+            pack.source_key(format!("stripe:{key}")).await.unwrap();
+        }
+        rewards.void_source("stripe:pi_1256", "refund").await.unwrap();
+    };
+    let served = |service: &Serving| {
+        let request = |count| json!({ "source_keys": vec!["stripe:pi_1000"; count] }).to_string();
+        assert_eq!(service.post("/v1/purchases", &request(256)).0, 200);
+        let (status, problem) = service.post("/v1/purchases", &request(257));
+        assert!(status == 400 && problem.contains("at most 256 keys"), "{problem}");
+    };
+    let test = |store: &str| {
+        let rows = String::from_iter(keys().map(|key| format!("{key},sale\n{key},refund\n")));
+        let lost = keys().filter(|key| key != "pi_1256");
+        assert_eq!(
+            differences(store, "--period 2025-12 --key-prefix stripe:", &rows),
+            Vec::from_iter(lost.map(|key| format!("refunded_not_taken_back stripe:{key}")))
+        );
+
+        let unprefixed = reconcile(store, "--period 2025-12", format!("source_key,type\n{rows}"));
+        fails(
+            &unprefixed,
+            1,
+            "keys such as pi_1100, and the ledger such as stripe:pi_1100",
+        );
+        assert_eq!(unprefixed.stdout, "");
+        // All of a seller's notices can be lost.
+        let lost = differences(store, "--period 2025-12 --key-start pi_", &rows);
+        assert_eq!(
+            lost,
+            Vec::from_iter(keys().map(|key| format!("sold_not_granted {key}")))
+        );
+
+        let gems = command(store, "reverse --item gems --dry-run");
+        fails(&gems, 0, "total left in bundle: 2990 gold in 299 claims");
+    };
+    on_each_import(play, served, test).await;
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Cancels an event or a source key, whether or not it was granted.
 
 use super::Transaction;
-use super::read::{read_any_spelling, read_receipt, read_reversal, read_source_void, read_void};
+use super::read::{read_any_spelling, read_receipt, read_source_void, read_void};
 use crate::core::{SourceVoidOutcome, VoidOutcome, reversal};
 use crate::error::StorageFailure;
 use crate::store::records::VoidRow;
@@ -40,17 +40,6 @@ impl Transaction<'_> {
             was_voided: earlier.is_some(),
             void: earlier.unwrap_or_else(|| void.clone()),
         })
-    }
-
-    /// The other items of a claim's bundle that are not reversed.
-    pub(crate) fn rest_of_bundle(&self, receipt: &Receipt) -> Result<Vec<Receipt>, StorageFailure> {
-        let mut rest = Vec::new();
-        for item in self.bundle(receipt)? {
-            if item != *receipt && read_reversal(&self.rows, &item)?.is_none() {
-                rest.push(item);
-            }
-        }
-        Ok(rest)
     }
 
     /// All items of a claim's bundle, or the claim alone.
