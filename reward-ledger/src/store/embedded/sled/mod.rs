@@ -225,7 +225,7 @@ impl RowStore for SledStore {
         Box::pin(async {
             let rows = self.writer.ask(Intent::Read, 1, |group| {
                 let served = group.transaction.refuse_unfinished_import();
-                Ok(served.map(|()| group.rows.snapshot()))
+                Ok(served.map(|()| group.rows.snapshot().paced()))
             });
             let (rows, (reply, result)) = (rows.await?, oneshot::channel());
             let reader = thread::Builder::new().name("ledger-reader".to_owned());

@@ -1,6 +1,6 @@
 //! Reads tables and runs in key order, and merges them.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::io;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -10,20 +10,35 @@ use super::run::Run;
 use super::table::{Entries, Table, TableKey};
 use crate::store::embedded::sled::block::BlockReader;
 
+/// A paced reader yields its processor after this many blocks, which take about 0.2 ms. Otherwise a write that the
+/// scheduler wakes on that processor waits for the reader's whole time slice. A lower priority does not prevent that.
+const BLOCKS_PER_TURN: u64 = 8;
+
 /// Decompressed blocks, with their run's id and their number. Each block has one possible slot.
 #[derive(derive_more::Debug)]
 #[debug("BlockCache")]
-pub(super) struct BlockCache(RefCell<Vec<Option<CachedBlock>>>);
+pub(super) struct BlockCache {
+    slots: RefCell<Vec<Option<CachedBlock>>>,
+    /// The blocks that were read, if the reader is paced.
+    paced_reads: Option<Cell<u64>>,
+}
 
 type CachedBlock = ((u64, usize), Arc<[u8]>);
 
 impl BlockCache {
     pub(super) fn new(slots: usize) -> Self {
-        Self(RefCell::new(vec![None; slots]))
+        Self {
+            slots: RefCell::new(vec![None; slots]),
+            paced_reads: None,
+        }
     }
 
     pub(super) fn slots(&self) -> usize {
-        self.0.borrow().len()
+        self.slots.borrow().len()
+    }
+
+    pub(super) const fn pace(&mut self) {
+        self.paced_reads = Some(Cell::new(0));
     }
 
     #[expect(
@@ -31,7 +46,13 @@ impl BlockCache {
         reason = "any part of the id spreads the runs"
     )]
     pub(super) fn block(&self, run: &Run, number: usize) -> io::Result<Arc<[u8]>> {
-        let (name, mut slots) = ((run.footer.id, number), self.0.borrow_mut());
+        if let Some(reads) = &self.paced_reads {
+            reads.set(reads.get() + 1);
+            if reads.get().is_multiple_of(BLOCKS_PER_TURN) {
+                std::thread::yield_now();
+            }
+        }
+        let (name, mut slots) = ((run.footer.id, number), self.slots.borrow_mut());
         let slot = number
             .wrapping_add(run.footer.id as usize)
             .checked_rem(slots.len());

@@ -108,6 +108,11 @@ impl DiskIndex {
         Self::reading(&self.layers, self.table.clone(), self.cache.slots())
     }
 
+    /// Makes long reads give way to other threads. It is not for an index that the writer reads.
+    pub(super) const fn pace(&mut self) {
+        self.cache.pace();
+    }
+
     fn reading(source: &Layers, table: Table, cached_blocks: usize) -> Self {
         let layers = Layers::new(source.dir.clone(), Hook::none());
         *lock(&layers.stack) = lock(&source.stack).clone();

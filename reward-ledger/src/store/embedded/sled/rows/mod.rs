@@ -97,6 +97,12 @@ impl SledRows {
         Self::new(self.index.snapshot(), self.totals)
     }
 
+    /// See [`DiskIndex::pace`].
+    pub(super) const fn paced(mut self) -> Self {
+        self.index.pace();
+        self
+    }
+
     pub(super) const fn layers(&self) -> &Arc<Layers> {
         self.index.layers()
     }
