@@ -700,7 +700,7 @@ END
 $$;
 
 CREATE OR REPLACE FUNCTION reward_receipt_kind(receipt bytea) RETURNS text
-LANGUAGE sql IMMUTABLE AS $$
+LANGUAGE sql IMMUTABLE PARALLEL SAFE AS $$
     SELECT CASE substr(receipt, length(receipt) - 3)
         WHEN decode('06000101', 'hex') THEN 'spend'
         WHEN decode('06000102', 'hex') THEN 'spend'
