@@ -102,6 +102,20 @@ async fn the_examples_with_a_wallet_function_apply_once() {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
+async fn the_card_payment_is_recorded_once() {
+    let server = own_server().await;
+    let db = set_up(&server).await;
+    let [start, report] = blocks(REFERENCE, "A card payment");
+    let last_value = async |block: &str| sql(&db.game, block).await.pop().unwrap();
+    assert_eq!(last_value(start).await, "charge");
+    let attempt = last_value(&start.replace("SELECT step, ", "SELECT ")).await;
+    let report = report.replace("ATTEMPT", &attempt);
+    assert_eq!(last_value(&report).await, "record");
+    assert_eq!(last_value(&report).await, "done");
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_account_is_erased_again_after_its_player_has_returned() {
     let [from_kept, from_wallet] = blocks(OWN_TABLES, "Erasing an account");
     let held = |table: &str| format!("SELECT coalesce(sum(abs(balance)), 0) FROM {table}");
