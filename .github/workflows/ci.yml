@@ -90,6 +90,7 @@ jobs:
     timeout-minutes: 240
     steps:
       - uses: actions/checkout@v7
+      - run: rustup toolchain install && rustup component add llvm-tools
       - run: sudo env "PATH=$PATH" "HOME=$HOME" CI=true scripts/soak
 
   compat:

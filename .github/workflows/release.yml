@@ -38,7 +38,8 @@ jobs:
       - name: Build the archive and the package
         run: >-
           docker run --rm --volume "$PWD:/source" --workdir /source --env CARGO_TARGET_DIR=/tmp/target
-          --env RELEASE_IS_PUBLISHED=yes rust:1.95-bookworm scripts/release --only programs --out files
+          --env RELEASE_IS_PUBLISHED=yes rust:1.95-bookworm
+          sh -c 'rustup component add llvm-tools && scripts/release --only programs --out files'
       - run: sudo env CI=true scripts/check-release --only programs files
       - uses: actions/upload-artifact@v7
         with: {name: "programs-${{ matrix.runner }}", path: files}
@@ -49,7 +50,7 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v7
-      - run: rustup toolchain install
+      - run: rustup toolchain install && rustup component add llvm-tools
       - run: scripts/release --only programs --out files
       - uses: actions/upload-artifact@v7
         with: {name: programs-macos, path: files}
