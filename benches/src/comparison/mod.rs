@@ -1,7 +1,7 @@
 //! Compares lease-store with Redis and etcd.
 //!
 //! [`rows`] defines what is measured and the limits. One generator drives every system from one thread and checks every
-//! reply. `docs/reference/performance.md` describes the method.
+//! reply. `benches/README.md` describes the method.
 #![expect(
     clippy::wildcard_enum_match_arm,
     reason = "whatever is not the answer that the work needs ends the run"
