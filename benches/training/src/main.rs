@@ -8,6 +8,7 @@ mod redis;
 
 use std::net::SocketAddr;
 use std::path::Path;
+use std::time::Duration;
 
 use fence_client::FenceClient;
 use fence_client::connection::Roots;
@@ -18,6 +19,9 @@ type Error = Box<dyn std::error::Error + Send + Sync>;
 
 /// The numbers of concurrent callers, each with the rounds that one caller runs.
 const LOADS: [(usize, usize); 2] = [(1, 500), (32, 60)];
+
+/// Outlasts a stall of a busy build host.
+const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Makes a node take several snapshots.
 const SNAPSHOTS: [&str; 2] = ["--snapshot-after", "2000000"];
@@ -47,7 +51,9 @@ async fn one_node_with_tls(directory: &Path) -> Result<(), Error> {
         .args(["--tls-cert".into(), certificates.join("node-1.pem")])
         .args(["--tls-key".into(), certificates.join("node-1.key")])
         .start();
-    let client = FenceClient::builder().tls(Roots::File(certificates.join("ca.pem")));
+    let client = FenceClient::builder()
+        .operation_timeout(PATIENCE)
+        .tls(Roots::File(certificates.join("ca.pem")));
     native::work(client.connect(&node.resp().to_string()).await?).await?;
     node.stop();
     Ok(())
@@ -67,5 +73,6 @@ async fn three_nodes() -> Result<(), Error> {
 
 async fn work(node: SocketAddr) -> Result<(), Error> {
     redis::work(node);
-    native::work(FenceClient::connect(&node.to_string()).await?).await
+    let client = FenceClient::builder().operation_timeout(PATIENCE);
+    native::work(client.connect(&node.to_string()).await?).await
 }

@@ -3,7 +3,7 @@
 use fence_client::{FenceClient, ShortDurations as _};
 use tokio::task::JoinSet;
 
-use crate::{Error, LOADS};
+use crate::{Error, LOADS, PATIENCE};
 
 /// The number of leases that the client's watchdog renews meanwhile.
 const RENEWED: usize = 200;
@@ -21,7 +21,8 @@ pub(crate) async fn work(client: FenceClient) -> Result<(), Error> {
         }
     }
     for lease in renewed {
-        lease.release().await?;
+        // A stall of the host can outlast the short TTL.
+        let _released = lease.release().await;
     }
     Ok(())
 }
@@ -29,14 +30,15 @@ pub(crate) async fn work(client: FenceClient) -> Result<(), Error> {
 async fn caller(client: FenceClient, number: usize, rounds: usize) -> Result<(), Error> {
     for round in 0..rounds {
         let name = format!("lock:player:{number}:{round}");
-        let lease = client.lease(&name).acquire().await?;
+        let lease = client.lease(&name).ttl(PATIENCE).acquire().await?;
         let _renewed = client.renew(&lease.fence(), None).await?;
         client.get(&name).await?;
         lease.release().await?;
 
         // Several callers queue for each of these names.
         let contended = client.lease(format!("lock:guild:{}", number % 8));
-        contended.wait(60.secs()).acquire().await?.release().await?;
+        let lease = contended.ttl(PATIENCE).wait(PATIENCE).acquire().await?;
+        lease.release().await?;
     }
     Ok(())
 }

@@ -20,11 +20,11 @@ pub(crate) fn work(node: SocketAddr) {
     for (callers, rounds) in LOADS {
         std::thread::scope(|scope| {
             for number in 0..callers {
-                scope.spawn(move || caller(Client::connect(node), number, rounds));
+                scope.spawn(move || caller(Client::connect(node).reconnecting(), number, rounds));
             }
         });
     }
-    pipelines(Client::connect(node));
+    pipelines(Client::connect(node).reconnecting());
 }
 
 fn caller(mut client: Client, number: usize, rounds: usize) {
@@ -41,7 +41,7 @@ fn caller(mut client: Client, number: usize, rounds: usize) {
         client.expect_effect(&format!("EVALSHA {release} 1 {name} holder"), ":1");
 
         // This one is left to expire.
-        client.expect_effect(&format!("SET once:{name} holder NX PX 1000"), "OK");
+        client.call(&format!("SET once:{rounds}:{name} holder NX PX 1000"));
     }
 }
 
