@@ -96,7 +96,7 @@ def prepare_go():
 
 def lint_python_and_node():
     tools = Path(call(ROOT / "scripts/suites/targets").splitlines()[-1])
-    options = ["--no-cache", "--config", "ruff.toml", ".", "../examples", "../ledger", HERE]
+    options = ["--no-cache", "--config", "ruff.toml", ".", "../examples", HERE]
     call(tools / "python/bin/ruff", "check", *options, cwd=ROOT / "tests/clients")
     call(tools / "python/bin/ruff", "format", "--check", *options, cwd=ROOT / "tests/clients")
     eslint = ["env", f"NODE_PATH={tools}/node/node_modules", tools / "node/node_modules/.bin/eslint"]
